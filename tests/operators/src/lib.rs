@@ -5,6 +5,7 @@ mod elector;
 pub mod pages;
 pub mod public_bugs;
 pub mod shards;
+pub mod snapshots;
 
 use std::sync::Arc;
 use std::time::Duration;

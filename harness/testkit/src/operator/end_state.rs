@@ -3,20 +3,24 @@
 //! A fault changes when things happen, and therefore times, versions and [`names`](super::names). Events,
 //! leases and heartbeats are left out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb::RangeRequest;
 use mini_etcd::client::Client;
 use serde_json::Value;
 
-use super::names::{Names, generated_prefix, normalise, stable_key};
+use super::names::{Names, normalise, stable_key};
+use super::random_names::RandomNames;
 
 /// The first key of the objects in etcd, and the first one after them ('0' follows '/').
 pub(crate) const PREFIX: &str = "/registry/";
 pub(crate) const PREFIX_END: &str = "/registry0";
 /// Resources that report what happened, not what should exist.
 const IGNORED: [&str; 3] = ["events/", "leases/", "events.k8s.io/"];
+
+/// The key of an object, the revision of its last change, and its content.
+type StoredObject = (String, i64, Value);
 
 /// The objects of a cluster.
 #[derive(Clone, Debug, Default)]
@@ -29,13 +33,20 @@ pub struct EndState {
     revisions: BTreeMap<String, i64>,
     /// Random values, by object and JSON pointer.
     random: Vec<(String, String)>,
+    random_names: RandomNames,
+    /// The objects as they are in etcd. Only runs without faults keep them.
+    stored: Vec<StoredObject>,
     /// How often the program deleted an object whose owner lived. See [`super::deletions`].
     pub(crate) deletions: BTreeMap<String, usize>,
 }
 
 impl EndState {
-    /// Reads the state from etcd.
-    pub async fn read(etcd: &Client, now: Duration) -> Result<Self, String> {
+    /// Reads the state from etcd, without the names and values that are random in `expected`.
+    pub async fn read(
+        etcd: &Client,
+        now: Duration,
+        expected: Option<&EndState>,
+    ) -> Result<Self, String> {
         let request =
             RangeRequest { key: PREFIX.into(), range_end: PREFIX_END.into(), ..Default::default() };
         let response = etcd.range(request).await.map_err(|error| format!("etcd: {error}"))?;
@@ -48,20 +59,33 @@ impl EndState {
             let value = serde_json::from_slice(&kv.value).ok()?;
             Some((key.to_owned(), kv.mod_revision, value))
         });
-        Ok(EndState { at: now, ..Self::new(objects.collect()) })
+        let state = match expected {
+            Some(expected) => expected.comparable(objects.collect()),
+            None => Self::new(objects.collect()),
+        };
+        Ok(EndState { at: now, ..state })
     }
 
-    fn new(objects: Vec<(String, i64, Value)>) -> Self {
+    fn new(stored: Vec<StoredObject>) -> Self {
+        let state = EndState::default().comparable(stored.clone());
+        EndState { stored, ..state }
+    }
+
+    /// Converts objects to a state that can be compared with this one.
+    fn comparable(&self, objects: Vec<StoredObject>) -> Self {
+        let stable_key = |key: &str, value: &Value| self.random_names.hide(stable_key(key, value));
         let revisions = objects.iter().map(|(key, revision, _)| (key.clone(), *revision)).collect();
         // Strings that differ between runs, and their replacements.
         let mut names = Names::default();
         for (key, _, value) in &objects {
-            let meta = &value["metadata"];
+            let (meta, key) = (&value["metadata"], stable_key(key, value));
             if let Some(uid) = meta["uid"].as_str() {
-                names.uids.insert(uid.to_owned(), format!("<uid of {}>", stable_key(key, value)));
+                names.uids.insert(uid.to_owned(), format!("<uid of {key}>"));
             }
-            if let (Some(name), Some(prefix)) = (meta["name"].as_str(), generated_prefix(value)) {
-                names.generated.insert(name.to_owned(), format!("{prefix}*"));
+            if let (Some(name), Some((_, stable))) = (meta["name"].as_str(), key.rsplit_once('/'))
+                && stable.ends_with('*')
+            {
+                names.generated.insert(name.to_owned(), stable.to_owned());
             }
         }
         // The name of a volume contains the uid of its claim.
@@ -89,35 +113,46 @@ impl EndState {
                 objects.insert(format!("{key}{number}"), value);
             }
         }
-        EndState { objects, revisions, ..EndState::default() }
-    }
-
-    /// Removes the strings that differ from `other`, the state of a run with another seed. Returns their
-    /// places. Such a string contains random characters, and a program that restarts can write others.
-    pub fn remove_random_values(&mut self, other: &EndState) -> Vec<String> {
-        let mut random = Vec::new();
-        for (key, value) in &self.objects {
-            let mut places = Vec::new();
-            if let Some(other) = other.objects.get(key) {
-                find_different_strings(value, other, "", &mut places);
-            }
-            random.extend(places.into_iter().map(|place| (key.clone(), place)));
-        }
-        let places = random.iter().map(|(key, place)| format!("{key}{place}")).collect();
-        let expected = EndState { random, ..EndState::default() };
-        self.hide_random_values(&expected);
-        self.random = expected.random;
-        places
-    }
-
-    /// Replaces the values that are random in `expected`.
-    pub fn hide_random_values(&mut self, expected: &EndState) {
-        for (key, place) in &expected.random {
-            let value = self.objects.get_mut(key).and_then(|object| object.pointer_mut(place));
+        for (key, place) in &self.random {
+            let value = objects.get_mut(key).and_then(|object| object.pointer_mut(place));
             if let Some(value @ Value::String(_)) = value {
                 *value = "<random>".into();
             }
         }
+        EndState { objects, revisions, ..EndState::default() }
+    }
+
+    /// Removes the names and strings that differ from `other`, the state of a run with another seed. Returns
+    /// their places. They contain random characters, and a program that restarts can write others.
+    pub fn remove_random_values(&mut self, other: &EndState) -> Vec<String> {
+        self.random_names = RandomNames::find(&self.keys(), &other.keys());
+        let [one, two] = [&*self, other].map(|state| self.comparable(state.stored.clone()).objects);
+        for (key, value) in &one {
+            let mut places = Vec::new();
+            find_different_strings(value, two.get(key).unwrap_or(&Value::Null), "", &mut places);
+            self.random.extend(places.into_iter().map(|place| (key.clone(), place)));
+        }
+        self.objects = self.comparable(self.stored.clone()).objects;
+        let values = self.random.iter().map(|(key, place)| format!("{key}{place}"));
+        self.random_names.patterns().chain(values).collect()
+    }
+
+    /// Returns the keys of existing and of deleted objects.
+    fn keys(&self) -> BTreeSet<&str> {
+        self.objects.keys().chain(self.deletions.keys()).map(String::as_str).collect()
+    }
+
+    /// Describes an object that the program deleted more often than in `expected` while its owner lived.
+    pub fn extra_deletion(&self, expected: &EndState) -> Option<String> {
+        let mut counts: BTreeMap<String, [usize; 2]> = BTreeMap::new();
+        for (side, state) in [self, expected].into_iter().enumerate() {
+            for (key, count) in &state.deletions {
+                counts.entry(expected.random_names.hide(key.clone())).or_default()[side] += count;
+            }
+        }
+        let (key, [count, allowed]) =
+            counts.iter().find(|(_, [count, allowed])| count > allowed)?;
+        Some(format!("{key}: deletions: {count}, expected: {allowed}"))
     }
 
     /// Describes how this state differs from `expected`, with at most `limit` lines.
@@ -276,9 +311,8 @@ mod tests {
         let mut expected = secret("x1", "root");
         let places = expected.remove_random_values(&secret("y2", "root"));
         assert_eq!(places, ["secrets/default/s/data/pass~1word"]);
-        for (mut state, is_equal) in [(secret("z3", "root"), true), (secret("z3", "guest"), false)]
-        {
-            state.hide_random_values(&expected);
+        for (state, is_equal) in [(secret("z3", "root"), true), (secret("z3", "guest"), false)] {
+            let state = expected.comparable(state.stored);
             assert_eq!(state.objects == expected.objects, is_equal);
         }
     }

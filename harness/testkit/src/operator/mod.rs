@@ -9,6 +9,7 @@ mod gateway;
 mod installer;
 mod leases;
 mod names;
+mod random_names;
 mod requests;
 mod single_run;
 mod watch_events;

@@ -19,7 +19,7 @@ const TOKEN_VOLUME: &str = "kube-api-access-";
 
 /// Returns the beginning of a name that the apiserver generated. The pods of a StatefulSet have a
 /// `generateName` too, but they are numbered.
-pub(crate) fn generated_prefix(object: &Value) -> Option<&str> {
+fn generated_prefix(object: &Value) -> Option<&str> {
     let meta = &object["metadata"];
     let prefix = meta["generateName"].as_str().filter(|prefix| !prefix.is_empty())?;
     let suffix = meta["name"].as_str()?.strip_prefix(prefix)?;
@@ -46,7 +46,8 @@ impl Names {
     /// Replaces names, also inside a longer text such as `pvc-UID`.
     pub fn replace(&self, text: &str) -> String {
         let mut replaced = self.replace_uids(text);
-        for (name, stable) in &self.generated {
+        // A name can be the beginning of another one, which has to be replaced first.
+        for (name, stable) in self.generated.iter().rev() {
             if replaced.contains(name.as_str()) {
                 replaced = replaced.replace(name.as_str(), stable);
             }

@@ -173,8 +173,9 @@ impl Director {
         let mut state = self.wait_for_rest(&etcd, expected.as_deref()).await?;
         let history = self.history.lock().entries.clone();
         state.deletions = deletions::count(&etcd, &history).await.map_err(fail)?;
-        if let Some(violation) = expected.and_then(|expected| early_deletion(&state, &expected)) {
-            return Err((state, violation));
+        if let Some(detail) = expected.and_then(|expected| state.extra_deletion(&expected)) {
+            let title = "the program deletes an object whose owner exists";
+            return Err((state, Violation::new(title, vec![detail])));
         }
         for (name, check) in &self.case.checks {
             if let Err(error) = self.run_as_user("check", check).await {
@@ -246,13 +247,8 @@ impl Director {
         etcd: &client::Client,
         expected: Option<&EndState>,
     ) -> Result<EndState, Failure> {
-        let state = EndState::read(etcd, self.injector.now()).await;
-        let mut state =
-            state.map_err(|error| (EndState::default(), Violation::new(error, Vec::new())))?;
-        if let Some(expected) = expected {
-            state.hide_random_values(expected);
-        }
-        Ok(state)
+        let state = EndState::read(etcd, self.injector.now(), expected).await;
+        state.map_err(|error| (EndState::default(), Violation::new(error, Vec::new())))
     }
 
     /// Returns the number of writes of the program during the last quiet time.
@@ -281,17 +277,6 @@ impl Director {
         };
         Violation::new(title, details)
     }
-}
-
-/// Compares the deletions of objects whose owner lived with those of the run without faults.
-fn early_deletion(state: &EndState, expected: &EndState) -> Option<Violation> {
-    let (key, count) = state.deletions.iter().find(|(key, count)| {
-        let expected = expected.deletions.get(*key).copied().unwrap_or_default();
-        **count > expected
-    })?;
-    let expected = expected.deletions.get(key).copied().unwrap_or_default();
-    let detail = format!("{key}: deletions: {count}, expected: {expected}");
-    Some(Violation::new("the program deletes an object whose owner exists", vec![detail]))
 }
 
 /// Starts a process on the machine of the control plane, and returns its environment.

@@ -12,7 +12,7 @@ mod injector;
 mod replicas;
 mod report;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -108,6 +108,9 @@ pub struct Summary {
     pub moments: usize,
     /// The number of runs in which a fault was not injected, because its moment did not occur.
     pub missed: usize,
+    /// The requests of all runs, by verb and object, and whether any run injected a fault at them. Faults
+    /// reach only requests that the run without faults has too.
+    pub requests: BTreeMap<String, bool>,
     /// The first request that the apiserver rejected in the run without faults, with the status of the
     /// answer. 404 and 409 do not count.
     pub rejected: Option<String>,
@@ -117,6 +120,15 @@ pub struct Summary {
     pub simulated: Duration,
     /// The digest of the run without faults. It depends only on the programs and the seed.
     pub digest: Digest,
+}
+
+impl Summary {
+    fn add_requests(&mut self, history: &[Entry]) {
+        for entry in history.iter().filter(|entry| entry.kind != Kind::Event) {
+            let request = format!("{} {}", entry.moment.verb, entry.moment.object);
+            *self.requests.entry(request).or_default() |= entry.fault.is_some();
+        }
+    }
 }
 
 /// A failing run.
@@ -199,11 +211,13 @@ fn search<C: Subject>(
         pairs: pairs.len(),
         moments: quiet.history.len(),
         missed: 0,
+        requests: BTreeMap::new(),
         random,
         rejected: quiet.history.iter().find_map(rejection),
         simulated: quiet.simulated,
         digest: quiet.digest,
     };
+    summary.add_requests(&quiet.history);
     let mut schedules: Vec<_> =
         single.into_iter().map(|injection| Schedule(vec![injection])).collect();
     schedules.extend(pairs);
@@ -257,6 +271,7 @@ fn first_failure(
         let Some(outcome) = outcome else { return };
         summary.simulated += outcome.simulated;
         summary.missed += usize::from(!outcome.missed.is_empty());
+        summary.add_requests(&outcome.history);
         let runs = number + 3;
         if outcome.violation.is_some() && found.as_ref().is_none_or(|found| runs < found.runs) {
             found = Some(Failure { schedule: schedules[number].clone(), outcome, runs });

@@ -10,6 +10,8 @@ use super::{Failure, RunResult, Summary};
 const CONTEXT: usize = 4;
 /// The number of last requests and events that the report of a run without faults shows.
 const LATEST: usize = 20;
+/// The number of requests without a fault that a summary lists.
+const UNREACHED_MAX: usize = 8;
 
 /// Describes a failing run. `test` is the name of the test.
 pub(crate) fn describe_failure(failure: &Failure, test: &str) -> String {
@@ -112,6 +114,17 @@ pub(crate) fn describe_summary(summary: &Summary, took: Duration) -> String {
     if *missed > 0 {
         let _ =
             writeln!(text, "in {missed} runs, a fault was not injected: its moment did not occur");
+    }
+    let unreached: Vec<_> = summary.requests.iter().filter(|(_, reached)| !**reached).collect();
+    let _ = match unreached.len() {
+        0 => writeln!(text, "faults reached all {} requests", summary.requests.len()),
+        count => writeln!(text, "no fault reached {count} of {} requests:", summary.requests.len()),
+    };
+    for (request, _) in unreached.iter().take(UNREACHED_MAX) {
+        let _ = writeln!(text, "  {request}");
+    }
+    if unreached.len() > UNREACHED_MAX {
+        let _ = writeln!(text, "  … {} more", unreached.len() - UNREACHED_MAX);
     }
     text
 }

@@ -5,6 +5,7 @@ mod pages;
 mod public_bugs;
 mod repeatability;
 mod shards;
+mod snapshots;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client};

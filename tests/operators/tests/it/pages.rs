@@ -39,5 +39,6 @@ fn pages_are_published_despite_every_fault() {
             assert!(published.get_opt("old").await?.is_none());
             Ok::<(), kube::Error>(())
         })
+        .schedules(200)
         .test();
 }
