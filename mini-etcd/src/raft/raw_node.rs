@@ -83,7 +83,7 @@ impl<S: Storage> RawNode<S> {
     /// Handles a message of this member to itself.
     fn local(&mut self, m: Message) {
         let taken = self.raft.step(m);
-        debug_assert!(taken.is_ok(), "local messages are never refused: {taken:?}");
+        assert!(taken.is_ok(), "local messages are never refused: {taken:?}");
     }
 
     /// Whether [`RawNode::ready`] has work. Always false while a [`Ready`] is outstanding.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::client_support::{Member, PreemptingMachine, Store};
 use anatomy_proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use futures_util::{StreamExt, stream};
 use mini_etcd::client::{Client, Config, Generation, PoolState, WatchStream};
 
 /// Makes two overlapping reads and then opens a watch.
@@ -73,19 +74,23 @@ async fn new_connection_recovers_from_lost_quota() {
 #[tokio::test]
 async fn grpc_1_0_5_never_loses_its_quota() {
     let member = Member::start(None, Some(u32::MAX), Arc::<Store>::default()).await;
-    for n in 0..100 {
-        let (client, _watch) = burst(&member, Generation::Grpc105, n).await;
-        assert!(!pool(&client).is_stuck());
-        client.range(RangeRequest::default()).await.unwrap();
-    }
+    stream::iter(0..100)
+        .for_each_concurrent(10, async |n| {
+            let (client, _watch) = burst(&member, Generation::Grpc105, n).await;
+            assert!(!pool(&client).is_stuck());
+            client.range(RangeRequest::default()).await.unwrap();
+        })
+        .await;
 }
 
 #[tokio::test]
 async fn calls_never_block_without_a_stream_limit() {
     let member = Member::start(None, None, Arc::<Store>::default()).await;
-    for n in 0..100 {
-        let (client, _watch) = burst(&member, Generation::Grpc104, n).await;
-        assert_eq!(pool(&client).limit, None);
-        client.range(RangeRequest::default()).await.unwrap();
-    }
+    stream::iter(0..100)
+        .for_each_concurrent(10, async |n| {
+            let (client, _watch) = burst(&member, Generation::Grpc104, n).await;
+            assert_eq!(pool(&client).limit, None);
+            client.range(RangeRequest::default()).await.unwrap();
+        })
+        .await;
 }

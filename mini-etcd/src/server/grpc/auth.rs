@@ -3,73 +3,56 @@
 //! All calls respond like an etcd without users. Calls that would add a user or role return
 //! `Unimplemented`.
 
-use anatomy_proto::etcdserverpb::auth_server::Auth;
-use anatomy_proto::etcdserverpb::*;
+use std::future::{Ready, ready};
+
+use anatomy_proto::etcdserverpb::AuthDisableResponse;
+use hyper::body::Incoming;
+use tonic::body::Body;
+use tonic::server::{Grpc, UnaryService};
 use tonic::{Request, Response, Status};
+use tonic_prost::ProstCodec;
 
 use super::Api;
 use crate::server::rpc_error::RpcError;
 
-type Answer<T> = Result<Response<T>, Status>;
-
-fn unsupported() -> Status {
-    Status::unimplemented("mini-etcd keeps no users and roles")
+/// Answers a call of `method`.
+pub(super) async fn answer(
+    api: &Api,
+    method: &str,
+    request: http::Request<Incoming>,
+) -> http::Response<Body> {
+    Grpc::new(ProstCodec::default()).unary(Call { api, method }, request).await
 }
 
-/// Implements the service from a table of calls that always fail, followed by the other methods.
-macro_rules! auth {
-    (
-        refused { $($call:ident($request:ty) -> $response:ty = $status:expr;)* }
-        $($other:tt)*
-    ) => {
-        #[tonic::async_trait]
-        impl Auth for Api {
-            $(
-                async fn $call(&self, request: Request<$request>) -> Answer<$response> {
-                    self.admit(request.metadata())?;
-                    Err($status)
-                }
-            )*
-            $($other)*
+struct Call<'a> {
+    api: &'a Api,
+    method: &'a str,
+}
+
+/// No result depends on the fields of the request, and every response has only its header.
+impl UnaryService<()> for Call<'_> {
+    type Response = AuthDisableResponse;
+    type Future = Ready<Result<Response<Self::Response>, Status>>;
+
+    fn call(&mut self, request: Request<()>) -> Self::Future {
+        let admitted = self.api.admit(request.metadata());
+        let response = Response::new(AuthDisableResponse { header: self.api.header() });
+        ready(admitted.and_then(|()| result_of(self.method)).map(|()| response))
+    }
+}
+
+fn result_of(method: &str) -> Result<(), Status> {
+    Err(match method {
+        "AuthDisable" | "UserList" | "RoleList" => return Ok(()),
+        "AuthEnable" => RpcError::RootUserNotExist.into(),
+        "Authenticate" => RpcError::AuthNotEnabled.into(),
+        "UserGet" | "UserDelete" | "UserChangePassword" | "UserGrantRole" | "UserRevokeRole" => {
+            RpcError::UserNotFound.into()
         }
-    };
-}
-
-auth! {
-    refused {
-        auth_enable(AuthEnableRequest) -> AuthEnableResponse = RpcError::RootUserNotExist.into();
-        authenticate(AuthenticateRequest) -> AuthenticateResponse = RpcError::AuthNotEnabled.into();
-        user_add(AuthUserAddRequest) -> AuthUserAddResponse = unsupported();
-        user_get(AuthUserGetRequest) -> AuthUserGetResponse = RpcError::UserNotFound.into();
-        user_delete(AuthUserDeleteRequest) -> AuthUserDeleteResponse = RpcError::UserNotFound.into();
-        user_change_password(AuthUserChangePasswordRequest) -> AuthUserChangePasswordResponse =
-            RpcError::UserNotFound.into();
-        user_grant_role(AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse =
-            RpcError::UserNotFound.into();
-        user_revoke_role(AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse =
-            RpcError::UserNotFound.into();
-        role_add(AuthRoleAddRequest) -> AuthRoleAddResponse = unsupported();
-        role_get(AuthRoleGetRequest) -> AuthRoleGetResponse = RpcError::RoleNotFound.into();
-        role_delete(AuthRoleDeleteRequest) -> AuthRoleDeleteResponse = RpcError::RoleNotFound.into();
-        role_grant_permission(AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse =
-            RpcError::RoleNotFound.into();
-        role_revoke_permission(AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse =
-            RpcError::RoleNotFound.into();
-    }
-
-    /// Succeeds without effect: authentication is off.
-    async fn auth_disable(&self, request: Request<AuthDisableRequest>) -> Answer<AuthDisableResponse> {
-        self.admit(request.metadata())?;
-        Ok(Response::new(AuthDisableResponse { header: self.header() }))
-    }
-
-    async fn user_list(&self, request: Request<AuthUserListRequest>) -> Answer<AuthUserListResponse> {
-        self.admit(request.metadata())?;
-        Ok(Response::new(AuthUserListResponse { header: self.header(), users: Vec::new() }))
-    }
-
-    async fn role_list(&self, request: Request<AuthRoleListRequest>) -> Answer<AuthRoleListResponse> {
-        self.admit(request.metadata())?;
-        Ok(Response::new(AuthRoleListResponse { header: self.header(), roles: Vec::new() }))
-    }
+        "RoleGet" | "RoleDelete" | "RoleGrantPermission" | "RoleRevokePermission" => {
+            RpcError::RoleNotFound.into()
+        }
+        "UserAdd" | "RoleAdd" => Status::unimplemented("mini-etcd keeps no users and roles"),
+        _ => Status::unimplemented(""),
+    })
 }

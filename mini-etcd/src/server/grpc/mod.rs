@@ -12,6 +12,7 @@ mod limits;
 mod maintenance;
 mod peek;
 mod reflection;
+mod routes;
 pub(super) mod serve;
 mod watch;
 mod watchers;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 
 use anatomy_proto::etcdserverpb::InternalRaftRequest;
 use harness_env::Env;
+use tonic_health::server::HealthReporter;
 
 use super::apply::Outcome;
 use super::rpc_error::RpcError;
@@ -35,6 +37,8 @@ pub(super) struct Api {
     shared: Arc<Shared>,
     /// Provides the wall-clock time.
     wall: Env,
+    /// As in etcd, it reports healthy as soon as the member serves.
+    health: HealthReporter,
 }
 
 impl Api {

@@ -1,44 +1,23 @@
 //! Accepts client connections: gRPC on HTTP/2, and HTTP endpoints on HTTP/2 and HTTP/1.1, on one
 //! port.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anatomy_proto::etcdserverpb::auth_server::AuthServer;
-use anatomy_proto::etcdserverpb::cluster_server::ClusterServer;
-use anatomy_proto::etcdserverpb::kv_server::KvServer;
-use anatomy_proto::etcdserverpb::lease_server::LeaseServer;
-use anatomy_proto::etcdserverpb::maintenance_server::MaintenanceServer;
-use anatomy_proto::etcdserverpb::watch_server::WatchServer;
-use anatomy_proto::reflection::server_reflection_server::ServerReflectionServer;
 use harness_env::tasks::Executor;
 use harness_env::{Env, Listener, Stream, Tasks};
 use http::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tonic::service::Routes;
-use tower_service::Service;
 
 use super::authority::AuthorityRewriter;
 use super::http::answer;
 use super::peek::peek;
-use super::reflection::Reflection;
-use super::{Api, limits};
+use super::{Api, routes};
 use crate::profile::Disconnect;
 use crate::server::shared::Shared;
-
-/// The services that reflection lists.
-const SERVICES: &[&str] = &[
-    "etcdserverpb.Auth",
-    "etcdserverpb.Cluster",
-    "etcdserverpb.KV",
-    "etcdserverpb.Lease",
-    "etcdserverpb.Maintenance",
-    "etcdserverpb.Watch",
-    "grpc.health.v1.Health",
-    "grpc.reflection.v1.ServerReflection",
-];
 
 /// Serves clients once the member is ready, until it stops accepting.
 pub(crate) async fn run(
@@ -48,19 +27,7 @@ pub(crate) async fn run(
     connections: Arc<Tasks>,
 ) {
     shared.ready.wait(|ready| ready).await;
-    let api = Api { shared: shared.clone(), wall: env };
-    let largest = limits::message_bytes(shared.config.max_request_bytes);
-    // As in etcd, the health service reports healthy as soon as the member serves.
-    let (_, health) = tonic_health::server::health_reporter();
-    let routes = Routes::new(KvServer::new(api.clone()).max_decoding_message_size(largest))
-        .add_service(WatchServer::new(api.clone()).max_decoding_message_size(largest))
-        .add_service(LeaseServer::new(api.clone()).max_decoding_message_size(largest))
-        .add_service(ClusterServer::new(api.clone()).max_decoding_message_size(largest))
-        .add_service(MaintenanceServer::new(api.clone()).max_decoding_message_size(largest))
-        .add_service(AuthServer::new(api.clone()).max_decoding_message_size(largest))
-        .add_service(health)
-        .add_service(ServerReflectionServer::new(Reflection::new(SERVICES)))
-        .prepare();
+    let api = Arc::new(Api { shared: shared.clone(), wall: env, health: Default::default() });
     loop {
         let accepted = tokio::select! {
             biased;
@@ -69,11 +36,7 @@ pub(crate) async fn run(
         };
         match accepted {
             Ok(stream) => {
-                let connection = Connection {
-                    shared: shared.clone(),
-                    routes: routes.clone(),
-                    executor: connections.executor(),
-                };
+                let connection = Connection { api: api.clone(), executor: connections.executor() };
                 let shared = shared.clone();
                 connections.spawn(async move {
                     let served = tokio::select! {
@@ -110,8 +73,7 @@ pub(crate) async fn drained(connections: &Tasks) {
 }
 
 struct Connection {
-    shared: Arc<Shared>,
-    routes: Routes,
+    api: Arc<Api>,
     /// An executor instead of the task set: this connection is a task in the set, and the set ends
     /// with its last owner.
     executor: Executor,
@@ -122,19 +84,19 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 impl Connection {
     async fn serve(self, stream: Box<dyn Stream>) -> Result<(), BoxError> {
         let Some((stream, is_http2)) = peek(stream).await? else { return Ok(()) };
-        let (shared, routes) = (self.shared.clone(), self.routes.clone());
+        let api = self.api.clone();
         let service = service_fn(move |request: Request<Incoming>| {
-            let (shared, mut routes) = (shared.clone(), routes.clone());
+            let api = api.clone();
             async move {
-                match answer(&shared, &request).await {
-                    Some(page) => Ok(page),
-                    None => routes.call(request).await.map(limits::with_go_errors),
-                }
+                Ok::<_, Infallible>(match answer(&api.shared, &request).await {
+                    Some(page) => page,
+                    None => routes::call(api, request).await,
+                })
             }
         });
-        let stopping = self.shared.stopping.wait(|stopping| stopping);
+        let stopping = self.api.shared.stopping.wait(|stopping| stopping);
         if is_http2 {
-            let limit = self.shared.config.profile.sends_stream_limit();
+            let limit = self.api.shared.config.profile.sends_stream_limit();
             let connection = hyper::server::conn::http2::Builder::new(self.executor)
                 .timer(TokioTimer::new())
                 .auto_date_header(false)

@@ -1,6 +1,7 @@
 //! Receives messages from members, one task per connection.
 
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 
 use anatomy_proto::raftpb::MessageType;
@@ -8,7 +9,7 @@ use harness_env::tasks::Executor;
 use harness_env::{Listener, Stream, Tasks};
 use hyper::rt::Executor as _;
 use tokio::io::{AsyncRead, BufReader};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::IDLE_MAX;
 use super::wire::{self, Content, Frame, HandshakeResult, Hello, Welcome};
@@ -33,7 +34,7 @@ pub(crate) async fn run(shared: Arc<Shared>, listener: Box<dyn Listener>, tasks:
             }
             Err(error) => {
                 tracing::debug!(kind = "etcd.peer.accept", %error, "cannot accept a connection");
-                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+                sleep(std::time::Duration::from_millis(100)).await;
             }
         }
     }
@@ -103,8 +104,15 @@ async fn receive(
     answering: Executor,
 ) -> io::Result<()> {
     let mut is_noted = false;
+    // Postponing a timer is cheaper than starting one for each message.
+    let mut silence = pin!(sleep(IDLE_MAX));
     loop {
-        let frame: Frame = within(wire::read(stream)).await?;
+        silence.as_mut().reset(Instant::now() + IDLE_MAX);
+        let frame: Frame = tokio::select! {
+            biased;
+            frame = wire::read(stream) => frame?,
+            () = &mut silence => return Err(io::ErrorKind::TimedOut.into()),
+        };
         if shared.state().membership.removed.contains(&from) {
             return Err(io::Error::other("the member was removed"));
         }

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -98,40 +99,41 @@ impl Dialler {
     }
 
     /// Writes messages until the connection fails.
-    async fn pump(&mut self, stream: Box<dyn Stream>) -> io::Error {
-        let (mut read, mut write) = tokio::io::split(stream);
+    async fn pump(&mut self, mut stream: Box<dyn Stream>) -> io::Error {
         let mut reconnect = self.link.reconnect.subscribe();
+        // Both outlive a message: postponing a timer is cheaper than starting one.
+        let mut reconnect = pin!(reconnect.changed());
+        let mut silence = pin!(sleep(SILENCE_MAX));
         let mut bytes = Vec::new();
         let mut nothing = [0; 16];
         loop {
             bytes.clear();
             let mut snapshots = 0;
-            tokio::select! {
+            silence.as_mut().reset(Instant::now() + SILENCE_MAX);
+            let mut next = tokio::select! {
                 biased;
                 // The other side never sends data, so this returns only when the connection ends.
-                end = read.read(&mut nothing) => match end {
+                end = stream.read(&mut nothing) => match end {
                     Ok(0) => return io::ErrorKind::UnexpectedEof.into(),
                     Ok(_) => return io::ErrorKind::InvalidData.into(),
                     Err(error) => return error,
                 },
                 // The sender exists as long as this task.
-                _ = reconnect.changed() => return io::Error::other("the peer sends nothing"),
-                frame = timeout(SILENCE_MAX, self.inbox.recv()) => {
-                    let mut next = match frame {
-                        Ok(Some(frame)) => Some(frame),
-                        Ok(None) => return io::Error::other("the member was removed"),
-                        Err(_) => Some(Frame::default()),
-                    };
-                    while let Some(frame) = next {
-                        snapshots += usize::from(is_snapshot(&frame));
-                        wire::encode(&frame, &mut bytes);
-                        next = if bytes.len() < WRITE_BYTES { self.inbox.try_recv().ok() } else { None };
-                    }
-                }
+                _ = &mut reconnect => return io::Error::other("the peer sends nothing"),
+                frame = self.inbox.recv() => match frame {
+                    None => return io::Error::other("the member was removed"),
+                    frame => frame,
+                },
+                () = &mut silence => Some(Frame::default()),
+            };
+            while let Some(frame) = next {
+                snapshots += usize::from(is_snapshot(&frame));
+                wire::encode(&frame, &mut bytes);
+                next = if bytes.len() < WRITE_BYTES { self.inbox.try_recv().ok() } else { None };
             }
             let written = timeout(IDLE_MAX, async {
-                write.write_all(&bytes).await?;
-                write.flush().await
+                stream.write_all(&bytes).await?;
+                stream.flush().await
             });
             let result = written.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
             for _ in 0..snapshots {
