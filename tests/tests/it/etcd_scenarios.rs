@@ -124,9 +124,9 @@ fn member_removal_fails_without_a_quorum() {
 
 #[test]
 fn digest_is_equal_for_equal_seeds_and_differs_for_others() {
-    let digests = [0, 1].map(|_| run("zone-loss-9", &["two-more=off"], Some(3)).digest);
+    let digests = [0, 1].map(|_| run("member-replace", &[], Some(3)).digest);
     assert_eq!(digests[0], digests[1]);
-    assert_ne!(digests[0], run("zone-loss-9", &["two-more=off"], Some(4)).digest);
+    assert_ne!(digests[0], run("member-replace", &[], Some(4)).digest);
 }
 
 #[test]

@@ -121,9 +121,9 @@ fn run_with_a_stop_condition_is_a_prefix_of_the_full_run() {
 /// Runs etcd alone, which takes a second: both kinds of scenarios use the same stop condition.
 #[test]
 fn unreached_stop_condition_keeps_the_digest() {
-    let scenario = harness_scenario::find("zone-loss-9").expect("a built-in scenario");
+    let scenario = harness_scenario::find("member-replace").expect("a built-in scenario");
     let seed = scenario.seed;
-    let mut request = request(scenario, &["two-more=off"], seed);
+    let mut request = request(scenario, &[], seed);
     let digest = execute(&request).digest;
     request.goal = Some(Severity::Total);
     let outcome = execute(&request);

@@ -17,32 +17,42 @@ pub const DELETION: i64 = 10 * 60;
 
 /// Returns the scenario. The restart of the mesh takes two minutes instead of 36.
 pub fn short_incident() -> Scenario {
+    with_times("short-incident", ["14:16:00", "14:19:30", "14:20:00", "14:21:00"])
+}
+
+/// Returns a version that ends soon after the restart of the mesh is due, for tests of the deploy.
+pub fn first_minutes() -> Scenario {
+    with_times("first-minutes", ["14:13:10", "14:13:15", "14:13:20", "14:13:30"])
+}
+
+fn with_times(file: &str, [apiservers, report, deletion, end]: [&str; 4]) -> Scenario {
     let (name, text) = BUILT_IN[0];
+    let step = |from, to| [from, to].map(|at: &str| format!("at = \"{at}\"\nactor"));
     let replacements = [
-        ("starts = 2017-10-27T14:07:00", "starts = 2017-10-27T14:09:00"),
-        ("at = \"14:18:00\"\nactor", "at = \"14:12:30\"\nactor"),
-        ("at = \"14:26:00\"\nactor", "at = \"14:13:00\"\nactor"),
-        ("within = \"36m\"", "within = \"2m\""),
-        ("at = \"14:37:00\"\nactor", "at = \"14:16:00\"\nactor"),
-        ("at = \"15:27:00\"\nactor", "at = \"14:19:30\"\nactor"),
-        ("at = \"15:31:00\"\nactor", "at = \"14:20:00\"\nactor"),
-        ("ends = 2017-10-27T15:35:00", "ends = 2017-10-27T14:21:00"),
+        ["14:07:00", "14:09:00"].map(|at| format!("starts = 2017-10-27T{at}")),
+        step("14:18:00", "14:12:30"),
+        step("14:26:00", "14:13:00"),
+        ["36m", "2m"].map(|time| format!("within = \"{time}\"")),
+        step("14:37:00", apiservers),
+        step("15:27:00", report),
+        step("15:31:00", deletion),
+        ["15:35:00", end].map(|at| format!("ends = 2017-10-27T{at}")),
     ];
-    let text = replacements.iter().fold(text.to_owned(), |text, (from, to)| {
+    let file = format!("{file}.toml");
+    let text = replacements.iter().fold(text.to_owned(), |text, [from, to]| {
         assert_eq!(text.matches(from).count(), 1, "{from}");
         text.replace(from, to)
     });
-    let scenario = Scenario::parse(name, "short-incident.toml", &text);
-    let found_by = save(&text).display().to_string();
+    let scenario = Scenario::parse(name, &file, &text);
+    let found_by = save(&file, &text).display().to_string();
     Scenario { found_by, ..scenario.expect("the shorter file is valid") }
 }
 
 /// Saves the scenario, so that the replay command of a failed test works. Other tests save the same
 /// file at the same time, so it is written under another name first.
-fn save(text: &str) -> PathBuf {
+fn save(file: &str, text: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let (path, name) =
-        (folder.join("short-incident.toml"), format!("{:?}", std::thread::current().id()));
+    let (path, name) = (folder.join(file), format!("{:?}", std::thread::current().id()));
     let unfinished = folder.join(format!("short-incident-{}-{name}", std::process::id()));
     std::fs::write(&unfinished, text)
         .and_then(|()| std::fs::rename(&unfinished, &path))

@@ -64,12 +64,13 @@ impl Table {
         let numbers: BTreeMap<&str, usize> =
             journeys.iter().enumerate().map(|(n, journey)| (journey.name.as_str(), n)).collect();
         let mut counts: BTreeMap<i64, Vec<(u64, u64)>> = BTreeMap::new();
-        for sample in samples {
-            let Some(journey) = numbers.get(&*sample.journey) else { continue };
-            let start = (sample.at / WIDTH as f64).floor() as i64 * WIDTH;
-            let row = counts.entry(start).or_insert_with(|| vec![(0, 0); journeys.len()]);
-            row[*journey].0 += 1;
-            row[*journey].1 += u64::from(sample.ok);
+        let start = |sample: &Sample| (sample.at / WIDTH as f64).floor() as i64 * WIDTH;
+        for group in samples.chunk_by(|a, b| a.journey == b.journey && start(a) == start(b)) {
+            let Some(journey) = numbers.get(&*group[0].journey) else { continue };
+            let row =
+                counts.entry(start(&group[0])).or_insert_with(|| vec![(0, 0); journeys.len()]);
+            row[*journey].0 += group.len() as u64;
+            row[*journey].1 += group.iter().filter(|sample| sample.ok).count() as u64;
         }
         let column = |n: usize| {
             let bucket = |(start, row): (&i64, &Vec<(u64, u64)>)| Bucket {

@@ -48,14 +48,15 @@ pub fn request() -> Request {
 /// 15:31.
 pub fn outcome(request: &Request) -> Outcome {
     let mut samples = Vec::new();
-    for second in -300..5700 {
-        for journey in &request.scenario.workload.journeys {
-            let name = journey.name.as_str();
-            let partial = name == "current-payment" && (1..4864).contains(&second);
-            let total = name != "card-payment" && (3785..4864).contains(&second);
-            let slow = name == "card-payment" && second % 50 == 0 && (0..4860).contains(&second);
+    for journey in &request.scenario.workload.journeys {
+        let name: Arc<str> = journey.name.as_str().into();
+        let (is_current, is_card) = (&*name == "current-payment", &*name == "card-payment");
+        for second in -300..5700 {
+            let partial = is_current && (1..4864).contains(&second);
+            let total = !is_card && (3785..4864).contains(&second);
+            let slow = is_card && second % 50 == 0 && (0..4860).contains(&second);
             let ok = !(partial || total || slow);
-            samples.push(Sample { journey: Arc::from(name), at: f64::from(second), ok });
+            samples.push(Sample { journey: name.clone(), at: f64::from(second), ok });
         }
     }
     let entry = |at: f64, actor: &str, kind: &str, text: &str, because: &[&str]| TimelineEntry {
