@@ -21,13 +21,15 @@ use mini_apiserver::rest_client::{Client, Identity};
 use mini_apiserver::{Version, apiserver};
 use mini_etcd::client::Generation;
 use mini_etcd::{Profile, server};
-use serde_json::json;
+use serde_json::{Value, json};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const CONNECTIONS: usize = 16;
 const OBJECTS: usize = 4_000;
 const WATCHERS: usize = 100;
 const CHANGES: usize = 1_000;
+/// The number of measurements of each release. The releases take turns.
+const ROUNDS: usize = 9;
 
 /// The results for one release.
 struct Rates {
@@ -81,20 +83,27 @@ async fn rate(count: usize, request: impl AsyncFn(usize)) -> f64 {
     count as f64 / start.elapsed().as_secs_f64()
 }
 
-/// Counts the events of a watch, and adds one to `open` when it has begun.
+/// Counts the events of a watch, and adds one to `open` when it has begun. The server closes a watch
+/// that falls behind; as a real client, this one continues after its last event.
 async fn count_events(env: &Env, address: SocketAddr, open: &AtomicUsize, seen: &AtomicUsize) {
     let pool = Pool::new(env, 0, Duration::ZERO, Order::LastReleased);
-    let mut connection = pool.connect(address).await.expect("it listens");
-    let request = Request::get(format!("{MAPS}?watch=true&labelSelector=bench"));
-    let request = request.body(Full::<Bytes>::default()).expect("a request");
-    let response = connection.sender.send_request(request).await.expect("a watch");
-    open.fetch_add(1, Ordering::Relaxed);
-    let mut body = response.into_body();
+    let mut version = String::new();
     loop {
-        let frame = body.frame().await.expect("the watch goes on").expect("a frame");
-        if let Some(data) = frame.data_ref() {
-            let events = data.iter().filter(|byte| **byte == b'\n').count();
-            seen.fetch_add(events, Ordering::Relaxed);
+        let mut connection = pool.connect(address).await.expect("it listens");
+        let uri = format!("{MAPS}?watch=true&labelSelector=bench&resourceVersion={version}");
+        let request = Request::get(uri).body(Full::<Bytes>::default()).expect("a request");
+        let response = connection.sender.send_request(request).await.expect("a watch");
+        open.fetch_add(1, Ordering::Relaxed);
+        let (mut body, mut chunks) = (response.into_body(), Vec::new());
+        while let Some(frame) = body.frame().await {
+            let data = frame.expect("a frame").into_data().unwrap_or_default();
+            seen.fetch_add(data.iter().filter(|byte| **byte == b'\n').count(), Ordering::Relaxed);
+            chunks.push(data);
+        }
+        if let Some(line) = String::from_utf8_lossy(&chunks.concat()).lines().last() {
+            let event: Value = serde_json::from_str(line).expect("an event");
+            let last = event["object"]["metadata"]["resourceVersion"].as_str();
+            version = last.unwrap_or_else(|| panic!("the watch has failed: {line}")).to_owned();
         }
     }
 }
@@ -140,6 +149,7 @@ fn measure(version: Version) -> Rates {
         };
         rate(CHANGES, change).await;
         while seen.load(Ordering::Relaxed) < WATCHERS * CHANGES {
+            assert_eq!(tasks.len(), WATCHERS, "a watcher has failed");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         let events = (WATCHERS * CHANGES) as f64 / begin.elapsed().as_secs_f64();
@@ -147,8 +157,17 @@ fn measure(version: Version) -> Rates {
     })
 }
 
+fn median<T: Copy + PartialOrd>(mut values: [T; ROUNDS]) -> T {
+    values.sort_by(|a, b| a.partial_cmp(b).expect("numbers"));
+    values[ROUNDS / 2]
+}
+
 fn main() -> ExitCode {
-    let [old, new] = [Version::V1_7, Version::V1_35].map(measure);
+    let rounds = [(); ROUNDS].map(|()| [Version::V1_7, Version::V1_35].map(measure));
+    let [old, new] = [0, 1].map(|release| Rates {
+        ready: median(rounds.each_ref().map(|round| round[release].ready)),
+        rates: [0, 1, 2].map(|n| median(rounds.each_ref().map(|round| round[release].rates[n]))),
+    });
     println!("{:<14} {:>10} {:>10} {:>7}", "", "1.7", "1.35", "ratio");
     let milliseconds = |rates: &Rates| rates.ready.as_secs_f64() * 1000.0;
     println!("{:<14} {:>10.0} {:>10.0}", "ready, ms", milliseconds(&old), milliseconds(&new));

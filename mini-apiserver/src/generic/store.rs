@@ -10,6 +10,7 @@ use harness_env::tasks::Executor;
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::request_op::Request;
 use pb::response_op::Response;
+use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::Value;
 
 use super::cache::Cache;
@@ -72,18 +73,37 @@ impl Stored {
     /// `apiVersion`, which depend on the request.
     pub fn fields(&self) -> &Bytes {
         self.fields.get_or_init(|| {
-            let Value::Object(fields) = &self.value else { return Bytes::new() };
-            let mut text = Vec::new();
-            for (name, value) in fields.iter().filter(|(name, _)| *name != "apiVersion") {
-                if !text.is_empty() {
-                    text.push(b',');
-                }
-                serde_json::to_writer(&mut text, name).expect("a string always encodes");
-                text.push(b':');
-                serde_json::to_writer(&mut text, value).expect("a value always encodes");
-            }
-            text.into()
+            let text = Without { object: &self.value, path: &["apiVersion"] }.encode();
+            Bytes::copy_from_slice(&text[1..text.len() - 1])
         })
+    }
+}
+
+/// An object without the field at `path`. It is encoded without a copy.
+struct Without<'a> {
+    object: &'a Value,
+    path: &'a [&'a str],
+}
+
+impl Without<'_> {
+    fn encode(&self) -> Vec<u8> {
+        let mut text = Vec::with_capacity(1024);
+        serde_json::to_writer(&mut text, self).expect("a value always encodes");
+        text
+    }
+}
+
+impl Serialize for Without<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        for (name, object) in self.object.as_object().into_iter().flatten() {
+            match self.path.split_first().filter(|(first, _)| *first == name) {
+                Some((_, [])) => {}
+                Some((_, path)) => map.serialize_entry(name, &Without { object, path })?,
+                None => map.serialize_entry(name, object)?,
+            }
+        }
+        map.end()
     }
 }
 
@@ -226,12 +246,9 @@ impl Store {
         expected: i64,
         guard: Option<Guard>,
     ) -> Result<Written, Status> {
-        let mut stored = value.clone();
-        if let Some(meta) = stored["metadata"].as_object_mut() {
-            meta.remove("resourceVersion");
-        }
         let key = Bytes::copy_from_slice(key.as_bytes());
-        let value = Bytes::from(stored.to_string());
+        let stored = Without { object: value, path: &["metadata", "resourceVersion"] }.encode();
+        let value = Bytes::from(stored);
         let put = pb::PutRequest { key: key.clone(), value, ..Default::default() };
         self.write(key, Request::RequestPut(put), expected, guard).await
     }
