@@ -38,7 +38,7 @@ pub use status::{Cause, Status};
 
 /// The letters and digits of generated names: no vowels, so that no words result (apimachinery
 /// `pkg/util/rand`).
-pub const NAME_LETTERS: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
+const NAME_LETTERS: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
 
 /// Returns the items of a list; none for any other value.
 fn items(list: &serde_json::Value) -> impl DoubleEndedIterator<Item = &serde_json::Value> {

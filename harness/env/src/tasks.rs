@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::{Arc, Weak};
 
+use futures_util::FutureExt;
 use tokio::task::AbortHandle;
 
 use crate::env::Env;
@@ -134,10 +135,8 @@ where
 {
     fn execute(&self, future: F) {
         if let Some(running) = self.running.upgrade() {
-            let task = async move {
-                future.await;
-            };
-            spawn(&self.env, &running, Box::pin(task));
+            // An async block would contain the future twice.
+            spawn(&self.env, &running, Box::pin(future.map(drop)));
         }
     }
 }

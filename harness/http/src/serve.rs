@@ -2,14 +2,24 @@
 
 use std::convert::Infallible;
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
-use harness_env::{Listener, Tasks};
+use bytes::Bytes;
+use futures_util::FutureExt;
+use harness_env::host::BoxFuture;
+use harness_env::{Listener, Stream, Tasks};
 use http::{Request, Response};
+use http_body_util::BodyExt;
+use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+
+type BoxError = Box<dyn Error + Send + Sync>;
+type Answer = BoxFuture<'static, Result<Response<UnsyncBoxBody<Bytes, BoxError>>, BoxError>>;
+type Service = Arc<dyn Fn(Request<Incoming>) -> Answer + Send + Sync>;
 
 /// Pause after a failed `accept`: without free descriptors it would fail again at once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -35,24 +45,20 @@ impl Default for Limits {
 /// its connection, the future that `service` returned for its request is dropped.
 pub async fn serve<S, F, B>(tasks: &Tasks, listener: Box<dyn Listener>, service: S)
 where
-    S: Fn(Request<Incoming>) -> F + Clone + Send + 'static,
+    S: Fn(Request<Incoming>) -> F + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
-    B: Body<Data: Send, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
-    let service = move |request| {
-        let response = service(request);
-        async move { Ok::<_, Infallible>(response.await) }
-    };
-    try_serve(tasks, listener, service).await;
+    try_serve(tasks, listener, move |request| service(request).map(Ok::<_, Infallible>)).await;
 }
 
 /// As [`serve`]. If `service` returns an error, its connection closes without a response.
 pub async fn try_serve<S, F, B, E>(tasks: &Tasks, listener: Box<dyn Listener>, service: S)
 where
-    S: Fn(Request<Incoming>) -> F + Clone + Send + 'static,
+    S: Fn(Request<Incoming>) -> F + Send + Sync + 'static,
     F: Future<Output = Result<Response<B>, E>> + Send + 'static,
-    B: Body<Data: Send, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
-    E: Into<Box<dyn Error + Send + Sync>> + 'static,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+    E: Into<BoxError> + 'static,
 {
     serve_within(tasks, listener, Limits::default(), service).await;
 }
@@ -64,11 +70,15 @@ pub async fn serve_within<S, F, B, E>(
     limits: Limits,
     service: S,
 ) where
-    S: Fn(Request<Incoming>) -> F + Clone + Send + 'static,
+    S: Fn(Request<Incoming>) -> F + Send + Sync + 'static,
     F: Future<Output = Result<Response<B>, E>> + Send + 'static,
-    B: Body<Data: Send, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
-    E: Into<Box<dyn Error + Send + Sync>> + 'static,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+    E: Into<BoxError> + 'static,
 {
+    let service: Service = Arc::new(move |request| {
+        let boxed = |body: B| body.map_err(Into::into).boxed_unsync();
+        Box::pin(service(request).map(move |result| Ok(result.map_err(Into::into)?.map(boxed))))
+    });
     loop {
         let stream = match listener.accept().await {
             Ok(stream) => stream,
@@ -78,25 +88,26 @@ pub async fn serve_within<S, F, B, E>(
                 continue;
             }
         };
-        let service = service.clone();
-        tasks.spawn(async move {
-            let connection = http1::Builder::new()
-                .timer(TokioTimer::new())
-                .header_read_timeout(limits.idle_time)
-                .max_buf_size(limits.buffer)
-                .auto_date_header(false)
-                .serve_connection(TokioIo::new(stream), service_fn(service));
-            // The client sees the connection end too.
-            let _ = connection.await;
-        });
+        serve_connection(tasks, stream, limits, service.clone());
     }
+}
+
+/// Not generic, so that all programs share one compiled server.
+fn serve_connection(tasks: &Tasks, stream: Box<dyn Stream>, limits: Limits, service: Service) {
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(limits.idle_time)
+        .max_buf_size(limits.buffer)
+        .auto_date_header(false)
+        .serve_connection(TokioIo::new(stream), service_fn(move |request| service(request)));
+    // After an error, the client sees the connection end too.
+    tasks.spawn(connection.map(drop));
 }
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use harness_env::real::Machine;
-    use http_body_util::{BodyExt, Full};
+    use http_body_util::Full;
 
     use super::*;
     use crate::{Order, Pool};

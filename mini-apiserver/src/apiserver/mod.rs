@@ -67,7 +67,10 @@ async fn serve_requests(
     listener: Box<dyn Listener>,
 ) -> Result<(), Error> {
     if config.version == Version::V1_35 {
+        #[cfg(feature = "current")]
         return crate::generic::serve(env, config, listener).await;
+        #[cfg(not(feature = "current"))]
+        return Err(Error::NotBuilt);
     }
     let tasks = env.tasks();
     let etcd = |kind: Kind| -> Arc<dyn Etcd> {

@@ -1,9 +1,9 @@
 //! Creates pods from a template.
 
-use apimachinery::NAME_LETTERS;
 use harness_env::Rng;
 use serde_json::{Map, Value, json};
 
+use crate::registry::names::random_suffix;
 use crate::rest_client::accessors;
 
 /// The label that identifies the template of a pod.
@@ -61,8 +61,7 @@ fn is_blank(value: &Value) -> bool {
 /// (`generateName`). Here the controller does it, because it must know the name for its
 /// expectations.
 pub(super) fn name(prefix: &str, rng: &mut Rng) -> String {
-    let suffix = (0..5).map(|_| char::from(*rng.pick(NAME_LETTERS).expect("not empty")));
-    format!("{prefix}-{}", suffix.collect::<String>())
+    format!("{prefix}-{}", random_suffix(rng))
 }
 
 /// Returns the pod `name` of `owner`, which has the kind `kind`. Without a `node`, the scheduler

@@ -240,10 +240,7 @@ impl Elector {
             return Ok(false);
         };
         self.kind.write(&mut object, &record);
-        debug_assert!(
-            !accessors::resource_version(&object).is_empty(),
-            "updates must be conditional"
-        );
+        assert!(!accessors::resource_version(&object).is_empty(), "updates must be conditional");
         let updated = self.client.update(&path, &object).await?;
         self.observed = Some((record, now));
         self.renewed = Some(updated).filter(|_| self.kind == LeaderLock::Leases);

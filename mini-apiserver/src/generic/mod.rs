@@ -68,8 +68,7 @@ pub async fn serve(env: Env, config: Config, listener: Box<dyn Listener>) -> Res
     let limits = Limits { buffer: respond::CHUNK, idle_time: config.idle_time };
     harness_http::serve_within(&tasks, listener, limits, move |request| {
         let server = server.clone();
-        // A connection keeps the space of this future for as long as it is open.
-        Box::pin(async move { Ok::<_, Infallible>(server.respond(request).await) })
+        async move { Ok::<_, Infallible>(server.respond(request).await) }
     })
     .await;
     Ok(())

@@ -1,7 +1,7 @@
 //! Completes new and changed objects, and rejects forbidden changes.
 
 pub use apimachinery::prepare::Part;
-use apimachinery::{Cause, NAME_LETTERS, Status, prepare, validate};
+use apimachinery::{Cause, Status, prepare, validate};
 use serde_json::{Value, json};
 
 use super::request::Target;
@@ -120,9 +120,7 @@ pub fn prepare_update(
 
 /// Returns the five characters that complete a generated name (apimachinery `rand.String`).
 pub fn random_suffix(server: &Server) -> String {
-    server.random(|rng| {
-        (0..5).filter_map(|_| rng.pick(NAME_LETTERS).copied()).map(char::from).collect()
-    })
+    server.random(crate::registry::names::random_suffix)
 }
 
 /// Returns a random uid (UUID version 4).

@@ -1,10 +1,16 @@
 //! Generates names and uids. Each uses its own random stream.
 
-use apimachinery::NAME_LETTERS;
 use harness_env::{Env, Rng};
 
 const SUFFIX_LEN: usize = 5;
 const NAME_MAX: usize = 63;
+
+/// Returns the random end of a generated name. It has no vowels, so that no words result
+/// (apimachinery `pkg/util/rand`).
+pub fn random_suffix(rng: &mut Rng) -> String {
+    let letters = (0..SUFFIX_LEN).filter_map(|_| rng.pick(b"bcdfghjklmnpqrstvwxz2456789").copied());
+    letters.map(char::from).collect()
+}
 
 /// Generates names and uids.
 pub struct Names {
@@ -23,10 +29,8 @@ impl Names {
 
     /// Returns a name that begins with `base`.
     pub fn generate(&mut self, base: &str) -> String {
-        let mut name: String = base.chars().take(NAME_MAX - SUFFIX_LEN).collect();
-        let letters = (0..SUFFIX_LEN).filter_map(|_| self.suffixes.pick(NAME_LETTERS).copied());
-        name.extend(letters.map(char::from));
-        name
+        let name: String = base.chars().take(NAME_MAX - SUFFIX_LEN).collect();
+        name + &random_suffix(&mut self.suffixes)
     }
 
     /// Returns a random uid (a UUID of version 4).

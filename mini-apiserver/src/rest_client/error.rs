@@ -105,7 +105,7 @@ impl Error {
 ///
 /// # Errors
 /// Every other error.
-pub(crate) fn ignore_not_found<T>(result: Result<T, Error>) -> Result<(), Error> {
+pub fn ignore_not_found<T>(result: Result<T, Error>) -> Result<(), Error> {
     match result {
         Err(error) if !error.is_not_found() => Err(error),
         _ => Ok(()),

@@ -25,5 +25,5 @@ mod tests;
 
 pub use client::{Client, Identity};
 pub use error::Error;
-pub(crate) use error::ignore_not_found;
+pub use error::ignore_not_found;
 pub use watch::{EventType, WatchStream};

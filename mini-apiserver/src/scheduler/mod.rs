@@ -6,6 +6,7 @@
 //! the pod is bound. A pod that fits no node, or whose binding failed, is retried after 1 s,
 //! doubled up to a minute.
 
+pub(crate) mod affinity;
 mod select_node;
 
 use std::collections::BTreeMap;

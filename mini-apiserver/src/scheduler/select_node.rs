@@ -12,8 +12,8 @@ use std::sync::Arc;
 use harness_env::Rng;
 use serde_json::Value;
 
+use super::affinity;
 use crate::rest_client::accessors;
-use crate::workloads::affinity;
 
 const ZONE_LABEL: &str = "failure-domain.beta.kubernetes.io/zone";
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use apimachinery::NAME_LETTERS;
 use harness_env::{Env, Lock, Rng, Tasks};
 use serde_json::Value;
 
@@ -11,6 +10,7 @@ use super::events::Recorder;
 use crate::controllers::expectations::Expectations;
 use crate::controllers::queue::Queue;
 use crate::election::format_time;
+use crate::registry::names::random_suffix;
 use crate::rest_client::informer::{Change, Informer};
 use crate::rest_client::throttle::Throttle;
 use crate::rest_client::{Client, Error, accessors};
@@ -115,9 +115,7 @@ impl Context {
 
     /// Returns `prefix` with five random characters, as the server generates names.
     pub(super) fn random_name(&self, prefix: &str) -> String {
-        let mut names = self.names.lock();
-        let letters = (0..5).filter_map(|_| names.pick(NAME_LETTERS).copied()).map(char::from);
-        prefix.chars().chain(letters).collect()
+        prefix.to_owned() + &random_suffix(&mut self.names.lock())
     }
 
     /// Starts `workers` that call `sync` with the keys of a queue. If `sync` returns a delay, the

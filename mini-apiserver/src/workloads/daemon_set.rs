@@ -9,10 +9,11 @@ use serde_json::{Value, json};
 use super::context::{Context, enqueue, enqueue_owner};
 use super::pods::{self, Owner};
 use super::revisions::{DAEMON_SET_HASH as HASH, Revisions};
-use super::{affinity, template};
+use super::template;
 use crate::controllers::queue::Queue;
 use crate::rest_client::informer::Change;
 use crate::rest_client::{Error, accessors};
+use crate::scheduler::affinity;
 
 /// `--concurrent-daemonset-syncs`.
 const WORKERS: usize = 2;

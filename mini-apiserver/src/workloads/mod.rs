@@ -3,7 +3,6 @@
 //! Each controller compares the wanted state of an object with what its informers show, and sends
 //! requests until both are equal. [`pods`] and the `plan` functions decide what to do without I/O.
 
-pub(crate) mod affinity;
 mod context;
 mod cron_job;
 mod daemon_set;

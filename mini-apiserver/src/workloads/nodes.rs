@@ -11,11 +11,11 @@ use harness_env::Lock;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::affinity;
 use super::context::{Context, enqueue, path};
 use super::pods::seconds;
 use crate::controllers::queue::Queue;
 use crate::rest_client::{Error, accessors};
+use crate::scheduler::affinity;
 
 /// `--node-monitor-period` and `--node-monitor-grace-period`.
 const PERIOD: Duration = Duration::from_secs(5);

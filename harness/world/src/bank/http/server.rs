@@ -33,7 +33,7 @@ pub async fn listen(env: &Env, port: u16) -> Result<Box<dyn Listener>, String> {
 /// dropped.
 pub async fn serve<H, A>(tasks: &Tasks, listener: Box<dyn Listener>, answer: H)
 where
-    H: Fn(IncomingRequest) -> A + Clone + Send + 'static,
+    H: Fn(IncomingRequest) -> A + Clone + Send + Sync + 'static,
     A: Future<Output = Answer> + Send + 'static,
 {
     harness_http::serve(tasks, listener, move |request| respond(request, answer.clone())).await;
