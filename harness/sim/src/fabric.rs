@@ -9,12 +9,13 @@
 //! A packet under a [`Hold`](crate::Fault::Hold) is already on the link: it continues when the hold
 //! ends. Its sender gives up after the same time.
 
-use std::collections::btree_map::Entry;
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use harness_env::rng;
+use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 use turmoil_net::{Packet, TcpSegment, Transport};
 
@@ -38,6 +39,8 @@ pub(crate) enum NetworkEvent {
     GiveUp(FlowKey, u64),
     /// An idle connection checks its other end.
     Probe(Probe),
+    /// The kernels remove connections that programs closed long ago.
+    Expire,
 }
 
 /// The result for a packet, and the faults that affected it.
@@ -50,7 +53,8 @@ pub(crate) enum Delivery {
 pub(crate) struct Fabric {
     seed: u64,
     queue: Queue<NetworkEvent>,
-    flows: BTreeMap<FlowKey, Flow>,
+    /// Each packet needs two lookups. Where the order matters, use [`waiting_flows`].
+    flows: FxHashMap<FlowKey, Flow>,
     /// The number of flows at which finished flows are removed.
     sweep_at: usize,
     /// The instant at which each link with limited bandwidth becomes free.
@@ -66,7 +70,7 @@ impl Fabric {
         Fabric {
             seed: rng::derive(seed, "fabric"),
             queue: Queue::new(),
-            flows: BTreeMap::new(),
+            flows: FxHashMap::default(),
             sweep_at: 1024,
             busy: BTreeMap::new(),
             timed_out: BTreeSet::new(),
@@ -219,29 +223,22 @@ impl Fabric {
     /// Schedules a retry at the next retransmission timeout for every waiting flow whose path is no
     /// longer blocked.
     pub fn retry_unblocked(&mut self, now: Instant, topology: &impl Topology) {
-        let mut retries = Vec::new();
-        for (key, flow) in &self.flows {
-            if let Some(waiting) = &flow.waiting
-                && waiting.held_by.is_none()
+        for (key, flow, waiting) in waiting_flows(&self.flows) {
+            if waiting.held_by.is_none()
                 && !self.dropped.contains_key(key)
                 && let Path::Open(..) | Path::Held(_) =
                     topology.path(flow.from, flow.to, key.dst().ip())
             {
                 let at = next_retransmission(waiting.since, now, waiting.handshake);
-                retries.push((at, NetworkEvent::Retry(*key, waiting.generation)));
+                self.queue.push(at, NetworkEvent::Retry(*key, waiting.generation));
             }
-        }
-        for (at, due) in retries {
-            self.queue.push(at, due);
         }
     }
 
     /// Lets the packets of a hold continue, because the hold has ended.
     pub fn release(&mut self, now: Instant, hold: FaultId) {
-        for (key, flow) in &self.flows {
-            if let Some(waiting) = &flow.waiting
-                && waiting.held_by == Some(hold)
-            {
+        for (key, _, waiting) in waiting_flows(&self.flows) {
+            if waiting.held_by == Some(hold) {
                 self.queue.push(now, NetworkEvent::Retry(*key, waiting.generation));
             }
         }
@@ -338,9 +335,9 @@ impl Fabric {
         let key = key_of(packet, segment).reversed();
         match self.flows.get_mut(&key) {
             Some(flow) if !flow.has_ended && segment.flags.ack => {
-                let edge = segment.ack.wrapping_add(u32::from(segment.window));
-                let before = flow.edge.replace(edge);
-                before.is_none_or(|before| flow.end.wrapping_sub(before) as i32 >= 0)
+                let may_send = flow.edge.is_none() || flow.has_filled_window();
+                flow.edge = Some(segment.ack.wrapping_add(u32::from(segment.window)));
+                may_send
             }
             _ => true,
         }
@@ -363,6 +360,11 @@ impl Fabric {
     pub fn has_unacknowledged_data(&self, local: SocketAddr, peer: SocketAddr) -> bool {
         let flow = self.flows.get(&FlowKey::new(local, peer));
         flow.is_some_and(|flow| flow.waiting.is_some())
+    }
+
+    /// Returns whether one side has sent all that its peer accepts. Its kernel may have more.
+    pub fn has_filled_window(&self, local: SocketAddr, peer: SocketAddr) -> bool {
+        self.flows.get(&FlowKey::new(local, peer)).is_some_and(Flow::has_filled_window)
     }
 
     /// Records that this connection ends by a timeout.
@@ -399,6 +401,14 @@ impl Fabric {
             self.sweep_at = (self.flows.len() * 2).max(1024);
         }
     }
+}
+
+/// Returns the flows that have waiting packets, ordered by their addresses.
+fn waiting_flows(flows: &FxHashMap<FlowKey, Flow>) -> Vec<(&FlowKey, &Flow, &Waiting)> {
+    let waiting = flows.iter().filter_map(|(key, flow)| Some((key, flow, flow.waiting.as_ref()?)));
+    let mut waiting: Vec<_> = waiting.collect();
+    waiting.sort_unstable_by_key(|(key, ..)| **key);
+    waiting
 }
 
 /// Returns how long a side waits for the response to a segment: the sender, or the receiver if the

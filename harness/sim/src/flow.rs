@@ -15,7 +15,7 @@ use crate::link::Link;
 use crate::retransmission::retransmissions;
 
 /// The source and the destination of a flow, packed into 96 bits for a fast comparison.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct FlowKey(u128);
 
 impl FlowKey {
@@ -78,6 +78,11 @@ impl Flow {
             (self.has_ended, self.edge, self.sent_before) = (false, None, self.sent);
         }
         self.has_ended |= flags.fin || flags.rst;
+    }
+
+    /// Returns whether the receiver accepts no further byte.
+    pub fn has_filled_window(&self) -> bool {
+        self.edge.is_some_and(|edge| self.end.wrapping_sub(edge) as i32 >= 0)
     }
 
     /// Returns the arrival time of a packet that is sent now.

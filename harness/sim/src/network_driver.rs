@@ -19,9 +19,9 @@ use crate::net::{
     with_net,
 };
 use crate::packet_digest::PacketDigest;
-use crate::process_task;
 use crate::record::{StepDescription, StepTime};
 use crate::state::{State, with_state};
+use crate::{orphan, process_task};
 
 /// The number of times that the driver waits for busy tasks before it collects packets anyway.
 /// Otherwise a program that never sleeps could stop the network.
@@ -207,6 +207,7 @@ fn handle_due(now: Instant, event: NetworkEvent) {
             });
         }
         NetworkEvent::Probe(probe) => probe.send(now),
+        NetworkEvent::Expire => orphan::expire(),
         NetworkEvent::GiveUp(flow, generation) => {
             let resets = with_state(|state| state.fabric.give_up(flow, generation));
             for (peer, local) in resets.unwrap_or_default() {

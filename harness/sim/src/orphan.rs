@@ -1,17 +1,18 @@
-//! Releases ports that closed connections still occupy.
+//! Removes connections that programs have closed from their kernels.
 //!
-//! After a program closes a connection or dies, the kernel keeps the connection until the peer
-//! acknowledges the FIN. On Linux a listener with `SO_REUSEADDR` (the default of Go and tokio) can
-//! use the port anyway, but `turmoil-net` does not have this option. Such connections are therefore
-//! removed from the kernel when a program wants to listen on their port. Their packets stay in the
-//! fabric and arrive when the path is open.
+//! After a program closes a connection or dies, `turmoil-net` keeps the connection until the peer has
+//! closed it too, possibly forever. Linux removes such an orphan after a timeout, and a listener with
+//! `SO_REUSEADDR` (the default of Go and tokio) can use its port before. This module removes orphans
+//! in both cases. Their packets stay in the fabric and arrive when the path is open.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use turmoil_net::{HostId, NetstatEntry, NetstatState};
+use tokio::time::Instant;
+use turmoil_net::{HostId, NetstatState};
 
+use crate::fabric::NetworkEvent;
 use crate::net::{forget_connection, wake_driver};
 use crate::process::{ProcessId, ProcessState};
 use crate::socket::Socket;
@@ -19,39 +20,59 @@ use crate::state::{State, with_state};
 
 /// The shortest sleep. The driver collects all packets before virtual time advances.
 const INSTANT: Duration = Duration::from_nanos(1);
+/// An orphan ends after one to two of these intervals. Linux waits 60 s for the FIN of the peer
+/// (`tcp_fin_timeout`), and about 100 s for an acknowledgement (`tcp_orphan_retries`).
+const EXPIRY_SECONDS: u64 = 60;
 
 /// Removes connections without a process from the port of `addr`.
-pub(crate) async fn release_port(process: ProcessId, host: HostId, addr: SocketAddr) {
+pub(crate) async fn release_port(process: ProcessId, addr: SocketAddr) {
     // Let the driver collect the FIN of a process that was killed at this instant. This can already
     // end the last connection.
     await_driver().await;
-    let Some(ip) = with_state(|state| state.process(process).map(|process| process.ip)).flatten()
-    else {
-        return;
-    };
-    let is_on_port = |entry: &NetstatEntry| {
-        let local = entry.local;
+    let orphans = with_state(|state| Some(orphans_of(state, state.process(process)?.machine)));
+    let mut orphans = orphans.flatten().unwrap_or_default();
+    orphans.retain(|(local, _)| {
         local.port() == addr.port() && (addr.ip().is_unspecified() || local.ip() == addr.ip())
-    };
-    let is_closing = |entry: &NetstatEntry| {
-        use NetstatState::{Closing, FinWait1, FinWait2, LastAck};
-        matches!(entry.state, Some(FinWait1 | FinWait2 | LastAck | Closing))
-    };
-    let entries = turmoil_net::netstat(ip).entries;
-    let live = with_state(|state| live_connections(state, process, host)).unwrap_or_default();
-    let mut any = false;
-    for entry in entries.iter().filter(|entry| is_on_port(entry) && is_closing(entry)) {
-        let Some(peer) = entry.peer else { continue };
-        let connection = (entry.local, peer);
-        if !live.contains(&connection) {
-            with_state(|state| state.orphans.insert(connection));
-            forget_connection(peer, entry.local);
-            any = true;
-        }
-    }
-    if any {
+    });
+    if !orphans.is_empty() {
+        orphans.into_iter().for_each(remove);
         await_driver().await;
     }
+}
+
+/// Schedules [`expire`] unless it is scheduled. It runs at fixed times, so that the end of an orphan
+/// does not depend on other connections.
+pub(crate) fn schedule_expiry(state: &mut State) {
+    if state.expiring.is_none() {
+        state.expiring = Some(Vec::new());
+        let now = state.now();
+        let next = Duration::from_secs((now.as_secs() + 1).next_multiple_of(EXPIRY_SECONDS));
+        state.fabric.schedule((Instant::now() + (next - now), NetworkEvent::Expire));
+    }
+}
+
+/// Removes the orphans that already existed at the last call.
+pub(crate) fn expire() {
+    let expired = with_state(|state| {
+        let earlier = state.expiring.take().unwrap_or_default();
+        let (expired, recent): (Vec<_>, Vec<_>) = (0..state.machines.len())
+            .flat_map(|machine| orphans_of(state, machine))
+            // All data must have left the kernel, and the fabric shows that only between machines.
+            .filter(|(local, peer)| state.on_different_machines(local.ip(), peer.ip()))
+            .filter(|(local, peer)| !state.fabric.has_filled_window(*local, *peer))
+            .partition(|orphan| earlier.contains(orphan));
+        if !recent.is_empty() {
+            schedule_expiry(state);
+            state.expiring = Some(recent);
+        }
+        expired
+    });
+    expired.into_iter().flatten().for_each(remove);
+}
+
+fn remove((local, peer): (SocketAddr, SocketAddr)) {
+    with_state(|state| state.orphans.insert((local, peer)));
+    forget_connection(peer, local);
 }
 
 /// Returns after the driver has collected the packets of all kernels.
@@ -60,16 +81,17 @@ async fn await_driver() {
     tokio::time::sleep(INSTANT).await;
 }
 
-/// Returns the connections of all processes on the machine of `process`.
-fn live_connections(
-    state: &State,
-    process: ProcessId,
-    host: HostId,
-) -> Vec<(SocketAddr, SocketAddr)> {
-    let Some(machine) = state.process(process).map(|process| process.machine) else {
-        return Vec::new();
-    };
-    connections_of(state.processes.iter().filter(|process| process.machine == machine), host)
+/// Returns the closing connections (local, peer) of a machine that belong to no process.
+fn orphans_of(state: &State, machine: usize) -> Vec<(SocketAddr, SocketAddr)> {
+    use NetstatState::{Closing, FinWait1, FinWait2, LastAck};
+    let processes = state.processes.iter().filter(|process| process.machine == machine);
+    let live = connections_of(processes, state.machines[machine].net);
+    let entries = turmoil_net::netstat(state.machines[machine].ip).entries.into_iter();
+    entries
+        .filter(|entry| matches!(entry.state, Some(FinWait1 | FinWait2 | LastAck | Closing)))
+        .filter_map(|entry| Some((entry.local, entry.peer?)))
+        .filter(|connection| !live.contains(connection))
+        .collect()
 }
 
 /// Returns the connections (local, peer) of processes on a host.

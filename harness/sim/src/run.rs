@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Once};
 use std::time::Duration;
@@ -19,6 +20,7 @@ use crate::fault::FaultReport;
 use crate::machine::MachineSpec;
 use crate::network_driver::Driver;
 use crate::record::{Digest, Event, StateChange, Step};
+use crate::state::State;
 use crate::world::World;
 use crate::{foreign_task, net, process_task, state};
 
@@ -175,7 +177,13 @@ where
     F: Future<Output = T>,
 {
     install_panic_hook();
-    match std::thread::spawn(move || run_here(config, director)).join() {
+    let run = move || {
+        let mut result = None;
+        let ended =
+            run_here(config, Box::pin(async { result = Some(director(World::new()).await) }));
+        state::report(ended, result.expect("the director has returned"))
+    };
+    match std::thread::spawn(run).join() {
         Ok(report) => report,
         Err(panic) => resume_unwind(panic),
     }
@@ -217,10 +225,8 @@ pub fn run_many<T: Send>(
 static SECOND_SUBSCRIBER: LazyLock<tracing::Dispatch> =
     LazyLock::new(|| tracing::Dispatch::new(tracing_subscriber::registry().with(Recorder)));
 
-fn run_here<T, F>(config: Config, director: impl FnOnce(World) -> F) -> Report<T>
-where
-    F: Future<Output = T>,
-{
+/// Not generic, so that each test does not compile a runtime of its own.
+fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) -> (State, Duration) {
     entropy::arm(config.seed, config.epoch.0);
     if let Err(why) = entropy::self_check() {
         panic!("this thread is not deterministic: {why}");
@@ -240,15 +246,14 @@ where
         state::build(&config);
         #[expect(clippy::disallowed_methods, reason = "the driver belongs to no process")]
         let driver = tokio::spawn(Driver::new());
-        let result = tokio::select! {
+        tokio::select! {
             biased;
-            result = director(World::new()) => result,
+            () = director => {}
             () = tokio::time::sleep(HORIZON) => panic!(
                 "deadlock: the director waits, but no timer is due"
             ),
-        };
+        }
         driver.abort();
-        result
     };
     let result = catch_unwind(AssertUnwindSafe(|| foreign_task::block_on(&runtime, body)));
     // Keep this order also after a panic of the director: the network must outlive the tasks,
@@ -259,7 +264,7 @@ where
     net::forget_net();
     entropy::disarm();
     match result {
-        Ok(result) => state::report(ended, result),
+        Ok(()) => ended,
         Err(panic) => resume_unwind(panic),
     }
 }

@@ -26,7 +26,7 @@ use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
 use crate::foreign_task::poll_paused;
 use crate::keepalive;
 use crate::net::wake_driver;
-use crate::orphan::{connections_of, release_port};
+use crate::orphan::{connections_of, release_port, schedule_expiry};
 use crate::process::ProcessId;
 use crate::retransmission::{SYN_GIVE_UP, data_give_up};
 use crate::state::{State, with_state};
@@ -54,7 +54,7 @@ impl Slot {
     pub fn close(&self) {
         let socket = self.socket.lock().take();
         if let Some(socket) = socket {
-            if with_state(|_| ()).is_some() {
+            if with_state(schedule_expiry).is_some() {
                 turmoil_net::set_current(self.host);
                 drop(socket);
                 wake_driver();
@@ -160,7 +160,7 @@ pub(crate) async fn listen(process: ProcessId, addr: SocketAddr) -> io::Result<B
     let bind = || OnHost(host, Some(Box::pin(TcpListener::bind(addr))));
     let listener = match bind().await {
         Err(e) if e.kind() == io::ErrorKind::AddrInUse => {
-            release_port(process, host, addr).await;
+            release_port(process, addr).await;
             bind().await?
         }
         bound => bound?,

@@ -62,6 +62,8 @@ pub(crate) struct State {
     pub record: Record,
     /// Connections (local, peer) that were removed from a kernel before their end.
     pub orphans: BTreeSet<(SocketAddr, SocketAddr)>,
+    /// The closed connections that the next expiry removes. `None` if none is scheduled.
+    pub expiring: Option<Vec<(SocketAddr, SocketAddr)>>,
     /// The digest of the director's events.
     pub world_digest: Digest,
 }
@@ -214,6 +216,7 @@ pub(crate) fn build(config: &Config) {
             path_faults: Vec::new(),
             record: Record::new(config),
             orphans: BTreeSet::new(),
+            expiring: None,
             world_digest: Digest::default(),
         });
     });

@@ -1,4 +1,4 @@
-//! Tests of ports that are bound again while old connections still exist.
+//! Tests of connections that outlive their program, and of their ports.
 
 use std::time::Duration;
 
@@ -113,5 +113,24 @@ fn port_with_a_listener_is_in_use() {
             matches!(second.exited().await, Exit::Returned(Err(why)) if why.contains("in use"))
         );
         assert!(first.is_alive());
+    });
+}
+
+#[test]
+fn closed_connection_expires_although_its_peer_never_closes() {
+    run(machines(1, &["a", "b"]), |world| async move {
+        let server = world.start("b", "echo", echo);
+        let to = address(world, "b");
+        world.start("a", "idle", move |env| async move {
+            let _stream = env.connect(to).await.map_err(|e| e.to_string())?;
+            std::future::pending().await
+        });
+        let sockets = |machine| turmoil_net::netstat(world.ip(machine)).entries.len();
+        sleep(Duration::from_secs(59)).await;
+        world.kill(&server);
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!(["a", "b"].map(sockets), [1, 1]);
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!(["a", "b"].map(sockets), [1, 0]);
     });
 }
