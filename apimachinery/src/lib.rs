@@ -13,6 +13,7 @@ pub mod defaults;
 pub mod deletion;
 pub mod go;
 pub mod json_path;
+pub mod json_text;
 pub mod limits;
 pub mod openapi;
 pub mod patch;

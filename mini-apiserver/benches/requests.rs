@@ -15,9 +15,9 @@ use harness_env::Env;
 use harness_env::local::LocalNet;
 use harness_env::real::Machine;
 use harness_http::{Order, Pool};
-use http::Request;
+use http::request::Builder;
+use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Full};
-use mini_apiserver::rest_client::{Client, Identity};
 use mini_apiserver::{Version, apiserver};
 use mini_etcd::client::Generation;
 use mini_etcd::{Profile, server};
@@ -83,28 +83,38 @@ async fn rate(count: usize, request: impl AsyncFn(usize)) -> f64 {
     count as f64 / start.elapsed().as_secs_f64()
 }
 
+/// Sends a request and reads its response. Parsing the response would measure the client.
+async fn send(pool: &Pool, address: SocketAddr, request: Builder, body: String) -> StatusCode {
+    let mut connection = match pool.take_idle(address).await {
+        Some(idle) => idle,
+        None => pool.connect(address).await.expect("it listens"),
+    };
+    let request = request.body(body.into()).expect("a request");
+    let response = connection.sender.send_request(request).await.expect("a response");
+    let status = response.status();
+    response.collect().await.expect("a body");
+    connection.release();
+    status
+}
+
 /// Counts the events of a watch, and adds one to `open` when it has begun. The server closes a watch
-/// that falls behind; as a real client, this one continues after its last event.
+/// that falls behind; it then begins again with all objects.
 async fn count_events(env: &Env, address: SocketAddr, open: &AtomicUsize, seen: &AtomicUsize) {
     let pool = Pool::new(env, 0, Duration::ZERO, Order::LastReleased);
-    let mut version = String::new();
     loop {
         let mut connection = pool.connect(address).await.expect("it listens");
-        let uri = format!("{MAPS}?watch=true&labelSelector=bench&resourceVersion={version}");
+        let uri = format!("{MAPS}?watch=true&labelSelector=bench");
         let request = Request::get(uri).body(Full::<Bytes>::default()).expect("a request");
         let response = connection.sender.send_request(request).await.expect("a watch");
         open.fetch_add(1, Ordering::Relaxed);
-        let (mut body, mut chunks) = (response.into_body(), Vec::new());
+        let (mut body, mut own) = (response.into_body(), 0);
         while let Some(frame) = body.frame().await {
             let data = frame.expect("a frame").into_data().unwrap_or_default();
-            seen.fetch_add(data.iter().filter(|byte| **byte == b'\n').count(), Ordering::Relaxed);
-            chunks.push(data);
+            let events = data.iter().filter(|byte| **byte == b'\n').count();
+            own += events;
+            seen.fetch_add(events, Ordering::Relaxed);
         }
-        if let Some(line) = String::from_utf8_lossy(&chunks.concat()).lines().last() {
-            let event: Value = serde_json::from_str(line).expect("an event");
-            let last = event["object"]["metadata"]["resourceVersion"].as_str();
-            version = last.unwrap_or_else(|| panic!("the watch has failed: {line}")).to_owned();
-        }
+        seen.fetch_sub(own, Ordering::Relaxed);
     }
 }
 
@@ -113,20 +123,23 @@ fn measure(version: Version) -> Rates {
     let address = start(version);
     runtime().block_on(async {
         let env = machine("client");
-        let client = Client::new(&env, "bench", address, Identity::User("bench".into()));
-        let map =
-            |name: String| json!({"metadata": {"name": name}, "data": {"text": "x".repeat(200)}});
-        while client.create(MAPS, &map("first".into())).await.is_err() {
+        let pool = Pool::new(&env, CONNECTIONS, Duration::from_secs(60), Order::LastReleased);
+        let data = json!({"text": "x".repeat(200)});
+        let create = async |metadata: Value| {
+            let request = Request::post(MAPS).header("content-type", "application/json");
+            send(&pool, address, request, format!(r#"{{"metadata":{metadata},"data":{data}}}"#))
+                .await
+        };
+        while create(json!({"name": "first"})).await != 201 {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         let ready = start_time.elapsed();
-        let create = async |number: usize| {
-            let created = client.create(MAPS, &map(format!("map-{number}"))).await;
-            created.expect("a new object");
-        };
-        let creates = rate(OBJECTS, create).await;
+        let add =
+            async |number| assert_eq!(create(json!({"name": format!("map-{number}")})).await, 201);
+        let creates = rate(OBJECTS, add).await;
         let get = async |number: usize| {
-            client.get(&format!("{MAPS}/map-{number}")).await.expect("an object");
+            let request = Request::get(format!("{MAPS}/map-{number}"));
+            assert_eq!(send(&pool, address, request, String::new()).await, 200);
         };
         let gets = rate(OBJECTS, get).await;
         let counters = Arc::new([AtomicUsize::new(0), AtomicUsize::new(0)]);
@@ -143,9 +156,8 @@ fn measure(version: Version) -> Rates {
         }
         let begin = Instant::now();
         let change = async |number: usize| {
-            let mut map = map(format!("watched-{number}"));
-            map["metadata"]["labels"] = json!({"bench": "1"});
-            client.create(MAPS, &map).await.expect("a new object");
+            let metadata = json!({"name": format!("watched-{number}"), "labels": {"bench": "1"}});
+            assert_eq!(create(metadata).await, 201);
         };
         rate(CHANGES, change).await;
         while seen.load(Ordering::Relaxed) < WATCHERS * CHANGES {

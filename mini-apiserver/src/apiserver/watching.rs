@@ -71,7 +71,9 @@ async fn pump(
             event = watcher.next() => event,
         };
         let Some(event) = event else { return };
-        let line = line(&event, &group_version, version);
+        let encode = || line(&event, &group_version, version);
+        let (encoded_as, line) = event.line.get_or_init(|| (group_version.clone(), encode()));
+        let line = if *encoded_as == group_version { line.clone() } else { encode() };
         tokio::select! {
             biased;
             () = tokio::time::sleep_until(until) => return,

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use tokio::sync::mpsc;
 
 use super::Shared;
-use super::window::{Change, EventType};
+use super::window::{Change, EventType, SharedLine};
 use crate::Version;
 use crate::objects::Object;
 use crate::registry::selector::Selector;
@@ -35,6 +35,8 @@ pub struct Event {
     pub event_type: EventType,
     /// The object.
     pub object: Arc<Object>,
+    /// Its line in a watch.
+    pub line: SharedLine,
 }
 
 /// A running watch. Dropping it closes it.
@@ -94,11 +96,9 @@ impl Drop for Watcher {
 fn seen(change: &Change, selector: &Selector, version: Version) -> Option<Event> {
     let is = change.event_type != EventType::Deleted && selector.matches(&change.object);
     let was = change.previous.as_ref().filter(|previous| selector.matches(previous));
-    match (is, was) {
-        (true, None) => Some(Event { event_type: EventType::Added, object: change.object.clone() }),
-        (true, Some(_)) => {
-            Some(Event { event_type: EventType::Modified, object: change.object.clone() })
-        }
+    let (event_type, object) = match (is, was) {
+        (true, None) => (EventType::Added, change.object.clone()),
+        (true, Some(_)) => (EventType::Modified, change.object.clone()),
         (false, Some(previous)) => {
             let object = match version {
                 Version::V1_10 | Version::V1_35 => {
@@ -106,10 +106,12 @@ fn seen(change: &Change, selector: &Selector, version: Version) -> Option<Event>
                 }
                 _ => previous.clone(),
             };
-            Some(Event { event_type: EventType::Deleted, object })
+            (EventType::Deleted, object)
         }
-        (false, None) => None,
-    }
+        (false, None) => return None,
+    };
+    let line = if event_type == change.event_type { change.line.clone() } else { Arc::default() };
+    Some(Event { event_type, object, line })
 }
 
 #[cfg(test)]
@@ -126,7 +128,14 @@ mod tests {
     }
 
     fn change(event_type: EventType, object: Arc<Object>, previous: Option<Arc<Object>>) -> Change {
-        Change { event_type, key: object.key(), object, previous, revision: 9 }
+        Change {
+            event_type,
+            key: object.key(),
+            object,
+            previous,
+            revision: 9,
+            line: Arc::default(),
+        }
     }
 
     #[test]

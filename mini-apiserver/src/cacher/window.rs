@@ -1,7 +1,9 @@
 //! The objects of one resource and their last changes, in memory.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
 
 use crate::objects::Object;
 use crate::status::Status;
@@ -17,6 +19,9 @@ pub enum EventType {
     Deleted,
 }
 
+/// An encoded event with its group and version. The first watcher encodes it for all.
+pub type SharedLine = Arc<OnceLock<(String, Bytes)>>;
+
 /// One change of one object.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Change {
@@ -30,6 +35,8 @@ pub struct Change {
     pub previous: Option<Arc<Object>>,
     /// The etcd revision.
     pub revision: i64,
+    /// Its line in a watch.
+    pub line: SharedLine,
 }
 
 /// All objects and a limited number of recent changes.
@@ -68,7 +75,8 @@ impl Window {
             }
             EventType::Deleted => self.objects.remove(&key),
         };
-        let change = Arc::new(Change { event_type, key, object, previous, revision });
+        let line = SharedLine::default();
+        let change = Arc::new(Change { event_type, key, object, previous, revision, line });
         if self.changes.len() == self.capacity {
             self.changes.pop_front();
         }
@@ -99,6 +107,7 @@ impl Window {
                 object: object.clone(),
                 previous: None,
                 revision: object.revision(),
+                line: SharedLine::default(),
             })
         };
         self.objects.iter().map(added).collect()

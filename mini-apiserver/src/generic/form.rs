@@ -123,13 +123,12 @@ impl Form {
         let value = match self.shape {
             Shape::Object => {
                 let (version, kind) = (resource.api_version(), &resource.kind);
-                out.extend_from_slice(
-                    format!("{{\"apiVersion\":\"{version}\",\"kind\":\"{kind}\",").as_bytes(),
-                );
-                match convert::served(resource, object) {
-                    Some(converted) => out.extend_from_slice(converted.fields()),
-                    None => out.extend_from_slice(object.fields()),
-                }
+                let converted = convert::served(resource, object);
+                let fields = converted.as_ref().unwrap_or(object).fields();
+                let head = ["{\"apiVersion\":\"", &version, "\",\"kind\":\"", kind, "\","];
+                out.reserve(head.map(str::len).iter().sum::<usize>() + fields.len() + 1);
+                head.iter().for_each(|part| out.extend_from_slice(part.as_bytes()));
+                out.extend_from_slice(fields);
                 out.push(b'}');
                 return;
             }

@@ -4,13 +4,12 @@ use std::sync::{Arc, OnceLock};
 
 use anatomy_proto::etcdserverpb as pb;
 use anatomy_proto::mvccpb::KeyValue;
-use apimachinery::Status;
+use apimachinery::{Status, json_text};
 use bytes::Bytes;
 use harness_env::tasks::Executor;
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::request_op::Request;
 use pb::response_op::Response;
-use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::Value;
 
 use super::cache::Cache;
@@ -61,8 +60,7 @@ impl Stored {
             let key = String::from_utf8_lossy(&kv.key);
             Status::internal(format!("the value of {key} in etcd is no object: {why}"))
         };
-        let value: Value =
-            serde_json::from_slice(&kv.value).map_err(|error| wrong(error.to_string()))?;
+        let value = json_text::decode(&kv.value).map_err(|error| wrong(error.to_string()))?;
         if !value["metadata"].is_object() {
             return Err(wrong("expected a JSON object with metadata".into()));
         }
@@ -73,37 +71,9 @@ impl Stored {
     /// `apiVersion`, which depend on the request.
     pub fn fields(&self) -> &Bytes {
         self.fields.get_or_init(|| {
-            let text = Without { object: &self.value, path: &["apiVersion"] }.encode();
+            let text = json_text::encode_without(&self.value, &["apiVersion"]);
             Bytes::copy_from_slice(&text[1..text.len() - 1])
         })
-    }
-}
-
-/// An object without the field at `path`. It is encoded without a copy.
-struct Without<'a> {
-    object: &'a Value,
-    path: &'a [&'a str],
-}
-
-impl Without<'_> {
-    fn encode(&self) -> Vec<u8> {
-        let mut text = Vec::with_capacity(1024);
-        serde_json::to_writer(&mut text, self).expect("a value always encodes");
-        text
-    }
-}
-
-impl Serialize for Without<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        for (name, object) in self.object.as_object().into_iter().flatten() {
-            match self.path.split_first().filter(|(first, _)| *first == name) {
-                Some((_, [])) => {}
-                Some((_, path)) => map.serialize_entry(name, &Without { object, path })?,
-                None => map.serialize_entry(name, object)?,
-            }
-        }
-        map.end()
     }
 }
 
@@ -247,8 +217,7 @@ impl Store {
         guard: Option<Guard>,
     ) -> Result<Written, Status> {
         let key = Bytes::copy_from_slice(key.as_bytes());
-        let stored = Without { object: value, path: &["metadata", "resourceVersion"] }.encode();
-        let value = Bytes::from(stored);
+        let value = json_text::encode_without(value, &["metadata", "resourceVersion"]).into();
         let put = pb::PutRequest { key: key.clone(), value, ..Default::default() };
         self.write(key, Request::RequestPut(put), expected, guard).await
     }
