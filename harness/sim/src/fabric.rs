@@ -152,6 +152,7 @@ impl Fabric {
                     end: 0,
                     edge: None,
                     has_ended: false,
+                    has_sent_fin: false,
                     last_arrival: now,
                     waiting: None,
                 };
@@ -335,9 +336,9 @@ impl Fabric {
         let key = key_of(packet, segment).reversed();
         match self.flows.get_mut(&key) {
             Some(flow) if !flow.has_ended && segment.flags.ack => {
-                let may_send = flow.edge.is_none() || flow.has_filled_window();
-                flow.edge = Some(segment.ack.wrapping_add(u32::from(segment.window)));
-                may_send
+                let edge = segment.ack.wrapping_add(u32::from(segment.window));
+                let before = flow.edge.replace(edge);
+                before.is_none_or(|before| flow.end.wrapping_sub(before) as i32 >= 0)
             }
             _ => true,
         }
@@ -362,9 +363,9 @@ impl Fabric {
         flow.is_some_and(|flow| flow.waiting.is_some())
     }
 
-    /// Returns whether one side has sent all that its peer accepts. Its kernel may have more.
-    pub fn has_filled_window(&self, local: SocketAddr, peer: SocketAddr) -> bool {
-        self.flows.get(&FlowKey::new(local, peer)).is_some_and(Flow::has_filled_window)
+    /// Returns whether one side has passed its FIN to the fabric, and therefore all its data.
+    pub fn has_sent_fin(&self, local: SocketAddr, peer: SocketAddr) -> bool {
+        self.flows.get(&FlowKey::new(local, peer)).is_some_and(|flow| flow.has_sent_fin)
     }
 
     /// Records that this connection ends by a timeout.

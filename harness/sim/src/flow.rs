@@ -64,6 +64,7 @@ pub(crate) struct Flow {
     /// acknowledgement. `None` before the first acknowledgement.
     pub edge: Option<u32>,
     pub has_ended: bool,
+    pub has_sent_fin: bool,
     pub last_arrival: Instant,
     pub waiting: Option<Waiting>,
 }
@@ -77,12 +78,8 @@ impl Flow {
         if flags.syn {
             (self.has_ended, self.edge, self.sent_before) = (false, None, self.sent);
         }
+        self.has_sent_fin = flags.fin || (self.has_sent_fin && !flags.syn);
         self.has_ended |= flags.fin || flags.rst;
-    }
-
-    /// Returns whether the receiver accepts no further byte.
-    pub fn has_filled_window(&self) -> bool {
-        self.edge.is_some_and(|edge| self.end.wrapping_sub(edge) as i32 >= 0)
     }
 
     /// Returns the arrival time of a packet that is sent now.

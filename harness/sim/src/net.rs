@@ -7,7 +7,9 @@ use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, SocketAddr};
 use std::task::Waker;
 
-use turmoil_net::{EnterGuard, Net, NetstatState, Packet, TcpFlags, TcpSegment, Transport};
+use turmoil_net::{
+    EnterGuard, Net, NetstatEntry, NetstatState, Packet, TcpFlags, TcpSegment, Transport,
+};
 
 use crate::state::with_state;
 
@@ -67,8 +69,17 @@ pub(crate) fn forget_driver() {
 
 /// Returns whether the kernel at `local` still has this connection.
 pub(crate) fn socket_exists(local: SocketAddr, peer: SocketAddr) -> bool {
-    let entries = turmoil_net::netstat(local.ip()).entries;
-    entries.iter().any(|entry| entry.local == local && entry.peer == Some(peer))
+    find_socket(local, peer).is_some()
+}
+
+/// Returns whether the kernel at `local` has data of this connection that its program has not read.
+pub(crate) fn has_unread_data(local: SocketAddr, peer: SocketAddr) -> bool {
+    find_socket(local, peer).is_some_and(|entry| entry.recv_q > 0)
+}
+
+fn find_socket(local: SocketAddr, peer: SocketAddr) -> Option<NetstatEntry> {
+    let mut entries = turmoil_net::netstat(local.ip()).entries.into_iter();
+    entries.find(|entry| entry.local == local && entry.peer == Some(peer))
 }
 
 /// Removes all connections of a host on one of `ips`, without sending a packet.

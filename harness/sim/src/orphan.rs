@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use turmoil_net::{HostId, NetstatState};
 
 use crate::fabric::NetworkEvent;
-use crate::net::{forget_connection, wake_driver};
+use crate::net::{forget_connection, has_unread_data, wake_driver};
 use crate::process::{ProcessId, ProcessState};
 use crate::socket::Socket;
 use crate::state::{State, with_state};
@@ -57,10 +57,9 @@ pub(crate) fn expire() {
         let earlier = state.expiring.take().unwrap_or_default();
         let (expired, recent): (Vec<_>, Vec<_>) = (0..state.machines.len())
             .flat_map(|machine| orphans_of(state, machine))
-            // All data must have left the kernel, and the fabric shows that only between machines.
-            .filter(|(local, peer)| state.on_different_machines(local.ip(), peer.ip()))
-            .filter(|(local, peer)| !state.fabric.has_filled_window(*local, *peer))
-            .partition(|orphan| earlier.contains(orphan));
+            .filter(|(local, peer)| state.fabric.has_sent_fin(*local, *peer))
+            // A later reset would make `turmoil-net` discard what the peer has received.
+            .partition(|orphan| earlier.contains(orphan) && !has_unread_data(orphan.1, orphan.0));
         if !recent.is_empty() {
             schedule_expiry(state);
             state.expiring = Some(recent);

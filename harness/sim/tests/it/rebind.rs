@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness_sim::{Exit, Fault, Process, World, run};
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
 use crate::support::*;
@@ -133,4 +133,27 @@ fn closed_connection_expires_although_its_peer_never_closes() {
         sleep(Duration::from_secs(60)).await;
         assert_eq!(["a", "b"].map(sockets), [1, 0]);
     });
+}
+
+#[test]
+fn late_reader_receives_all_data_of_a_closed_connection() {
+    // The larger response exceeds the window.
+    for size in [10, 100 << 10] {
+        run(machines(1, &["a", "b"]), move |world| async move {
+            world.start("b", "server", move |env| async move {
+                let listener = env.listen_port(PORT).await.expect("a free port");
+                let mut client = listener.accept().await.expect("a client");
+                client.write_all(&vec![0; size]).await.map_err(|e| e.to_string())
+            });
+            let to = address(world, "b");
+            let client = world.start("a", "client", move |env| async move {
+                let mut stream = env.connect(to).await.expect("it listens");
+                sleep(Duration::from_secs(300)).await;
+                assert_eq!(stream.read_to_end(&mut Vec::new()).await.ok(), Some(size));
+                Ok(())
+            });
+            client.keepalive(to, Duration::from_secs(30));
+            assert_eq!(client.exited().await, Exit::Returned(Ok(())));
+        });
+    }
 }
