@@ -31,7 +31,7 @@ pub struct EndState {
     pub(crate) objects: BTreeMap<String, Value>,
     /// The revision of the last change of each object, by its key in etcd.
     revisions: BTreeMap<String, i64>,
-    /// Random values, by object and JSON pointer.
+    /// Random values, by group of objects and JSON pointer.
     random: Vec<(String, String)>,
     random_names: RandomNames,
     /// The objects as they are in etcd. Only runs without faults keep them.
@@ -83,7 +83,7 @@ impl EndState {
                 names.uids.insert(uid.to_owned(), format!("<uid of {key}>"));
             }
             if let (Some(name), Some((_, stable))) = (meta["name"].as_str(), key.rsplit_once('/'))
-                && stable.ends_with('*')
+                && stable.contains('*')
             {
                 names.generated.insert(name.to_owned(), stable.to_owned());
             }
@@ -103,6 +103,11 @@ impl EndState {
                 }
             }
             normalise(&mut value, &names, &generation);
+            for (_, place) in self.random.iter().filter(|(group, _)| *group == key) {
+                if let Some(value @ Value::String(_)) = value.pointer_mut(place) {
+                    *value = "<random>".into();
+                }
+            }
             groups.entry(key).or_default().push(value);
         }
         let mut objects = BTreeMap::new();
@@ -113,12 +118,6 @@ impl EndState {
                 objects.insert(format!("{key}{number}"), value);
             }
         }
-        for (key, place) in &self.random {
-            let value = objects.get_mut(key).and_then(|object| object.pointer_mut(place));
-            if let Some(value @ Value::String(_)) = value {
-                *value = "<random>".into();
-            }
-        }
         EndState { objects, revisions, ..EndState::default() }
     }
 
@@ -126,12 +125,16 @@ impl EndState {
     /// their places. They contain random characters, and a program that restarts can write others.
     pub fn remove_random_values(&mut self, other: &EndState) -> Vec<String> {
         self.random_names = RandomNames::find(&self.keys(), &other.keys());
-        let [one, two] = [&*self, other].map(|state| self.comparable(state.stored.clone()).objects);
-        for (key, value) in &one {
-            let mut places = Vec::new();
-            find_different_strings(value, two.get(key).unwrap_or(&Value::Null), "", &mut places);
-            self.random.extend(places.into_iter().map(|place| (key.clone(), place)));
-        }
+        let [one, two] = [&*self, other].map(|state| {
+            let mut strings = Strings::new();
+            for (key, value) in self.comparable(state.stored.clone()).objects {
+                collect_strings(group_of(&key), String::new(), value, &mut strings);
+            }
+            strings
+        });
+        let differs =
+            |place: &&(String, String)| two.get(place).is_some_and(|two| *two != one[*place]);
+        self.random = one.keys().filter(differs).cloned().collect();
         self.objects = self.comparable(self.stored.clone()).objects;
         let values = self.random.iter().map(|(key, place)| format!("{key}{place}"));
         self.random_names.patterns().chain(values).collect()
@@ -139,7 +142,7 @@ impl EndState {
 
     /// Returns the keys of existing and of deleted objects.
     fn keys(&self) -> BTreeSet<&str> {
-        self.objects.keys().chain(self.deletions.keys()).map(String::as_str).collect()
+        self.objects.keys().chain(self.deletions.keys()).map(|key| group_of(key)).collect()
     }
 
     /// Describes an object that the program deleted more often than in `expected` while its owner lived.
@@ -189,19 +192,28 @@ impl EndState {
     }
 }
 
-/// Adds the JSON pointers of strings that differ.
-fn find_different_strings(one: &Value, two: &Value, place: &str, found: &mut Vec<String>) {
-    match (one, two) {
-        (Value::String(a), Value::String(b)) if a != b => found.push(place.to_owned()),
-        (Value::Array(a), Value::Array(b)) => {
-            for (index, (one, two)) in a.iter().zip(b).enumerate() {
-                find_different_strings(one, two, &format!("{place}/{index}"), found);
+/// Returns a key without the number that distinguishes objects with generated or random names.
+fn group_of(key: &str) -> &str {
+    key.rsplit_once(" (").map_or(key, |(group, _)| group)
+}
+
+/// The strings of all objects, by group and JSON pointer.
+type Strings = BTreeMap<(String, String), BTreeSet<String>>;
+
+fn collect_strings(group: &str, place: String, value: Value, found: &mut Strings) {
+    match value {
+        Value::String(text) => {
+            found.entry((group.to_owned(), place)).or_default().insert(text);
+        }
+        Value::Array(items) => {
+            for (index, item) in items.into_iter().enumerate() {
+                collect_strings(group, format!("{place}/{index}"), item, found);
             }
         }
-        (Value::Object(a), Value::Object(b)) => {
-            for (name, one) in a {
+        Value::Object(fields) => {
+            for (name, field) in fields {
                 let place = format!("{place}/{}", name.replace('~', "~0").replace('/', "~1"));
-                find_different_strings(one, b.get(name).unwrap_or(&Value::Null), &place, found);
+                collect_strings(group, place, field, found);
             }
         }
         _ => {}
@@ -314,6 +326,23 @@ mod tests {
         for (state, is_equal) in [(secret("z3", "root"), true), (secret("z3", "guest"), false)] {
             let state = expected.comparable(state.stored);
             assert_eq!(state.objects == expected.objects, is_equal);
+        }
+    }
+
+    #[test]
+    fn random_values_do_not_decide_the_order_of_objects_with_random_names() {
+        let state = |secrets: [(&str, &str); 2]| {
+            let secret = |(password, user)| {
+                let value = json!({ "data": { "password": password, "user": user } });
+                (format!("secrets/default/db-{password}"), 1, value)
+            };
+            EndState::new(secrets.map(secret).into())
+        };
+        let mut expected = state([("a", "admin"), ("b", "reader")]);
+        expected.remove_random_values(&state([("d", "admin"), ("c", "reader")]));
+        for (user, is_equal) in [("reader", true), ("admin", false)] {
+            let actual = expected.comparable(state([("f", "admin"), ("e", user)]).stored);
+            assert_eq!(actual.objects == expected.objects, is_equal);
         }
     }
 
