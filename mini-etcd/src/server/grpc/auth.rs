@@ -12,7 +12,7 @@ use tonic::server::{Grpc, UnaryService};
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 
-use super::Api;
+use super::{Api, limits};
 use crate::server::rpc_error::RpcError;
 
 /// Answers a call of `method`.
@@ -21,7 +21,9 @@ pub(super) async fn answer(
     method: &str,
     request: http::Request<Incoming>,
 ) -> http::Response<Body> {
-    Grpc::new(ProstCodec::default()).unary(Call { api, method }, request).await
+    let largest = limits::message_bytes(api.shared.config.max_request_bytes);
+    let mut grpc = Grpc::new(ProstCodec::default()).max_decoding_message_size(largest);
+    limits::with_go_errors(grpc.unary(Call { api, method }, request).await)
 }
 
 struct Call<'a> {
