@@ -6,7 +6,7 @@ use super::literal::Literals;
 use super::monotonicity::MonotonicityViolation;
 use super::search::BarrierSearch;
 use super::set::Set;
-use crate::stats::{Finding, Verdict};
+use crate::stats::{Finding, Sprt, Verdict};
 
 /// A cell and its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,9 +48,12 @@ pub enum Replication {
 }
 
 impl Replication {
-    /// Compares a verdict with the expected one.
-    pub fn of(found: Verdict, wanted: Verdict) -> Self {
-        match found {
+    /// Compares a verdict with the expected one. A verdict counts only if the confidence interval of its
+    /// runs excludes the opposite verdict.
+    pub fn of(found: &Finding, wanted: Verdict, test: &Sprt) -> Self {
+        match found.verdict {
+            Verdict::Safe if found.share().high >= test.p1 => Replication::Undecided,
+            Verdict::Fail if found.share().low <= test.p0 => Replication::Undecided,
             Verdict::Undetermined => Replication::Undecided,
             found if found == wanted => Replication::Confirmed,
             _ => Replication::Refuted,
@@ -145,4 +148,11 @@ impl CutSetSearchResult {
             && self.cuts.iter().all(|cut| cut.unproven.order() == 0)
             && self.violations.iter().all(|violation| violation.factor.is_some())
     }
+}
+
+#[test]
+fn verdict_is_confirmed_only_if_its_interval_excludes_the_opposite() {
+    let safe = |runs| Finding { verdict: Verdict::Safe, hits: 0, runs };
+    let of = |runs| Replication::of(&safe(runs), Verdict::Safe, &Sprt::default());
+    assert_eq!([15, 16].map(of), [Replication::Undecided, Replication::Confirmed]);
 }

@@ -289,7 +289,7 @@ fn report(
         order: cut.order,
         seen: harness_analysis::stats::wilson(hits, seen),
         fresh: fresh.share(),
-        replication: Replication::of(fresh.verdict, Verdict::Fail),
+        replication: Replication::of(&fresh, Verdict::Fail, &plan.test),
         unproven: space.conditions(cut.unproven),
         since: failing.and_then(|row| row.since(plan.target)),
         replay: failing.map_or(String::new(), |row| row.replay.clone()),
@@ -307,6 +307,9 @@ fn time_windows(runs: &Runs, plan: &Plan, row: &Arc<RunSummary>) -> Result<Vec<W
 }
 
 fn minimal_fixes(plan: &Plan, space: &FactorSpace, cuts: &[Literals]) -> Vec<fixes::Fix> {
+    if cuts.is_empty() {
+        return Vec::new();
+    }
     let cost = |literal: Literal| {
         let factor = &space.factors[literal.factor()];
         plan.costs.get(&factor.name).copied().unwrap_or(Some(1))
@@ -337,7 +340,7 @@ fn find_fixes(
             changes: space.conditions(fix.changes),
             cost: fix.cost,
             fresh: fresh.map(|found| found.share()),
-            replication: fresh.map(|found| Replication::of(found.verdict, Verdict::Safe)),
+            replication: fresh.map(|found| Replication::of(&found, Verdict::Safe, &plan.test)),
         });
     }
     Ok(reports)

@@ -45,13 +45,21 @@ fn of_search(search: &CutSetSearchReport, target: Severity) -> String {
             format!("{sets} minimal cut sets of {sizes} lead to {target}; {shared} are in all sets")
         }
     };
-    if most > 1 {
+    if most == 1 && search.cuts.len() > 1 {
+        text.push('.');
+    } else if most > 1 {
         let proven = search.cuts.iter().all(|cut| cut.unproven.is_empty());
         text += match (proven, least > 1) {
             (true, true) => "; none was sufficient alone.",
             (true, false) => "; one of them is sufficient alone.",
             (false, _) => "; some conditions are not proven necessary.",
         };
+    }
+    if let Some(test) = search.test {
+        let share = test.p0 * 100.0;
+        text += &format!(
+            " A condition counts as necessary if at most {share:.0} % of the runs without it fail."
+        );
     }
     if search.result.open != Some(0) {
         text += " The search did not cover all combinations.";

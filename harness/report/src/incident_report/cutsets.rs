@@ -130,7 +130,7 @@ pub struct Fix {
 pub fn matrices(report: &Report) -> Vec<Matrix> {
     let cut_sets = &report.analyses.cut_sets;
     let searches = cut_sets.iter().flat_map(|analysis| {
-        analysis.searches.iter().map(move |search| {
+        analysis.searches.iter().filter(|search| !search.cuts.is_empty()).map(move |search| {
             // With several files, the name contains the target severity.
             let name = match cut_sets.len() {
                 1 => search.name.clone(),

@@ -5,17 +5,29 @@ use std::fmt::Write as _;
 use super::table::Table;
 use super::text::{Paint, command, heading, paint, paragraph};
 use super::{assumption_legend, mark_assumption, skipped};
+use harness_analysis::cutsets::Replication;
 use harness_analysis::stats::wilson;
 use harness_explore::scenario_cutsets::condition::{self, Condition};
 use harness_explore::scenario_cutsets::{CutSetAnalysis, CutSetSearchReport};
 use harness_scenario::Scenario;
+use harness_scenario::outcome::Severity;
 
 /// Renders the page.
 pub fn cut_sets(scenario: &Scenario, found: &CutSetAnalysis) -> String {
     let mut page = String::new();
     let target = found.target.name();
     let _ = writeln!(page, "{}: conditions for {}\n", found.scenario, paint(Paint::BAD, target));
-    matrix(&mut page, scenario, found);
+    if found.searches.iter().any(|search| !search.cuts.is_empty()) {
+        matrix(&mut page, scenario, found);
+    } else {
+        let mut text =
+            format!("The search found no combination of factors that leads to {target}.");
+        if found.target > Severity::Degraded {
+            text += " `--target` selects a lower severity, for example that of `anatomy run`.";
+        }
+        paragraph(&mut page, "  ", 2, &text);
+        page.push('\n');
+    }
     for (letter, search) in ('A'..).zip(&found.searches) {
         sets(&mut page, scenario, letter, search);
     }
@@ -81,6 +93,14 @@ fn levels(page: &mut String, found: &CutSetAnalysis) {
     let _ = writeln!(page, "{dim:#}");
 }
 
+/// Describes a verdict with the share of failures that its interval excludes.
+fn verdict(replication: Replication, side: &str, threshold: Option<f64>) -> String {
+    match (replication, threshold) {
+        (Replication::Confirmed, Some(share)) => format!("confirmed {side} {:.0} %", share * 100.0),
+        _ => replication.name().to_owned(),
+    }
+}
+
 fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSearchReport) {
     heading(page, &format!("{letter}: {}", search.name));
     if search.conditioned {
@@ -92,7 +112,7 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
         let head = format!("{letter}{} of order {}{}", n + 1, cut.order, since.unwrap_or_default());
         let _ = writeln!(page, "  {}", paint(Paint::HEAD, &head));
         paragraph(page, "    ", 4, &condition::all(&cut.conditions));
-        let held = cut.replication.name();
+        let held = verdict(cut.replication, "above", search.test.map(|test| test.p0));
         paragraph(
             page,
             "    ",
@@ -113,7 +133,7 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
     }
     let mut safe =
         Table::new(&["runs", "prevents it even with all other factors at their harmful level"]);
-    for one in &search.safe {
+    for one in search.safe.iter().filter(|one| !one.without.is_empty()) {
         let share = one.seen.map_or("inferred".to_owned(), |share| share.to_string());
         let without_event = one
             .seeds_without_event
@@ -123,8 +143,9 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
     let mut fixes = Table::new(&["cost", "new seeds", "fix (breaks every cut set)"]);
     for fix in &search.fixes {
         let fresh = fix.fresh.zip(fix.replication);
-        let fresh =
-            fresh.map_or(String::new(), |(fresh, held)| format!("{fresh}: {}", held.name()));
+        let fresh = fresh.map_or(String::new(), |(fresh, held)| {
+            format!("{fresh}: {}", verdict(held, "below", search.test.map(|test| test.p1)))
+        });
         fixes.row([fix.cost.to_string(), fresh, condition::describe_changes(&fix.changes)]);
     }
     for table in [safe, fixes].iter().filter(|table| !table.is_empty()) {

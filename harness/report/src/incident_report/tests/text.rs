@@ -14,7 +14,8 @@ fn summary_of_causes_needs_the_analyzed_severity() {
     let summary = |analyses: &Analyses| with_analyses(analyses, cause::summary);
     assert_eq!(summary(&Analyses::default()), None);
     let analysis = Analyses { cut_sets: all.cut_sets.clone(), ..Analyses::default() };
-    let jointly = "7 conditions were jointly necessary for total; none was sufficient alone.";
+    let jointly = "7 conditions were jointly necessary for total; none was sufficient alone. \
+                   A condition counts as necessary if at most 10 % of the runs without it fail.";
     assert_eq!(summary(&analysis).as_deref(), Some(jointly));
     let mut this = all.clone();
     let explanation = this.explanation.as_mut().expect("an explanation");
