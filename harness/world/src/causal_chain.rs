@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use harness_scenario::outcome::TimelineEntry;
-use harness_scenario::outcome::event_kind::{self as kinds, EventKind};
+use harness_scenario::outcome::buckets::WIDTH as BUCKET;
+use harness_scenario::outcome::event_kind::{self as kinds, EventKind, Tone};
 use harness_scenario::{FaultAction, Outcome, Scenario};
 use harness_sim::{Event, FaultReport};
 
-use super::injected_faults::is_inert;
+use super::injected_faults::{self, is_inert};
 use super::quota_pools::Pools;
 use super::timeline::entry;
 
@@ -21,6 +22,10 @@ const CAUSED_BY_FAULTS: [&str; 5] = [
     kinds::LEADER_LOST,
 ];
 
+/// The time after the end of a fault in which a failure can still be its effect. Kubernetes needs 40 s to
+/// report a lost node.
+const RECOVERY_SECONDS: f64 = 60.0;
+
 /// The conditions that led to the outage, in order of time. It omits conditions that ended before
 /// the act of the outage, faults after the outage, and conditions without an effect.
 pub fn causal_chain(
@@ -29,8 +34,9 @@ pub fn causal_chain(
     outcome: &Outcome,
     scenario: &Scenario,
 ) -> Vec<TimelineEntry> {
-    let (start, end) = relevant_time(outcome, scenario);
-    let time = |event: &Event| scenario.calendar.offset_of(harness_env::WallTime(event.wall));
+    let (start, began, end) = relevant_time(outcome, scenario);
+    let offset = |wall| scenario.calendar.offset_of(harness_env::WallTime(wall));
+    let time = |event: &Event| offset(event.wall);
     let is_before = |event: &Event| time(event) < start;
     let first = |kind: &str| events.iter().find(|event| event.kind == kind);
     let in_the_outage =
@@ -50,9 +56,31 @@ pub fn causal_chain(
             && !is_inert(event, faults)
     };
     let mut injected: Vec<&Event> = events.iter().filter(is_fault).collect();
+    // A step is no cause if its faults ended before the outage and no component had reported a failure.
+    let is_tolerated = |step: &Event| {
+        let own = faults.iter().filter(|fault| {
+            injected_faults::step(fault, events).is_some_and(|of| of.process_id == step.process_id)
+        });
+        // A fault without a duration, such as a power loss, has a lasting effect.
+        let end_of = |fault: &FaultReport| fault.wall.1.filter(|end| *end > fault.wall.0);
+        let ends = own.map(|fault| end_of(fault).map_or(f64::MAX, offset));
+        let until = ends.reduce(f64::max).unwrap_or(f64::MAX) + RECOVERY_SECONDS;
+        let meanwhile = events.iter().filter(|event| (time(step)..until).contains(&time(event)));
+        let mut kinds = meanwhile.filter_map(|event| EventKind::find(&event.kind));
+        until < began && kinds.all(|kind| kind.tone != Tone::Bad)
+    };
     // A step that repeats its fault is one link.
     let mut steps_seen = BTreeSet::new();
     injected.retain(|event| steps_seen.insert(event.process_id));
+    // Requests that began before a fault can still fail by it.
+    let patience = scenario.workload.patience.as_secs_f64();
+    // Without another fault before the outage, one of these may have left damage that no component reports.
+    if injected
+        .iter()
+        .any(|step| time(step) < began + patience + BUCKET as f64 && !is_tolerated(step))
+    {
+        injected.retain(|step| !is_tolerated(step));
+    }
     if let Some(first) = injected.first() {
         let later = events.iter().filter(|event| event.id > first.id && time(event) < end);
         let first_of = |kind: &&str| later.clone().find(|event| event.kind == **kind);
@@ -65,16 +93,16 @@ pub fn causal_chain(
     links.into_iter().map(|event| entry(event, steps, &scenario.calendar)).collect()
 }
 
-/// Returns the start of the act in which the outage began, and the end of the outage. Without an
+/// Returns the start of the act in which the outage began, and its beginning and end. Without an
 /// outage, missed objectives count; without these, the last act.
-fn relevant_time(outcome: &Outcome, scenario: &Scenario) -> (f64, f64) {
+fn relevant_time(outcome: &Outcome, scenario: &Scenario) -> (f64, f64, f64) {
     let missed = outcome.missed_objectives(scenario).map(|missed| (missed.from, missed.to));
     let (began, ended) = match outcome.outage() {
         Some(outage) => (outage.began as f64, outage.ended.map_or(f64::MAX, |ended| ended as f64)),
         None => missed.unwrap_or((f64::MAX, f64::MAX)),
     };
     let act = outcome.acts.iter().find(|act| act.end > began).or(outcome.acts.last());
-    (act.map_or(f64::MIN, |act| act.start), ended)
+    (act.map_or(f64::MIN, |act| act.start), began, ended)
 }
 
 /// The first member that sent its clients a stream limit. Clients do not use their quota before, so

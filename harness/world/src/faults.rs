@@ -408,7 +408,11 @@ fn describe_side(machines: &[String]) -> String {
         [first, _, .., last] => vec![format!("{first} to {last}")],
         few => few.iter().map(|name| (*name).to_owned()).collect(),
     };
-    join_names(&ranges.into_iter().flat_map(describe).collect::<Vec<_>>())
+    match ranges.into_iter().flat_map(describe).collect::<Vec<_>>() {
+        // "and" stands between the two sides.
+        parts if parts.len() > 1 => format!("({})", parts.join(", ")),
+        parts => join_names(&parts),
+    }
 }
 
 fn are(machines: &[String]) -> String {

@@ -1,5 +1,6 @@
 //! The scenario files in `docs/scenarios.md`.
 
+use harness_report::incident_report::Report;
 use harness_scenario::Scenario;
 use harness_scenario::outcome::Severity;
 
@@ -43,4 +44,41 @@ fn generator_of_the_tutorial_shortens_its_outage() {
         step.map(|entry| entry.at)
     };
     assert!(restored(&on) < restored(&off));
+}
+
+#[test]
+fn report_blames_the_repeated_fault_and_not_an_earlier_tolerated_one() {
+    let head =
+        blocks()[0].split("[[step]]").next().expect("a head").replace("14:20:00", "14:06:00");
+    let steps = r#"
+        [[step]]
+        act = "afternoon"
+        at = "14:00"
+        actor = "switch"
+        action = "packet-loss"
+        from = "zone a"
+        to = "zone b"
+        amount = "2%"
+        duration = "20s"
+
+        [[step]]
+        act = "afternoon"
+        at = "14:02"
+        actor = "switch"
+        action = "partition"
+        from = "all nodes"
+        to = "all nodes"
+        duration = "59999ms"
+        every = "60s"
+        times = 2
+    "#;
+    let scenario = &Scenario::parse("mine", "mine.toml", &(head + steps)).expect("a valid file");
+    let outcome = &run(scenario.clone(), &[], 0);
+    let causes: Vec<&str> = outcome.causal_chain.iter().map(|cause| cause.kind.as_str()).collect();
+    assert_eq!(causes, ["step.cut"]);
+    assert_eq!(outcome.effects_of_steps().len(), 2);
+    let page =
+        Report { scenario, outcome, events: &[], analyses: &Default::default(), build: "" }.html();
+    assert!(page.contains("after the end of “a partition"), "the fault did not end the outage");
+    assert!(page.contains("<title>14:02 a partition"), "the graph of causes has the fault");
 }

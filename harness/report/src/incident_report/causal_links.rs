@@ -53,7 +53,14 @@ pub fn causal_links(report: &Report) -> Vec<CausalLink> {
 
 /// Returns the indexes of the timeline entries in the causal chain, in order.
 pub fn chain_entries(outcome: &Outcome) -> Vec<usize> {
-    let place = |link: &TimelineEntry| outcome.timeline.iter().position(|entry| entry == link);
+    let place = |link: &TimelineEntry| {
+        // The timeline has another text for a repeated fault.
+        let is_of_step = |entry: &TimelineEntry| {
+            link.step.is_some() && (entry.step, &entry.kind) == (link.step, &link.kind)
+        };
+        let entries = || outcome.timeline.iter();
+        entries().position(|entry| entry == link).or_else(|| entries().position(is_of_step))
+    };
     let mut links: Vec<usize> = outcome.causal_chain.iter().filter_map(place).collect();
     links.sort_unstable();
     links.dedup();

@@ -143,8 +143,11 @@ fn start(report: &Report, outage: Outage) -> String {
     };
     let failing = report.outcome.journeys.iter().filter(fails).map(|journey| journey.name.as_str());
     let failing: Vec<&str> = failing.collect();
-    let names =
-        if failing.is_empty() { "critical journeys".to_owned() } else { failing.join(", ") };
+    let names = match &failing[..] {
+        [] => "critical journeys".to_owned(),
+        [one] => (*one).to_owned(),
+        [most @ .., last] => format!("{} and {last}", most.join(", ")),
+    };
     let (began, length) = (outage.began as f64, duration(outage.seconds()));
     format!(
         "On {} at {}, requests of {names} began to fail, and the outage lasted {length}.",
@@ -155,14 +158,19 @@ fn start(report: &Report, outage: Outage) -> String {
 
 fn trigger(report: &Report, began: f64) -> String {
     let Report { scenario, outcome, .. } = report;
-    let step = match last_step(report, began) {
-        Some(step) => format!("The last step before it was {step}"),
+    let last = last_step(report, began);
+    // The condition that this step created is the trigger, and not latent.
+    let triggered = last.as_ref().map_or(began, |(step, _)| step.decided_at());
+    let step = match last {
+        Some((_, step)) => format!("The last step before it was {step}"),
         None => "No step preceded it".to_owned(),
     };
     let end = outcome.acts.last().map_or(0.0, |act| act.end);
     let latent = latent_conditions(scenario, &outcome.timeline, &outcome.steps, end);
     let existed = latent.iter().filter(|one| {
-        one.since < began - BUCKET as f64 && one.ended.as_ref().is_none_or(|(end, _)| *end > began)
+        one.since < began - BUCKET as f64
+            && (one.since - triggered).abs() >= 1.0
+            && one.ended.as_ref().is_none_or(|(end, _)| *end > began)
     });
     let ages: Vec<f64> = existed.map(|one| began - one.since).collect();
     let oldest = duration(ages.iter().copied().fold(0.0, f64::max));
@@ -191,7 +199,8 @@ fn escalation(report: &Report, outage: Outage) -> String {
         }
         Some(start) => {
             let at = report.scenario.calendar.minute(start as f64);
-            let step = last_step(report, start as f64).unwrap_or_else(|| "no step".to_owned());
+            let step =
+                last_step(report, start as f64).map_or("no step".to_owned(), |(_, text)| text);
             format!(
                 "From {at}, every journey {shared} failed; the last step before that was {step}."
             )
@@ -204,15 +213,21 @@ fn mitigation(report: &Report, outage: Outage) -> String {
         return "The outage had not ended when the run ended.".to_owned();
     };
     let at = report.scenario.calendar.minute(ended);
+    let during = (outage.began + BUCKET) as f64..ended + BUCKET as f64;
     match last_step(report, ended) {
-        Some(step) => format!("The outage ended at {at}, after {step}."),
-        None => format!("The outage ended at {at}."),
+        Some((step, text)) if during.contains(&step.decided_at()) => {
+            format!("The outage ended at {at}, after {text}.")
+        }
+        Some((step, text)) if step.ended.is_some_and(|end| during.contains(&end)) => {
+            format!("The outage ended at {at}, after the end of {text}.")
+        }
+        _ => format!("The outage ended at {at}."),
     }
 }
 
 /// Describes the last step that changed the system and began before `at`. A step that was still
 /// running at `at` takes precedence over steps that had ended.
-fn last_step(report: &Report, at: f64) -> Option<String> {
+fn last_step<'r>(report: &Report<'r>, at: f64) -> Option<(&'r StepOutcome, String)> {
     let Report { scenario, outcome, .. } = report;
     let changes = |step: &StepOutcome| {
         let planned = scenario.act(&step.act).and_then(|act| act.steps.get(step.index));
@@ -239,5 +254,5 @@ fn last_step(report: &Report, at: f64) -> Option<String> {
         key(one).partial_cmp(&key(other)).unwrap_or(std::cmp::Ordering::Equal)
     })?;
     let text = causal_links::announcement(outcome, n).map(|n| outcome.timeline[n].text.as_str());
-    Some(format!("“{}” ({})", text.unwrap_or(&step.action), step.actor))
+    Some((step, format!("“{}” ({})", text.unwrap_or(&step.action), step.actor)))
 }

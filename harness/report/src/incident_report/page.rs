@@ -22,6 +22,8 @@ const TEMPLATES: [(&str, &str); 4] = [
 /// Renders the page.
 pub fn html(report: &Report) -> String {
     let replay = replay::replay(report);
+    let with_time = |(at, text, effects)| (report.scenario.calendar.time(at), text, effects);
+    let faults: Vec<_> = report.outcome.effects_of_steps().into_iter().map(with_time).collect();
     render(
         "page.html",
         context! {
@@ -31,7 +33,7 @@ pub fn html(report: &Report) -> String {
             seed => report.outcome.seed,
             digest => report.outcome.digest.as_str(),
             build => report.build,
-            faults => Value::from(Serde(&report.outcome.faults)),
+            faults => Value::from(Serde(faults)),
             settings => Value::from(Serde(&report.outcome.settings)),
             overview => Value::from(Serde(overview::overview(report))),
             causes => Value::from(Serde(causes::causes(report))),

@@ -11,6 +11,7 @@ use super::causal_links::{self, CausalLink};
 use super::recorded_incident::{self, RecordedMoment};
 use super::{DRAWING_WIDTH, Report, latent_bands};
 use crate::terminal::duration;
+use harness_scenario::FaultAction;
 use harness_scenario::outcome::event_kind::{self, Tone};
 use harness_scenario::outcome::{EventKind, TimelineEntry};
 
@@ -33,6 +34,7 @@ const BEND: f64 = 22.0;
 
 /// The lanes, from the top, with their names.
 const LANES: &[(event_kind::Lane, &str)] = &[
+    (event_kind::Lane::Faults, "faults"),
     (event_kind::Lane::Operators, "operators"),
     (event_kind::Lane::Monitoring, "monitoring"),
     (event_kind::Lane::StandIn, "stand-in"),
@@ -219,6 +221,9 @@ pub fn timeline(report: &Report) -> Timeline {
 }
 
 fn lane(entry: &TimelineEntry) -> event_kind::Lane {
+    if FaultAction::is_injected_by(&entry.kind) {
+        return event_kind::Lane::Faults;
+    }
     EventKind::find(&entry.kind).map_or(event_kind::Lane::Other, |kind| kind.lane)
 }
 

@@ -38,6 +38,7 @@ pub enum Repetition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names say it")]
 pub enum Lane {
+    Faults,
     Operators,
     Monitoring,
     StandIn,

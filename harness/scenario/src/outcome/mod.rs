@@ -202,27 +202,34 @@ impl Outcome {
 
     /// Describes the steps whose faults all had no effect, and such faults without a step.
     pub fn faults_without_effect(&self) -> Vec<String> {
+        let inert = self.effects_of_steps().into_iter().filter(|(.., effects)| *effects == 0);
+        inert.map(|(_, text, _)| text).collect()
+    }
+
+    /// Returns start, description and number of effects for each step that injected faults, and for each
+    /// other fault without effect. The remaining ones are ordinary stops of processes.
+    pub fn effects_of_steps(&self) -> Vec<(f64, String, u64)> {
         let times = |fault: &FaultRecord| self.steps.get(fault.step_index?)?.times;
         let is_of_same_step = |one: &FaultRecord, other: &FaultRecord| {
             let is_repetition = times(one).is_some() && one.step_index == other.step_index;
             is_repetition
                 || (&one.step, &one.kind, one.start) == (&other.step, &other.kind, other.start)
         };
-        // The first fault of each step, and whether any of its faults had an effect.
-        let mut steps: Vec<(&FaultRecord, bool)> = Vec::new();
+        // The first fault of each step, and the effects of all its faults.
+        let mut steps: Vec<(&FaultRecord, u64)> = Vec::new();
         for fault in &self.faults {
             match steps.iter_mut().rev().find(|(first, _)| is_of_same_step(first, fault)) {
-                Some((_, had_effect)) => *had_effect |= fault.effects > 0,
-                None => steps.push((fault, fault.effects > 0)),
+                Some((_, effects)) => *effects += fault.effects,
+                None => steps.push((fault, fault.effects)),
             }
         }
+        steps.retain(|(fault, effects)| !fault.step.is_empty() || *effects == 0);
         let describe = |fault: &FaultRecord| match (fault.step.as_str(), times(fault)) {
             ("", _) => format!("fault {} ({})", fault.id, fault.kind),
             (step, Some(times)) => format!("{}: {step}, {times} times", fault.kind),
             (step, None) => format!("{}: {step}", fault.kind),
         };
-        let inert = steps.into_iter().filter(|(_, had_effect)| !had_effect);
-        inert.map(|(fault, _)| describe(fault)).collect()
+        steps.into_iter().map(|(fault, effects)| (fault.start, describe(fault), effects)).collect()
     }
 
     /// Returns the command that repeats the run and compares the digest.
