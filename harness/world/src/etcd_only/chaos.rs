@@ -2,6 +2,9 @@
 //!
 //! Any fault may cost the quorum. All faults are healed at the end of the run, and then every
 //! invariant must hold.
+//!
+//! The plan does not consist of scenario steps: it adds and removes members, so a fault picks its
+//! target among the members that exist when it starts. `anatomy fuzz` draws steps, and can shrink them.
 
 use std::fmt;
 use std::time::Duration;
