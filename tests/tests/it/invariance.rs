@@ -7,7 +7,7 @@ use harness_scenario::outcome::{Severity, digest_trace};
 use harness_scenario::{Outcome, Request};
 
 use crate::shared_runs::{default_run, run_without_mesh_restart, shared_run};
-use crate::short_incident::{MESH_RESTART, request, short_incident};
+use crate::short_incident::{MESH_RESTART, first_minutes, request, short_incident};
 
 /// The factors of operator steps.
 const HUMAN_FACTORS: [&str; 4] =
@@ -24,8 +24,9 @@ fn short_request(set: &[&str]) -> Request {
 /// The etcd client that never loses its quota. With it, no operator step runs.
 const FIXED_CLIENT: &str = "etcd-client=grpc-1.0.5";
 
-fn quiet_run() -> &'static Outcome {
-    shared_run(&[FIXED_CLIENT], short_incident().seed)
+/// Returns a run without an outage. All operator steps are due in its first minutes.
+fn quiet_run(set: &[&str]) -> &'static Outcome {
+    shared_run(first_minutes(), set, short_incident().seed)
 }
 
 /// Returns the settings that set every factor of an operator step to `level`.
@@ -42,8 +43,9 @@ fn disabling_operator_steps_that_never_run_keeps_every_event() {
     let off = human_factors("off");
     let mut set: Vec<&str> = off.iter().map(String::as_str).collect();
     set.push(FIXED_CLIENT);
-    let (reactive, off) = (short_request(&[FIXED_CLIENT]), short_request(&set));
-    let (other, quiet) = (execute(&off), quiet_run());
+    let [reactive, off] =
+        [&[FIXED_CLIENT], &set[..]].map(|set| request(first_minutes(), set, short_incident().seed));
+    let (other, quiet) = (execute(&off), quiet_run(&[FIXED_CLIENT]));
     assert_eq!(quiet.severity, Severity::Ok);
     assert!(quiet.digest_trace == other.digest_trace, "the digest traces differ");
     assert_eq!(quiet.digest, other.digest);
@@ -61,16 +63,11 @@ fn etcd_client_version_is_irrelevant_without_a_stream_limit() {
         let row = row(&request, outcome);
         equivalence::irrelevant_factors(&request.scenario, &row).contains(&"etcd-client")
     };
-    let until_morning = |set: &[&str]| {
-        let mut request = short_request(set);
-        request.until = Some("morning".to_owned());
-        execute(&request)
-    };
-    let old = until_morning(&["etcd-upgrade=off"]);
-    let fixed = until_morning(&["etcd-upgrade=off", FIXED_CLIENT]);
+    let old = quiet_run(&["etcd-upgrade=off"]);
+    let fixed = quiet_run(&["etcd-upgrade=off", FIXED_CLIENT]);
     assert_eq!(old.digest, fixed.digest, "the client changes an event");
-    assert!(is_irrelevant(&["etcd-upgrade=off"], &old));
-    assert!(is_irrelevant(&["etcd-upgrade=off", FIXED_CLIENT], &fixed));
+    assert!(is_irrelevant(&["etcd-upgrade=off"], old));
+    assert!(is_irrelevant(&["etcd-upgrade=off", FIXED_CLIENT], fixed));
     assert!(!is_irrelevant(&[], default_run()), "with a limit, the old client loses its quota");
 }
 

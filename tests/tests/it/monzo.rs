@@ -26,14 +26,14 @@ fn counterfactual(set: &[&str]) -> &'static Outcome {
 /// Runs another seed. A change before the act `morning` also changes which clients lose their quota
 /// in the race; some seeds restore that result.
 fn counterfactual_with_seed(seed: u64, set: &[&str]) -> &'static Outcome {
-    let outcome = shared_run(set, seed);
+    let outcome = shared_run(short_incident(), set, seed);
     assert_eq!(outcome.violations, [], "{set:?}");
     outcome
 }
 
 /// As [`counterfactual`], but the run ends a few minutes after the deploy.
-fn after_the_deploy(set: &[&str]) -> Outcome {
-    let outcome = run(first_minutes(), set, short_incident().seed);
+fn after_the_deploy(set: &[&str]) -> &'static Outcome {
+    let outcome = shared_run(first_minutes(), set, short_incident().seed);
     assert_eq!(outcome.violations, [], "{set:?}");
     outcome
 }
@@ -123,7 +123,7 @@ fn short_incident_has_the_same_phases_as_the_full_one() {
 
 #[test]
 fn fixed_etcd_client_keeps_its_quota_and_prevents_the_outage() {
-    let outcome = counterfactual(&["etcd-client=grpc-1.0.5"]);
+    let outcome = after_the_deploy(&["etcd-client=grpc-1.0.5"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
     assert_eq!(outcome.severity, Severity::Ok);
     assert!(!has_event(outcome, "step.rollback") && !has_event(outcome, "step.restart-mesh"));
@@ -131,14 +131,14 @@ fn fixed_etcd_client_keeps_its_quota_and_prevents_the_outage() {
 
 #[test]
 fn no_quota_is_lost_without_the_etcd_upgrade() {
-    let outcome = &after_the_deploy(&["etcd-upgrade=off"]);
+    let outcome = after_the_deploy(&["etcd-upgrade=off"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
     assert_eq!(outcome.severity, Severity::Ok);
 }
 
 #[test]
 fn no_quota_is_lost_without_a_restart_of_etcd_members() {
-    let outcome = &after_the_deploy(&["etcd-restart=off"]);
+    let outcome = after_the_deploy(&["etcd-restart=off"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
     assert_eq!(outcome.severity, Severity::Ok);
 }
@@ -146,7 +146,7 @@ fn no_quota_is_lost_without_a_restart_of_etcd_members() {
 #[test]
 fn endpoints_client_keeps_quota_with_three_members_or_endpoints_lock() {
     for set in ["etcd-resize=off", "leader-lock=endpoints"] {
-        let outcome = &after_the_deploy(&[set]);
+        let outcome = after_the_deploy(&[set]);
         assert_eq!(lost_quotas(outcome), ["secrets"], "{set}");
         assert_eq!(outcome.severity, Severity::Ok, "{set}");
     }
@@ -170,7 +170,7 @@ fn proxies_do_not_start_and_outage_stays_partial_without_apiserver_restart() {
 
 #[test]
 fn lost_quota_has_no_effect_without_the_deploy() {
-    let outcome = &after_the_deploy(&["ledger-deploy=off"]);
+    let outcome = after_the_deploy(&["ledger-deploy=off"]);
     assert!(lost_quotas(outcome).contains(&"endpoints"), "the latent condition exists");
     assert_eq!(outcome.severity, Severity::Ok);
     assert!(!has_event(outcome, "step.restart-mesh"));
@@ -207,7 +207,7 @@ fn outage_is_partial_with_an_apiserver_that_never_writes_null() {
 
 #[test]
 fn null_in_watch_events_breaks_the_mesh_without_a_lost_quota() {
-    let outcome = &after_the_deploy(&["kubernetes=1.8", "etcd-client=grpc-1.0.5"]);
+    let outcome = after_the_deploy(&["kubernetes=1.8", "etcd-client=grpc-1.0.5"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
     let morning = outcome.acts.iter().find(|act| act.name == "morning").expect("an act");
     let frozen = outcome.timeline.iter().filter(|entry| entry.kind == "mesh.namer.frozen");

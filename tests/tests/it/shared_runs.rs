@@ -5,23 +5,23 @@ use std::sync::{Arc, OnceLock};
 
 use harness_env::Lock;
 use harness_explore::sweep::pool;
-use harness_scenario::Outcome;
+use harness_scenario::{Outcome, Scenario};
 
 use crate::short_incident::{request, run, short_incident};
 
-type Key = (u64, Vec<String>);
+type Key = (String, u64, Vec<String>);
 
-/// Returns the outcome of the short incident with the settings in `set`.
-pub fn shared_run(set: &[&str], seed: u64) -> &'static Outcome {
+/// Returns the outcome of a scenario with the settings in `set`.
+pub fn shared_run(scenario: Scenario, set: &[&str], seed: u64) -> &'static Outcome {
     static RUNS: Lock<BTreeMap<Key, &OnceLock<Outcome>>> = Lock::new(BTreeMap::new());
-    let key = (seed, set.iter().map(|setting| (*setting).to_owned()).collect());
+    let key = (scenario.text(), seed, set.iter().map(|setting| (*setting).to_owned()).collect());
     let run_once = *RUNS.lock().entry(key).or_insert_with(|| Box::leak(Box::default()));
-    run_once.get_or_init(|| run(short_incident(), set, seed))
+    run_once.get_or_init(|| run(scenario, set, seed))
 }
 
 /// The run with default settings: the etcd clients lose their quota, and all operator steps run.
 pub fn default_run() -> &'static Outcome {
-    shared_run(&[], short_incident().seed)
+    shared_run(short_incident(), &[], short_incident().seed)
 }
 
 /// The run without a restart of the mesh, compared with [`default_run`].
