@@ -41,8 +41,12 @@ fn of_search(search: &CutSetSearchReport, target: Severity) -> String {
             };
             let mut shared = cuts[0].conditions.clone();
             shared.retain(|one| cuts.iter().all(|cut| cut.conditions.contains(one)));
-            let (sets, shared) = (cuts.len(), shared.len());
-            format!("{sets} minimal cut sets of {sizes} lead to {target}; {shared} are in all sets")
+            let shared = match shared.len() {
+                0 => "no condition".to_owned(),
+                n => count(n),
+            };
+            let sets = cuts.len();
+            format!("{sets} minimal cut sets of {sizes} lead to {target}; they share {shared}")
         }
     };
     if most == 1 && search.cuts.len() > 1 {

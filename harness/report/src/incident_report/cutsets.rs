@@ -20,7 +20,7 @@ use harness_explore::scenario_cutsets::search::CutSet;
 use harness_scenario::Calendar;
 
 const LEFT: f64 = 190.0;
-const COLUMN: f64 = 34.0;
+const COLUMN: f64 = 38.0;
 const ROW: f64 = 24.0;
 const BARS: f64 = 70.0;
 const GAP: f64 = 30.0;
@@ -117,12 +117,11 @@ pub struct CutSetText {
     pub replay: String,
 }
 
-/// A set of changes, and which cut sets it breaks.
+/// A set of changes that breaks every cut set.
 #[derive(Serialize)]
 pub struct Fix {
     pub changes: String,
     pub cost: u64,
-    pub breaks: Vec<bool>,
     pub fresh: Option<ShareBar>,
 }
 
@@ -273,15 +272,10 @@ fn safe(letter: char, search: &CutSetSearchReport) -> Vec<(String, String, Strin
 }
 
 fn fixes(search: &CutSetSearchReport) -> Vec<Fix> {
-    let one = |fix: &harness_explore::scenario_cutsets::search::Fix| {
-        let breaks =
-            |cut: &CutSet| cut.conditions.iter().any(|condition| fix.changes.contains(condition));
-        Fix {
-            changes: condition::describe_changes(&fix.changes),
-            cost: fix.cost,
-            breaks: search.cuts.iter().map(breaks).collect(),
-            fresh: fix.fresh.as_ref().map(share_bar),
-        }
+    let one = |fix: &harness_explore::scenario_cutsets::search::Fix| Fix {
+        changes: condition::describe_changes(&fix.changes),
+        cost: fix.cost,
+        fresh: fix.fresh.as_ref().map(share_bar),
     };
     search.fixes.iter().map(one).collect()
 }

@@ -72,7 +72,7 @@ pub fn discovery_chart(report: &Report, axis: &Axis, y: f64, row: f64) -> Option
         }
     }
     let text = format!(
-        "maximum {} stale, {} unavailable, of {}",
+        "at worst {} stale, {} unavailable, of {}",
         worst.stale, worst.unavailable, worst.proxies
     );
     Some(DiscoveryChart { y, stale, unavailable, text })

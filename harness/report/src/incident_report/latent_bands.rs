@@ -49,7 +49,10 @@ pub fn bands(report: &Report, axis: &Axis) -> Vec<Band> {
         let unrevealed = if one.revealed.is_none() { noticed.as_str() } else { "" };
         let age = duration(until - one.since);
         let text = format!("latent from {} for {age}: {start}{unrevealed}", when(one.since));
-        let label: String = start.chars().take(LABEL_CHARACTERS).collect();
+        let label = match start.char_indices().nth(LABEL_CHARACTERS) {
+            Some((end, _)) => format!("{} …", &start[..start[..end].rfind(' ').unwrap_or(end)]),
+            None => start,
+        };
         band(row, "latent", one.since, until, text, label);
         if let Some((at, effect)) = &one.revealed {
             let text = format!("first effect {}: {effect}{noticed}", when(*at));

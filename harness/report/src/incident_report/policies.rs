@@ -125,7 +125,7 @@ pub fn policy_panels(report: &Report) -> Option<PolicyPanels> {
         ratio: one.ratio.map_or("–".to_owned(), |ratio| format!("{ratio:.2}")),
         total: one.total.to_string(),
     };
-    let minutes = [5.0, 10.0, 15.0, 30.0, 60.0, 120.0, 360.0];
+    let minutes = [1.0, 5.0, 10.0, 15.0, 30.0, 60.0, 120.0, 360.0];
     let step = minutes.into_iter().find(|m| longest / 60.0 / m <= 12.0).unwrap_or(1440.0);
     let ticks = (0..)
         .map(|n| f64::from(n) * step * 60.0)

@@ -220,7 +220,6 @@ fn matrix_marks_conditions_of_cut_sets_and_safe_sets() {
         assert_eq!(column.marks.len(), 1, "removing any of the seven conditions is enough");
         assert!(column.marks.iter().all(|mark| mark.class == "off"));
     }
-    assert!(react.fixes.iter().all(|fix| fix.breaks == [true]));
     assert_eq!(react.interactions.orders, [(7, 1, 1)]);
 }
 

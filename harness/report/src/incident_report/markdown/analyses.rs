@@ -85,13 +85,10 @@ pub fn fixes(page: &mut String, report: &Report) {
     let _ = writeln!(page, "Each row is a minimal set of changes that breaks every cut set.\n");
     for matrix in &matrices {
         let _ = writeln!(page, "### {}\n", line(&matrix.name));
-        let heads =
-            ["change", "cost", "breaks", "outages with the fix and all other factors harmful"];
+        let heads = ["change", "cost", "outages with the fix and all other factors harmful"];
         let rows = matrix.fixes.iter().map(|fix| {
-            let broken = matrix.cuts.iter().zip(&fix.breaks).filter(|(_, broken)| **broken);
-            let broken: Vec<&str> = broken.map(|(cut, _)| cut.label.as_str()).collect();
             let fresh = fix.fresh.as_ref().map_or("–".to_owned(), |fresh| fresh.text.clone());
-            vec![fix.changes.clone(), fix.cost.to_string(), broken.join(", "), fresh]
+            vec![fix.changes.clone(), fix.cost.to_string(), fresh]
         });
         table(page, &heads, rows);
     }

@@ -146,6 +146,6 @@ fn proxy_is_stale_from_its_exception_until_its_pod_stops() {
     events.push(event(300.0, "linkerd-b", "mesh.namer.failed"));
     events.push(event(400.0, "linkerd-b", "mesh.namer.ready"));
     let drawn = chart(&events).expect("two outdated proxies");
-    assert_eq!(drawn.text, "maximum 1 stale, 0 unavailable, of 2");
+    assert_eq!(drawn.text, "at worst 1 stale, 0 unavailable, of 2");
     assert_eq!((drawn.stale.matches('M').count(), drawn.unavailable.matches('M').count()), (1, 1));
 }
