@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
+use super::names::full_name;
 use super::reference;
-use super::schemas::full_name;
 use crate::Resource;
 use crate::custom::Custom;
 

@@ -4,6 +4,7 @@
 //! Fields of built-in types have no descriptions. The names of types are those of kube-openapi.
 
 mod custom;
+mod names;
 mod operations;
 mod protobuf;
 mod schemas;

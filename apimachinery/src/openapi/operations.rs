@@ -5,8 +5,8 @@
 
 use serde_json::{Map, Value, json};
 
+use super::names::{full_name, package, resource_type};
 use super::reference;
-use super::schemas::{full_name, package, resource_type};
 use crate::Resource;
 use crate::resource::Subresource;
 

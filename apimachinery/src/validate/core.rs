@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::Errors;
-use super::rules::{Function, Scope};
+use super::scope::{Function, Scope};
 use crate::Cause;
 
 /// The largest sum of the sizes of all values of a ConfigMap or a Secret, in bytes.

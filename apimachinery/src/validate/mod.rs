@@ -12,6 +12,7 @@ mod network;
 mod other;
 mod pod;
 mod rules;
+mod scope;
 pub mod warnings;
 mod workload;
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::rules::{Function, Scope};
+use super::scope::{Function, Scope};
 use super::{Errors, check_text, formats, items};
 use crate::Cause;
 use crate::decode::At;

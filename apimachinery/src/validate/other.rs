@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::Errors;
-use super::rules::{Function, Scope};
+use super::scope::{Function, Scope};
 use crate::Cause;
 
 /// The highest priority of a class that a user can create.

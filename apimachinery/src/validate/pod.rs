@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::rules::{Function, Scope};
+use super::scope::{Function, Scope};
 use super::{Errors, check_text, formats, items, metadata};
 use crate::decode::At;
 use crate::{Cause, quantity};

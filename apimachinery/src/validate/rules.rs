@@ -5,22 +5,11 @@ use std::sync::LazyLock;
 use serde_json::Value;
 
 use super::formats::{self, Check};
+use super::scope::{Function, Scope};
 use super::{Errors, check_text, core, network, other, pod, workload};
 use crate::decode::At;
 use crate::schema::{Schema, Type};
 use crate::{Cause, Resource};
-
-/// The arguments of a check function.
-pub struct Scope<'a> {
-    /// The struct that has the field.
-    pub parent: &'a Value,
-    /// The field, or one of its items; null if it is absent.
-    pub value: &'a Value,
-    /// The path of the value.
-    pub at: &'a At<'a>,
-}
-
-pub type Function = fn(&Scope<'_>, &mut Errors);
 
 enum Rule {
     Required(String),

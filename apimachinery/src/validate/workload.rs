@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::formats;
 use super::metadata;
-use super::rules::{Function, Scope};
+use super::scope::{Function, Scope};
 use super::{Errors, check_text, items};
 use crate::Cause;
 use crate::cron::Schedule;

@@ -6,18 +6,17 @@
 
 use std::time::Duration;
 
-use toml::{Spanned, Table, Value};
+use toml::{Table, Value};
 
 use super::SystemKind::{self, Bank, Etcd};
-use super::acts::Inventory;
-use super::calendar::format_duration;
+use super::arguments::{Arguments, EVENT_NAMES, Parts, event_name, length, number, text};
 use super::error::{Problem, not_among, problem};
 use super::etcdctl_action::EtcdctlAction;
 use super::factor::Factor;
 use super::fault_action::FaultAction;
 use super::file;
-use super::resolve::duration;
-use super::target::{Reach, Target};
+use super::inventory::Inventory;
+use super::target::Target;
 
 /// An operation of an operator, or a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,24 +104,6 @@ const NAMES: &[(&str, &[SystemKind])] = &[
     ("get", &[Etcd]),
     ("audit", &[Etcd]),
 ];
-
-/// Actions with an older name in events and results, where the run digest covers it. Files may use
-/// the older name too.
-const EVENT_NAMES: &[(&str, &str)] = &[
-    ("partition", "cut"),
-    ("disk-full", "full-disk"),
-    ("disk-error", "failing-disk"),
-    ("clock-skew", "skew"),
-];
-
-/// Returns the name of an action in events and results.
-pub(super) fn event_name(name: &'static str) -> &'static str {
-    EVENT_NAMES.iter().find(|(new, _)| *new == name).map_or(name, |(_, old)| old)
-}
-
-/// The name of an action in files, and its arguments. `None` is an optional argument without a
-/// value.
-pub(super) type Parts = (&'static str, Vec<(&'static str, Option<Value>)>);
 
 impl Action {
     /// Returns its name in events and results.
@@ -224,59 +205,4 @@ impl Action {
             None => Ok(action),
         }
     }
-}
-
-/// The arguments of a step, and the names that they can refer to.
-pub(super) struct Arguments<'a> {
-    pub step: &'a file::Step,
-    factors: &'a [Factor],
-    inventory: &'a Inventory,
-}
-
-impl Arguments<'_> {
-    pub fn required<'v, T>(
-        &self,
-        key: &str,
-        value: &'v Option<Spanned<T>>,
-    ) -> Result<&'v Spanned<T>, Problem> {
-        let action = &self.step.action;
-        let missing = || problem(action.span(), format!("`{}` needs `{key}`", action.get_ref()));
-        value.as_ref().ok_or_else(missing)
-    }
-
-    fn text(&self, key: &str, value: &Option<Spanned<String>>) -> Result<String, Problem> {
-        Ok(self.required(key, value)?.get_ref().clone())
-    }
-
-    pub fn duration(
-        &self,
-        key: &str,
-        value: &Option<Spanned<String>>,
-    ) -> Result<Duration, Problem> {
-        duration(self.required(key, value)?)
-    }
-
-    /// Returns a target of an action that changes machines.
-    pub fn target(&self, key: &str, value: &Option<Spanned<String>>) -> Result<Target, Problem> {
-        let written = self.required(key, value)?;
-        Target::resolve(written, Reach::Machine, self.factors, self.inventory)
-    }
-
-    /// Returns one end of a network path.
-    pub fn path_end(&self, key: &str, value: &Option<Spanned<String>>) -> Result<Target, Problem> {
-        let written = self.required(key, value)?;
-        Target::resolve(written, Reach::Path, self.factors, self.inventory)
-    }
-}
-
-pub(super) fn text(text: &str) -> Option<Value> {
-    Some(Value::from(text))
-}
-
-pub(super) fn length(length: Duration) -> Option<Value> {
-    Some(Value::from(format_duration(length)))
-}
-
-fn number(number: u32) -> Option<Value> {
-    Some(Value::from(i64::from(number)))
 }

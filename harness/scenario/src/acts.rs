@@ -8,12 +8,12 @@ use super::calendar::{self, Calendar};
 use super::error::{Problem, not_among, problem};
 use super::factor::{Factor, Kind};
 use super::file::{self, File};
-use super::resolve::{distinct, duration, label, within};
+use super::inventory::{Inventory, MEMBERS_MAX};
+use super::values::{distinct, duration, label, within};
 use super::{Act, Action, End, Repeat, Service, Step, Symptom, SystemKind, known_names, step_time};
 
 /// The default of `max-duration`.
 const DURATION_MAX: Duration = Duration::from_secs(3600);
-const MEMBERS_MAX: u32 = 9;
 
 /// Returns the acts of a file with their steps.
 pub(super) fn resolve(
@@ -67,31 +67,6 @@ fn check_scale(file: &file::Step, action: &Action, services: &[Service]) -> Resu
             Err(problem(written.span(), message))
         }
         _ => Ok(()),
-    }
-}
-
-/// The system, zones and machines that steps can refer to.
-pub(super) struct Inventory {
-    pub system: SystemKind,
-    pub zones: Vec<String>,
-    /// The kinds of machines with their highest numbers; empty without a bank, where every machine
-    /// belongs to a member.
-    pub machines: Vec<(&'static str, u32)>,
-}
-
-impl Inventory {
-    fn of(file: &File, system: SystemKind) -> Self {
-        let cluster = &file.cluster;
-        let zones = cluster.zones.get_ref().iter().map(|zone| zone.get_ref().clone()).collect();
-        let workers = file.number.iter().find(|number| number.name.get_ref() == "workers");
-        let workers = workers.map(|number| *number.max.get_ref());
-        let workers = workers.or(known_names::number("workers")).unwrap_or_default() as u32;
-        let masters = cluster.apiservers.as_ref().map_or(0, |count| *count.get_ref());
-        let machines = match system {
-            SystemKind::Bank => vec![("etcd", MEMBERS_MAX), ("master", masters), ("node", workers)],
-            SystemKind::Etcd => Vec::new(),
-        };
-        Inventory { system, zones, machines }
     }
 }
 

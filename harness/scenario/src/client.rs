@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::error::{Problem, not_among};
 use super::file;
-use super::resolve::{duration, within};
+use super::values::{duration, within};
 
 /// A group of clients with the same workload.
 #[derive(Clone, Debug, PartialEq, Eq)]

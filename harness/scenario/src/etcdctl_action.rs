@@ -1,6 +1,6 @@
 //! Commands that an operator runs with `etcdctl`, if only etcd is simulated.
 
-use super::action::{Arguments, Parts, event_name, text};
+use super::arguments::{Arguments, Parts, event_name, text};
 use super::error::Problem;
 use super::target::Target;
 

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::action::{Arguments, Parts, event_name, length, text};
+use super::arguments::{Arguments, Parts, event_name, length, text};
 use super::error::{Problem, problem};
-use super::resolve::duration;
 use super::target::Target;
+use super::values::duration;
 
 /// A fault, or the end of faults.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,6 +7,7 @@
 
 mod action;
 mod acts;
+mod arguments;
 mod calendar;
 mod client;
 mod constraint;
@@ -18,6 +19,7 @@ mod factor;
 mod fault_action;
 mod file;
 mod include;
+mod inventory;
 pub mod known_names;
 mod library;
 pub mod outcome;
@@ -29,6 +31,7 @@ mod step;
 mod step_time;
 pub mod suggest;
 mod target;
+mod values;
 
 #[cfg(test)]
 mod tests;

@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use toml::Spanned;
 
-use super::acts::Inventory;
 use super::error::{Problem, not_among, problem};
 use super::factor::Factor;
+use super::inventory::Inventory;
 use super::settings::Settings;
 
 /// The text that selects machines. It can contain a factor in braces, which stands for its level.

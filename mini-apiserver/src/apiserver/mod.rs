@@ -11,6 +11,7 @@ pub mod auth;
 pub mod body;
 pub mod config;
 pub mod connection;
+pub mod filters;
 pub mod in_flight;
 pub mod nonresource;
 pub mod reads;

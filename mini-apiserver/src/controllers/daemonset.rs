@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::deployment::share;
+use super::plan::{NewPod, Plan};
 use super::template::{self, HASH_LABEL};
-use super::workload::{NewPod, Plan};
 use crate::rest_client::accessors;
 
 /// Returns the plan for the DaemonSet, its pods and all nodes.

@@ -9,8 +9,8 @@
 
 use serde_json::{Value, json};
 
+use super::plan::{NewPod, Plan};
 use super::template::{self, HASH_LABEL};
-use super::workload::{NewPod, Plan};
 use crate::rest_client::accessors;
 
 /// Returns the plan for the Deployment and the pods that it owns.

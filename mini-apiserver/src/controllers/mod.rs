@@ -13,6 +13,7 @@ mod evictions;
 pub(crate) mod expectations;
 mod informers;
 mod nodes;
+mod plan;
 pub mod queue;
 mod subsets;
 mod template;

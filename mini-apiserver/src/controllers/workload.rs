@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::expectations::Expectations;
 use super::informers::Informers;
+use super::plan::NewPod;
 use super::queue::Queue;
 use super::template;
 use super::{daemonset, deployment};
@@ -23,25 +24,6 @@ use crate::rest_client::{Client, Error, accessors};
 /// deployment controller of 1.7). The daemon-set controller of 1.7 retries forever; here it uses
 /// the same limit.
 const RETRIES_MAX: u32 = 15;
-
-/// The operations that an owner needs.
-#[derive(Debug, Default, PartialEq)]
-pub(super) struct Plan {
-    pub(super) create: Vec<NewPod>,
-    /// Names of pods.
-    pub(super) delete: Vec<String>,
-    /// The owner's new status.
-    pub(super) status: Value,
-}
-
-/// A pod to create.
-#[derive(Debug, PartialEq)]
-pub(super) struct NewPod {
-    /// The prefix of its name.
-    pub(super) prefix: String,
-    /// Its node, if the controller and not the scheduler selects it.
-    pub(super) node: Option<String>,
-}
 
 /// The kind of the owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

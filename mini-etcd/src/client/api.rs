@@ -197,7 +197,7 @@ impl Client {
         let answer = tokio::select! {
             biased;
             answer = conn::unary(&transport, path, request, &mut points) => answer,
-            () = transport.signals.broken.wait() => Err(super::transport::Failure::Lost),
+            () = transport.signals.broken.wait() => Err(super::channel::Failure::Lost),
         };
         transport.close();
         answer.map_err(|failure| Error::from_status(&Error::status_of(failure)))

@@ -11,11 +11,11 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::channel::failure;
+use super::channel::{Failure, failure};
 use super::conn::Conn;
 use super::error::Error;
 use super::quota::StreamKind;
-use super::transport::{Failure, Opened};
+use super::transport::Opened;
 
 pub(super) struct Bidi<Q, A> {
     requests: mpsc::UnboundedSender<Q>,

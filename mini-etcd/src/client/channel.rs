@@ -13,7 +13,16 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tower_service::Service;
 
-use super::transport::Failure;
+/// Why a stream has no response.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// The connection is broken or closed (grpc-go `ConnectionError`).
+    Lost,
+    /// The server accepts no new streams on this connection (grpc-go `ErrStreamDrain`).
+    Draining,
+    /// The server returned an error.
+    Status(Status),
+}
 
 /// Sends requests on one connection.
 pub(super) struct Channel(pub SendRequest<Body>);

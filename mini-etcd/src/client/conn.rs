@@ -15,10 +15,10 @@ use tonic_prost::ProstCodec;
 
 use super::addr_conn::{AddrConn, Unavailable};
 use super::balancer::Balancer;
-use super::channel::failure;
+use super::channel::{Failure, failure};
 use super::error::Error;
 use super::quota::{Label, StreamKind};
-use super::transport::{Failure, Opened, Transport};
+use super::transport::{Opened, Transport};
 use super::{Config, Generation};
 
 /// The pause between two attempts. Inferred: Go retries without a pause, limited by the speed of

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use tonic::{Code, Status};
 
-use super::transport::Failure;
+use super::channel::Failure;
 
 /// Why a request failed.
 #[derive(Debug, Clone, thiserror::Error)]

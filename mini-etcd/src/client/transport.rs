@@ -14,12 +14,11 @@ use harness_env::{Env, Preemption, Tasks};
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::mpsc;
-use tonic::Status;
 use tonic::body::Body;
 use tonic::client::Grpc;
 
 use super::Generation;
-use super::channel::Channel;
+use super::channel::{Channel, Failure};
 use super::frame_tap::FrameTap;
 use super::frames::ServerFrame;
 use super::gate::Gate;
@@ -32,17 +31,6 @@ const CONNECTION_WINDOW: u32 = 16 * 65_535;
 const MAX_LIMIT: u32 = i32::MAX as u32;
 /// Hyper's initial stream limit, too high to block before the server's settings arrive.
 const HYPER_STREAMS: usize = 1 << 30;
-
-/// Why a stream has no response.
-#[derive(Debug)]
-pub(super) enum Failure {
-    /// The connection is broken or closed (grpc-go `ConnectionError`).
-    Lost,
-    /// The server accepts no new streams on this connection (grpc-go `ErrStreamDrain`).
-    Draining,
-    /// The server returned an error.
-    Status(Status),
-}
 
 pub(super) struct Transport {
     pub label: Label,

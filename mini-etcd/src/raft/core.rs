@@ -5,7 +5,7 @@ use anatomy_proto::raftpb::{HardState, Message, MessageType};
 use super::NONE;
 use super::config::{Config, Jitter};
 use super::log::RaftLog;
-use super::read_index::ReadOnly;
+use super::read_only::ReadOnly;
 use super::ready::{ReadState, Role, SoftState};
 use super::storage::Storage;
 use super::tracker::Tracker;

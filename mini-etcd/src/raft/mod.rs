@@ -18,6 +18,7 @@ mod membership;
 mod progress;
 mod raw_node;
 mod read_index;
+mod read_only;
 mod ready;
 mod replication;
 mod status;

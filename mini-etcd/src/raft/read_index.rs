@@ -4,7 +4,7 @@
 //! quorum has responded, it may serve every earlier read at that index (Ongaro 2014, section 6.4).
 //! A follower forwards the request to its leader.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use anatomy_proto::raftpb::{Entry, Message, MessageType};
 use bytes::Bytes;
@@ -14,47 +14,6 @@ use super::core::{Raft, message};
 use super::ready::ReadState;
 use super::storage::Storage;
 use crate::defects::Defect;
-
-/// Reads that wait for a quorum, in order of arrival.
-#[derive(Debug, Default)]
-pub(super) struct ReadOnly {
-    pending: BTreeMap<Bytes, Pending>,
-    queue: VecDeque<Bytes>,
-}
-
-#[derive(Debug)]
-struct Pending {
-    from: u64,
-    index: u64,
-    acks: BTreeSet<u64>,
-}
-
-impl ReadOnly {
-    fn add(&mut self, ctx: Bytes, from: u64, index: u64, own: u64) {
-        if !self.pending.contains_key(&ctx) {
-            self.queue.push_back(ctx.clone());
-            self.pending.insert(ctx, Pending { from, index, acks: BTreeSet::from([own]) });
-        }
-    }
-
-    fn acknowledge(&mut self, ctx: &Bytes, from: u64) -> Option<&BTreeSet<u64>> {
-        let pending = self.pending.get_mut(ctx)?;
-        pending.acks.insert(from);
-        Some(&pending.acks)
-    }
-
-    /// Returns the context for periodic heartbeats: it replaces one that was lost.
-    pub(super) fn last_ctx(&self) -> Bytes {
-        self.queue.back().cloned().unwrap_or_default()
-    }
-
-    /// Removes the read `ctx` and all earlier ones: a leader that is confirmed now was leader then.
-    fn take_up_to(&mut self, ctx: &Bytes) -> Vec<(Bytes, Pending)> {
-        let Some(at) = self.queue.iter().position(|c| c == ctx) else { return Vec::new() };
-        let taken: Vec<Bytes> = self.queue.drain(..=at).collect();
-        taken.into_iter().filter_map(|ctx| self.pending.remove_entry(&ctx)).collect()
-    }
-}
 
 impl<S: Storage> Raft<S> {
     /// Handles a read request as leader. Before the leader has committed an entry of its own term,

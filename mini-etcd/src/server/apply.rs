@@ -3,17 +3,17 @@
 
 use anatomy_proto::etcdserverpb::alarm_request::AlarmAction;
 use anatomy_proto::etcdserverpb::{
-    AlarmMember, AlarmRequest, AlarmResponse, CompactionResponse, DeleteRangeRequest,
-    DeleteRangeResponse, InternalRaftRequest, LeaseGrantResponse, LeaseRevokeResponse, Member,
-    PutRequest, PutResponse, Request, ResponseHeader, TxnResponse,
+    AlarmMember, AlarmRequest, AlarmResponse, CompactionResponse, DeleteRangeResponse,
+    InternalRaftRequest, LeaseGrantResponse, LeaseRevokeResponse, Member, PutRequest, PutResponse,
+    Request, TxnResponse,
 };
 use tokio::time::Instant;
 
+use super::apply_kv::{check_put, delete_range, header, put};
 use super::apply_txn;
 use super::rpc_error::RpcError;
 use super::state::State;
-use crate::lease::Lessor;
-use crate::mvcc::{Keys, Write};
+use crate::mvcc::Keys;
 
 /// The response to a request. Headers contain only the revision.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,11 +40,6 @@ pub enum Reply {
 
 /// The result of a request.
 pub type Outcome = Result<Reply, RpcError>;
-
-/// Returns a header that contains only the revision.
-pub fn header(revision: i64) -> Option<ResponseHeader> {
-    Some(ResponseHeader { revision, ..ResponseHeader::default() })
-}
 
 /// Applies a request.
 pub fn apply(state: &mut State, request: InternalRaftRequest, now: Instant) -> Outcome {
@@ -122,56 +117,6 @@ fn apply_put(state: &mut State, put: PutRequest) -> Result<PutResponse, RpcError
     response.header = header(write.finish());
     state.lessor.attach(&key, lease);
     Ok(response)
-}
-
-/// Checks that a put is possible.
-pub(super) fn check_put(
-    put: &PutRequest,
-    exists: impl FnOnce() -> bool,
-    lessor: &Lessor,
-) -> Result<(), RpcError> {
-    if put.lease != 0 && !lessor.contains(put.lease) {
-        return Err(RpcError::LeaseNotFound);
-    }
-    if (put.ignore_value || put.ignore_lease) && !exists() {
-        return Err(RpcError::KeyNotFound);
-    }
-    Ok(())
-}
-
-/// Returns how many bytes a put may add to the database (etcd 3.2 etcdserver/quota.go `costPut`).
-pub fn put_cost(put: &PutRequest) -> u64 {
-    const OVERHEAD: u64 = 256;
-    OVERHEAD + (put.key.len() + put.value.len()) as u64
-}
-
-/// Executes a checked put. Returns the response and the lease of the key.
-pub(super) fn put(write: &mut Write<'_>, put: PutRequest) -> (PutResponse, i64) {
-    let (mut value, mut lease) = (put.value, put.lease);
-    if put.ignore_value || put.ignore_lease {
-        let old = write.get(&put.key).unwrap_or_default();
-        value = if put.ignore_value { old.value } else { value };
-        lease = if put.ignore_lease { old.lease } else { lease };
-    }
-    let previous = write.put(put.key, value, lease);
-    let prev_kv = previous.filter(|_| put.prev_kv);
-    (PutResponse { header: None, prev_kv }, lease)
-}
-
-/// Executes a deletion and calls `detach` with each key.
-pub(super) fn delete_range(
-    write: &mut Write<'_>,
-    request: &DeleteRangeRequest,
-    detach: &mut dyn FnMut(&bytes::Bytes),
-) -> DeleteRangeResponse {
-    let keys = Keys::new(request.key.clone(), request.range_end.clone());
-    let gone = write.delete_range(&keys);
-    gone.iter().for_each(|kv| detach(&kv.key));
-    DeleteRangeResponse {
-        header: None,
-        deleted: gone.len() as i64,
-        prev_kvs: if request.prev_kv { gone } else { Vec::new() },
-    }
 }
 
 fn apply_alarm(state: &mut State, request: &AlarmRequest) -> AlarmResponse {

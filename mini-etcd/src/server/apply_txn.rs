@@ -15,7 +15,7 @@ use anatomy_proto::etcdserverpb::{
 use anatomy_proto::mvccpb::KeyValue;
 use bytes::Bytes;
 
-use super::apply::{check_put, delete_range, header, put, put_cost};
+use super::apply_kv::{check_put, delete_range, header, put, put_cost};
 use super::rpc_error::RpcError;
 use super::state::State;
 use crate::lease::Lessor;

@@ -10,6 +10,7 @@
 //! they stop when the future returned by [`run`] is dropped.
 
 pub mod apply;
+pub mod apply_kv;
 pub mod apply_txn;
 mod backup;
 mod bootstrap;

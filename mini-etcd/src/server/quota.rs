@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anatomy_proto::etcdserverpb::alarm_request::AlarmAction;
 use anatomy_proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, PutRequest};
 
-use super::apply::put_cost;
+use super::apply_kv::put_cost;
 use super::apply_txn;
 use super::rpc_error::RpcError;
 use super::shared::Shared;

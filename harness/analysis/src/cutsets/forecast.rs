@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::evaluator::{CellEvaluator, Sampling, StopReason};
+use super::options::Options;
 use super::result::CutSetSearchResult;
-use super::search::{Options, search};
+use super::search::search;
 use super::set::Set;
 use crate::stats::{Finding, Verdict};
 

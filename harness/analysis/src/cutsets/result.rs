@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::literal::Literals;
 use super::monotonicity::MonotonicityViolation;
-use super::search::BarrierSearch;
+use super::options::BarrierSearch;
 use super::set::Set;
 use crate::stats::{Finding, Sprt, Verdict};
 

@@ -13,7 +13,8 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::states::States;
-use super::timeline::{OperationRef, Timeline};
+use super::timeline::Timeline;
+use super::write_index::OperationRef;
 
 /// The result of a search.
 pub(super) enum SearchOutcome {

@@ -4,7 +4,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::kv::State;
-use super::timeline::{OperationRef, Timeline};
+use super::timeline::Timeline;
+use super::write_index::OperationRef;
 
 /// States by number. The empty state has number 0.
 pub(super) struct States<'a> {

@@ -7,16 +7,7 @@ use bytes::Bytes;
 
 use super::history::Operation;
 use super::kv::{Answer, Request};
-use super::write_index::WriteIndex;
-
-/// An operation by its index in a [`Timeline`].
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum OperationRef {
-    /// Index in [`Timeline::known`].
-    Known(u32),
-    /// Index among the writes of unknown outcome, in the order of their calls.
-    Unknown(u32),
-}
+use super::write_index::{OperationRef, WriteIndex};
 
 /// A part of a history, by answers.
 pub(super) struct Timeline<'a> {

@@ -10,7 +10,15 @@ use bytes::Bytes;
 
 use super::history::Operation;
 use super::kv::{Compare, Reply, Request, Step};
-use super::timeline::OperationRef;
+
+/// An operation by its index in a [`Timeline`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum OperationRef {
+    /// Index in [`Timeline::known`].
+    Known(u32),
+    /// Index among the writes of unknown outcome, in the order of their calls.
+    Unknown(u32),
+}
 
 /// The index of a part of a history.
 #[derive(Default)]

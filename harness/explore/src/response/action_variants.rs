@@ -10,37 +10,9 @@ use harness_scenario::{
     format_duration, known_names,
 };
 
-use super::variants::UnsafeControlAction::{self, WrongLength, WrongTarget};
+use super::unsafe_action::UnsafeControlAction::{WrongLength, WrongTarget};
+use super::unsafe_action::{ActionVariant, variant};
 use super::wrong_target::StepTarget;
-
-/// An unsafe variant of an action.
-#[derive(Clone, Debug)]
-pub struct ActionVariant {
-    /// The way in which it is unsafe.
-    pub control_action: UnsafeControlAction,
-    /// A description.
-    pub what: String,
-    /// The difference from the scenario.
-    pub change: Change,
-}
-
-/// A change of one step.
-#[derive(Clone, Debug)]
-pub enum Change {
-    /// The step has another action.
-    Action(Action),
-    /// A factor has another level, as `--set` takes it.
-    Setting(String),
-}
-
-/// Returns a variant that replaces the action.
-pub(super) fn variant(
-    control_action: UnsafeControlAction,
-    what: impl Into<String>,
-    action: Action,
-) -> ActionVariant {
-    ActionVariant { control_action, what: what.into(), change: Change::Action(action) }
-}
 
 /// Returns the variants of an action in a run with `settings`.
 pub fn action_variants(

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::variants::{UnsafeControlAction, Variant, variants};
+use super::unsafe_action::UnsafeControlAction;
+use super::variants::{Variant, variants};
 use crate::runs::{Extent, RunQuery, RunSummary, Runs};
 use harness_analysis::stats::{Interval, wilson};
 use harness_scenario::outcome::Severity;

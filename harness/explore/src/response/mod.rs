@@ -9,6 +9,7 @@ pub mod action_variants;
 pub mod compare;
 pub mod evaluate_variants;
 pub mod policy;
+pub mod unsafe_action;
 pub mod variants;
 mod wrong_target;
 

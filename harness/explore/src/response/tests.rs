@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::variants::UnsafeControlAction;
+use super::unsafe_action::UnsafeControlAction;
 use super::*;
 use crate::fixtures::response::{compare, stand_in};
 use crate::fixtures::{folder, monzo};

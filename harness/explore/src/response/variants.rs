@@ -7,37 +7,10 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
-use super::action_variants::{Change, action_variants};
+use super::action_variants::action_variants;
+use super::unsafe_action::{Change, UnsafeControlAction};
 use crate::edit_scenario::{steps_of, with_action, without_step};
 use harness_scenario::{Act, Action, End, Kind, Scenario, Settings, Source, Step};
-
-/// The four ways in which a control action can be unsafe.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum UnsafeControlAction {
-    /// It is not done.
-    NotDone,
-    /// It has a wrong target.
-    WrongTarget,
-    /// It is too early, too late or in a wrong order.
-    WrongTime,
-    /// It is too short or too long.
-    WrongLength,
-}
-
-impl UnsafeControlAction {
-    /// Describes the way.
-    pub fn name(self) -> &'static str {
-        match self {
-            UnsafeControlAction::NotDone => "not done",
-            UnsafeControlAction::WrongTarget => "wrong target",
-            UnsafeControlAction::WrongTime => "wrong time or order",
-            UnsafeControlAction::WrongLength => "too short or too long",
-        }
-    }
-}
 
 /// A scenario with one unsafe step.
 #[derive(Clone, Debug)]

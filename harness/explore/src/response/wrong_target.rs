@@ -2,8 +2,8 @@
 
 use harness_scenario::{Action, ResolvedTarget, Scenario, Settings, Target};
 
-use super::action_variants::{ActionVariant, Change, variant};
-use super::variants::UnsafeControlAction::{self, WrongLength, WrongTarget};
+use super::unsafe_action::UnsafeControlAction::{self, WrongLength, WrongTarget};
+use super::unsafe_action::{ActionVariant, Change, variant};
 
 /// The targets of a step's action in one run.
 pub(super) struct StepTarget<'t> {

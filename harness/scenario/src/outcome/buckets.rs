@@ -4,10 +4,10 @@
 //! bad in which the user began to wait.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::journeys::Sample;
 use crate::Journey;
 
 /// The width of a bucket in seconds.
@@ -15,6 +15,17 @@ pub const WIDTH: i64 = 10;
 
 /// The number of buckets in a minute, the shortest outage that counts.
 pub const MINUTE: usize = 6;
+
+/// A request of a journey.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Sample {
+    /// The journey.
+    pub journey: Arc<str>,
+    /// Its start, in seconds from the scenario's zero.
+    pub at: f64,
+    /// Whether it succeeded within the user's timeout.
+    pub ok: bool,
+}
 
 /// The requests of one journey that began in the same ten seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,22 +1,9 @@
 //! Summarizes the requests of each journey.
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
 use super::buckets::{Bucket, Table, WIDTH};
 use crate::Journey;
-
-/// A request of a journey.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Sample {
-    /// The journey.
-    pub journey: Arc<str>,
-    /// Its start, in seconds from the scenario's zero.
-    pub at: f64,
-    /// Whether it succeeded within the user's timeout.
-    pub ok: bool,
-}
 
 /// The results of a journey.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

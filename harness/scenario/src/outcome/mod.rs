@@ -18,13 +18,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Request, Scenario, Settings, quoted};
 
+pub use buckets::Sample;
 pub use component::{ComponentState, Machine, StateChange};
 pub use event::{
     ActSpan, Event, Evidence, FaultRecord, PoolState, StepOutcome, TimelineEntry, Violation,
     pod_service,
 };
 pub use event_kind::EventKind;
-pub use journeys::{JourneyOutcome, MissedObjectives, Sample};
+pub use journeys::{JourneyOutcome, MissedObjectives};
 pub use phases::{Outage, Phase};
 pub use severity::{Reached, Severity, reached};
 

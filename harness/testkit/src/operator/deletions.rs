@@ -11,8 +11,7 @@ use mini_etcd::client::Client;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::end_state::{PREFIX, PREFIX_END};
-use super::names::stable_key;
+use super::names::{PREFIX, PREFIX_END, stable_key};
 use crate::search::{Entry, Kind};
 
 /// The time without a change after which the history is complete.

@@ -10,12 +10,9 @@ use anatomy_proto::etcdserverpb::RangeRequest;
 use mini_etcd::client::Client;
 use serde_json::Value;
 
-use super::names::{Names, normalise, stable_key};
+use super::names::{Names, PREFIX, PREFIX_END, normalise, stable_key};
 use super::random_names::RandomNames;
 
-/// The first key of the objects in etcd, and the first one after them ('0' follows '/').
-pub(crate) const PREFIX: &str = "/registry/";
-pub(crate) const PREFIX_END: &str = "/registry0";
 /// Resources that report what happened, not what should exist.
 const IGNORED: [&str; 3] = ["events/", "leases/", "events.k8s.io/"];
 

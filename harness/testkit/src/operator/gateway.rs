@@ -14,13 +14,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use harness_env::{Env, Lock};
 use harness_http::{Connection, Order, Pool, try_serve};
-use http::{HeaderMap, Method, Request, Response, StatusCode, header, request};
-use http_body_util::combinators::UnsyncBoxBody;
+use http::{Method, Request, Response, StatusCode, header, request};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::body::{Body, remove_framing};
 use super::requests::{has_precondition, object_of_request, take_sender};
 use super::watch_events::WatchEvents;
 use crate::search::{self, Fault, History, Injector, Kind};
@@ -37,8 +37,6 @@ const IDLE_TIME: Duration = Duration::from_secs(90);
 
 /// The annotation that [`Fault::Conflict`] changes.
 pub(crate) const ANNOTATION: &str = "anatomy/changed-by-another-client";
-
-pub(crate) type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// The end of a connection without an answer.
 #[derive(Debug, thiserror::Error)]
@@ -202,13 +200,6 @@ fn has_parameter(head: &request::Parts, name: &str, accepts: fn(&str) -> bool) -
     let query = head.uri.query().unwrap_or_default();
     let mut parameters = query.split('&').filter_map(|part| part.split_once('='));
     parameters.any(|(found, value)| found == name && accepts(value))
-}
-
-/// Removes the headers that describe the transfer of a body.
-pub(crate) fn remove_framing(headers: &mut HeaderMap) {
-    for name in [header::CONTENT_LENGTH, header::TRANSFER_ENCODING, header::CONNECTION] {
-        headers.remove(name);
-    }
 }
 
 fn without_framing(mut head: http::response::Parts) -> http::response::Parts {

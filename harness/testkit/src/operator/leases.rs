@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::single_run::machine;
+use super::names::machine;
 use crate::search::{Entry, Kind, Violation};
 
 /// Objects that report what happened. A former leader may create them.

@@ -3,6 +3,7 @@
 //! The [`search`](crate::search) executes a [`single_run`] for each schedule of faults. During a run, the
 //! [`gateway`] finds the moments of the faults. The [`end_state`] must equal that of the run without faults.
 
+mod body;
 mod deletions;
 mod end_state;
 mod gateway;

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::end_state::PREFIX;
 use super::gateway::ANNOTATION;
 
 /// The length of a uid, and the places of its hyphens.
@@ -16,6 +15,19 @@ const UID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
 const SUFFIX_LENGTH: usize = 5;
 /// The beginning of the name of the volume that the apiserver adds to a pod. Random characters follow.
 const TOKEN_VOLUME: &str = "kube-api-access-";
+
+/// The first key of the objects in etcd, and the first one after them ('0' follows '/').
+pub(crate) const PREFIX: &str = "/registry/";
+
+pub(crate) const PREFIX_END: &str = "/registry0";
+
+/// Returns the machine of a replica. Replicas count from 0.
+pub(crate) fn machine(replica: usize) -> String {
+    match replica {
+        0 => "operator".to_owned(),
+        _ => format!("operator-{}", replica + 1),
+    }
+}
 
 /// Returns the beginning of a name that the apiserver generated. The pods of a StatefulSet have a
 /// `generateName` too, but they are numbered.

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use super::end_state::EndState;
 use super::gateway::{self, PROGRAM_PORT, USER_PORT};
+use super::names::machine;
 use super::requests::write_sender;
 use super::{deletions, installer, leases};
 use crate::cluster::{CONTROL_PLANE, Cluster, ClusterConfig};
@@ -47,14 +48,6 @@ pub struct Operator {
     pub(crate) workload: Option<Program>,
     pub(crate) checks: Vec<(String, Program)>,
     pub(crate) nodes: u8,
-}
-
-/// Returns the machine of a replica. Replicas count from 0.
-pub(crate) fn machine(replica: usize) -> String {
-    match replica {
-        0 => "operator".to_owned(),
-        _ => format!("operator-{}", replica + 1),
-    }
 }
 
 impl Operator {

@@ -14,7 +14,7 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
 use serde_json::{Value, json};
 
-use super::gateway::{self, Body};
+use super::body::{Body, remove_framing};
 use super::requests::object_of_event;
 use crate::search::{Fault, History, Injector, Kind, Sender};
 
@@ -53,7 +53,7 @@ impl WatchEvents {
         let mut response = Response::new(());
         *response.status_mut() = self.response.status();
         *response.headers_mut() = self.response.headers().clone();
-        gateway::remove_framing(response.headers_mut());
+        remove_framing(response.headers_mut());
         let frames = stream::unfold(Some(self), |events| async { events?.next_frame().await });
         response.map(|()| BodyExt::boxed_unsync(StreamBody::new(frames)))
     }

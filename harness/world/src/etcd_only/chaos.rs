@@ -15,7 +15,7 @@ use harness_sim::Fault;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::operators::OperatorContext;
+use super::operator_context::OperatorContext;
 use crate::faults::{partition, slow_link};
 
 /// The mean time between two faults.

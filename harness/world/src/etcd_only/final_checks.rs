@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::client_history::ClientHistory;
 use super::machines::Machines;
-use super::operators::OperatorContext;
+use super::operator_context::OperatorContext;
 use super::transfer;
 use crate::topology::{Host, port};
 use harness_checkers::{durability, watch};

@@ -18,6 +18,7 @@ pub mod kv;
 pub mod lock;
 pub mod machines;
 pub mod observers;
+pub mod operator_context;
 pub mod operators;
 pub mod reader;
 pub mod run_checkers;
@@ -49,7 +50,8 @@ use harness_scenario::Request;
 use harness_scenario::{Action, ClientKind, EntryPoint, EtcdctlAction, FaultAction};
 use machines::Machines;
 use observers::MemberObservers;
-use operators::{EtcdOperator, OperatorContext};
+use operator_context::OperatorContext;
+use operators::EtcdOperator;
 
 /// How long etcd runs before the first act. The strict reconfiguration check wants all members
 /// connected for 5 s.

@@ -1,22 +1,18 @@
 //! The operators of etcd. Faults of machines are in [`mod@crate::faults`].
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb as pb;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use harness_env::Env;
-use harness_sim::World;
 use mini_etcd::client::{Client, Config, Generation};
 use tokio::time::{Instant, timeout};
 
 use super::chaos;
-use super::client_history::ClientHistory;
 use super::final_checks;
-use super::machines::Machines;
-use crate::etcd::Etcd;
-use crate::faults::{FaultInjector, join_names};
+use super::operator_context::OperatorContext;
+use crate::faults::join_names;
 use crate::step_runner;
 use crate::topology::port;
 use harness_scenario::outcome::Evidence;
@@ -25,23 +21,6 @@ use harness_scenario::{Action, EtcdctlAction, FaultAction, RolloutMode, Step, Sy
 /// The timeout of `etcdctl`: longer than etcd needs to report a failed write (7 s). The client
 /// itself repeats a read that times out.
 const ETCDCTL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Shared state of all operators.
-#[derive(Clone)]
-pub struct OperatorContext {
-    /// The simulated world.
-    pub world: World,
-    /// All machines and addresses.
-    pub machines: Arc<Machines>,
-    /// The etcd cluster.
-    pub etcd: Arc<Etcd>,
-    /// Injects the faults of the scenario.
-    pub faults: FaultInjector,
-    /// The history of the clients.
-    pub history: ClientHistory,
-    /// Held by an operator that removes unresponsive members.
-    pub changing: Arc<tokio::sync::Mutex<()>>,
-}
 
 /// An operator of etcd.
 pub struct EtcdOperator {

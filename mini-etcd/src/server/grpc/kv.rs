@@ -12,7 +12,8 @@ use tonic::{Request, Response, Status};
 use super::{Api, check};
 use crate::defects::Defect;
 use crate::mvcc::range;
-use crate::server::apply::{Reply, header};
+use crate::server::apply::Reply;
+use crate::server::apply_kv::header;
 use crate::server::apply_txn;
 use crate::server::rpc_error::RpcError;
 

@@ -20,7 +20,7 @@ use super::header::wants_leader;
 use super::limits::message_bytes;
 use super::watchers::Watchers;
 use crate::mvcc::Store;
-use crate::server::apply::header;
+use crate::server::apply_kv::header;
 use crate::server::rpc_error::RpcError;
 
 /// The interval without events after which a watch gets a progress notification, if it requested

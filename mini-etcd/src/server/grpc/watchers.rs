@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::defects::{Defect, Defects};
 use crate::mvcc::{Keys, Store};
-use crate::server::apply::header;
+use crate::server::apply_kv::header;
 
 /// The maximum number of revisions in one response (etcd 3.2 mvcc/watcher_group.go
 /// `watchBatchMaxRevs`).

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
-
 use super::clock::ReplayClock;
 use super::cluster_state::{self, ClusterState, Role};
-use super::partitions::{self, LIFT_MAX};
+use super::partitions::{self, LIFT_MAX, Zone};
 use super::track::Track;
 use super::{Area, BOX_HEIGHT, DRAWING_WIDTH, Part, Report};
 use harness_scenario::SystemKind;
@@ -39,13 +37,6 @@ pub struct Cluster {
     pub zones: Vec<Zone>,
     pub machines: Vec<Part>,
     pub partitions: Vec<Part>,
-}
-
-/// An availability zone.
-#[derive(Serialize)]
-pub struct Zone {
-    pub name: String,
-    pub area: Area,
 }
 
 /// Returns the machines; none if the run recorded none with a role in the cluster.

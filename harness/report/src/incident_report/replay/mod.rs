@@ -43,7 +43,7 @@ pub struct Replay {
     pub initial_time: String,
     pub initial_date: String,
     pub acts: Vec<Act>,
-    pub zones: Vec<cluster::Zone>,
+    pub zones: Vec<partitions::Zone>,
     /// The frame around the zones.
     pub cluster: Area,
     /// Machines, services and journeys.

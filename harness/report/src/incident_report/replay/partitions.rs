@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::clock::ReplayClock;
-use super::cluster::Zone;
 use super::track::{Health, Track};
 use super::{Area, Part, Report};
 use harness_scenario::outcome::FaultRecord;
+use serde::Serialize;
 
 /// The height of the highest line between two zones above them.
 pub const LIFT_MAX: f64 = 12.0;
@@ -15,6 +15,13 @@ const LIFT: f64 = 6.0;
 const OFFSET: f64 = 12.0;
 /// The bend of a line between two machines in the same column.
 const BEND: f64 = 20.0;
+
+/// An availability zone.
+#[derive(Serialize)]
+pub struct Zone {
+    pub name: String,
+    pub area: Area,
+}
 
 /// The ends of a line: the indexes of two machines, or of two zones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

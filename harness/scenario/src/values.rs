@@ -1,0 +1,82 @@
+//! Checks single values of a file: durations, ranges and names.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use toml::Spanned;
+
+use super::calendar;
+use super::error::{Problem, problem};
+
+/// Parses a duration.
+pub(super) fn duration(written: &Spanned<String>) -> Result<std::time::Duration, Problem> {
+    calendar::parse_duration(written.get_ref()).ok_or_else(|| {
+        let message = "expected a duration like \"90s\" or \"1h30m\", at most 30 days";
+        problem(written.span(), message)
+    })
+}
+
+/// Checks that a number is in a range.
+pub(super) fn within(
+    written: &Spanned<u32>,
+    name: &str,
+    range: std::ops::RangeInclusive<u32>,
+) -> Result<u32, Problem> {
+    let value = *written.get_ref();
+    if range.contains(&value) {
+        return Ok(value);
+    }
+    let message = format!("`{name}` is {value}; allowed: {} to {}", range.start(), range.end());
+    Err(problem(written.span(), message))
+}
+
+pub(super) fn between(
+    written: &Spanned<f64>,
+    name: &str,
+    min: f64,
+    max: f64,
+) -> Result<f64, Problem> {
+    let value = *written.get_ref();
+    if (min..=max).contains(&value) {
+        return Ok(value);
+    }
+    let message = format!("`{name}` is {value}; allowed: {min} to {max}");
+    Err(problem(written.span(), message))
+}
+
+/// Checks a name that becomes part of a host name: of a machine, a service or an operator.
+pub(super) fn label(name: &Spanned<String>) -> Result<(), Problem> {
+    let text = name.get_ref();
+    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if !text.is_empty() && text.len() <= 40 && text.chars().all(plain) && !text.starts_with('-') {
+        return Ok(());
+    }
+    let message =
+        "expected a name of lower-case letters, digits and hyphens, at most 40 characters";
+    Err(problem(name.span(), message))
+}
+
+/// Checks that names are different and can become part of a host name.
+pub(super) fn distinct<'a>(
+    what: &str,
+    names: impl Iterator<Item = &'a Spanned<String>> + Clone,
+) -> Result<(), Problem> {
+    names.clone().try_for_each(label)?;
+    unique(what, names)
+}
+
+pub(super) fn unique<'a>(
+    what: &str,
+    names: impl Iterator<Item = &'a Spanned<String>>,
+) -> Result<(), Problem> {
+    let mut seen: BTreeMap<&str, Range<usize>> = BTreeMap::new();
+    for name in names {
+        if seen.insert(name.get_ref(), name.span()).is_some() {
+            return Err(problem(
+                name.span(),
+                format!("{what} `{}` is defined twice", name.get_ref()),
+            ));
+        }
+    }
+    Ok(())
+}
