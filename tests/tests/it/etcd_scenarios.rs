@@ -10,7 +10,7 @@ use harness_scenario as scenario;
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Outcome, Request};
 
-use crate::env_settings;
+use crate::{env_settings, runner};
 
 /// Runs a built-in scenario. Every fault must have an effect.
 pub(crate) fn run(name: &str, set: &[&str], seed: Option<u64>) -> Outcome {
@@ -21,7 +21,7 @@ pub(crate) fn run(name: &str, set: &[&str], seed: Option<u64>) -> Outcome {
     }
     let seed = env_settings::seed(seed.unwrap_or(scenario.seed));
     let scenario = Arc::new(scenario);
-    let outcome = pool::execute(harness_world::run, Request::new(scenario.clone(), settings, seed));
+    let outcome = runner::execute(Request::new(scenario.clone(), settings, seed));
     let outcome = outcome.expect("the cluster can be built");
     let replay = outcome.replay(&scenario);
     assert_eq!(outcome.violations, [], "{replay}");
@@ -200,7 +200,7 @@ fn invariants_hold_for_several_seeds_of_random_faults() {
         |seed| {
             let scenario = Arc::new(scenario::find("etcd-chaos").expect("a built-in scenario"));
             let request = Request::new(scenario.clone(), scenario.defaults(), seed);
-            match pool::execute(harness_world::run, request) {
+            match runner::execute(request) {
                 Ok(outcome) if outcome.violations.is_empty() => {}
                 Ok(outcome) => {
                     let failure =

@@ -2,10 +2,11 @@
 //! event at all if it has no effect.
 
 use harness_explore::runs::{RunSummary, equivalence};
-use harness_explore::sweep::{RunKey, pool};
+use harness_explore::sweep::RunKey;
 use harness_scenario::outcome::{Severity, digest_trace};
 use harness_scenario::{Outcome, Request};
 
+use crate::runner;
 use crate::shared_runs::{default_run, run_without_mesh_restart, shared_run};
 use crate::short_incident::{MESH_RESTART, first_minutes, request, short_incident};
 
@@ -14,7 +15,7 @@ const HUMAN_FACTORS: [&str; 4] =
     ["ledger-rollback", "mesh-restart", "apiserver-restart", "delete-empty-service"];
 
 fn execute(request: &Request) -> Outcome {
-    pool::execute(harness_world::run, request.clone()).expect("the cluster can be built")
+    runner::execute(request.clone()).expect("the cluster can be built")
 }
 
 fn short_request(set: &[&str]) -> Request {

@@ -4,11 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use harness_explore::sweep::pool;
 use harness_scenario::BUILT_IN;
 use harness_scenario::{Outcome, Request, Scenario};
 
-use crate::env_settings;
+use crate::{env_settings, runner};
 
 /// The times of operator steps, in seconds from 14:10.
 pub const MESH_RESTART: i64 = 3 * 60;
@@ -72,8 +71,7 @@ pub fn request(scenario: Scenario, set: &[&str], seed: u64) -> Request {
 /// Runs a scenario with the settings in `set`, and prints the command that replays the run.
 pub fn run(scenario: Scenario, set: &[&str], seed: u64) -> Outcome {
     let request = request(scenario, set, seed);
-    let outcome =
-        pool::execute(harness_world::run, request.clone()).expect("the cluster can be built");
+    let outcome = runner::execute(request.clone()).expect("the cluster can be built");
     eprintln!("cargo run --release -- {}", &outcome.replay(&request.scenario)["anatomy ".len()..]);
     outcome
 }
