@@ -262,6 +262,7 @@ fn restart_of_a_healthy_mesh_causes_a_total_outage() {
 
 #[test]
 fn card_payments_fail_with_the_ledger_without_stand_in() {
-    let outcome = counterfactual(&["standin=off"]);
-    assert!(success_ratio(outcome, "card-payment") < 0.7);
+    let outcome = after_the_deploy(&["standin=off"]);
+    // The ratio includes the acts before the deploy. With the stand-in, it is 1.
+    assert!(success_ratio(outcome, "card-payment") < 0.85);
 }

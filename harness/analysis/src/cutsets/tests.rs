@@ -168,6 +168,11 @@ proptest! {
         let safe: Vec<Set> = largest_safe(&system);
         prop_assert!(result.safe.iter().all(|set| safe.contains(&set.missing.present())));
     }
+}
+
+proptest! {
+    // A case consists of three searches with noise.
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
     fn result_does_not_depend_on_the_number_of_concurrent_runs(key in any::<u64>(), shape in shape()) {
