@@ -34,13 +34,9 @@ impl Env {
         self.host.identity().ip
     }
 
-    pub(crate) fn host(&self) -> &Arc<dyn Host> {
-        &self.host
-    }
-
     /// Returns an empty set of tasks. Dropping the set stops them.
     pub fn tasks(&self) -> Tasks {
-        Tasks::new(self.clone())
+        Tasks::new(self.host.clone())
     }
 
     /// Listens on `port` of the process's address. 0 selects a free port.

@@ -11,50 +11,44 @@ use std::sync::{Arc, Weak};
 use futures_util::FutureExt;
 use tokio::task::AbortHandle;
 
-use crate::env::Env;
-use crate::host::BoxFuture;
+use crate::host::{BoxFuture, Host};
 use crate::lock::Lock;
 
 /// A set of tasks. Dropping it stops them in the order of their start.
 pub struct Tasks {
-    env: Env,
-    running: Arc<Running>,
+    host: Arc<dyn Host>,
+    running: Arc<Lock<Running>>,
 }
 
 #[derive(Default)]
 struct Running {
-    inner: Lock<Inner>,
-}
-
-#[derive(Default)]
-struct Inner {
     next: u64,
     handles: BTreeMap<u64, AbortHandle>,
 }
 
 impl Tasks {
-    pub(crate) fn new(env: Env) -> Self {
-        Tasks { env, running: Arc::default() }
+    pub(crate) fn new(host: Arc<dyn Host>) -> Self {
+        Tasks { host, running: Arc::default() }
     }
 
     /// Starts a task. It stops when the set is dropped.
     pub fn spawn(&self, future: impl Future<Output = ()> + Send + 'static) {
-        spawn(&self.env, &self.running, Box::pin(future));
+        spawn(&*self.host, &self.running, Box::pin(future));
     }
 
     /// Starts a task. It stops when the returned [`Task`] or the set is dropped.
     pub fn spawn_owned(&self, future: impl Future<Output = ()> + Send + 'static) -> Task {
-        Task(spawn(&self.env, &self.running, Box::pin(future)))
+        Task(spawn(&*self.host, &self.running, Box::pin(future)))
     }
 
     /// Returns an executor for libraries. After the end of the set it drops new tasks.
     pub fn executor(&self) -> Executor {
-        Executor { env: self.env.clone(), running: Arc::downgrade(&self.running) }
+        Executor { host: self.host.clone(), running: Arc::downgrade(&self.running) }
     }
 
     /// Returns the number of tasks that have not ended.
     pub fn len(&self) -> usize {
-        self.running.inner.lock().handles.len()
+        self.running.lock().handles.len()
     }
 
     /// Returns whether all tasks have ended.
@@ -65,22 +59,23 @@ impl Tasks {
 
 impl Drop for Tasks {
     fn drop(&mut self) {
-        let handles = {
-            let mut inner = self.running.inner.lock();
-            std::mem::take(&mut inner.handles)
-        };
+        let handles = std::mem::take(&mut self.running.lock().handles);
         for handle in handles.into_values() {
             handle.abort();
         }
     }
 }
 
-fn spawn(env: &Env, running: &Arc<Running>, future: BoxFuture<'static, ()>) -> AbortHandle {
-    let mut inner = running.inner.lock();
+fn spawn(
+    host: &dyn Host,
+    running: &Arc<Lock<Running>>,
+    future: BoxFuture<'static, ()>,
+) -> AbortHandle {
+    let mut inner = running.lock();
     let id = inner.next;
     inner.next += 1;
     let done = Done { id, running: Arc::downgrade(running) };
-    let handle = env.host().spawn(Box::pin(async move {
+    let handle = host.spawn(Box::pin(async move {
         let _done = done;
         future.await;
     }));
@@ -91,13 +86,13 @@ fn spawn(env: &Env, running: &Arc<Running>, future: BoxFuture<'static, ()>) -> A
 /// Removes its task from the set when it is dropped.
 struct Done {
     id: u64,
-    running: Weak<Running>,
+    running: Weak<Lock<Running>>,
 }
 
 impl Drop for Done {
     fn drop(&mut self) {
         if let Some(running) = self.running.upgrade()
-            && let Some(mut inner) = running.inner.lock_unless_poisoned()
+            && let Some(mut inner) = running.lock_unless_poisoned()
         {
             inner.handles.remove(&self.id);
         }
@@ -124,8 +119,8 @@ impl Drop for Task {
 /// Starts the tasks of a library on a [`Tasks`].
 #[derive(Clone)]
 pub struct Executor {
-    env: Env,
-    running: Weak<Running>,
+    host: Arc<dyn Host>,
+    running: Weak<Lock<Running>>,
 }
 
 impl<F> hyper::rt::Executor<F> for Executor
@@ -136,7 +131,7 @@ where
     fn execute(&self, future: F) {
         if let Some(running) = self.running.upgrade() {
             // An async block would contain the future twice.
-            spawn(&self.env, &running, Box::pin(future.map(drop)));
+            spawn(&*self.host, &running, Box::pin(future.map(drop)));
         }
     }
 }
