@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use crate::custom::Custom;
+use crate::custom::properties::Custom;
 use crate::json_path::JsonPath;
 use crate::schema::{Schema, Type};
 

@@ -18,14 +18,13 @@ use std::sync::{Arc, LazyLock};
 use cel::common::ast::{Expr, LiteralValue};
 use cel::common::types::CelOptional;
 use cel::common::value::Val;
-use cel::objects::{Key, Map};
 use cel::parser::Expression;
 use cel::{Context, DeclarationError, Env, ExecutionError, Program, Value as Cel, extensions};
 use serde_json::Value;
 
 use self::cost::{BUDGET, Budget, call, charge, node};
 use self::value::Opaque;
-use super::structural::Structural;
+use crate::items;
 
 /// Declares functions and macros.
 type Extension = fn(&mut Env) -> Result<(), DeclarationError>;
@@ -50,6 +49,47 @@ static ENV: LazyLock<Arc<Env>> = LazyLock::new(|| {
     }
     Arc::new(env)
 });
+
+/// A rule of a schema (`x-kubernetes-validations`).
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rule {
+    /// The source text of the expression.
+    pub text: String,
+    /// The expression, or why it does not compile.
+    pub expression: Result<Compiled, String>,
+    pub(super) message: String,
+    pub(super) message_expression: Option<Compiled>,
+    pub(super) reason: String,
+    pub(super) field: String,
+    pub(super) is_old_optional: bool,
+}
+
+impl Rule {
+    /// Reads the rules of a schema.
+    pub fn read(schema: &Value) -> Vec<Self> {
+        let rule = |rule: &Value| {
+            let text = |name: &str| rule[name].as_str().unwrap_or_default().trim().to_string();
+            let message = text("messageExpression");
+            Rule {
+                expression: Compiled::new(&text("rule")),
+                text: text("rule"),
+                message: text("message"),
+                message_expression: Some(message)
+                    .filter(|message| !message.is_empty())
+                    .and_then(|message| Compiled::new(&message).ok()),
+                reason: text("reason"),
+                field: text("fieldPath"),
+                is_old_optional: rule["optionalOldSelf"] == true,
+            }
+        };
+        items(&schema["x-kubernetes-validations"]).map(rule).collect()
+    }
+
+    /// Returns the text that explains the rule.
+    pub(super) fn describe(&self) -> &str {
+        if self.message.is_empty() { &self.text } else { &self.message }
+    }
+}
 
 /// A compiled expression.
 #[derive(Clone, Debug, PartialEq)]
@@ -129,111 +169,10 @@ fn parse_apart(text: &str) -> Result<Program, String> {
     std::thread::scope(|scope| scope.spawn(parse).join()).expect("the parser does not panic")
 }
 
-/// Converts a value for an expression: with the types of its schema, and without fields that the
-/// schema does not name.
-pub fn convert(schema: &Structural, value: &Value, is_resource: bool) -> Cel {
-    match value {
-        Value::Null => Cel::Null,
-        Value::Bool(value) => Cel::Bool(*value),
-        Value::Number(number) => match number.as_i64() {
-            Some(integer) if schema.ty != "number" => Cel::Int(integer),
-            _ => Cel::Float(number.as_f64().unwrap_or_default()),
-        },
-        Value::String(text) => {
-            match schema.constraints.format.as_ref().map(|format| format.name.as_str()) {
-                Some("date") => parse("timestamp", &format!("{text}T00:00:00Z")),
-                Some("date-time") => parse("timestamp", text),
-                Some("duration") => parse("duration", text),
-                _ => Cel::String(Arc::new(text.clone())),
-            }
-        }
-        Value::Array(items) => {
-            let convert = |item: &Value| match &schema.items {
-                Some(schema) => convert(schema, item, schema.is_embedded),
-                None => Cel::Null,
-            };
-            Cel::List(Arc::new(items.iter().map(convert).collect()))
-        }
-        Value::Object(fields) => {
-            let entry = |(name, value): (&String, &Value)| {
-                if is_resource && let Some(meta) = convert_meta(name, value) {
-                    return Some((name.clone(), meta));
-                }
-                let (name, schema) = match schema.properties.get(name) {
-                    Some(schema) => (escape(name)?, schema),
-                    None => (name.clone(), schema.additional.as_deref()?),
-                };
-                Some((name, convert(schema, value, schema.is_embedded)))
-            };
-            map(fields.iter().filter_map(entry))
-        }
-    }
-}
-
-/// Returns a map. Expressions can see its entries in any order, which only matters for messages.
-fn map(entries: impl Iterator<Item = (String, Cel)>) -> Cel {
-    let entries = entries.map(|(name, value)| (Key::from(name), value));
-    Cel::Map(Map { map: Arc::new(entries.collect()) })
-}
-
-/// Converts a field that every object has; expressions can read only some of them, whatever the schema
-/// says (apiserver 1.35 `cel/model`, `WithTypeAndObjectMeta`).
-fn convert_meta(name: &str, value: &Value) -> Option<Cel> {
-    let text = |value: &Value| Some(Cel::from(value.as_str()?));
-    match name {
-        "apiVersion" | "kind" => text(value),
-        "metadata" => {
-            let names = ["name", "generateName"];
-            let entry = |name: &str| Some((name.to_string(), text(&value[name])?));
-            let entries = names.into_iter().filter_map(entry);
-            Some(map(entries))
-        }
-        _ => None,
-    }
-}
-
 /// Converts a text with a function of the language, for example `timestamp`. An invalid text stays
 /// a string.
-fn parse(function: &str, text: &str) -> Cel {
+pub fn parse(function: &str, text: &str) -> Cel {
     let argument = node(Expr::Literal(LiteralValue::String(text.to_string().into())));
     let call = call(function, vec![argument]);
     Cel::resolve(&call, &Context::with_env(ENV.clone())).unwrap_or_else(|_| Cel::from(text))
-}
-
-/// Returns the name under which expressions see a field (apiserver 1.35 `cel.Escape`); `None` if they
-/// do not see it.
-fn escape(name: &str) -> Option<String> {
-    const RESERVED: [&str; 21] = [
-        "as",
-        "break",
-        "const",
-        "continue",
-        "else",
-        "false",
-        "for",
-        "function",
-        "if",
-        "import",
-        "in",
-        "let",
-        "loop",
-        "namespace",
-        "null",
-        "package",
-        "return",
-        "true",
-        "var",
-        "void",
-        "while",
-    ];
-    if RESERVED.contains(&name) {
-        return Some(format!("__{name}__"));
-    }
-    if name.starts_with(|c: char| c.is_ascii_digit()) {
-        return None;
-    }
-    let escaped = name.replace("__", "__underscores__");
-    let escaped =
-        escaped.replace('.', "__dot__").replace('-', "__dash__").replace('/', "__slash__");
-    escaped.chars().all(|c| c.is_ascii_alphanumeric() || c == '_').then_some(escaped)
 }

@@ -5,8 +5,7 @@
 
 use serde_json::Value;
 
-use super::constraints::Bounds;
-use super::structural::Structural;
+use super::structural::{Bounds, Structural};
 use crate::schema::ListKind;
 use crate::{Cause, go};
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::rules::Rule;
+use super::cel::Rule;
 use crate::decode::At;
 use crate::{Cause, items};
 

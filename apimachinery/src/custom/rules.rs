@@ -6,57 +6,17 @@
 use cel::Value as Cel;
 use serde_json::Value;
 
-use super::cel::{Compiled, Failure, Old, convert};
+use super::cel::{Compiled, Failure, Old, Rule};
+use super::cel_input::convert;
 use super::check::{NO_FIELD, old_item};
 use super::structural::Structural;
+use crate::Cause;
 use crate::decode::At;
-use crate::{Cause, items};
 
 /// The cost of all rules for one object, in operations (`RuntimeCELCostBudget`).
 pub const BUDGET: i64 = 10_000_000;
 /// The cost of one rule (`PerCallLimit`).
 const RULE_BUDGET: i64 = 1_000_000;
-
-/// A rule.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Rule {
-    /// The source text of the expression.
-    pub text: String,
-    /// The expression, or why it does not compile.
-    pub expression: Result<Compiled, String>,
-    message: String,
-    message_expression: Option<Compiled>,
-    reason: String,
-    field: String,
-    is_old_optional: bool,
-}
-
-impl Rule {
-    /// Reads the rules of a schema.
-    pub fn read(schema: &Value) -> Vec<Self> {
-        let rule = |rule: &Value| {
-            let text = |name: &str| rule[name].as_str().unwrap_or_default().trim().to_string();
-            let message = text("messageExpression");
-            Rule {
-                expression: Compiled::new(&text("rule")),
-                text: text("rule"),
-                message: text("message"),
-                message_expression: Some(message)
-                    .filter(|message| !message.is_empty())
-                    .and_then(|message| Compiled::new(&message).ok()),
-                reason: text("reason"),
-                field: text("fieldPath"),
-                is_old_optional: rule["optionalOldSelf"] == true,
-            }
-        };
-        items(&schema["x-kubernetes-validations"]).map(rule).collect()
-    }
-
-    /// Returns the text that explains the rule.
-    fn describe(&self) -> &str {
-        if self.message.is_empty() { &self.text } else { &self.message }
-    }
-}
 
 /// A value that rules check.
 #[derive(Clone, Copy)]

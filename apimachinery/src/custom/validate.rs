@@ -4,8 +4,9 @@
 
 use serde_json::Value;
 
+use super::properties::{Custom, FieldPath};
 use super::rules::{self, Checked};
-use super::{Custom, FieldPath, check, embedded, lists};
+use super::{check, embedded, lists};
 use crate::Cause;
 use crate::decode::At;
 use crate::prepare::Part;
