@@ -13,7 +13,8 @@ use harness_env::{Preemption, Rng};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::conn::Conn;
+use super::balancer::Balancer;
+use super::dialler::Dialler;
 use super::transport::Transport;
 
 /// The minimum timeout of a dial (grpc-go 1.0.4 `clientconn.go`).
@@ -68,27 +69,27 @@ impl AddrConn {
     }
 
     /// Keeps the endpoint connected while the future is polled.
-    pub async fn run(&self, conn: &Conn) {
-        let mut jitter = conn.rng(&format!("backoff {}", self.endpoint));
-        let mut points = conn.points(&format!("monitor {}", self.endpoint));
+    pub async fn run(&self, dialler: &Dialler, balancer: &Balancer) {
+        let mut jitter = dialler.rng(&format!("backoff {}", self.endpoint));
+        let mut points = dialler.points(&format!("monitor {}", self.endpoint));
         let mut failures = 0;
         for dial in 0u64.. {
             self.set(State::Connecting);
             let (start, pause) = (Instant::now(), backoff(failures, &mut jitter));
-            match self.dial(conn, dial, pause.max(MIN_CONNECT_TIMEOUT)).await {
+            match self.dial(dialler, dial, pause.max(MIN_CONNECT_TIMEOUT)).await {
                 Ok(transport) => {
                     failures = 0;
-                    self.serve(conn, transport, &mut points).await;
+                    self.serve(dialler, balancer, transport, &mut points).await;
                 }
                 Err(why) => {
                     failures += 1;
                     self.set(State::TransientFailure);
                     tracing::debug!(
                         kind = "etcd-client.dial.failed",
-                        client = %conn.name(),
+                        client = %dialler.name,
                         endpoint = %self.endpoint,
                         "the etcd client for {} cannot reach {}: {why}",
-                        conn.name(),
+                        dialler.name,
                         self.endpoint
                     );
                     tokio::time::sleep_until(start + pause).await;
@@ -99,12 +100,12 @@ impl AddrConn {
 
     async fn dial(
         &self,
-        conn: &Conn,
+        dialler: &Dialler,
         dial: u64,
         timeout: Duration,
     ) -> Result<Arc<Transport>, String> {
-        let points = conn.points(&format!("settings {} {dial}", self.endpoint));
-        match tokio::time::timeout(timeout, conn.dial(self.endpoint, points)).await {
+        let points = dialler.points(&format!("settings {} {dial}", self.endpoint));
+        match tokio::time::timeout(timeout, dialler.dial(self.endpoint, points)).await {
             Ok(Ok(transport)) => Ok(transport),
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err(format!("not connected after {timeout:?}")),
@@ -112,9 +113,15 @@ impl AddrConn {
     }
 
     /// Uses the connection until it ends (`transportMonitor`).
-    async fn serve(&self, conn: &Conn, transport: Arc<Transport>, points: &mut Preemption) {
+    async fn serve(
+        &self,
+        dialler: &Dialler,
+        balancer: &Balancer,
+        transport: Arc<Transport>,
+        points: &mut Preemption,
+    ) {
         self.set(State::Ready(transport.clone()));
-        conn.balancer().up(self.endpoint);
+        balancer.up(self.endpoint);
         let goaway = tokio::select! {
             biased;
             () = transport.signals.goaway.wait() => true,
@@ -124,20 +131,20 @@ impl AddrConn {
         points.point().await;
         if goaway {
             self.set(State::Connecting);
-            conn.balancer().down(self.endpoint);
+            balancer.down(self.endpoint);
             transport.drain();
         } else {
             self.set(State::TransientFailure);
-            conn.balancer().down(self.endpoint);
+            balancer.down(self.endpoint);
             transport.close();
         }
         tracing::debug!(
             kind = "etcd-client.disconnected",
-            client = %conn.name(),
+            client = %dialler.name,
             endpoint = %self.endpoint,
             goaway,
             "the etcd client for {} lost its connection to {}",
-            conn.name(),
+            dialler.name,
             self.endpoint
         );
     }

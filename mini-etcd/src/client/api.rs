@@ -42,10 +42,11 @@ impl Client {
     /// Creates a client, which connects at once. `name` is its purpose (`endpoints`). It keys the
     /// random streams and events, so two clients of one process need different names.
     pub fn new(env: &Env, name: &str, config: Config) -> Client {
-        let (tasks, conn) = (env.tasks(), Arc::new(Conn::new(env, name, &config)));
+        let (tasks, conn) =
+            (env.tasks(), Arc::new(Conn::new(env, name, &config.endpoints, config.generation)));
         for addr_conn in conn.addr_conns() {
             let (addr_conn, conn) = (addr_conn.clone(), conn.clone());
-            tasks.spawn(async move { addr_conn.run(&conn).await });
+            tasks.spawn(async move { addr_conn.run(conn.dialler(), conn.balancer()).await });
         }
         let (watcher, commands) = Watcher::new();
         tasks.spawn(watch::run(conn.clone(), commands));
@@ -185,7 +186,7 @@ impl Client {
     pub async fn status(&self, endpoint: SocketAddr) -> Result<pb::StatusResponse, Error> {
         let after = MIN_CONNECT_TIMEOUT;
         let mut points = self.inner.conn.next_points();
-        let dial = self.inner.conn.dial(endpoint, self.inner.conn.next_points());
+        let dial = self.inner.conn.dialler().dial(endpoint, self.inner.conn.next_points());
         let transport = tokio::time::timeout(after, dial)
             .await
             .map_err(|_| Error::Timeout { endpoint, after })?

@@ -2,13 +2,12 @@
 //! (grpc-go 1.0.4 `clientconn.go`, `call.go`).
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use harness_env::{Env, Preemption, Rng};
+use harness_env::{Env, Preemption};
 use prost::Message;
 use tonic::{Request, Status};
 use tonic_prost::ProstCodec;
@@ -16,10 +15,11 @@ use tonic_prost::ProstCodec;
 use super::addr_conn::{AddrConn, Unavailable};
 use super::balancer::Balancer;
 use super::channel::{Failure, failure};
+use super::dialler::Dialler;
 use super::error::Error;
-use super::quota::{Label, StreamKind};
+use super::generation::Generation;
+use super::quota::StreamKind;
 use super::transport::{Opened, Transport};
-use super::{Config, Generation};
 
 /// The pause between two attempts. Inferred: Go retries without a pause, limited by the speed of
 /// the machine. In a simulation, a loop without a pause would stop the clock.
@@ -33,30 +33,30 @@ pub(super) enum WaitForReady {
 }
 
 pub(super) struct Conn {
-    env: Env,
-    name: Arc<str>,
-    generation: Generation,
+    dialler: Dialler,
     balancer: Balancer,
     addr_conns: BTreeMap<SocketAddr, Arc<AddrConn>>,
     calls: AtomicU64,
 }
 
 impl Conn {
-    pub fn new(env: &Env, name: &str, config: &Config) -> Self {
+    pub fn new(env: &Env, name: &str, endpoints: &[SocketAddr], generation: Generation) -> Self {
         let name: Arc<str> = name.into();
-        let addr_conns = config.endpoints.iter().map(|e| (*e, Arc::new(AddrConn::new(*e))));
+        let addr_conns = endpoints.iter().map(|e| (*e, Arc::new(AddrConn::new(*e))));
         Conn {
-            env: env.clone(),
             balancer: Balancer::new(name.clone(), env.rng(&format!("etcd-client {name} pin"))),
-            name,
-            generation: config.generation,
+            dialler: Dialler { env: env.clone(), name, generation },
             addr_conns: addr_conns.collect(),
             calls: AtomicU64::new(0),
         }
     }
 
     pub fn name(&self) -> &str {
-        &self.name
+        &self.dialler.name
+    }
+
+    pub fn dialler(&self) -> &Dialler {
+        &self.dialler
     }
 
     pub fn balancer(&self) -> &Balancer {
@@ -67,29 +67,10 @@ impl Conn {
         self.addr_conns.values()
     }
 
-    /// Returns the client's random stream for `what`.
-    pub fn rng(&self, what: &str) -> Rng {
-        self.env.rng(&format!("etcd-client {} {what}", self.name))
-    }
-
-    /// Returns the client's scheduling points for `what`.
-    pub fn points(&self, what: &str) -> Preemption {
-        self.env.preemption(&format!("etcd-client {} {what}", self.name))
-    }
-
     /// Returns the scheduling points of the next call. Calls overlap, so each has its own.
     pub fn next_points(&self) -> Preemption {
         let call = self.calls.fetch_add(1, Ordering::Relaxed);
-        self.points(&format!("call {call}"))
-    }
-
-    pub async fn dial(
-        &self,
-        endpoint: SocketAddr,
-        settings: Preemption,
-    ) -> io::Result<Arc<Transport>> {
-        let label = Label { client: self.name.clone(), endpoint };
-        Transport::dial(&self.env, label, self.generation, settings).await
+        self.dialler.points(&format!("call {call}"))
     }
 
     /// Makes a unary call. A waiting call is repeated until there is a response; a fail-fast call

@@ -14,6 +14,7 @@ mod balancer;
 mod bidi;
 mod channel;
 mod conn;
+mod dialler;
 mod error;
 mod frame_tap;
 mod frames;

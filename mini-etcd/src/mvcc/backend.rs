@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use anatomy_proto::mvccpb::KeyValue;
 use prost::Message;
 
-use super::image::Extent;
-use super::store::Record;
+use super::record::{Extent, Record};
 use super::{Keys, Revision, Store, StoreError};
 
 /// The bucket that holds the records.
@@ -49,7 +48,7 @@ impl Store {
         view: Extent,
         after: Revision,
     ) -> impl Iterator<Item = (Revision, (Vec<u8>, Vec<u8>))> {
-        let records = self.records_of_view(view, after);
+        let records = self.views.records(&self.records, view, after);
         records.map(|(at, record)| (at, (key(at, record.deleted), value(record))))
     }
 

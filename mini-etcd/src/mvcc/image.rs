@@ -7,7 +7,7 @@ use std::ops::Bound;
 
 use anatomy_proto::mvccpb::KeyValue;
 
-use super::store::Record;
+use super::record::Record;
 use super::{Revision, Store};
 
 /// A store in a snapshot.
@@ -53,22 +53,6 @@ impl StoreImage {
     }
 }
 
-/// The range of revisions in a store. Later ones are greater.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Extent {
-    /// The revision of the last change.
-    pub revision: i64,
-    /// The revision of the last compaction.
-    pub compacted: i64,
-}
-
-impl Extent {
-    /// Whether the store only added records between `self` and `now`.
-    pub fn only_grew_until(self, now: Extent) -> bool {
-        self.compacted == now.compacted
-    }
-}
-
 /// An image that decodes, but is not the image of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("after revision {after}: expected a change of a later one, up to the store's")]
@@ -78,11 +62,6 @@ pub struct Inconsistent {
 }
 
 impl Store {
-    /// Returns the range of revisions.
-    pub fn extent(&self) -> Extent {
-        Extent { revision: self.current, compacted: self.compacted }
-    }
-
     /// Returns the image without its records.
     pub fn image(&self) -> StoreImage {
         let compacted = self.compacted.max(0);

@@ -12,6 +12,7 @@ pub mod image;
 pub mod key_index;
 pub mod keys;
 pub mod range;
+pub mod record;
 pub mod store;
 pub mod view;
 pub mod write;

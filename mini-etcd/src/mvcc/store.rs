@@ -6,8 +6,9 @@ use anatomy_proto::mvccpb::KeyValue;
 use bytes::Bytes;
 
 use super::key_index::KeyIndex;
+use super::record::{Extent, Record};
 use super::view::Views;
-use super::{Keys, Revision, Write};
+use super::{Keys, Revision};
 use crate::defects::Defects;
 
 /// The store of one member.
@@ -20,21 +21,6 @@ pub struct Store {
     pub(super) bytes: u64,
     pub(super) views: Views,
     pub(super) defects: Defects,
-}
-
-/// One change.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Record {
-    /// The pair; for a deletion, only its key and `mod_revision`.
-    pub kv: KeyValue,
-    pub deleted: bool,
-}
-
-impl Record {
-    /// Returns the approximate size of the record in etcd's database file, in bytes.
-    pub fn size(&self) -> u64 {
-        (self.kv.key.len() + self.kv.value.len() + 64) as u64
-    }
 }
 
 /// Why a revision is not readable.
@@ -97,9 +83,26 @@ impl Store {
         self.bytes
     }
 
-    /// Starts a transaction.
-    pub fn write(&mut self) -> Write<'_> {
-        Write::new(self)
+    /// Returns the range of revisions.
+    pub fn extent(&self) -> Extent {
+        Extent { revision: self.current, compacted: self.compacted }
+    }
+
+    /// Opens a view of the current records.
+    pub fn open_view(&mut self) -> Extent {
+        let view = self.extent();
+        self.views.open(view);
+        view
+    }
+
+    /// Closes a view.
+    pub fn close_view(&mut self, view: Extent) {
+        self.views.close(view);
+    }
+
+    /// Whether a view is open.
+    pub fn has_views(&self) -> bool {
+        self.views.has_open()
     }
 
     /// Returns the revision that `at` stands for (0: the current one).

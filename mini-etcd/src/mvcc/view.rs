@@ -7,9 +7,8 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::image::Extent;
-use super::store::Record;
-use super::{Revision, Store};
+use super::Revision;
+use super::record::{Extent, Record};
 
 /// The open views of a store.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -27,19 +26,15 @@ impl Views {
             self.removed.insert(at, (by, record.clone()));
         }
     }
-}
 
-impl Store {
     /// Opens a view of the current records.
-    pub fn open_view(&mut self) -> Extent {
-        let extent = self.extent();
-        *self.views.open.entry(extent).or_default() += 1;
-        extent
+    pub fn open(&mut self, view: Extent) {
+        *self.open.entry(view).or_default() += 1;
     }
 
     /// Closes a view.
-    pub fn close_view(&mut self, view: Extent) {
-        let Views { open, removed } = &mut self.views;
+    pub fn close(&mut self, view: Extent) {
+        let Views { open, removed } = self;
         if let Some(count) = open.get_mut(&view) {
             *count -= 1;
             if *count == 0 {
@@ -53,20 +48,21 @@ impl Store {
     }
 
     /// Whether a view is open.
-    pub fn has_views(&self) -> bool {
-        !self.views.open.is_empty()
+    pub fn has_open(&self) -> bool {
+        !self.open.is_empty()
     }
 
     /// Returns the records of an open view after `after`, in order.
-    pub(super) fn records_of_view(
-        &self,
+    pub fn records<'a>(
+        &'a self,
+        present: &'a BTreeMap<Revision, Record>,
         view: Extent,
         after: Revision,
-    ) -> impl Iterator<Item = (Revision, &Record)> {
+    ) -> impl Iterator<Item = (Revision, &'a Record)> {
         let last = Revision { main: view.revision, sub: i64::MAX };
         let range = (Bound::Excluded(after), Bound::Included(last));
-        let mut present = self.records.range(range).map(|(at, record)| (*at, record)).peekable();
-        let removed = self.views.removed.range(range);
+        let mut present = present.range(range).map(|(at, record)| (*at, record)).peekable();
+        let removed = self.removed.range(range);
         let mut removed = removed
             .filter(move |(_, (by, _))| *by > view.compacted)
             .map(|(at, (_, record))| (*at, record))
@@ -82,12 +78,12 @@ impl Store {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mvcc::Keys;
+    use crate::mvcc::{Keys, Store};
     use bytes::Bytes;
     use proptest::prelude::*;
 
     fn all(store: &Store, view: Extent) -> Vec<(Revision, Record)> {
-        let records = store.records_of_view(view, Revision { main: 0, sub: 0 });
+        let records = store.views.records(&store.records, view, Revision { main: 0, sub: 0 });
         records.map(|(at, record)| (at, record.clone())).collect()
     }
 

@@ -3,7 +3,8 @@
 use anatomy_proto::mvccpb::KeyValue;
 use bytes::Bytes;
 
-use super::store::{Found, Record};
+use super::record::Record;
+use super::store::Found;
 use super::{Keys, Revision, Store, StoreError};
 
 /// A running transaction. Its reads include its own changes.
@@ -12,11 +13,14 @@ pub struct Write<'a> {
     changes: i64,
 }
 
-impl<'a> Write<'a> {
-    pub(super) fn new(store: &'a mut Store) -> Self {
-        Write { store, changes: 0 }
+impl Store {
+    /// Starts a transaction.
+    pub fn write(&mut self) -> Write<'_> {
+        Write { store: self, changes: 0 }
     }
+}
 
+impl Write<'_> {
     /// Returns the revision that reads in this transaction see: the new one after the first change.
     pub fn revision(&self) -> i64 {
         self.store.current + i64::from(self.changes > 0)

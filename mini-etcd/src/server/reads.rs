@@ -10,7 +10,7 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
-use super::node::Input;
+use super::input::Input;
 use super::rpc_error::RpcError;
 use super::shared::Shared;
 use crate::Profile;

@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::apply::Reply;
+use super::input::Input;
 use super::membership::ChangeContext;
-use super::node::Input;
 use super::rpc_error::RpcError;
 use super::shared::Shared;
 

@@ -14,12 +14,12 @@ use tokio::time::{Instant, timeout};
 
 use super::apply::Outcome;
 use super::config::Config;
+use super::counters::Metrics;
+use super::database_size::Database;
+use super::input::Input;
 use super::membership::ChangeContext;
-use super::metrics::Metrics;
-use super::node::Input;
 use super::peer::Transport;
-use super::peer::leader_requests::PendingRequests;
-use super::quota::Database;
+use super::peer::pending::PendingRequests;
 use super::rpc_error::RpcError;
 use super::signal::Signal;
 use super::state::State;

@@ -10,7 +10,8 @@ use prost::Message;
 use super::membership::{Membership, MembershipImage};
 use crate::defects::{Defect, Defects};
 use crate::lease::{LeaseImage, Lessor};
-use crate::mvcc::image::{Extent, Inconsistent, StoreImage};
+use crate::mvcc::image::{Inconsistent, StoreImage};
+use crate::mvcc::record::Extent;
 use crate::mvcc::{Revision, Store};
 use crate::storage::bolt::Row;
 

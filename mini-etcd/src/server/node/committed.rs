@@ -5,12 +5,13 @@ use anatomy_proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 use prost::Message as _;
 use tokio::time::Instant;
 
-use super::{Input, Node};
+use super::Node;
 use crate::raft::NONE;
 use crate::server::apply::{self, Reply};
+use crate::server::counters::Kind;
 use crate::server::error::Error;
+use crate::server::input::Input;
 use crate::server::membership::peer_addr;
-use crate::server::metrics::Kind;
 use crate::server::observer::Observation;
 
 impl Node {

@@ -2,9 +2,10 @@
 
 use tokio::time::Instant;
 
-use super::{Input, Node};
+use super::Node;
 use crate::Profile;
 use crate::raft::{NONE, Role, SoftState};
+use crate::server::input::Input;
 use crate::server::shared::Leader;
 
 impl Node {

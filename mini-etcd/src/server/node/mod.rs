@@ -14,16 +14,16 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::error::Error;
+use super::input::Input;
 use super::observer::Observation;
 use super::shared::{Leader, Progress, Shared};
 use super::state::PendingRecords;
 use crate::Profile;
-use crate::mvcc::image::Extent;
+use crate::mvcc::record::Extent;
 use crate::raft::{self, MemStorage, RawNode, ReadState, Ready, Storage as _};
 use crate::storage::Storage;
 use crate::storage::snap::{Draft, Head};
 
-pub(crate) use input::Input;
 use snapshot::Writing;
 
 /// The maximum number of inputs before the results are written: one sync covers all of them.

@@ -4,17 +4,21 @@ use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 
-use anatomy_proto::raftpb::MessageType;
+use anatomy_proto::etcdserverpb::InternalRaftRequest;
+use anatomy_proto::raftpb::{Entry, EntryType, MessageType};
 use harness_env::tasks::Executor;
 use harness_env::{Listener, Stream, Tasks};
 use hyper::rt::Executor as _;
+use prost::Message;
 use tokio::io::{AsyncRead, BufReader};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::IDLE_MAX;
+use super::dial::IDLE_MAX;
 use super::wire::{self, Content, Frame, HandshakeResult, Hello, Welcome};
+use crate::raft::Storage as _;
+use crate::server::apply;
 use crate::server::config::parse_url;
-use crate::server::node::Input;
+use crate::server::input::Input;
 use crate::server::shared::Shared;
 
 /// Accepts connections from members.
@@ -61,7 +65,7 @@ async fn serve(
 }
 
 fn welcome(shared: &Shared, hello: &Hello) -> Welcome {
-    let is_bootstrapped = hello.is_new && shared.has_taken_part(hello.from);
+    let is_bootstrapped = hello.is_new && has_taken_part(shared, hello.from);
     let state = shared.state();
     let members = &state.membership;
     let verdict = match hello {
@@ -134,7 +138,7 @@ async fn receive(
                     return Err(io::Error::new(io::ErrorKind::InvalidData, what));
                 }
                 if !is_noted {
-                    is_noted = shared.note_participant(from, message.r#type());
+                    is_noted = note_participant(shared, from, message.r#type());
                 }
                 // The node's queue is closed only when the member stops.
                 drop(shared.inputs.send(Input::Message(message)).await);
@@ -158,4 +162,37 @@ async fn receive(
 
 async fn within<T>(io: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     timeout(IDLE_MAX, io).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+}
+
+/// Whether a member has taken part in Raft or was removed, as far as this member knows.
+fn has_taken_part(shared: &Shared, member: u64) -> bool {
+    let publishes = |entry: Entry| publisher(entry) == Some(member);
+    let (first, last) = (shared.log.first_index(), shared.log.last_index());
+    let log = || shared.log.entries(first, last + 1, u64::MAX).unwrap_or_default();
+    let is_known = {
+        let members = &shared.state().membership;
+        members.has_started(member) || members.removed.contains(&member)
+    };
+    is_known
+        || shared.transport.admission().is_participant(member)
+        || log().into_iter().any(publishes)
+}
+
+/// Records that a member took part in Raft, and returns whether this message implies it: the
+/// sender has saved a term before every message except those of a pre-vote.
+fn note_participant(shared: &Shared, member: u64, message: MessageType) -> bool {
+    let is_pre_vote = matches!(message, MessageType::MsgPreVote | MessageType::MsgPreVoteResp);
+    if !is_pre_vote {
+        shared.transport.admission().add_participant(member);
+    }
+    !is_pre_vote
+}
+
+/// Returns the member that publishes its name with an entry, which may not be committed.
+fn publisher(entry: Entry) -> Option<u64> {
+    if entry.r#type() != EntryType::EntryNormal {
+        return None;
+    }
+    let request = InternalRaftRequest::decode(entry.data).ok()?;
+    apply::published_member(&request.v2?)
 }

@@ -11,14 +11,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anatomy_proto::etcdserverpb::InternalRaftRequest;
-use anatomy_proto::raftpb::{Entry, EntryType, MessageType};
 use harness_env::Lock;
-use prost::Message;
 
-use crate::raft::Storage as _;
-use crate::server::apply;
-use crate::server::shared::Shared;
 use crate::server::signal::Signal;
 
 /// Whether this member takes part in Raft.
@@ -75,6 +69,14 @@ impl Admission {
         }
     }
 
+    pub(super) fn is_participant(&self, member: u64) -> bool {
+        self.participants.lock().contains(&member)
+    }
+
+    pub(super) fn add_participant(&self, member: u64) {
+        self.participants.lock().insert(member);
+    }
+
     /// Waits for the response of this member, too.
     pub(super) fn expect(&self, member: u64) {
         self.contacts.lock().entry(member).or_insert(Contact::Silent);
@@ -99,41 +101,6 @@ impl Admission {
             self.standing.set(Standing::Admitted);
         }
     }
-}
-
-impl Shared {
-    /// Whether a member has taken part in Raft or was removed, as far as this member knows.
-    pub(super) fn has_taken_part(&self, member: u64) -> bool {
-        let publishes = |entry: Entry| publisher(entry) == Some(member);
-        let (first, last) = (self.log.first_index(), self.log.last_index());
-        let log = || self.log.entries(first, last + 1, u64::MAX).unwrap_or_default();
-        let is_known = {
-            let members = &self.state().membership;
-            members.has_started(member) || members.removed.contains(&member)
-        };
-        is_known
-            || self.transport.admission().participants.lock().contains(&member)
-            || log().into_iter().any(publishes)
-    }
-
-    /// Records that a member took part in Raft, and returns whether this message implies it: the
-    /// sender has saved a term before every message except those of a pre-vote.
-    pub(super) fn note_participant(&self, member: u64, message: MessageType) -> bool {
-        let is_pre_vote = matches!(message, MessageType::MsgPreVote | MessageType::MsgPreVoteResp);
-        if !is_pre_vote {
-            self.transport.admission().participants.lock().insert(member);
-        }
-        !is_pre_vote
-    }
-}
-
-/// Returns the member that publishes its name with an entry, which may not be committed.
-fn publisher(entry: Entry) -> Option<u64> {
-    if entry.r#type() != EntryType::EntryNormal {
-        return None;
-    }
-    let request = InternalRaftRequest::decode(entry.data).ok()?;
-    apply::published_member(&request.v2?)
 }
 
 #[cfg(test)]

@@ -8,16 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anatomy_proto::raftpb::MessageType;
-use harness_env::{Env, Stream};
+use harness_env::{Env, Lock, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::admission::{Admission, Contact};
 use super::wire::{self, Content, Frame, HandshakeResult, Hello, Welcome};
-use super::{IDLE_MAX, Link};
-use crate::server::node::Input;
+use crate::server::input::Input;
 
+/// The read timeout of a connection (etcd 3.2 rafthttp `DefaultConnReadTimeout`).
+pub(super) const IDLE_MAX: Duration = Duration::from_secs(5);
 /// The pause between two attempts to connect (etcd 3.2 rafthttp/stream.go, `streamReader.run`).
 const PAUSE: Duration = Duration::from_millis(100);
 /// After this long without a message, an empty frame is sent (rafthttp: a third of the read
@@ -36,6 +37,26 @@ pub(crate) struct Local {
     pub dial_timeout: Duration,
     pub inputs: mpsc::Sender<Input>,
     pub admission: Arc<Admission>,
+}
+
+/// The state of a connection: the time when it was opened, and requests to open it again.
+pub(super) struct Link {
+    since: Lock<Option<Instant>>,
+    pub reconnect: watch::Sender<()>,
+}
+
+impl Link {
+    pub fn new() -> Self {
+        Link { since: Lock::default(), reconnect: watch::Sender::new(()) }
+    }
+
+    fn set(&self, since: Option<Instant>) {
+        *self.since.lock() = since;
+    }
+
+    pub fn since(&self) -> Option<Instant> {
+        *self.since.lock()
+    }
 }
 
 pub(super) struct Dialler {

@@ -1,11 +1,8 @@
 //! Requests that only the leader can serve: renewal and lookup of leases, and promotion of
 //! learners.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use harness_env::Lock;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::wire::{Answer, Content, Frame, Question};
@@ -17,36 +14,6 @@ use crate::server::shared::Shared;
 
 /// The pause between two requests to the leader (etcd 3.2 etcdserver/v3_server.go `LeaseRenew`).
 const PAUSE: Duration = Duration::from_millis(50);
-
-/// The requests that wait for a response.
-#[derive(Default)]
-pub(crate) struct PendingRequests(Lock<Open>);
-
-#[derive(Default)]
-struct Open {
-    next: u64,
-    waiting: BTreeMap<u64, oneshot::Sender<Answer>>,
-}
-
-impl PendingRequests {
-    fn open(&self) -> (u64, oneshot::Receiver<Answer>) {
-        let (sender, receiver) = oneshot::channel();
-        let mut open = self.0.lock();
-        open.waiting.retain(|_, waiting| !waiting.is_closed());
-        open.next += 1;
-        let number = open.next;
-        open.waiting.insert(number, sender);
-        (number, receiver)
-    }
-
-    /// Sends a response to the waiting caller.
-    pub fn answered(&self, answer: Answer) {
-        let mut open = self.0.lock();
-        if let Some(waiting) = open.waiting.remove(&answer.number) {
-            drop(waiting.send(answer));
-        }
-    }
-}
 
 /// The result of a renewal or a lookup.
 enum LeaseLookup {

@@ -11,23 +11,22 @@ pub(super) mod accept;
 pub(super) mod admission;
 pub(super) mod dial;
 pub(super) mod join;
-pub(super) mod leader_requests;
+mod leader_requests;
+pub(super) mod pending;
 pub(super) mod wire;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anatomy_proto::raftpb::{Message, MessageType};
 use harness_env::{Env, Lock, Task, Tasks};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use dial::{IDLE_MAX, Link};
 use wire::Frame;
 
-/// The read timeout of a connection (etcd 3.2 rafthttp `DefaultConnReadTimeout`).
-pub(super) const IDLE_MAX: Duration = Duration::from_secs(5);
 /// The size of the queue for one member (etcd 3.2 rafthttp/peer.go `streamBufSize`).
 const QUEUE: usize = 4096;
 
@@ -44,26 +43,6 @@ struct Peer {
     outbox: mpsc::Sender<Frame>,
     link: Arc<Link>,
     _task: Task,
-}
-
-/// The state of a connection: the time when it was opened, and requests to open it again.
-pub(super) struct Link {
-    since: Lock<Option<Instant>>,
-    reconnect: watch::Sender<()>,
-}
-
-impl Link {
-    fn new() -> Self {
-        Link { since: Lock::default(), reconnect: watch::Sender::new(()) }
-    }
-
-    fn set(&self, since: Option<Instant>) {
-        *self.since.lock() = since;
-    }
-
-    fn since(&self) -> Option<Instant> {
-        *self.since.lock()
-    }
 }
 
 /// A message that was not sent.

@@ -1,0 +1,39 @@
+//! Opens the connections of a client and names its random streams.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use harness_env::{Env, Preemption, Rng};
+
+use super::generation::Generation;
+use super::quota::Label;
+use super::transport::Transport;
+
+pub(super) struct Dialler {
+    pub env: Env,
+    /// The name of the client.
+    pub name: Arc<str>,
+    pub generation: Generation,
+}
+
+impl Dialler {
+    /// Returns the client's random stream for `what`.
+    pub fn rng(&self, what: &str) -> Rng {
+        self.env.rng(&format!("etcd-client {} {what}", self.name))
+    }
+
+    /// Returns the client's scheduling points for `what`.
+    pub fn points(&self, what: &str) -> Preemption {
+        self.env.preemption(&format!("etcd-client {} {what}", self.name))
+    }
+
+    pub async fn dial(
+        &self,
+        endpoint: SocketAddr,
+        settings: Preemption,
+    ) -> io::Result<Arc<Transport>> {
+        let label = Label { client: self.name.clone(), endpoint };
+        Transport::dial(&self.env, label, self.generation, settings).await
+    }
+}
