@@ -7,8 +7,7 @@ use serde_json::{Value, json};
 
 use super::request::Target;
 use super::server::Server;
-use super::store::Stored;
-use super::strategy::random_suffix;
+use super::stored::Stored;
 
 /// The taints that a pod tolerates for a while, so that a short failure does not evict it.
 const TOLERATED: [&str; 2] = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
@@ -216,7 +215,7 @@ async fn add_service_account(
     if wishes.into_iter().flatten().next() == Some(false) {
         return Ok(());
     }
-    let volume = format!("kube-api-access-{}", random_suffix(server));
+    let volume = format!("kube-api-access-{}", server.random_suffix());
     let spec = &mut pod["spec"];
     let mut is_mounted = false;
     for list in ["initContainers", "containers"] {

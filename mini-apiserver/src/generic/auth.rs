@@ -12,7 +12,6 @@ use http::header::AUTHORIZATION;
 use serde_json::{Value, json};
 
 use super::server::Server;
-use super::strategy::random_uid;
 
 /// The sender of a request.
 pub struct User {
@@ -79,7 +78,7 @@ pub fn issue_token(server: &Server, account: &Value, audiences: &Value, expires:
         "exp": expires,
         "iat": now,
         "iss": server.config().issuer,
-        "jti": random_uid(server),
+        "jti": server.random_uid(),
         "kubernetes.io": {
             "namespace": meta["namespace"],
             "serviceaccount": { "name": meta["name"], "uid": meta["uid"] },

@@ -8,8 +8,8 @@ use apimachinery::{Cause, Resource, Status, decode, protobuf, yaml};
 use http::header::CONTENT_TYPE;
 use serde_json::Value;
 
+use super::call::Call;
 use super::catalog::Catalog;
-use super::server::Call;
 
 /// The kind of document that a request expects.
 pub struct Expected<'a> {

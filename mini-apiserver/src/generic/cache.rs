@@ -15,13 +15,14 @@ use apimachinery::Status;
 use harness_env::Lock;
 use tokio::sync::{mpsc, watch};
 
-use super::definitions;
-use super::store::Stored;
+use super::stored::Stored;
 pub use crate::cacher::window::EventType;
 use crate::registry::etcd::Etcd;
 use crate::registry::store::prefix_end;
 
 const PREFIX: &str = "/registry/";
+/// The prefix of the CustomResourceDefinitions in etcd.
+pub const DEFINITIONS: &str = "/registry/apiextensions.k8s.io/customresourcedefinitions/";
 /// The number of changes that a watch can go back.
 const HISTORY: usize = 10_000;
 /// The number of changes that a watcher can lag behind.
@@ -189,7 +190,7 @@ impl Cache {
         let kv = event.kv?;
         let (revision, key) = (kv.mod_revision, String::from_utf8_lossy(&kv.key).into_owned());
         let mut state = self.state.lock();
-        if key.starts_with(definitions::PREFIX) {
+        if key.starts_with(DEFINITIONS) {
             state.definitions = revision;
         }
         let change = if event_type == EtcdEventType::Delete {

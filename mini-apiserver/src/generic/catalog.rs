@@ -7,7 +7,7 @@ use apimachinery::Resource;
 use apimachinery::custom::{self, names};
 use serde_json::Value;
 
-use super::openapi::Documents;
+use super::documents::Documents;
 
 /// All served resources, in the order of discovery.
 #[derive(Clone, Debug, Default)]

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::request::Target;
 use super::server::Server;
-use super::store::Stored;
+use super::stored::Stored;
 
 /// Converts a stored object to the version of `resource`. Returns `None` if it has this version.
 pub fn served(resource: &Resource, object: &Stored) -> Option<Stored> {

@@ -14,15 +14,13 @@ use apimachinery::custom::{self, names};
 use apimachinery::deletion::Options;
 use serde_json::Value;
 
-use super::cache::Watcher;
+use super::cache::{DEFINITIONS, Watcher};
 use super::delete;
 use super::request::Target;
 use super::server::Server;
-use super::store::Stored;
+use super::stored::Stored;
 use super::{write, writer};
 
-/// The prefix of the definitions in etcd.
-pub const PREFIX: &str = "/registry/apiextensions.k8s.io/customresourcedefinitions/";
 /// The finalizer of a deleted definition.
 const CLEANUP: &str = "customresourcecleanup.apiextensions.k8s.io";
 /// The pause after a failed write.
@@ -32,7 +30,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub async fn run(server: Arc<Server>) {
     server.cache.reached(1).await;
     loop {
-        let (definitions, revision) = server.cache.list(PREFIX);
+        let (definitions, revision) = server.cache.list(DEFINITIONS);
         match step(&server, &definitions).await {
             Ok(Some(revision)) => server.cache.reached(revision).await,
             Ok(None) => wait_for_change(&server, &definitions, revision).await,
@@ -170,7 +168,7 @@ async fn set_status(server: &Server, old: &Stored, new: Value) -> Result<Option<
 async fn wait_for_change(server: &Server, definitions: &[(String, Arc<Stored>)], since: i64) {
     let deleted = definitions.iter().filter(|(_, definition)| is_deleted(&definition.value));
     let prefixes = deleted.map(|(_, definition)| objects(&definition.value));
-    let prefixes = std::iter::once(PREFIX.to_string()).chain(prefixes);
+    let prefixes = std::iter::once(DEFINITIONS.to_string()).chain(prefixes);
     let watchers = prefixes.map(|prefix| server.cache.watch(&prefix, since).ok());
     let Some(mut watchers) = watchers.collect::<Option<Vec<Watcher>>>() else { return };
     poll_fn(|cx| match watchers.iter_mut().any(|watcher| watcher.poll_next(cx).is_ready()) {

@@ -7,11 +7,13 @@ use apimachinery::{Schema, Status, decode};
 use serde_json::{Value, json};
 
 use super::body::{self, Expected, Unreadable};
+use super::call::Call;
 use super::read;
 use super::request::{Query, Target};
-use super::respond::{self, Response};
-use super::server::{Call, Server, with_warnings};
-use super::store::{Stored, Written};
+use super::respond::{self, Response, with_warnings};
+use super::server::Server;
+use super::store::Written;
+use super::stored::Stored;
 
 /// The namespaces that cannot be deleted.
 const PERMANENT_NAMESPACES: [&str; 3] = ["default", "kube-public", "kube-system"];

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::accept::{self, MediaType};
 use super::convert;
 use super::request::Query;
-use super::store::Stored;
+use super::stored::Stored;
 
 /// A form of objects that a client accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

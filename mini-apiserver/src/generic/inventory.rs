@@ -17,7 +17,7 @@ use super::read;
 use super::request::Query;
 use super::respond::{self, Response};
 use super::server::Server;
-use super::store::Stored;
+use super::stored::Stored;
 
 /// The path of the list and the watch.
 pub const PATH: &str = "/inventory";

@@ -10,11 +10,14 @@ mod allocate;
 mod auth;
 mod body;
 mod cache;
+mod call;
 mod catalog;
 mod convert;
 mod definitions;
 mod delete;
 mod discovery;
+mod dispatch;
+mod documents;
 mod form;
 mod initial;
 mod inventory;
@@ -30,6 +33,7 @@ mod respond;
 mod revisions;
 mod server;
 mod store;
+mod stored;
 mod strategy;
 mod subresources;
 mod watch;
@@ -43,7 +47,7 @@ use harness_env::{Env, Listener};
 use harness_http::Limits;
 use mini_etcd::client;
 
-use crate::apiserver::{Config, Error};
+use crate::apiserver::config::{Config, Error};
 use crate::registry::etcd_client::EtcdClient;
 use server::Server;
 
@@ -57,7 +61,8 @@ pub async fn serve(env: Env, config: Config, listener: Box<dyn Listener>) -> Res
     let client = client::Config { endpoints, generation: config.etcd_client };
     let etcd = EtcdClient::connect(&env, "registry", client);
     let address = listener.local_addr();
-    let server = Arc::new(Server::start(&env, &tasks, &config, etcd).await);
+    let server = Arc::new(Server::start(&env, &tasks, &config, etcd));
+    initial::create_objects(&server, config.port).await;
     tasks.spawn(definitions::run(server.clone()));
     tracing::info!(
         kind = "apiserver.started",
@@ -68,7 +73,7 @@ pub async fn serve(env: Env, config: Config, listener: Box<dyn Listener>) -> Res
     let limits = Limits { buffer: respond::CHUNK, idle_time: config.idle_time };
     harness_http::serve_within(&tasks, listener, limits, move |request| {
         let server = server.clone();
-        async move { Ok::<_, Infallible>(server.respond(request).await) }
+        async move { Ok::<_, Infallible>(dispatch::respond(&server, request).await) }
     })
     .await;
     Ok(())

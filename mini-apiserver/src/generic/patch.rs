@@ -7,10 +7,11 @@ use apimachinery::apply::server_side;
 use apimachinery::{Cause, Resource, Status, yaml};
 use serde_json::{Value, json};
 
+use super::call::Call;
 use super::patch_format::{Format, Patch};
-use super::respond::{self, Response};
-use super::server::{Call, Server, with_warnings};
-use super::store::Stored;
+use super::respond::{self, Response, with_warnings};
+use super::server::Server;
+use super::stored::Stored;
 use super::strategy::{self, Part};
 use super::write::{self, Validation};
 use super::writer;

@@ -5,7 +5,7 @@ use apimachinery::{Status, decode, go, patch, strategic};
 use http::header::CONTENT_TYPE;
 use serde_json::{Map, Value, json};
 
-use super::server::Call;
+use super::call::Call;
 
 /// The largest number of operations in a JSON patch.
 const OPERATIONS_MAX: usize = 10_000;

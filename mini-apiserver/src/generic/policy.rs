@@ -15,7 +15,7 @@ use tokio::sync::MutexGuard;
 use super::admission::{find, forbidden, limit_ranges, limits_of};
 use super::request::Target;
 use super::server::Server;
-use super::store::Stored;
+use super::stored::Stored;
 
 const SECURITY: &str = "pod-security.kubernetes.io/";
 

@@ -14,11 +14,11 @@ use http_body::{Body as _, Frame, SizeHint};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha512};
 
 use super::convert;
 use super::form::{Form, Shape, metadata};
-use super::store::{Page, Stored};
+use super::store::Page;
+use super::stored::Stored;
 use crate::apiserver::in_flight::InFlightPermit;
 pub use crate::apiserver::respond::success;
 
@@ -56,13 +56,6 @@ pub fn no_such_page() -> Response {
 /// Returns a JSON response.
 pub fn value(code: u16, value: &Value) -> Response {
     build(code, "application/json", value.to_string())
-}
-
-/// Returns the `ETag` of a document, as Kubernetes computes it.
-pub fn etag(document: &[u8]) -> String {
-    let hash = Sha512::digest(document);
-    let hex = hash.iter().fold(String::new(), |hex, byte| hex + &format!("{byte:02X}"));
-    format!("\"{hex}\"")
 }
 
 /// Adds an `ETag` to a response, and empties the response if the client has this version.
@@ -268,4 +261,15 @@ fn write_item(resource: &Resource, object: &Stored, out: &mut Vec<u8>) {
     out.push(b'{');
     out.extend_from_slice(converted.as_ref().unwrap_or(object).fields());
     out.push(b'}');
+}
+
+/// Adds warnings to a response, which kubectl prints.
+pub fn with_warnings(mut response: Response, warnings: &[String]) -> Response {
+    for warning in warnings {
+        let quoted = warning.replace('\\', "\\\\").replace('"', "\\\"");
+        if let Ok(value) = HeaderValue::from_str(&format!("299 - \"{quoted}\"")) {
+            response.headers_mut().append(http::header::WARNING, value);
+        }
+    }
+    response
 }

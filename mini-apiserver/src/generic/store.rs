@@ -1,6 +1,6 @@
 //! Objects in etcd, as JSON.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use anatomy_proto::etcdserverpb as pb;
 use anatomy_proto::mvccpb::KeyValue;
@@ -14,68 +14,9 @@ use serde_json::Value;
 
 use super::cache::Cache;
 use super::revisions::Revisions;
+use super::stored::Stored;
 use crate::registry::etcd::{Etcd, EtcdError};
 use crate::registry::store::prefix_end;
-
-/// An object as stored.
-#[derive(Debug)]
-pub struct Stored {
-    /// The object without `kind`. `apiVersion` is that of its storage version, and
-    /// `metadata.resourceVersion` is the revision.
-    pub value: Value,
-    /// The etcd revision of its last write.
-    pub revision: i64,
-    fields: OnceLock<Bytes>,
-}
-
-impl Stored {
-    /// Creates an object as of a revision.
-    pub fn new(mut value: Value, revision: i64) -> Self {
-        if let Some(fields) = value.as_object_mut() {
-            fields.remove("kind");
-        }
-        value["metadata"]["resourceVersion"] = revision.to_string().into();
-        Stored { value, revision, fields: OnceLock::new() }
-    }
-
-    /// Creates an object that is not stored, for a dry run.
-    pub fn unsaved(mut value: Value) -> Self {
-        if let Some(fields) = value.as_object_mut() {
-            fields.remove("kind");
-        }
-        Stored { value, revision: 0, fields: OnceLock::new() }
-    }
-
-    /// Creates a copy of an object in another version.
-    pub fn converted(value: Value, revision: i64) -> Self {
-        Stored { value, revision, fields: OnceLock::new() }
-    }
-
-    /// Decodes a value of etcd.
-    ///
-    /// # Errors
-    /// 500 if the value is no object.
-    pub fn decode(kv: &KeyValue) -> Result<Self, Status> {
-        let wrong = |why: String| {
-            let key = String::from_utf8_lossy(&kv.key);
-            Status::internal(format!("the value of {key} in etcd is no object: {why}"))
-        };
-        let value = json_text::decode(&kv.value).map_err(|error| wrong(error.to_string()))?;
-        if !value["metadata"].is_object() {
-            return Err(wrong("expected a JSON object with metadata".into()));
-        }
-        Ok(Stored::new(value, kv.mod_revision))
-    }
-
-    /// Returns the members of the JSON object without its braces, and without `kind` and
-    /// `apiVersion`, which depend on the request.
-    pub fn fields(&self) -> &Bytes {
-        self.fields.get_or_init(|| {
-            let text = json_text::encode_without(&self.value, &["apiVersion"]);
-            Bytes::copy_from_slice(&text[1..text.len() - 1])
-        })
-    }
-}
 
 /// Some objects below a prefix, as of a revision.
 pub struct Page {

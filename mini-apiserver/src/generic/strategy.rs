@@ -42,13 +42,13 @@ pub async fn prepare_create(
     }
     let meta = &mut object["metadata"];
     if name.is_empty() && !prefix.is_empty() {
-        meta["name"] = (prefix + &random_suffix(server)).into();
+        meta["name"] = (prefix + &server.random_suffix()).into();
     }
     if !target.namespace.is_empty() {
         meta["namespace"] = target.namespace.clone().into();
     }
     let now = server.now().to_string();
-    meta["uid"] = random_uid(server).into();
+    meta["uid"] = server.random_uid().into();
     meta["creationTimestamp"] = now.as_str().into();
     drop_system_fields(object);
     admission::change(server, target, object).await?;
@@ -116,22 +116,4 @@ pub fn prepare_update(
     }
     prepare::update(resource, old, new, part);
     Ok(())
-}
-
-/// Returns the five characters that complete a generated name (apimachinery `rand.String`).
-pub fn random_suffix(server: &Server) -> String {
-    server.random(crate::registry::names::random_suffix)
-}
-
-/// Returns a random uid (UUID version 4).
-pub fn random_uid(server: &Server) -> String {
-    let (high, low) = server.random(|rng| (rng.bits(), rng.bits()));
-    format!(
-        "{:08x}-{:04x}-4{:03x}-{:04x}-{:012x}",
-        high >> 32,
-        (high >> 16) & 0xffff,
-        high & 0xfff,
-        0x8000 | (low >> 48) & 0x3fff,
-        low & 0xffff_ffff_ffff
-    )
 }

@@ -11,15 +11,14 @@ use apimachinery::{Resource, Status};
 use serde_json::{Value, json};
 use tokio::time::{Instant, Sleep};
 
-use super::cache::{Change, EventType, Watcher};
+use super::cache::{Change, DEFINITIONS, EventType, Watcher};
 use super::catalog::Catalog;
-use super::definitions;
 use super::form::Form;
 use super::options::check_watch;
 use super::request::{Query, Target};
 use super::respond::{self, Response};
 use super::server::Server;
-use super::store::Stored;
+use super::stored::Stored;
 
 /// The time between two bookmarks, and the time before its end when a watch gets its last one
 /// (kubernetes 1.35 staging/src/k8s.io/apiserver/pkg/storage/cacher, `bookmarkFrequency` and
@@ -63,7 +62,7 @@ pub async fn watch(
     Ok(match server.cache.watch(&prefix, since) {
         Ok(watcher) => {
             let now = Instant::now();
-            let follow = || server.cache.watch(definitions::PREFIX, server.cache.revision());
+            let follow = || server.cache.watch(DEFINITIONS, server.cache.revision());
             let mut events = Events {
                 definitions: target.resource.is_custom().then(follow).transpose()?,
                 initial: initial.into_iter().map(|(_, object)| object).collect(),

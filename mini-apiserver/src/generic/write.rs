@@ -10,12 +10,14 @@ use serde_json::{Value, json};
 
 use super::allocate::allocate;
 use super::body::{self, Expected};
+use super::call::Call;
 use super::convert;
 use super::policy;
 use super::request::Target;
-use super::respond::{self, Response};
-use super::server::{Call, Server, with_warnings};
-use super::store::{Stored, Written};
+use super::respond::{self, Response, with_warnings};
+use super::server::Server;
+use super::store::Written;
+use super::stored::Stored;
 use super::strategy::{self, Part};
 use super::writer;
 

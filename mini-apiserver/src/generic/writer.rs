@@ -5,7 +5,8 @@ use apimachinery::{Cause, Status};
 use http::header::USER_AGENT;
 use serde_json::json;
 
-use super::server::{Call, Server};
+use super::call::Call;
+use super::server::Server;
 
 /// The longest name, in bytes.
 const NAME_MAX: usize = 128;

@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::generic::accept::MediaType;
+use crate::generic::documents::etag;
 use crate::generic::respond::{self, Response};
 
 const CONTENT: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
@@ -90,7 +91,7 @@ pub fn get(headers: &HeaderMap, resources: &[Arc<Resource>], is_core: bool) -> R
     let items: Vec<Group<'_>> = groups.into_iter().map(|(_, group)| group).collect();
     let items = serde_json::to_string(&items).expect("strings always encode");
     let fields = format!("\"metadata\":{{}},\"items\":{items}}}");
-    let etag = respond::etag(format!("{{{fields}").as_bytes());
+    let etag = etag(format!("{{{fields}").as_bytes());
     let head = "{\"kind\":\"APIGroupDiscoveryList\",\"apiVersion\":\"apidiscovery.k8s.io/v2\"";
     let mut response = respond::build(200, "application/json", format!("{head},{fields}"));
     let headers_out = response.headers_mut();

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use apimachinery::{Cause, Status};
 use serde_json::json;
 
+use super::super::call::Call;
 use super::super::request::Target;
 use super::super::respond::Response;
-use super::super::server::{Call, Server};
+use super::super::server::Server;
 use super::super::write;
 
 /// Answers POST to a pod, and to the older collection `bindings`.

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use apimachinery::Status;
 
 use super::super::admission::find;
+use super::super::call::Call;
 use super::super::respond::{self, Response};
-use super::super::server::{Call, Server};
-use super::super::store::Stored;
+use super::super::server::Server;
+use super::super::stored::Stored;
 
 /// Answers GET of a container's log.
 pub async fn log(server: &Arc<Server>, call: &Call) -> Result<Response, Status> {

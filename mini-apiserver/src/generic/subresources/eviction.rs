@@ -7,9 +7,10 @@ use apimachinery::selector::Selector;
 use apimachinery::{Resource, Status};
 use serde_json::{Value, json};
 
+use super::super::call::Call;
 use super::super::request::Target;
 use super::super::respond::Response;
-use super::super::server::{Call, Server};
+use super::super::server::Server;
 use super::super::{delete, write};
 
 /// Answers POST.

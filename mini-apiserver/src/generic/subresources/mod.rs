@@ -16,9 +16,10 @@ use harness_env::host::BoxFuture;
 use serde_json::{Value, json};
 
 use super::body::{self, Expected};
+use super::call::Call;
 use super::request::Verb;
 use super::respond::{self, Response};
-use super::server::{Call, Server};
+use super::server::Server;
 
 /// Answers a request for such a subresource or kind; `None` for others.
 pub async fn handle(

@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 
 use super::super::auth;
 use super::super::body::{self, Expected};
+use super::super::call::Call;
 use super::super::respond::{self, Response};
-use super::super::server::{Call, Server};
+use super::super::server::Server;
 use super::super::writer;
 
 /// Answers POST of a review.

@@ -7,11 +7,12 @@ use apimachinery::prepare::{self, Part};
 use apimachinery::{Cause, Resource, Schema, Status, decode, scale};
 use serde_json::Value;
 
+use super::super::call::Call;
 use super::super::patch_format::{Format, Patch};
 use super::super::request::Verb;
 use super::super::respond::{self, Response};
-use super::super::server::{Call, Server};
-use super::super::store::Stored;
+use super::super::server::Server;
+use super::super::stored::Stored;
 use super::super::{convert, write, writer};
 
 /// Answers GET, PUT and PATCH.

@@ -6,8 +6,9 @@ use apimachinery::apply::managed;
 use apimachinery::{Cause, Resource, Status};
 use serde_json::{Value, json};
 
+use super::super::call::Call;
 use super::super::respond::{self, Response};
-use super::super::server::{Call, Server};
+use super::super::server::Server;
 use super::super::{auth, writer};
 
 const VERSION: &str = "authentication.k8s.io/v1";

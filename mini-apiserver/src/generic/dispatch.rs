@@ -1,0 +1,121 @@
+//! The steps that each request passes on the way to its handler.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use apimachinery::Status;
+use bytes::Bytes;
+use harness_env::host::BoxFuture;
+use http::{HeaderMap, Method, Request};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use hyper::body::Incoming;
+
+use super::call::Call;
+use super::form::Form;
+use super::request::{Query, Target, Verb, find_target, find_verb};
+use super::respond::{self, Response, with_warnings};
+use super::server::Server;
+use super::{
+    accept, auth, delete, discovery, inventory, origin, patch, read, subresources, watch, write,
+};
+
+/// The limit on all requests except watches.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// The largest accepted request body.
+const BODY_MAX: usize = 3 << 20;
+
+/// Answers a request.
+pub async fn respond(server: &Arc<Server>, request: Request<Incoming>) -> Response {
+    let prefers_yaml = accept::prefers_yaml(request.headers());
+    let response = answer(server, request).await;
+    if prefers_yaml { respond::to_yaml(response).await } else { response }
+}
+
+async fn answer(server: &Arc<Server>, request: Request<Incoming>) -> Response {
+    let (head, body) = request.into_parts();
+    let query = Query::parse(head.uri.query().unwrap_or_default());
+    let path = head.uri.path();
+    let allowed = origin::check(&head.headers).and_then(|()| auth::check(server, &head.headers));
+    if let Err(status) = allowed {
+        return respond::failure(&status);
+    }
+    let target = match find_target(path, &server.catalog()) {
+        Ok(Some(target)) => target,
+        Ok(None) if path == inventory::PATH => {
+            let response = inventory::get(server, &query).await;
+            return response.unwrap_or_else(|status| respond::failure(&status));
+        }
+        Ok(None) => {
+            let response = discovery::get(server, &head.headers, path, &query).await;
+            return respond::split(response, None);
+        }
+        Err(status) => return respond::failure(&status),
+    };
+    server.env.use_cpu(server.config().request_cpu).await;
+    tracing::debug!(
+        kind = "apiserver.request", verb = %head.method, path, "{} {path}", head.method
+    );
+    let deprecation = target.resource.deprecation.clone();
+    let result = dispatch(server, &head.method, target, query, head.headers, body).await;
+    let response = result.unwrap_or_else(|status| respond::failure(&status));
+    match deprecation {
+        Some(warning) => with_warnings(response, &[warning]),
+        None => response,
+    }
+}
+
+async fn dispatch(
+    server: &Arc<Server>,
+    method: &Method,
+    target: Target,
+    query: Query,
+    headers: HeaderMap,
+    body: Incoming,
+) -> Result<Response, Status> {
+    let verb = find_verb(method, &target, &query)?;
+    let form = Form::accepted(&headers, &query, server.env.wall().unix())?;
+    if verb == Verb::Watch {
+        return watch::watch(server, &target, &query, form).await;
+    }
+    let limit = if verb.is_mutating() { &server.writes } else { &server.reads };
+    let Some(permit) = limit.acquire() else {
+        let message = "too many requests, please try again later";
+        let mut status = Status::new(429, "TooManyRequests", message);
+        status.retry_after = Some(1);
+        return Err(status);
+    };
+    let work = async move {
+        // Bodies of requests that are refused need no memory.
+        let body = read_body(body).await?;
+        let call = Call { target, query, headers, body, form };
+        if let Some(response) = subresources::handle(server, &call, verb).await {
+            return response;
+        }
+        // Each handler is allocated on its own, because a future is as large as its largest part.
+        let response: BoxFuture<'_, Result<Response, Status>> = match verb {
+            Verb::Get => Box::pin(read::get(server, &call.target, &call.query, form)),
+            Verb::List => Box::pin(read::list(server, &call.target, &call.query, form)),
+            Verb::Create => Box::pin(write::create(server, &call)),
+            Verb::Update => Box::pin(write::update(server, &call)),
+            Verb::Patch => Box::pin(patch::patch(server, &call)),
+            Verb::Delete => Box::pin(delete::delete(server, &call)),
+            Verb::DeleteCollection => Box::pin(delete::delete_collection(server, &call)),
+            Verb::Watch => unreachable!("handled above"),
+        };
+        response.await
+    };
+    let late = |_| Status::timeout("Timeout: request did not complete within the allotted timeout");
+    let response = tokio::time::timeout(REQUEST_TIMEOUT, work).await.map_err(late)??;
+    Ok(respond::split(response, Some(permit)))
+}
+
+async fn read_body(body: Incoming) -> Result<Bytes, Status> {
+    match Limited::new(body, BODY_MAX).collect().await {
+        Ok(body) => Ok(body.to_bytes()),
+        Err(error) if error.is::<LengthLimitError>() => {
+            let message = format!("Request entity too large: limit is {BODY_MAX}");
+            Err(Status::new(413, "RequestEntityTooLarge", message))
+        }
+        Err(error) => Err(Status::bad_request(error.to_string())),
+    }
+}
