@@ -5,15 +5,9 @@
 
 use tokio::time::Instant;
 
-use crate::fault::{Fault, FaultId, FaultReport};
-use crate::process_task;
+use crate::current;
+use crate::fault::{ActiveFault, Fault, FaultId, FaultReport};
 use crate::state::State;
-
-/// A fault with its report.
-pub(crate) struct ActiveFault {
-    pub fault: Fault,
-    pub report: FaultReport,
-}
 
 impl State {
     /// Starts a fault.
@@ -48,7 +42,7 @@ impl State {
         let kind = fault.kind().to_owned();
         let began = self.wall(0).0;
         let wall = (began, until.map(|_| began));
-        let (targets, cause) = (fault.targets(), process_task::cause());
+        let (targets, cause) = (fault.targets(), current::cause());
         let report = FaultReport { id, kind, from: now, until, wall, targets, effects, cause };
         self.faults.insert(id, ActiveFault { fault, report });
         id

@@ -14,16 +14,7 @@ use async_trait::async_trait;
 use harness_env::disk::{Disk, File, Open};
 use turmoil_fs::shim::std::fs;
 
-use crate::fault::FaultId;
 use crate::state::with_state;
-
-/// The active faults of a disk.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct DiskFaults {
-    pub slow: Option<(FaultId, Duration)>,
-    pub full: Option<FaultId>,
-    pub failing: Option<FaultId>,
-}
 
 /// The kinds of calls, which faults treat differently.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use tracing::subscriber::Interest;
 use tracing::{Level, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
-use crate::process_task;
+use crate::current;
 use crate::record::{Event, StepDescription, StepTime};
 use crate::state::with_state;
 
@@ -45,8 +45,8 @@ impl<S: Subscriber> Layer<S> for Recorder {
 }
 
 fn record(level: &Level, fields: Fields) {
-    let current = process_task::current();
-    let parent = process_task::cause();
+    let current = current::process();
+    let parent = current::cause();
     let id = with_state(|state| {
         let at = state.now();
         let wall = state.wall(0).0;
@@ -108,7 +108,7 @@ fn record(level: &Level, fields: Fields) {
         Some(id)
     });
     if let Some(Some(id)) = id {
-        process_task::set_cause(id);
+        current::set_cause(id);
     }
 }
 

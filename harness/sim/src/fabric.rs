@@ -21,9 +21,8 @@ use turmoil_net::{Packet, TcpSegment, Transport};
 
 use crate::fault::FaultId;
 use crate::flow::{
-    Flow, FlowKey, Waiting, answers_syn, flow_stream, is_rst_for_syn, key_of, rst_for_syn,
+    Flow, FlowKey, Probe, Waiting, answers_syn, flow_stream, is_rst_for_syn, key_of, rst_for_syn,
 };
-use crate::keepalive::Probe;
 use crate::queue::Queue;
 use crate::retransmission::{SYN_GIVE_UP, data_give_up, next_retransmission};
 use crate::topology::{Path, Topology};

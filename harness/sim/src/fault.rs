@@ -182,3 +182,9 @@ pub struct FaultReport {
     /// The last event of the task that started the fault.
     pub cause: Option<u64>,
 }
+
+/// A fault with its report.
+pub(crate) struct ActiveFault {
+    pub fault: Fault,
+    pub report: FaultReport,
+}

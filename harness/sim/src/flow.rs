@@ -172,3 +172,12 @@ pub(crate) fn rst_for_syn(answer: &Packet) -> Option<Packet> {
 pub(crate) fn is_handshake(packet: &Packet) -> bool {
     matches!(&packet.payload, Transport::Tcp(segment) if segment.flags.syn)
 }
+
+/// The next keepalive probe of a connection.
+#[derive(Debug)]
+pub(crate) struct Probe {
+    pub local: SocketAddr,
+    pub peer: SocketAddr,
+    pub interval: Duration,
+    pub unanswered: u32,
+}

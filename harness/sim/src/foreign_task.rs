@@ -20,7 +20,8 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::{Id, coop};
 
-use crate::process::{ProcessId, RunState};
+use crate::current;
+use crate::process_state::{ProcessId, RunState};
 use crate::process_task::{self, Turn};
 use crate::state::with_state;
 
@@ -66,9 +67,8 @@ pub(crate) fn install(builder: &mut Builder) -> &mut Builder {
         // the wakers of those that still wait, so none may wait when the next task is polled.
         .event_interval(1)
         .on_task_spawn(|task| {
-            if let Some(process) = process_task::current().filter(|_| !IS_OWN.get()) {
-                let task_state =
-                    ForeignTask { process, cause: process_task::cause(), held_at: None };
+            if let Some(process) = current::process().filter(|_| !IS_OWN.get()) {
+                let task_state = ForeignTask { process, cause: current::cause(), held_at: None };
                 TASKS.with_borrow_mut(|tasks| tasks.insert(task.id(), task_state));
             }
         })

@@ -9,9 +9,10 @@ use harness_env::host::{BoxFuture, Host, Identity};
 use harness_env::{Disk, Listener, Stream, WallTime, rng};
 use tokio::task::AbortHandle;
 
-use crate::process::{ProcessId, spawn_in};
+use crate::process_state::ProcessId;
+use crate::process_task::ProcessTask;
 use crate::state::with_state;
-use crate::{cpu, disk, socket};
+use crate::{cpu, disk, foreign_task, socket};
 
 /// The machine as one process sees it. The state is in the thread-local of the run.
 pub(crate) struct SimHost {
@@ -67,4 +68,28 @@ impl Host for SimHost {
     fn preemption(&self) -> f64 {
         with_state(|state| state.preemption).unwrap_or(0.0)
     }
+}
+
+/// Starts a task of a process. If the process is dead, the task is dropped at once.
+pub(crate) fn spawn_in(process: ProcessId, future: BoxFuture<'static, ()>) -> AbortHandle {
+    let task = with_state(|state| {
+        let process = state.process_mut(process).filter(|p| p.is_alive())?;
+        process.next_task += 1;
+        Some(process.next_task)
+    })
+    .flatten();
+    let wrapped = ProcessTask::new(process, task.unwrap_or(0), future);
+    #[expect(clippy::disallowed_methods, reason = "Tasks::spawn calls this")]
+    let handle = foreign_task::without_hook(|| tokio::spawn(wrapped)).abort_handle();
+    match task {
+        Some(task) => {
+            with_state(|state| {
+                if let Some(process) = state.process_mut(process) {
+                    process.tasks.insert(task, handle.clone());
+                }
+            });
+        }
+        None => handle.abort(),
+    }
+    handle
 }

@@ -3,28 +3,19 @@
 //! While the other end answers, a probe has no effect, so the fabric carries no packets for it.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::fabric::NetworkEvent;
 use crate::fault::FaultId;
+use crate::flow::Probe;
 use crate::net::{reset_connection, socket_exists, wake_driver};
-use crate::process::ProcessId;
+use crate::process_state::ProcessId;
 use crate::state::{State, with_state};
 use crate::topology::{Path, Topology};
 
 /// The number of unanswered probes that end a connection (Linux, `tcp_keepalive_probes`).
 const PROBES: u32 = 9;
-
-/// The next probe of a connection.
-#[derive(Debug)]
-pub(crate) struct Probe {
-    local: SocketAddr,
-    peer: SocketAddr,
-    interval: Duration,
-    unanswered: u32,
-}
 
 /// Begins to probe a new connection, if [`Process::keepalive`](crate::Process::keepalive) says so.
 pub(crate) fn start(process: ProcessId, local: SocketAddr, peer: SocketAddr) {

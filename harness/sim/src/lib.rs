@@ -6,7 +6,9 @@
 //! ([`run()`]).
 
 mod active_faults;
+mod config;
 mod cpu;
+mod current;
 mod disk;
 pub mod entropy;
 mod events;
@@ -23,6 +25,7 @@ mod network_driver;
 mod orphan;
 mod packet_digest;
 mod process;
+mod process_state;
 mod process_task;
 mod queue;
 pub mod record;
@@ -34,10 +37,14 @@ mod state;
 mod topology;
 pub mod world;
 
+pub use config::Config;
 pub use fault::{Fault, FaultId, FaultReport, Side};
 pub use link::Link;
 pub use machine::MachineSpec;
-pub use process::{Exit, Process};
-pub use record::{ComponentState, Digest, Event, StateChange, Step, StepDescription};
-pub use run::{Config, EventSink, ProgressSink, Report, run, run_many};
+pub use process::Process;
+pub use process_state::Exit;
+pub use record::{
+    ComponentState, Digest, Event, EventSink, ProgressSink, StateChange, Step, StepDescription,
+};
+pub use run::{Report, run, run_many};
 pub use world::World;

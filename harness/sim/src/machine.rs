@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use turmoil_fs::Fs;
 use turmoil_net::HostId;
 
-use crate::disk::DiskFaults;
+use crate::fault::FaultId;
 use crate::record::Digest;
 
 /// The configuration of a machine.
@@ -100,4 +100,12 @@ pub(crate) struct Machine {
     /// Wall clock minus true time, in nanoseconds.
     pub skew: i64,
     pub digest: Digest,
+}
+
+/// The active faults of a disk.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DiskFaults {
+    pub slow: Option<(FaultId, Duration)>,
+    pub full: Option<FaultId>,
+    pub failing: Option<FaultId>,
 }

@@ -14,8 +14,7 @@ use turmoil_net::{HostId, NetstatState};
 
 use crate::fabric::NetworkEvent;
 use crate::net::{forget_connection, has_unread_data, wake_driver};
-use crate::process::{ProcessId, ProcessState};
-use crate::socket::Socket;
+use crate::process_state::{ProcessId, ProcessState, Slot, Socket};
 use crate::state::{State, with_state};
 
 /// The shortest sleep. The driver collects all packets before virtual time advances.
@@ -23,6 +22,21 @@ const INSTANT: Duration = Duration::from_nanos(1);
 /// An orphan ends after one to two of these intervals. Linux waits 60 s for the FIN of the peer
 /// (`tcp_fin_timeout`), and about 100 s for an acknowledgement (`tcp_orphan_retries`).
 const EXPIRY_SECONDS: u64 = 60;
+
+/// Closes a socket on its own host.
+pub(crate) fn close(slot: &Slot) {
+    let socket = slot.socket.lock().take();
+    if let Some(socket) = socket {
+        if with_state(schedule_expiry).is_some() {
+            turmoil_net::set_current(slot.host);
+            drop(socket);
+            wake_driver();
+        } else {
+            // The run has ended: a FIN would no longer arrive.
+            std::mem::forget(socket);
+        }
+    }
+}
 
 /// Removes connections without a process from the port of `addr`.
 pub(crate) async fn release_port(process: ProcessId, addr: SocketAddr) {
@@ -42,7 +56,7 @@ pub(crate) async fn release_port(process: ProcessId, addr: SocketAddr) {
 
 /// Schedules [`expire`] unless it is scheduled. It runs at fixed times, so that the end of an orphan
 /// does not depend on other connections.
-pub(crate) fn schedule_expiry(state: &mut State) {
+fn schedule_expiry(state: &mut State) {
     if state.expiring.is_none() {
         state.expiring = Some(Vec::new());
         let now = state.now();
@@ -107,8 +121,7 @@ pub(crate) fn connections_of<'p>(
             Socket::Listener(_) => Err(io::ErrorKind::NotConnected.into()),
         }
     };
-    let of_slot = |slot: std::sync::Arc<crate::socket::Slot>| {
-        slot.socket.lock().as_ref().and_then(|s| ends(s).ok())
-    };
+    let of_slot =
+        |slot: std::sync::Arc<Slot>| slot.socket.lock().as_ref().and_then(|s| ends(s).ok());
     slots.filter_map(of_slot).collect()
 }

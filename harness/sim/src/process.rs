@@ -1,102 +1,13 @@
-//! Processes: programs on a machine, with their tasks and sockets.
+//! The handle of a process, and the end of a process.
 
-use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Weak};
-use std::task::Waker;
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use harness_env::host::BoxFuture;
 use tokio::sync::watch;
-use tokio::task::AbortHandle;
 
-use crate::process_task::{self, ProcessTask};
-use crate::record::ComponentState;
-use crate::socket::Slot;
+use crate::process_state::{Exit, ProcessId, RunState};
 use crate::state::with_state;
-use crate::{entropy, foreign_task};
-
-pub(crate) type ProcessId = usize;
-
-/// How a process ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Exit {
-    /// The program returned this result.
-    Returned(Result<(), String>),
-    /// The director killed it.
-    Killed,
-    /// It panicked. The message contains the source location.
-    Crashed(String),
-    /// Its machine lost power.
-    PowerLost,
-    /// It made a call that does not work in the simulator. The message has the call, its source location
-    /// and an alternative.
-    Unsupported(String),
-}
-
-impl Exit {
-    /// Returns the state of a process that ended like this.
-    fn state(&self) -> ComponentState {
-        match self {
-            Exit::Returned(Ok(())) => ComponentState::Stopped,
-            Exit::Returned(Err(_)) | Exit::Killed | Exit::Crashed(_) | Exit::Unsupported(_) => {
-                ComponentState::Failed
-            }
-            Exit::PowerLost => ComponentState::PoweredOff,
-        }
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RunState {
-    Running,
-    Paused,
-    Dead,
-}
-
-pub(crate) struct ProcessState {
-    pub machine: usize,
-    pub name: String,
-    pub ip: IpAddr,
-    pub run_state: RunState,
-    /// The tasks that have not ended, in the order of their start.
-    pub tasks: BTreeMap<u64, AbortHandle>,
-    pub next_task: u64,
-    /// The open sockets, in the order of their creation.
-    pub sockets: BTreeMap<u64, Weak<Slot>>,
-    pub next_socket: u64,
-    /// The servers to which idle connections are probed, each with the interval.
-    pub keepalive: BTreeMap<SocketAddr, Duration>,
-    /// The wakers of tasks that were polled while the process was paused.
-    pub parked: Vec<Waker>,
-    /// The random numbers of libraries.
-    pub source: entropy::Source,
-    /// The explanation of a [`refused_call`](crate::refused_call), which ends the process.
-    pub refused_call: Option<String>,
-    pub exit: watch::Sender<Option<Exit>>,
-}
-
-impl ProcessState {
-    pub fn is_alive(&self) -> bool {
-        self.run_state != RunState::Dead
-    }
-
-    /// Returns whether a task may run now. If the process is paused, resuming it wakes the task.
-    pub fn may_run(&mut self, waker: &Waker) -> bool {
-        if self.run_state == RunState::Paused {
-            self.parked.push(waker.clone());
-        }
-        self.run_state == RunState::Running
-    }
-
-    /// Registers a socket, so that the end of the process closes it.
-    pub fn register_socket(&mut self, slot: &Arc<Slot>) -> u64 {
-        let id = self.next_socket;
-        self.next_socket += 1;
-        self.sockets.insert(id, Arc::downgrade(slot));
-        id
-    }
-}
+use crate::{current, orphan};
 
 /// A handle of a process. It stays valid after the end of the process.
 #[derive(Clone)]
@@ -134,30 +45,6 @@ impl Process {
     }
 }
 
-/// Starts a task of a process. If the process is dead, the task is dropped at once.
-pub(crate) fn spawn_in(process: ProcessId, future: BoxFuture<'static, ()>) -> AbortHandle {
-    let task = with_state(|state| {
-        let process = state.process_mut(process).filter(|p| p.is_alive())?;
-        process.next_task += 1;
-        Some(process.next_task)
-    })
-    .flatten();
-    let wrapped = ProcessTask::new(process, task.unwrap_or(0), future);
-    #[expect(clippy::disallowed_methods, reason = "Tasks::spawn calls this")]
-    let handle = foreign_task::without_hook(|| tokio::spawn(wrapped)).abort_handle();
-    match task {
-        Some(task) => {
-            with_state(|state| {
-                if let Some(process) = state.process_mut(process) {
-                    process.tasks.insert(task, handle.clone());
-                }
-            });
-        }
-        None => handle.abort(),
-    }
-    handle
-}
-
 /// Ends a process. It closes the sockets before it drops the tasks, because the order in which
 /// tokio drops tasks differs between runs.
 pub(crate) fn end_process(id: ProcessId, exit: Exit) {
@@ -176,7 +63,7 @@ pub(crate) fn end_process(id: ProcessId, exit: Exit) {
     let Some(Some((exit, sockets, tasks, machine, ip, name, exit_sender))) = taken else { return };
     for slot in sockets.into_values() {
         if let Some(slot) = slot.upgrade() {
-            slot.close();
+            orphan::close(&slot);
         }
     }
     for task in tasks.into_values() {
@@ -190,7 +77,7 @@ pub(crate) fn end_process(id: ProcessId, exit: Exit) {
     })
     .unwrap_or_default();
     if let Exit::Crashed(message) | Exit::Unsupported(message) = &exit {
-        process_task::as_world(|| {
+        current::as_world(|| {
             tracing::info!(
                 kind = "process.crashed",
                 on = %machine_name,

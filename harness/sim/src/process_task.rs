@@ -12,30 +12,17 @@ use std::task::{Context, Poll};
 
 use harness_env::host::BoxFuture;
 
-use crate::process::{Exit, ProcessId, end_process};
+use crate::process::end_process;
+use crate::process_state::{Exit, ProcessId};
 use crate::state::with_state;
-use crate::{entropy, refused_call};
+use crate::{current, entropy, refused_call};
 
 thread_local! {
-    static CURRENT: Cell<Option<ProcessId>> = const { Cell::new(None) };
-    /// The last event of the current task.
-    static CAUSE: Cell<Option<u64>> = const { Cell::new(None) };
     static POLLS: Cell<u64> = const { Cell::new(0) };
     /// Whether the thread's clocks may be behind virtual time.
     static CLOCKS_LAG: Cell<bool> = const { Cell::new(true) };
     /// The message and the source location of the last panic.
     static PANIC: Cell<Option<String>> = const { Cell::new(None) };
-}
-
-/// Returns the process whose task is being polled.
-pub(crate) fn current() -> Option<ProcessId> {
-    CURRENT.get()
-}
-
-/// Returns the name of the machine whose process is running.
-pub(crate) fn machine_name() -> Option<String> {
-    let process = CURRENT.try_with(Cell::get).ok()??;
-    with_state(|state| Some(state.machines[state.process(process)?.machine].name.clone()))?
 }
 
 /// Returns the number of polls of tasks on this thread.
@@ -55,24 +42,6 @@ pub(crate) fn count_poll() {
 /// time passes only while it is parked.
 pub(crate) fn time_may_have_passed() {
     CLOCKS_LAG.set(true);
-}
-
-/// Returns the last event of the current task, or of the task that started it.
-pub(crate) fn cause() -> Option<u64> {
-    CAUSE.get()
-}
-
-pub(crate) fn set_cause(event: u64) {
-    CAUSE.set(Some(event));
-}
-
-/// Calls `f` outside of any process, so that its events belong to no process.
-pub(crate) fn as_world<T>(f: impl FnOnce() -> T) -> T {
-    let process = (CURRENT.replace(None), CAUSE.get());
-    let result = f();
-    CURRENT.set(process.0);
-    CAUSE.set(process.1);
-    result
 }
 
 /// Stores the message of a panic, with its source location.
@@ -115,12 +84,8 @@ impl Turn {
             Some(source) => entropy::replace(source),
             None => entropy::source(),
         };
-        Turn {
-            process,
-            outer_process: CURRENT.replace(Some(process)),
-            outer_cause: CAUSE.replace(cause),
-            outer_source,
-        }
+        let (outer_process, outer_cause) = current::replace(Some(process), cause);
+        Turn { process, outer_process, outer_cause, outer_source }
     }
 
     /// Ends the turn. Returns the last event of the task.
@@ -135,8 +100,8 @@ impl Turn {
         if has_refused_call.flatten() == Some(true) {
             end_process(self.process, Exit::Killed);
         }
-        CURRENT.set(self.outer_process);
-        CAUSE.replace(self.outer_cause)
+        let (_, cause) = current::replace(self.outer_process, self.outer_cause);
+        cause
     }
 }
 
@@ -150,7 +115,7 @@ pub(crate) struct ProcessTask {
 
 impl ProcessTask {
     pub fn new(process: ProcessId, task: u64, inner: BoxFuture<'static, ()>) -> Self {
-        ProcessTask { process, task, cause: CAUSE.get(), inner: Some(inner) }
+        ProcessTask { process, task, cause: current::cause(), inner: Some(inner) }
     }
 
     fn enter<T>(&mut self, f: impl FnOnce(&mut Self) -> T) -> T {

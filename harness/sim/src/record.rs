@@ -10,7 +10,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::run::{Config, EventSink, ProgressSink};
 use harness_env::WallTime;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -141,7 +140,14 @@ pub(crate) struct StepTime {
     pub wall: i64,
 }
 
+/// Receives each event of a run when it happens, on the thread of the run.
+pub type EventSink = Arc<dyn Fn(&Event) + Send + Sync>;
+
+/// Receives the virtual time and the wall clock of a run, on the thread of the run.
+pub type ProgressSink = Arc<dyn Fn(Duration, WallTime) + Send + Sync>;
+
 /// The record of a run.
+#[derive(Default)]
 pub(crate) struct Record {
     pub digest: Digest,
     pub steps: u64,
@@ -153,28 +159,13 @@ pub(crate) struct Record {
     pub state_changes: Vec<StateChange>,
     pub next_event: u64,
     pub on_event: Option<EventSink>,
-    on_progress: Option<ProgressSink>,
+    pub on_progress: Option<ProgressSink>,
 }
 
-/// The number of steps between two calls of [`Config::on_progress`]: some 50 ms.
+/// The number of steps between two calls of [`crate::Config::on_progress`]: some 50 ms.
 const PROGRESS_INTERVAL: u64 = 4096;
 
 impl Record {
-    pub fn new(config: &Config) -> Self {
-        Record {
-            digest: Digest::default(),
-            steps: 0,
-            digest_trace: config.digest_trace.then(Vec::new),
-            other: config.compare_with.clone(),
-            diverged: None,
-            events: Vec::new(),
-            state_changes: Vec::new(),
-            next_event: 0,
-            on_event: config.on_event.clone(),
-            on_progress: config.on_progress.clone(),
-        }
-    }
-
     /// Adds a step to the digests of a machine and of the run. `description` is called only for the
     /// first step that differs from the other run.
     pub fn step(

@@ -10,7 +10,7 @@ use std::backtrace::Backtrace;
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 
-use crate::process_task;
+use crate::current;
 use crate::state::with_state;
 
 /// The beginning of tokio's panic message on a runtime without I/O. There is no typed interface.
@@ -89,7 +89,7 @@ pub(crate) fn refuse_threads() {
 
 /// Lets the current process end when its task returns. Returns false outside of a process.
 fn refuse(call: Call) -> bool {
-    let is_process = process_task::current().is_some();
+    let is_process = current::process().is_some();
     if is_process {
         explain(call, &Backtrace::force_capture());
     }
@@ -97,7 +97,7 @@ fn refuse(call: Call) -> bool {
 }
 
 fn explain(call: Call, backtrace: &Backtrace) {
-    let Some(process) = process_task::current() else { return };
+    let Some(process) = current::process() else { return };
     let (functions, caller) = find_caller(&backtrace.to_string());
     let explanation = call.within(&functions).explanation();
     let text = format!("{caller} does not work in the simulator: {explanation}");
@@ -168,8 +168,8 @@ mod interposed {
     use std::sync::OnceLock;
 
     use super::{Call, THREADS, refuse};
+    use crate::current;
     use crate::entropy::interposed::next_symbol;
-    use crate::process_task;
 
     /// Calls the function of the C library with this name and type.
     macro_rules! real {
@@ -231,7 +231,7 @@ mod interposed {
             start,
             argument
         );
-        if result == 0 && process_task::current().is_some() {
+        if result == 0 && current::process().is_some() {
             // SAFETY: the call has written the identifier.
             let thread = unsafe { *thread };
             let backtrace = Backtrace::force_capture();
@@ -242,7 +242,7 @@ mod interposed {
 
     #[unsafe(no_mangle)]
     unsafe extern "C" fn pthread_join(thread: libc::pthread_t, result: Pointer) -> c_int {
-        if process_task::current().is_some() {
+        if current::process().is_some() {
             THREADS.with_borrow_mut(|threads| threads.retain(|(other, _)| *other != thread));
         }
         real!(c"pthread_join", fn(libc::pthread_t, Pointer), thread, result)

@@ -4,125 +4,26 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, Once};
+use std::sync::{LazyLock, Once};
 use std::time::Duration;
 
-use harness_env::WallTime;
 use tracing_subscriber::layer::SubscriberExt;
 
-use crate::entropy;
+use crate::config::Config;
 use crate::events::Recorder;
 use crate::fault::FaultReport;
-use crate::machine::MachineSpec;
 use crate::network_driver::Driver;
 use crate::record::{Digest, Event, StateChange, Step};
 use crate::state::State;
 use crate::world::World;
-use crate::{foreign_task, net, process_task, state};
+use crate::{current, entropy, foreign_task, net, process_task, state};
 
 /// The longest run in virtual time. If no timer is due, time jumps here at once: a director that
 /// waits for an event that never occurs gets a panic instead of a hang.
 const HORIZON: Duration = Duration::from_secs(365 * 24 * 3600);
-
-/// The configuration of a run.
-#[derive(Clone)]
-pub struct Config {
-    pub(crate) seed: u64,
-    pub(crate) machines: Vec<MachineSpec>,
-    pub(crate) epoch: WallTime,
-    pub(crate) preemption: f64,
-    pub(crate) multiplexed: Vec<SocketAddr>,
-    pub(crate) digest_trace: bool,
-    pub(crate) compare_with: Option<Arc<[u16]>>,
-    pub(crate) on_event: Option<EventSink>,
-    pub(crate) on_progress: Option<ProgressSink>,
-}
-
-/// Receives each event of a run when it happens, on the thread of the run.
-pub type EventSink = Arc<dyn Fn(&Event) + Send + Sync>;
-
-/// Receives the virtual time and the wall clock of a run, on the thread of the run.
-pub type ProgressSink = Arc<dyn Fn(Duration, WallTime) + Send + Sync>;
-
-impl Config {
-    /// Creates a world without machines that begins at 2017-01-01T00:00:00Z.
-    pub fn new(seed: u64) -> Self {
-        Config {
-            seed,
-            machines: Vec::new(),
-            epoch: WallTime::from_unix(1_483_228_800),
-            preemption: 0.0,
-            multiplexed: Vec::new(),
-            digest_trace: false,
-            compare_with: None,
-            on_event: None,
-            on_progress: None,
-        }
-    }
-
-    /// Adds a machine.
-    #[must_use]
-    pub fn machine(mut self, spec: MachineSpec) -> Self {
-        self.machines.push(spec);
-        self
-    }
-
-    /// Sets the wall-clock time at the start.
-    #[must_use]
-    pub fn epoch(mut self, epoch: WallTime) -> Self {
-        self.epoch = epoch;
-        self
-    }
-
-    /// Sets the probability that a [`harness_env::Preemption::point`] sleeps.
-    #[must_use]
-    pub fn preemption(mut self, probability: f64) -> Self {
-        self.preemption = probability;
-        self
-    }
-
-    /// Declares that the connections of a client to `server` stand for a single HTTP/2 connection. A
-    /// client that still has one of those that [`World::drop_connections`] has lost cannot open
-    /// another until TCP would have given up.
-    #[must_use]
-    pub fn multiplexed(mut self, server: SocketAddr) -> Self {
-        self.multiplexed.push(server);
-        self
-    }
-
-    /// Keeps the digest trace, to compare another run with it.
-    #[must_use]
-    pub fn keep_digest_trace(mut self) -> Self {
-        self.digest_trace = true;
-        self
-    }
-
-    /// Passes each event to `sink` when it happens. The sink must not emit `tracing` events: they
-    /// would belong to the run.
-    #[must_use]
-    pub fn on_event(mut self, sink: EventSink) -> Self {
-        self.on_event = Some(sink);
-        self
-    }
-
-    /// Passes the time to `sink` after every few thousand steps. The sink must not use the world.
-    #[must_use]
-    pub fn on_progress(mut self, sink: ProgressSink) -> Self {
-        self.on_progress = Some(sink);
-        self
-    }
-
-    /// Compares the run with the digest trace of another run, for [`Report::diverged`].
-    #[must_use]
-    pub fn compare_with(mut self, digest_trace: Arc<[u16]>) -> Self {
-        self.compare_with = Some(digest_trace);
-        self
-    }
-}
 
 /// The result of a run.
 #[derive(Clone, Debug)]
@@ -181,7 +82,7 @@ where
         let mut result = None;
         let ended =
             run_here(config, Box::pin(async { result = Some(director(World::new()).await) }));
-        state::report(ended, result.expect("the director has returned"))
+        report(ended, result.expect("the director has returned"))
     };
     match std::thread::spawn(run).join() {
         Ok(report) => report,
@@ -243,7 +144,8 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
         .build()
         .expect("a runtime without I/O always builds");
     let body = async {
-        state::build(&config);
+        net::install(state::build(&config));
+        net::clear_dirty();
         #[expect(clippy::disallowed_methods, reason = "the driver belongs to no process")]
         let driver = tokio::spawn(Driver::new());
         tokio::select! {
@@ -259,6 +161,7 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     // Keep this order also after a panic of the director: the network must outlive the tasks,
     // because it contains their sockets.
     let ended = state::tear_down();
+    net::forget_driver();
     // A refused thread can run forever.
     runtime.shutdown_background();
     net::forget_net();
@@ -269,13 +172,30 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     }
 }
 
+/// Builds the report from the final state.
+fn report<T>((state, simulated): (State, Duration), result: T) -> Report<T> {
+    Report {
+        result,
+        simulated,
+        digest: state.record.digest,
+        machines: state.machines.iter().map(|m| (m.name.clone(), m.digest)).collect(),
+        zones: state.machines.iter().map(|m| (m.name.clone(), m.zone.clone())).collect(),
+        steps: state.record.steps,
+        events: state.record.events,
+        state_changes: state.record.state_changes,
+        digest_trace: state.record.digest_trace.unwrap_or_default(),
+        diverged: state.record.diverged,
+        faults: state.faults.into_values().map(|active| active.report).collect(),
+    }
+}
+
 /// Records a panic in a process for [`crate::Exit::Crashed`] instead of printing it.
 fn install_panic_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let default = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
-            if entropy::is_armed() && process_task::current().is_some() {
+            if entropy::is_armed() && current::process().is_some() {
                 process_task::record_panic(info);
             } else {
                 default(info);

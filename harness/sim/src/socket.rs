@@ -26,8 +26,8 @@ use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
 use crate::foreign_task::poll_paused;
 use crate::keepalive;
 use crate::net::wake_driver;
-use crate::orphan::{connections_of, release_port, schedule_expiry};
-use crate::process::ProcessId;
+use crate::orphan::{close, connections_of, release_port};
+use crate::process_state::{ProcessId, Slot, Socket};
 use crate::retransmission::{SYN_GIVE_UP, data_give_up};
 use crate::state::{State, with_state};
 
@@ -36,34 +36,6 @@ pub(crate) const READ_CHUNK: usize = 64 * 1024;
 
 thread_local! {
     static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_CHUNK]);
-}
-
-/// An open socket. It is removed when its handle is dropped or its process ends.
-pub(crate) struct Slot {
-    pub host: HostId,
-    pub socket: Lock<Option<Socket>>,
-}
-
-pub(crate) enum Socket {
-    Stream(TcpStream),
-    Listener(TcpListener),
-}
-
-impl Slot {
-    /// Closes the socket on its own host.
-    pub fn close(&self) {
-        let socket = self.socket.lock().take();
-        if let Some(socket) = socket {
-            if with_state(schedule_expiry).is_some() {
-                turmoil_net::set_current(self.host);
-                drop(socket);
-                wake_driver();
-            } else {
-                // The run has ended: a FIN would no longer arrive.
-                std::mem::forget(socket);
-            }
-        }
-    }
 }
 
 /// A socket that is registered with its process.
@@ -82,7 +54,7 @@ impl Handle {
         match id.flatten() {
             Some(id) => Ok(Handle { process, id, slot }),
             None => {
-                slot.close();
+                close(&slot);
                 Err(dead_process())
             }
         }
@@ -109,7 +81,7 @@ impl Drop for Handle {
                 process.sockets.remove(&self.id);
             }
         });
-        self.slot.close();
+        close(&self.slot);
     }
 }
 

@@ -14,15 +14,14 @@ use tokio::time::Instant;
 use turmoil_fs::{Fs, FsConfig};
 use turmoil_net::{KernelConfig, Net};
 
-use crate::active_faults::ActiveFault;
+use crate::config::Config;
+use crate::entropy;
 use crate::fabric::Fabric;
-use crate::fault::{Fault, FaultId};
+use crate::fault::{ActiveFault, Fault, FaultId};
 use crate::machine::{Machine, MachineSpec};
-use crate::process::{ProcessId, ProcessState};
+use crate::process_state::{ProcessId, ProcessState};
 use crate::record::{ComponentState, Digest, Record, StateChange};
-use crate::run::{Config, Report};
 use crate::topology::{Links, NetworkView};
-use crate::{entropy, net};
 
 /// Ethernet jumbo frames, as in the network of a cloud provider.
 const MTU: u32 = 9_001;
@@ -160,8 +159,8 @@ pub(crate) fn empty_disk(key: u64) -> Fs {
     Fs::builder().config(config).seed(key).build()
 }
 
-/// Creates the state and the network of this thread.
-pub(crate) fn build(config: &Config) {
+/// Creates the state of this thread, and returns the network of its machines.
+pub(crate) fn build(config: &Config) -> Net {
     // The fabric delays packets instead of dropping them, so the kernels must never retransmit.
     let mut net = Net::with_config(KernelConfig::default().mtu(MTU).retx_threshold(u32::MAX));
     let start = Instant::now();
@@ -195,7 +194,6 @@ pub(crate) fn build(config: &Config) {
             digest: Digest::default(),
         });
     }
-    net::install(net);
     STATE.with(|slot| {
         *slot.borrow_mut() = Some(State {
             start,
@@ -214,36 +212,24 @@ pub(crate) fn build(config: &Config) {
             links: Links::default(),
             faults: BTreeMap::new(),
             path_faults: Vec::new(),
-            record: Record::new(config),
+            record: Record {
+                digest_trace: config.digest_trace.then(Vec::new),
+                other: config.compare_with.clone(),
+                on_event: config.on_event.clone(),
+                on_progress: config.on_progress.clone(),
+                ..Record::default()
+            },
             orphans: BTreeSet::new(),
             expiring: None,
             world_digest: Digest::default(),
         });
     });
-    net::clear_dirty();
+    net
 }
 
 /// Removes the state. The network stays, because tasks still have to drop their sockets.
 pub(crate) fn tear_down() -> (State, Duration) {
     let state = STATE.with(|slot| slot.borrow_mut().take()).expect("build() was called");
-    net::forget_driver();
     let simulated = state.now();
     (state, simulated)
-}
-
-/// Builds the report from the final state.
-pub(crate) fn report<T>((state, simulated): (State, Duration), result: T) -> Report<T> {
-    Report {
-        result,
-        simulated,
-        digest: state.record.digest,
-        machines: state.machines.iter().map(|m| (m.name.clone(), m.digest)).collect(),
-        zones: state.machines.iter().map(|m| (m.name.clone(), m.zone.clone())).collect(),
-        steps: state.record.steps,
-        events: state.record.events,
-        state_changes: state.record.state_changes,
-        digest_trace: state.record.digest_trace.unwrap_or_default(),
-        diverged: state.record.diverged,
-        faults: state.faults.into_values().map(|active| active.report).collect(),
-    }
 }

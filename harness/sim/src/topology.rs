@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use crate::fault::{Fault, FaultId, Side};
 use crate::link::Link;
 use crate::machine::Machine;
-use crate::process::ProcessId;
+use crate::process_state::ProcessId;
 
 /// The current path between two addresses.
 pub(crate) enum Path {

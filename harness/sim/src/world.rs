@@ -17,10 +17,11 @@ use tokio::time::Instant;
 use crate::entropy::Source;
 use crate::fault::{Fault, FaultId, FaultReport, Side};
 use crate::foreign_task;
-use crate::host::SimHost;
+use crate::host::{SimHost, spawn_in};
 use crate::link::Link;
 use crate::net::{purge_connections, wake_driver};
-use crate::process::{Exit, Process, ProcessId, ProcessState, RunState, end_process, spawn_in};
+use crate::process::{Process, end_process};
+use crate::process_state::{Exit, ProcessId, ProcessState, RunState};
 use crate::record::ComponentState;
 use crate::state::{State, disk_key, empty_disk, with_state};
 

@@ -30,7 +30,7 @@ type ClockGettime = unsafe extern "C" fn(libc::clockid_t, *mut libc::timespec) -
 /// have different identities.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn gethostname(name: *mut libc::c_char, len: usize) -> libc::c_int {
-    let Some(machine) = crate::process_task::machine_name() else {
+    let Some(machine) = crate::current::machine_name() else {
         // SAFETY: the symbol has this type.
         let real: Gethostname =
             unsafe { std::mem::transmute(next_symbol(c"gethostname", &GETHOSTNAME)) };

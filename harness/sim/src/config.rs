@@ -1,0 +1,99 @@
+//! The configuration of a run.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use harness_env::WallTime;
+
+use crate::machine::MachineSpec;
+use crate::record::{EventSink, ProgressSink};
+
+/// The configuration of a run.
+#[derive(Clone)]
+pub struct Config {
+    pub(crate) seed: u64,
+    pub(crate) machines: Vec<MachineSpec>,
+    pub(crate) epoch: WallTime,
+    pub(crate) preemption: f64,
+    pub(crate) multiplexed: Vec<SocketAddr>,
+    pub(crate) digest_trace: bool,
+    pub(crate) compare_with: Option<Arc<[u16]>>,
+    pub(crate) on_event: Option<EventSink>,
+    pub(crate) on_progress: Option<ProgressSink>,
+}
+
+impl Config {
+    /// Creates a world without machines that begins at 2017-01-01T00:00:00Z.
+    pub fn new(seed: u64) -> Self {
+        Config {
+            seed,
+            machines: Vec::new(),
+            epoch: WallTime::from_unix(1_483_228_800),
+            preemption: 0.0,
+            multiplexed: Vec::new(),
+            digest_trace: false,
+            compare_with: None,
+            on_event: None,
+            on_progress: None,
+        }
+    }
+
+    /// Adds a machine.
+    #[must_use]
+    pub fn machine(mut self, spec: MachineSpec) -> Self {
+        self.machines.push(spec);
+        self
+    }
+
+    /// Sets the wall-clock time at the start.
+    #[must_use]
+    pub fn epoch(mut self, epoch: WallTime) -> Self {
+        self.epoch = epoch;
+        self
+    }
+
+    /// Sets the probability that a [`harness_env::Preemption::point`] sleeps.
+    #[must_use]
+    pub fn preemption(mut self, probability: f64) -> Self {
+        self.preemption = probability;
+        self
+    }
+
+    /// Declares that the connections of a client to `server` stand for a single HTTP/2 connection. A
+    /// client that still has one of those that [`crate::World::drop_connections`] has lost cannot open
+    /// another until TCP would have given up.
+    #[must_use]
+    pub fn multiplexed(mut self, server: SocketAddr) -> Self {
+        self.multiplexed.push(server);
+        self
+    }
+
+    /// Keeps the digest trace, to compare another run with it.
+    #[must_use]
+    pub fn keep_digest_trace(mut self) -> Self {
+        self.digest_trace = true;
+        self
+    }
+
+    /// Passes each event to `sink` when it happens. The sink must not emit `tracing` events: they
+    /// would belong to the run.
+    #[must_use]
+    pub fn on_event(mut self, sink: EventSink) -> Self {
+        self.on_event = Some(sink);
+        self
+    }
+
+    /// Passes the time to `sink` after every few thousand steps. The sink must not use the world.
+    #[must_use]
+    pub fn on_progress(mut self, sink: ProgressSink) -> Self {
+        self.on_progress = Some(sink);
+        self
+    }
+
+    /// Compares the run with the digest trace of another run, for [`crate::Report::diverged`].
+    #[must_use]
+    pub fn compare_with(mut self, digest_trace: Arc<[u16]>) -> Self {
+        self.compare_with = Some(digest_trace);
+        self
+    }
+}

@@ -1,0 +1,109 @@
+//! The state of a process: its tasks, its sockets and how it ended.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Weak};
+use std::task::Waker;
+use std::time::Duration;
+
+use harness_env::Lock;
+use tokio::sync::watch;
+use tokio::task::AbortHandle;
+use turmoil_net::HostId;
+use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
+
+use crate::entropy;
+use crate::record::ComponentState;
+
+pub(crate) type ProcessId = usize;
+
+/// How a process ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Exit {
+    /// The program returned this result.
+    Returned(Result<(), String>),
+    /// The director killed it.
+    Killed,
+    /// It panicked. The message contains the source location.
+    Crashed(String),
+    /// Its machine lost power.
+    PowerLost,
+    /// It made a call that does not work in the simulator. The message has the call, its source location
+    /// and an alternative.
+    Unsupported(String),
+}
+
+impl Exit {
+    /// Returns the state of a process that ended like this.
+    pub(crate) fn state(&self) -> ComponentState {
+        match self {
+            Exit::Returned(Ok(())) => ComponentState::Stopped,
+            Exit::Returned(Err(_)) | Exit::Killed | Exit::Crashed(_) | Exit::Unsupported(_) => {
+                ComponentState::Failed
+            }
+            Exit::PowerLost => ComponentState::PoweredOff,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RunState {
+    Running,
+    Paused,
+    Dead,
+}
+
+pub(crate) struct ProcessState {
+    pub machine: usize,
+    pub name: String,
+    pub ip: IpAddr,
+    pub run_state: RunState,
+    /// The tasks that have not ended, in the order of their start.
+    pub tasks: BTreeMap<u64, AbortHandle>,
+    pub next_task: u64,
+    /// The open sockets, in the order of their creation.
+    pub sockets: BTreeMap<u64, Weak<Slot>>,
+    pub next_socket: u64,
+    /// The servers to which idle connections are probed, each with the interval.
+    pub keepalive: BTreeMap<SocketAddr, Duration>,
+    /// The wakers of tasks that were polled while the process was paused.
+    pub parked: Vec<Waker>,
+    /// The random numbers of libraries.
+    pub source: entropy::Source,
+    /// The explanation of a [`refused_call`](crate::refused_call), which ends the process.
+    pub refused_call: Option<String>,
+    pub exit: watch::Sender<Option<Exit>>,
+}
+
+impl ProcessState {
+    pub fn is_alive(&self) -> bool {
+        self.run_state != RunState::Dead
+    }
+
+    /// Returns whether a task may run now. If the process is paused, resuming it wakes the task.
+    pub fn may_run(&mut self, waker: &Waker) -> bool {
+        if self.run_state == RunState::Paused {
+            self.parked.push(waker.clone());
+        }
+        self.run_state == RunState::Running
+    }
+
+    /// Registers a socket, so that the end of the process closes it.
+    pub fn register_socket(&mut self, slot: &Arc<Slot>) -> u64 {
+        let id = self.next_socket;
+        self.next_socket += 1;
+        self.sockets.insert(id, Arc::downgrade(slot));
+        id
+    }
+}
+
+/// An open socket. It is removed when its handle is dropped or its process ends.
+pub(crate) struct Slot {
+    pub host: HostId,
+    pub socket: Lock<Option<Socket>>,
+}
+
+pub(crate) enum Socket {
+    Stream(TcpStream),
+    Listener(TcpListener),
+}
