@@ -7,18 +7,13 @@
 //! controllers), and [`control_plane`] starts it in one process. Releases 1.5 to 1.10 consist of
 //! [`apiserver`], [`registry`], [`cacher`], [`objects`] and [`controllers`]. The scheduler, the
 //! kubelet, leader election and the client serve both.
-//!
-//! Release 1.35 needs the default feature `current`.
 
 pub mod apiserver;
 pub mod cacher;
-#[cfg(feature = "current")]
 pub mod control_plane;
 pub mod controllers;
 pub mod election;
-#[cfg(feature = "current")]
 pub mod generic;
-#[cfg(feature = "current")]
 pub mod housekeeping;
 pub mod kubelet;
 pub mod objects;
@@ -27,7 +22,6 @@ pub mod rest_client;
 pub mod scheduler;
 pub mod status;
 mod version;
-#[cfg(feature = "current")]
 pub mod workloads;
 
 pub use version::{UnknownVersion, Version};

@@ -1,6 +1,8 @@
 //! Custom resources: converts a CustomResourceDefinition to [`Resource`]s, and validates both.
 
+#[cfg_attr(not(feature = "cel"), path = "without_cel.rs")]
 mod cel;
+#[cfg(feature = "cel")]
 mod cel_input;
 pub mod check;
 pub mod coerce;
@@ -12,6 +14,7 @@ mod lists;
 pub mod names;
 mod pattern;
 pub(crate) mod properties;
+#[cfg(feature = "cel")]
 mod rules;
 mod schema;
 pub mod structural;

@@ -30,6 +30,7 @@ impl Pattern {
     }
 
     /// Returns the parts of a text that match.
+    #[cfg(feature = "cel")]
     pub fn find_all<'a>(&'a self, text: &'a str) -> impl Iterator<Item = &'a str> {
         self.regex.find_iter(text).map(|found| found.as_str())
     }

@@ -5,6 +5,7 @@
 use serde_json::Value;
 
 use super::properties::{Custom, FieldPath};
+#[cfg(feature = "cel")]
 use super::rules::{self, Checked};
 use super::{check, embedded, lists};
 use crate::Cause;
@@ -72,10 +73,15 @@ impl Custom {
         if causes.iter().any(is_blocking) {
             let why = "some validation rules were not checked because the object was invalid; correct \
                        the existing errors to complete validation";
-            return causes.push(Cause::invalid(check::NO_FIELD, &Value::Null, why));
+            causes.push(Cause::invalid(check::NO_FIELD, &Value::Null, why));
+        } else {
+            #[cfg(feature = "cel")]
+            {
+                let mut budget = rules::BUDGET;
+                let checked =
+                    Checked { value: object, old, is_unchanged: false, is_resource: true };
+                rules::check(&self.schema, checked, &At::Root, &mut budget, causes);
+            }
         }
-        let mut budget = rules::BUDGET;
-        let checked = Checked { value: object, old, is_unchanged: false, is_resource: true };
-        rules::check(&self.schema, checked, &At::Root, &mut budget, causes);
     }
 }

@@ -8,7 +8,7 @@ use super::SystemKind;
 pub const COMPONENTS: &[(&str, &[&str])] = &[
     ("etcd", &["3.4", "3.2.9", "3.1.8"]),
     ("etcd-client", &["grpc-1.0.5", "grpc-1.0.4"]),
-    ("kubernetes", &["1.10", "1.8", "1.7", "1.5", "1.2"]),
+    ("kubernetes", &["1.35", "1.10", "1.8", "1.7", "1.5", "1.2"]),
     ("linkerd", &["1.0.0", "0.9.1"]),
 ];
 

@@ -81,6 +81,7 @@ pub async fn run_scenario(
     let config = control_plane::Config {
         apiserver: apiserver::Config::new(port::APISERVER, listed, generation, version),
         leader_lock: match settings.level("leader-lock") {
+            _ if version >= Version::V1_35 => LeaderLock::Leases,
             "endpoints" => LeaderLock::Endpoints,
             _ => LeaderLock::ConfigMaps,
         },
@@ -101,6 +102,7 @@ pub async fn run_scenario(
         topology: topology.clone(),
         machines: Arc::new(Machines { etcd, control_plane }),
         faults,
+        workload_api: manifests::workload_api(version),
         namespace: scenario.cluster.namespace.clone(),
         monitor: topology.monitor.port(port::WEB),
         journeys: scenario.workload.journeys.clone().into(),

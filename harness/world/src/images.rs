@@ -74,10 +74,8 @@ impl Images {
     }
 
     fn mesh(&self, sandbox: &Sandbox) -> Result<Start, String> {
-        let file = |path: &str| {
-            sandbox.files.get(path).cloned().ok_or_else(|| format!("{path} is not mounted"))
-        };
-        let (text, token) = (file(MESH_CONFIG)?, file(TOKEN)?);
+        let text = sandbox.files.get(MESH_CONFIG);
+        let text = text.ok_or_else(|| format!("{MESH_CONFIG} is not mounted"))?;
         let value = |key: &str| {
             let line = text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(": "));
             line.map(str::to_owned).ok_or_else(|| format!("{MESH_CONFIG} has no {key}"))
@@ -86,7 +84,7 @@ impl Images {
         let mut config = mini_mesh::Config::new(self.apiserver, version);
         config.namespace = value("namespace")?;
         config.port_name = value("port")?;
-        config.token = Some(token);
+        config.token = sandbox.files.get(TOKEN).cloned();
         Ok(Box::new(move |env| {
             Box::pin(async move { mini_mesh::run(env, config).await.map_err(|e| e.to_string()) })
         }))

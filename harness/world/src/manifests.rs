@@ -1,5 +1,6 @@
 //! Kubernetes objects of the bank's services and of the mesh.
 
+use mini_apiserver::Version;
 use serde_json::{Value, json};
 
 use super::topology::port;
@@ -10,11 +11,16 @@ pub const MESH: &str = "linkerd";
 /// The prefix of the images of the bank's services.
 pub const BANK: &str = "bank/";
 
+/// The group and version of Deployments and DaemonSets in a release.
+pub fn workload_api(version: Version) -> &'static str {
+    if version >= Version::V1_35 { "apps/v1" } else { "extensions/v1beta1" }
+}
+
 /// The API path of a collection in a namespace.
-pub fn path(namespace: &str, kind: &str) -> String {
+pub fn path(workload_api: &str, namespace: &str, kind: &str) -> String {
     match kind {
         "deployments" | "daemonsets" => {
-            format!("/apis/extensions/v1beta1/namespaces/{namespace}/{kind}")
+            format!("/apis/{workload_api}/namespaces/{namespace}/{kind}")
         }
         _ => format!("/api/v1/namespaces/{namespace}/{kind}"),
     }
@@ -114,7 +120,7 @@ impl Application {
     }
 
     /// The Deployment or DaemonSet.
-    pub fn workload(&self, version: &str) -> Value {
+    pub fn workload(&self, workload_api: &str, version: &str) -> Value {
         let name = &self.name;
         let port = self.entry.unwrap_or(port::SERVICE);
         let mut declared = json!({ "name": "http", "containerPort": port });
@@ -153,7 +159,7 @@ impl Application {
             None => "DaemonSet",
         };
         json!({
-            "apiVersion": "extensions/v1beta1",
+            "apiVersion": workload_api,
             "kind": kind,
             "metadata": { "name": name },
             "spec": spec,
@@ -173,9 +179,9 @@ pub fn mesh_config(namespace: &str, version: &str) -> Value {
 }
 
 /// The DaemonSet of the mesh: one proxy on every worker, at the node's address.
-pub fn mesh(version: &str) -> Value {
+pub fn mesh(workload_api: &str, version: &str) -> Value {
     json!({
-        "apiVersion": "extensions/v1beta1",
+        "apiVersion": workload_api,
         "kind": "DaemonSet",
         "metadata": { "name": MESH },
         "spec": {

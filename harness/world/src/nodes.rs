@@ -42,7 +42,7 @@ pub fn start(
             zone: worker.host.zone.clone(),
             labels: BTreeMap::new(),
             status: serde_json::Value::Null,
-            has_token_secrets: true,
+            has_token_secrets: version < Version::V1_35,
             server: topology.api(),
             pod_ips: Vec::new(),
             runtime: engine.clone(),

@@ -48,6 +48,8 @@ pub struct OperatorContext {
     pub machines: Arc<Machines>,
     /// Injects the faults of the scenario.
     pub faults: FaultInjector,
+    /// The group and version of Deployments and DaemonSets.
+    pub workload_api: &'static str,
     /// The namespace of the bank's services.
     pub namespace: String,
     /// The address of the monitor.

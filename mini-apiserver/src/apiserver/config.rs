@@ -74,7 +74,4 @@ pub enum Error {
         /// The error of the operating system.
         source: io::Error,
     },
-    /// The crate was built without the requested release.
-    #[error("release 1.35 needs the feature `current` of mini-apiserver")]
-    NotBuilt,
 }

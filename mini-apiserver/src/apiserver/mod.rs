@@ -68,16 +68,13 @@ async fn serve_requests(
     listener: Box<dyn Listener>,
 ) -> Result<(), Error> {
     if config.version == Version::V1_35 {
-        #[cfg(feature = "current")]
         return crate::generic::serve(env, config, listener).await;
-        #[cfg(not(feature = "current"))]
-        return Err(Error::NotBuilt);
     }
     let tasks = env.tasks();
     let etcd = |kind: Kind| -> Arc<dyn Etcd> {
         let endpoints = config.etcd.clone();
         let config = client::Config { endpoints, generation: config.etcd_client };
-        EtcdClient::connect(&env, kind.resource(), config)
+        Arc::new(EtcdClient(client::Client::new(&env, kind.resource(), config)))
     };
     let (version, address) = (config.version, listener.local_addr());
     let server = Arc::new(Server::new(&env, &tasks, config.clone(), etcd));

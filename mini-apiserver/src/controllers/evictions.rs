@@ -28,7 +28,7 @@ const BURST_1_2: f64 = 10.0;
 const BURST: f64 = 1.0;
 
 /// The nodes whose pods are to be deleted.
-pub(super) struct Evictions {
+pub(crate) struct Evictions {
     version: Version,
     zones: BTreeMap<String, Zone>,
     /// Whether no node reported at the last observation.
@@ -49,6 +49,11 @@ impl Evictions {
         Evictions { version, zones: BTreeMap::new(), is_cut_off: false }
     }
 
+    /// Whether no node reported at the last observation.
+    pub fn is_cut_off(&self) -> bool {
+        self.is_cut_off
+    }
+
     fn has_zones(&self) -> bool {
         self.version >= Version::V1_5
     }
@@ -59,7 +64,7 @@ impl Evictions {
 
     fn zone(&mut self, node: &Value) -> &mut Zone {
         let zone = match self.has_zones() {
-            true => zone_of(node),
+            true => accessors::zone(node),
             false => "",
         };
         let tokens = self.burst();
@@ -105,7 +110,7 @@ impl Evictions {
         }
         let mut states: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
         for node in nodes {
-            let (ready, lost) = states.entry(zone_of(node)).or_default();
+            let (ready, lost) = states.entry(accessors::zone(node)).or_default();
             *if accessors::is_ready(node) { ready } else { lost } += 1;
         }
         let was_cut_off = self.is_cut_off;
@@ -155,10 +160,6 @@ impl Zone {
         self.tokens -= 1.0;
         Some(node)
     }
-}
-
-fn zone_of(node: &Value) -> &str {
-    accessors::text(node, "/metadata/labels/failure-domain.beta.kubernetes.io~1zone")
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
-//! The controller-manager of Kubernetes 1.5 to 1.10.
+//! The controller-manager and its controllers of Kubernetes 1.5 to 1.10.
+//!
+//! For 1.35, it runs [`workloads`] and [`housekeeping`] instead.
 //!
 //! Several instances run and one leads ([`crate::election`]). An instance that loses its lease
 //! returns an error, and its supervisor restarts it.
@@ -9,7 +11,7 @@
 mod daemonset;
 mod deployment;
 mod endpoints;
-mod evictions;
+pub(crate) mod evictions;
 pub(crate) mod expectations;
 mod informers;
 mod nodes;
@@ -25,10 +27,10 @@ use std::net::SocketAddr;
 use harness_env::Env;
 use harness_env::host::BoxFuture;
 
-use crate::Version;
 pub use crate::election::LeaderLock;
 use crate::election::{Elector, LeaseLost};
 use crate::rest_client::{Client, Identity};
+use crate::{Version, housekeeping, workloads};
 
 /// `--kube-api-qps` and `--kube-api-burst` of the controller-manager of 1.7. They apply to each
 /// controller, because each has its own client (`ClientBuilder`).
@@ -79,6 +81,16 @@ async fn run_controllers(env: Env, config: Config) -> Result<(), Error> {
     );
     let version = config.version;
     let work = async {
+        if version >= Version::V1_35 {
+            // These controllers share one client, which has the sum of their limits.
+            let count = workloads::CONTROLLERS;
+            let client = client("workloads").with_rate_limit(QPS * f64::from(count), BURST * count);
+            let housekeeping = housekeeping::Config::new(config.server);
+            tokio::join!(
+                workloads::run(env.clone(), client),
+                housekeeping::run(env.clone(), housekeeping)
+            );
+        }
         let tasks = env.tasks();
         let informers = informers::Informers::start(&env, &tasks, &client("shared-informers"));
         let with = || (env.clone(), informers.clone());

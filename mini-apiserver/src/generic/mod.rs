@@ -42,6 +42,7 @@ mod writer;
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use harness_env::{Env, Listener};
 use harness_http::Limits;
@@ -51,6 +52,10 @@ use crate::apiserver::config::{Config, Error};
 use crate::registry::etcd_client::EtcdClient;
 use server::Server;
 
+/// `keepaliveTime` and `keepaliveTimeout` in `storagebackend/factory/etcd3.go`.
+const ETCD_PINGS: client::Pings =
+    client::Pings { interval: Duration::from_secs(30), timeout: Duration::from_secs(10) };
+
 /// Runs an apiserver on `listener`; `config.port` is ignored.
 ///
 /// # Errors
@@ -59,7 +64,8 @@ pub async fn serve(env: Env, config: Config, listener: Box<dyn Listener>) -> Res
     let tasks = env.tasks();
     let endpoints = config.etcd.clone();
     let client = client::Config { endpoints, generation: config.etcd_client };
-    let etcd = EtcdClient::connect(&env, "registry", client);
+    let client = client::Client::with_pings(&env, "registry", client, Some(ETCD_PINGS));
+    let etcd = Arc::new(EtcdClient(client));
     let address = listener.local_addr();
     let server = Arc::new(Server::start(&env, &tasks, &config, etcd));
     initial::create_objects(&server, config.port).await;

@@ -69,8 +69,11 @@ async fn register(node: &Node, config: &Config, since: &str) -> Result<(), Error
     let mut labels = config.labels.clone();
     labels.insert("kubernetes.io/hostname".to_string(), node.name.clone());
     if !config.zone.is_empty() {
-        let zone = "failure-domain.beta.kubernetes.io/zone".to_string();
-        labels.insert(zone, config.zone.clone());
+        let label = match node.version >= Version::V1_35 {
+            true => accessors::ZONE_LABEL,
+            false => accessors::BETA_ZONE_LABEL,
+        };
+        labels.insert(label.to_owned(), config.zone.clone());
     }
     let mut object = json!({
         "apiVersion": "v1",

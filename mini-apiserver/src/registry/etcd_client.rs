@@ -1,24 +1,14 @@
 //! Implements [`Etcd`] with the etcd client.
 
-use std::sync::Arc;
-
 use anatomy_proto::etcdserverpb as pb;
 use async_trait::async_trait;
-use harness_env::Env;
 use mini_etcd::client;
 use serde_json::Value;
 
 use super::etcd::{Etcd, EtcdError, EtcdWatch};
 
 /// The etcd client of one resource.
-pub struct EtcdClient(client::Client);
-
-impl EtcdClient {
-    /// Creates a client with the given name, that of its resource.
-    pub fn connect(env: &Env, name: &str, config: client::Config) -> Arc<dyn Etcd> {
-        Arc::new(EtcdClient(client::Client::new(env, name, config)))
-    }
-}
+pub struct EtcdClient(pub client::Client);
 
 fn failed(error: client::Error) -> EtcdError {
     EtcdError { message: error.to_string(), code: error.code() }

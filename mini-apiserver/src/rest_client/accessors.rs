@@ -59,6 +59,17 @@ pub fn name(object: &Value) -> &str {
     text(object, "/metadata/name")
 }
 
+/// The label with the zone of a node.
+pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
+/// The same before Kubernetes 1.17.
+pub const BETA_ZONE_LABEL: &str = "failure-domain.beta.kubernetes.io/zone";
+
+/// Returns the zone of a node; empty if it has none.
+pub fn zone(node: &Value) -> &str {
+    let labels = &node["metadata"]["labels"];
+    labels[BETA_ZONE_LABEL].as_str().or(labels[ZONE_LABEL].as_str()).unwrap_or_default()
+}
+
 /// Returns `metadata.namespace`.
 pub fn namespace(object: &Value) -> &str {
     text(object, "/metadata/namespace")

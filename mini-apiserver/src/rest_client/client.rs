@@ -163,22 +163,6 @@ impl Client {
         self.request(Method::DELETE, path, Some(("application/json", options))).await
     }
 
-    /// Sets the number of replicas of a Deployment.
-    ///
-    /// # Errors
-    /// As [`Client::get`].
-    pub async fn scale(
-        &self,
-        namespace: &str,
-        deployment: &str,
-        replicas: u32,
-    ) -> Result<Value, Error> {
-        let path = format!(
-            "/apis/extensions/v1beta1/namespaces/{namespace}/deployments/{deployment}/scale"
-        );
-        self.patch_merge(&path, &json!({ "spec": { "replicas": replicas } })).await
-    }
-
     /// Opens a watch; the query of `path` must contain `watch=true`. Returns when the response
     /// starts, which can take forever.
     ///

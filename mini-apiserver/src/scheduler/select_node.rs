@@ -15,8 +15,6 @@ use serde_json::Value;
 use super::affinity;
 use crate::rest_client::accessors;
 
-const ZONE_LABEL: &str = "failure-domain.beta.kubernetes.io/zone";
-
 /// Returns the node for `pod`; `assumed` maps pods to nodes whose binding `pods` does not show yet.
 pub(super) fn select_node(
     pod: &Value,
@@ -42,7 +40,7 @@ pub(super) fn select_node(
         usage.siblings += usize::from(same_owner && !accessors::is_terminating(other));
         usage.port_taken |= !ports.is_disjoint(&host_ports(other));
     }
-    let zone = |node: &Value| accessors::labels(node).remove(ZONE_LABEL).unwrap_or_default();
+    let zone = |node: &Value| accessors::zone(node).to_owned();
     let mut in_zone: BTreeMap<String, usize> = BTreeMap::new();
     for node in nodes {
         let siblings = on_node.get(accessors::name(node)).map_or(0, |usage| usage.siblings);
@@ -105,7 +103,7 @@ mod tests {
 
     fn node(name: &str, zone: &str) -> Arc<Value> {
         Arc::new(json!({
-            "metadata": {"name": name, "labels": {ZONE_LABEL: zone}},
+            "metadata": {"name": name, "labels": {accessors::ZONE_LABEL: zone}},
             "status": {"conditions": [{"type": "Ready", "status": "True"}]},
         }))
     }

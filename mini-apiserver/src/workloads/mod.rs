@@ -24,6 +24,9 @@ use harness_env::Env;
 use crate::rest_client::Client;
 use context::Context;
 
+/// The number of controllers that [`run`] starts.
+pub(crate) const CONTROLLERS: u32 = 8;
+
 /// Runs the controllers forever.
 pub async fn run(env: Env, client: Client) -> Infallible {
     let context = Context::start(&env, &client).await;

@@ -232,7 +232,8 @@ async fn service_survives_updates_and_scaling_to_zero_until_its_deletion() {
     assert!(now.iter().all(|ip| !first.contains(ip)), "released addresses are assigned last");
 
     // At zero replicas the object stays with empty subsets, which a list of 1.7 shows as null.
-    kubectl.scale("default", "ledger", 0).await.expect("scaled");
+    let scale = "/apis/extensions/v1beta1/namespaces/default/deployments/ledger/scale";
+    kubectl.patch_merge(scale, &json!({ "spec": { "replicas": 0 } })).await.expect("scaled");
     cluster.addresses(0).await;
     cluster
         .until("no pod", async |client| {

@@ -11,10 +11,12 @@ use super::Generation;
 use super::addr_conn::MIN_CONNECT_TIMEOUT;
 use super::bidi::Bidi;
 use super::conn::{self, Conn};
+use super::dialler::Dialler;
 use super::error::Error;
 use super::metrics::PoolState;
 use super::quota::StreamKind;
 use super::retry::{Call, halts};
+use super::transport::Pings;
 use super::watch::{self, WatchStream, Watcher};
 
 /// The configuration of a [`Client`].
@@ -42,8 +44,14 @@ impl Client {
     /// Creates a client, which connects at once. `name` is its purpose (`endpoints`). It keys the
     /// random streams and events, so two clients of one process need different names.
     pub fn new(env: &Env, name: &str, config: Config) -> Client {
-        let (tasks, conn) =
-            (env.tasks(), Arc::new(Conn::new(env, name, &config.endpoints, config.generation)));
+        Client::with_pings(env, name, config, None)
+    }
+
+    /// As [`Client::new`]. With `pings`, the client checks each connection that has an open call or watch.
+    pub fn with_pings(env: &Env, name: &str, config: Config, pings: Option<Pings>) -> Client {
+        let Config { endpoints, generation } = config;
+        let dialler = Dialler { env: env.clone(), name: name.into(), generation, pings };
+        let (tasks, conn) = (env.tasks(), Arc::new(Conn::new(dialler, &endpoints)));
         for addr_conn in conn.addr_conns() {
             let (addr_conn, conn) = (addr_conn.clone(), conn.clone());
             tasks.spawn(async move { addr_conn.run(conn.dialler(), conn.balancer()).await });

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use harness_env::{Env, Preemption};
+use harness_env::Preemption;
 use prost::Message;
 use tonic::{Request, Status};
 use tonic_prost::ProstCodec;
@@ -17,7 +17,6 @@ use super::balancer::Balancer;
 use super::channel::{Failure, failure};
 use super::dialler::Dialler;
 use super::error::Error;
-use super::generation::Generation;
 use super::quota::StreamKind;
 use super::transport::{Opened, Transport};
 
@@ -40,12 +39,11 @@ pub(super) struct Conn {
 }
 
 impl Conn {
-    pub fn new(env: &Env, name: &str, endpoints: &[SocketAddr], generation: Generation) -> Self {
-        let name: Arc<str> = name.into();
+    pub fn new(dialler: Dialler, endpoints: &[SocketAddr]) -> Self {
         let addr_conns = endpoints.iter().map(|e| (*e, Arc::new(AddrConn::new(*e))));
         Conn {
-            balancer: Balancer::new(name.clone(), env.rng(&format!("etcd-client {name} pin"))),
-            dialler: Dialler { env: env.clone(), name, generation },
+            balancer: Balancer::new(dialler.name.clone(), dialler.rng("pin")),
+            dialler,
             addr_conns: addr_conns.collect(),
             calls: AtomicU64::new(0),
         }

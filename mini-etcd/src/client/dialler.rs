@@ -8,13 +8,14 @@ use harness_env::{Env, Preemption, Rng};
 
 use super::generation::Generation;
 use super::quota::Label;
-use super::transport::Transport;
+use super::transport::{Pings, Transport};
 
 pub(super) struct Dialler {
     pub env: Env,
     /// The name of the client.
     pub name: Arc<str>,
     pub generation: Generation,
+    pub pings: Option<Pings>,
 }
 
 impl Dialler {
@@ -34,6 +35,6 @@ impl Dialler {
         settings: Preemption,
     ) -> io::Result<Arc<Transport>> {
         let label = Label { client: self.name.clone(), endpoint };
-        Transport::dial(&self.env, label, self.generation, settings).await
+        Transport::dial(&self.env, label, self.generation, self.pings, settings).await
     }
 }

@@ -35,4 +35,5 @@ pub use error::Error;
 pub use generation::{Generation, UnknownGeneration};
 pub use metrics::PoolState;
 pub use tonic::Code;
+pub use transport::Pings;
 pub use watch::WatchStream;

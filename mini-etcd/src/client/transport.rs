@@ -4,11 +4,12 @@
 //! As in grpc-go 1.0.4 (`transport/http2_client.go`), a connection is ready after TCP is connected
 //! and the preface is sent. A separate task applies the server's SETTINGS later, so the first
 //! streams can open before there is a quota; they are counted when it is created. Without a limit
-//! from the server there is never a quota. There are no keepalives.
+//! from the server there is never a quota.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::time::Duration;
 
 use harness_env::{Env, Preemption, Tasks};
 use hyper::client::conn::http2::{Builder, SendRequest};
@@ -31,6 +32,15 @@ const CONNECTION_WINDOW: u32 = 16 * 65_535;
 const MAX_LIMIT: u32 = i32::MAX as u32;
 /// Hyper's initial stream limit, too high to block before the server's settings arrive.
 const HYPER_STREAMS: usize = 1 << 30;
+
+/// HTTP/2 pings that end a connection to a member that does not answer.
+#[derive(Clone, Copy, Debug)]
+pub struct Pings {
+    /// The silence after which the client sends a ping (`DialKeepAliveTime`).
+    pub interval: Duration,
+    /// How long the client waits for the answer (`DialKeepAliveTimeout`).
+    pub timeout: Duration,
+}
 
 pub(super) struct Transport {
     pub label: Label,
@@ -82,6 +92,7 @@ impl Transport {
         env: &Env,
         label: Label,
         generation: Generation,
+        pings: Option<Pings>,
         settings: Preemption,
     ) -> io::Result<Arc<Transport>> {
         let stream = env.connect(label.endpoint).await?;
@@ -99,7 +110,11 @@ impl Transport {
             })
         };
         let tasks = env.tasks();
-        let (sender, connection) = Builder::new(tasks.executor())
+        let mut builder = Builder::new(tasks.executor());
+        if let Some(Pings { interval, timeout }) = pings {
+            builder.keep_alive_interval(interval).keep_alive_timeout(timeout);
+        }
+        let (sender, connection) = builder
             .timer(TokioTimer::new())
             .initial_max_send_streams(HYPER_STREAMS)
             .initial_stream_window_size(STREAM_WINDOW)

@@ -35,10 +35,9 @@ impl BankOperator {
             Action::Rollback { service } => self.rollback(service, because).await,
             Action::Scale { service, replicas } => {
                 tracing::info!(kind = "step.scale", because, "scales {service} to {replicas}");
-                let namespace = &self.context.namespace;
-                retry(RETRY_LIMIT, || self.api.scale(namespace, service, *replicas))
-                    .await
-                    .map(|_| ())
+                let path = format!("{}/{service}/scale", self.path("deployments"));
+                let scale = json!({ "spec": { "replicas": replicas } });
+                retry(RETRY_LIMIT, || self.api.patch_merge(&path, &scale)).await.map(|_| ())
             }
             Action::RestartMesh { within } => self.restart_mesh(*within, mode, because).await,
             Action::RestartApiservers => {
@@ -67,7 +66,7 @@ impl BankOperator {
     }
 
     pub(super) fn path(&self, kind: &str) -> String {
-        manifests::path(&self.context.namespace, kind)
+        manifests::path(self.context.workload_api, &self.context.namespace, kind)
     }
 
     /// Creates an object unless it exists.
@@ -93,11 +92,16 @@ impl BankOperator {
             return self.set_image(service, Some(version)).await;
         }
         let app = Application { name: service.to_owned(), replicas: Some(replicas), entry: None };
+        self.create_application(&app, version).await
+    }
+
+    async fn create_application(&self, app: &Application, version: &str) -> Result<(), String> {
         for (kind, object) in app.configuration() {
             self.create(&self.path(kind), &object).await?;
         }
         self.create(&self.path("services"), &app.service()).await?;
-        self.create(&self.path(app.resource()), &app.workload(version)).await
+        let workload = app.workload(self.context.workload_api, version);
+        self.create(&self.path(app.resource()), &workload).await
     }
 
     async fn rollback(&self, service: &str, because: &str) -> Result<(), String> {
@@ -170,14 +174,11 @@ impl BankOperator {
         }
         let config = manifests::mesh_config(&self.context.namespace, mesh_version);
         self.create(&self.path("configmaps"), &config).await?;
-        self.create(&self.path("daemonsets"), &manifests::mesh(mesh_version)).await?;
+        let mesh = manifests::mesh(self.context.workload_api, mesh_version);
+        self.create(&self.path("daemonsets"), &mesh).await?;
         let mut pods = self.context.topology.workers.len();
         for app in self.context.applications.iter() {
-            for (kind, object) in app.configuration() {
-                self.create(&self.path(kind), &object).await?;
-            }
-            self.create(&self.path("services"), &app.service()).await?;
-            self.create(&self.path(app.resource()), &app.workload(FIRST_VERSION)).await?;
+            self.create_application(app, FIRST_VERSION).await?;
             pods += app.replicas.map_or(self.context.topology.workers.len(), |n| n as usize);
         }
         let began = Instant::now();
