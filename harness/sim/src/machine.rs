@@ -86,8 +86,6 @@ pub(crate) struct Machine {
     pub powered: bool,
     /// The number of boots, including the first.
     pub boot: u64,
-    /// The number of received packets, without bare acknowledgements.
-    pub arrivals: u64,
     pub fs: Fs,
     pub fsync: Duration,
     pub disk_faults: DiskFaults,

@@ -100,12 +100,7 @@ pub(crate) fn purge_connections(ips: &[IpAddr]) {
 
 /// Delivers a reset from `peer` to the kernel at `local`.
 pub(crate) fn reset_connection(peer: SocketAddr, local: SocketAddr) {
-    with_state(|state| {
-        if let Some(machine) = state.by_ip.get(&local.ip()) {
-            state.machines[*machine].arrivals += 1;
-        }
-        state.fabric.mark_ended(local, peer);
-    });
+    with_state(|state| state.fabric.mark_ended(local, peer));
     forget_connection(peer, local);
 }
 

@@ -72,7 +72,6 @@ impl Driver {
             match state.fabric.pop_due(now)? {
                 NetworkEvent::Deliver(packet, machine) if state.is_up(machine, packet.dst) => {
                     let is_ack = acknowledges_only(&packet);
-                    state.machines[machine].arrivals += u64::from(!is_ack);
                     self.expects_response |= state.fabric.on_arrival(&packet) || !is_ack;
                     self.inbound.push(packet);
                 }

@@ -13,7 +13,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker, ready};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::task::{Context, Poll, Wake, Waker, ready};
 
 use async_trait::async_trait;
 use bytes::{Buf, Bytes};
@@ -220,11 +221,22 @@ struct SimStream {
     peer: SocketAddr,
     /// Bytes that were read from the kernel, but not yet by the program.
     buffered: Bytes,
-    machine: usize,
-    /// Whether the peer is on another machine. Only then does the driver deliver its packets.
-    is_remote: bool,
-    /// The waker of the pending read, and the machine's `arrivals` when the kernel had no data.
-    pending_read: Option<(Waker, u64)>,
+    /// The last reader, and the waker that the kernel gets for it.
+    reader: Option<(Arc<Reader>, Waker)>,
+}
+
+/// A task that reads a stream. Until the kernel wakes it, further reads need no call into the kernel:
+/// hyper polls a connection for reading whenever it writes.
+struct Reader {
+    task: Waker,
+    is_waiting: AtomicBool,
+}
+
+impl Wake for Reader {
+    fn wake(self: Arc<Self>) {
+        self.is_waiting.store(false, Relaxed);
+        self.task.wake_by_ref();
+    }
 }
 
 impl SimStream {
@@ -232,40 +244,7 @@ impl SimStream {
         turmoil_net::set_current(host);
         let (local, peer) = (stream.local_addr()?, stream.peer_addr()?);
         let handle = Handle::new(process, host, Socket::Stream(stream))?;
-        let location = with_state(|state| {
-            let machine = state.process(process)?.machine;
-            Some((machine, state.on_different_machines(local.ip(), peer.ip())))
-        });
-        let (machine, is_remote) = location.flatten().ok_or_else(dead_process)?;
-        Ok(SimStream {
-            handle,
-            local,
-            peer,
-            buffered: Bytes::new(),
-            machine,
-            is_remote,
-            pending_read: None,
-        })
-    }
-
-    fn arrivals(&self) -> Option<u64> {
-        with_state(|state| state.machines[self.machine].arrivals)
-    }
-
-    /// Returns whether nothing has arrived since the last read by `reader`. This saves a call into
-    /// the kernel: hyper polls a connection for reading whenever it writes.
-    fn is_still_pending(&self, reader: &Waker) -> bool {
-        self.pending_read.as_ref().is_some_and(|(waker, arrivals)| {
-            waker.will_wake(reader) && self.arrivals() == Some(*arrivals)
-        })
-    }
-
-    fn set_pending(&mut self, reader: &Waker) {
-        let arrivals = self.arrivals().filter(|_| self.is_remote);
-        self.pending_read = arrivals.map(|arrivals| match self.pending_read.take() {
-            Some((waker, _)) if waker.will_wake(reader) => (waker, arrivals),
-            _ => (reader.clone(), arrivals),
-        });
+        Ok(SimStream { handle, local, peer, buffered: Bytes::new(), reader: None })
     }
 
     /// Turns a reset into a timeout if the fabric ended the connection. `turmoil-net` has only
@@ -296,9 +275,16 @@ impl AsyncRead for SimStream {
         ready!(poll_paused(cx));
         let this = self.get_mut();
         if this.buffered.is_empty() {
-            if this.is_still_pending(cx.waker()) {
+            this.reader.take_if(|(reader, _)| !reader.task.will_wake(cx.waker()));
+            let (reader, waker) = this.reader.get_or_insert_with(|| {
+                let reader =
+                    Arc::new(Reader { task: cx.waker().clone(), is_waiting: false.into() });
+                (reader.clone(), reader.into())
+            });
+            if reader.is_waiting.load(Relaxed) {
                 return Poll::Pending;
             }
+            let cx = &mut Context::from_waker(waker);
             let read = SCRATCH.with_borrow_mut(|scratch| {
                 let mut all = ReadBuf::new(scratch);
                 let polled = this.handle.with_stream(|stream| stream.poll_read(cx, &mut all));
@@ -310,9 +296,7 @@ impl AsyncRead for SimStream {
                     filled.len()
                 })
             });
-            if read.is_pending() {
-                this.set_pending(cx.waker());
-            }
+            reader.is_waiting.store(read.is_pending(), Relaxed);
             return read.map(|result| match result {
                 Ok(n) => {
                     // Only a read of this size makes the kernel announce a reopened window.

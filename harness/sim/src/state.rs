@@ -102,11 +102,6 @@ impl State {
         self.processes.get_mut(id)
     }
 
-    /// Returns whether two addresses belong to different machines.
-    pub fn on_different_machines(&self, a: IpAddr, b: IpAddr) -> bool {
-        self.by_ip.get(&a) != self.by_ip.get(&b)
-    }
-
     /// Returns whether this address of a machine answers packets.
     pub fn is_up(&self, machine: usize, ip: IpAddr) -> bool {
         let machine = &self.machines[machine];
@@ -183,7 +178,6 @@ pub(crate) fn build(config: &Config) -> Net {
             net: net.add_host(addresses),
             powered: true,
             boot: 1,
-            arrivals: 0,
             fs: empty_disk(disk_key(config.seed, &spec.name)),
             fsync: spec.fsync,
             disk_faults: Default::default(),
