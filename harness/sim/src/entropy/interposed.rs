@@ -72,8 +72,13 @@ unsafe extern "C" fn syscall(
     e: usize,
     f: usize,
 ) -> libc::c_long {
+    let before = SOURCE.get();
     // SAFETY: for SYS_getrandom, `a` and `b` are the buffer and its length.
     if number == libc::SYS_getrandom && unsafe { fill(a as *mut u8, b) } {
+        // mimalloc seeds itself with this call, at a time that depends on earlier runs.
+        if c as libc::c_uint == libc::GRND_NONBLOCK {
+            SOURCE.set(before);
+        }
         return b as libc::c_long;
     }
     // SAFETY: the symbol has this type as far as the ABI goes.

@@ -229,3 +229,20 @@ fn runs_beside_a_dead_process(is_first: bool) -> usize {
 fn task_that_yields_continues_while_tasks_of_a_dead_process_are_discarded() {
     assert_eq!([true, false].map(runs_beside_a_dead_process), [20, 20]);
 }
+
+#[test]
+fn seed_of_the_allocator_changes_no_later_random_number() {
+    let random_after = |flags: Option<libc::c_uint>| {
+        let report = run(machines(1, &["a"]), move |_| async move {
+            if let Some(flags) = flags {
+                let mut seed = [0u8; 32];
+                // SAFETY: the buffer is valid for its length.
+                unsafe { libc::syscall(libc::SYS_getrandom, seed.as_mut_ptr(), seed.len(), flags) };
+            }
+            look().random
+        });
+        report.result
+    };
+    assert_eq!(random_after(Some(libc::GRND_NONBLOCK)), random_after(None));
+    assert_ne!(random_after(Some(0)), random_after(None));
+}
