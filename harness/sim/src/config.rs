@@ -16,6 +16,7 @@ pub struct Config {
     pub(crate) epoch: WallTime,
     pub(crate) preemption: f64,
     pub(crate) multiplexed: Vec<SocketAddr>,
+    pub(crate) allows_tokio_spawn: bool,
     pub(crate) digest_trace: bool,
     pub(crate) compare_with: Option<Arc<[u16]>>,
     pub(crate) on_event: Option<EventSink>,
@@ -31,6 +32,7 @@ impl Config {
             epoch: WallTime::from_unix(1_483_228_800),
             preemption: 0.0,
             multiplexed: Vec::new(),
+            allows_tokio_spawn: true,
             digest_trace: false,
             compare_with: None,
             on_event: None,
@@ -65,6 +67,14 @@ impl Config {
     #[must_use]
     pub fn multiplexed(mut self, server: SocketAddr) -> Self {
         self.multiplexed.push(server);
+        self
+    }
+
+    /// Declares that programs start all their tasks through their `Env`. A call of `tokio::spawn` then
+    /// crashes its process. Each poll of a task is cheaper in such a run.
+    #[must_use]
+    pub fn refuse_tokio_spawn(mut self) -> Self {
+        self.allows_tokio_spawn = false;
         self
     }
 

@@ -79,6 +79,17 @@ pub(crate) fn install(builder: &mut Builder) -> &mut Builder {
         })
 }
 
+/// Adds a hook that crashes a process if it starts such a task.
+pub(crate) fn refuse(builder: &mut Builder) -> &mut Builder {
+    builder.on_task_spawn(|task| {
+        assert!(
+            IS_OWN.get() || current::process().is_none(),
+            "this run refuses the `tokio::spawn` at {}: use `Env::tasks`",
+            task.spawned_at()
+        );
+    })
+}
+
 fn before_poll(id: Id) {
     let task = TASKS.with_borrow(|tasks| tasks.get(&id).copied());
     let run_state = task.and_then(|task| {

@@ -82,7 +82,9 @@ pub(crate) fn refuse_panic(message: &str) {
 
 /// Ends the current process if its task has started a thread and not waited for it.
 pub(crate) fn refuse_threads() {
-    if let Some((_, backtrace)) = THREADS.take().into_iter().next() {
+    if !THREADS.with_borrow(Vec::is_empty)
+        && let Some((_, backtrace)) = THREADS.take().into_iter().next()
+    {
         explain(Call::Thread, &backtrace);
     }
 }

@@ -136,7 +136,9 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     let _recording =
         tracing::subscriber::set_default(tracing_subscriber::registry().with(Recorder));
     let mut builder = tokio::runtime::Builder::new_current_thread();
-    let runtime = foreign_task::install(&mut builder)
+    let hooks =
+        if config.allows_tokio_spawn { foreign_task::install } else { foreign_task::refuse };
+    let runtime = hooks(&mut builder)
         .enable_time()
         .start_paused(true)
         .on_thread_unpark(process_task::time_may_have_passed)

@@ -140,6 +140,7 @@ fn config(request: &Request, machines: Vec<MachineSpec>) -> Config {
     let mut config = Config::new(request.seed)
         .epoch(epoch)
         .preemption(request.settings.number("preemption"))
+        .refuse_tokio_spawn()
         .keep_digest_trace();
     for machine in machines {
         config = config.machine(machine);

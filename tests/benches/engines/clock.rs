@@ -27,3 +27,14 @@ pub fn cpu() -> Duration {
     };
     of(usage.ru_utime) + of(usage.ru_stime)
 }
+
+/// Keeps this thread and those that it starts on one core. Virtual cores differ in speed, and only
+/// `harness-sim` runs on a new thread.
+pub fn stay_on_this_core() {
+    // SAFETY: all bit patterns of the set are valid, and the call gets its size.
+    unsafe {
+        let mut cores = std::mem::zeroed::<libc::cpu_set_t>();
+        libc::CPU_SET(libc::sched_getcpu() as usize, &mut cores);
+        assert_eq!(libc::sched_setaffinity(0, size_of_val(&cores), &raw const cores), 0);
+    }
+}

@@ -20,6 +20,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clock::Measured;
+// For the allocator of the program `anatomy`.
+use harness_world as _;
 
 /// The work of the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,12 +46,13 @@ const ENGINES: [Engine; 4] = [
 ];
 const MACHINES: [usize; 5] = [5, 9, 22, 50, 100];
 /// The CPU time of a measurement.
-const BUDGET: Duration = Duration::from_millis(500);
-/// The number of measurements for a cell. The fastest counts, because other load can only slow one
-/// down.
-const ROUNDS: usize = 7;
+const BUDGET: Duration = Duration::from_millis(50);
+/// The number of measurements for a cell. They are many and short, so that changes in the speed of the
+/// machine affect all engines alike.
+const ROUNDS: usize = 40;
 
 fn main() -> ExitCode {
+    clock::stay_on_this_core();
     let args: Vec<String> = std::env::args().skip(1).collect();
     let value = |flag: &str| {
         args.iter().position(|a| a == flag).and_then(|at| args.get(at + 1)).map(String::as_str)
@@ -92,7 +95,7 @@ fn main() -> ExitCode {
                 }
             }
             for (engine, rates) in engines.iter().zip(rates) {
-                let rate = rates.into_iter().fold(0.0, f64::max);
+                let rate = rates.into_iter().sum::<f64>() / ROUNDS as f64;
                 print!(" {rate:>14.1}");
                 cells.push(check::Cell { engine: engine.name, machines: n, load, rate });
             }

@@ -17,7 +17,7 @@ const CHUNK: Duration = Duration::from_secs(5);
 
 pub fn run(n: usize, load: Load, budget: Duration) -> Measured {
     let config = (0..n).fold(Config::new(1), |c, i| c.machine(MachineSpec::new(format!("m{i}"))));
-    harness_sim::run(config, move |world| async move {
+    harness_sim::run(config.refuse_tokio_spawn(), move |world| async move {
         let link = Link::with_latency(Duration::from_millis(1));
         world.set_links(link, link);
         let service = Service::default();

@@ -111,3 +111,17 @@ fn call_of_a_spawned_task_ends_the_process() {
     });
     assert_explained(&hidden, "TcpStream::connect(", "the `Env`");
 }
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the call is refused")]
+fn tokio_spawn_is_refused_if_the_configuration_says_so() {
+    let report = run(machines(1, &["a"]).refuse_tokio_spawn(), |world| async move {
+        let program = world.start("a", "program", |_| async {
+            tokio::spawn(async {});
+            std::future::pending().await
+        });
+        program.exited().await
+    });
+    let Exit::Crashed(message) = report.result else { panic!("{:?}", report.result) };
+    assert!(message.contains(file!()) && message.contains("`Env::tasks`"), "{message}");
+}
