@@ -244,24 +244,33 @@ impl Director {
         state.map_err(|error| (EndState::default(), Violation::new(error, Vec::new())))
     }
 
-    /// Returns the number of writes of the program during the last quiet time.
-    fn recent_writes(&self) -> usize {
+    /// Returns the object of each write of the program during the last quiet time.
+    fn recent_writes(&self) -> Vec<String> {
         let now = self.injector.now();
         let history = self.history.lock();
         let entries = history.entries.iter().rev();
         let recent = entries.take_while(|entry| entry.at + self.settings.quiet_time >= now);
-        recent.filter(|entry| entry.is_accepted_write()).count()
+        recent
+            .filter(|entry| entry.is_accepted_write())
+            .map(|entry| entry.moment.object.clone())
+            .collect()
     }
 
     /// Whether the program writes so much that waiting longer is useless.
     fn is_storm(&self) -> bool {
-        self.recent_writes() as u64 >= STORM * self.settings.quiet_time.as_secs()
+        self.recent_writes().len() as u64 >= STORM * self.settings.quiet_time.as_secs()
     }
 
     fn endless_writes(&self, changed: &[&str]) -> Violation {
-        let writes = self.recent_writes();
+        let written = self.recent_writes();
+        let writes = written.len();
         let seconds = self.settings.quiet_time.as_secs();
         let mut details = vec![format!("{writes} writes of the program in the last {seconds} s")];
+        // An object that is created and deleted in turns can be absent from both compared states.
+        let mut counts = std::collections::BTreeMap::<&str, usize>::new();
+        written.iter().for_each(|object| *counts.entry(object).or_default() += 1);
+        let most = counts.into_iter().max_by_key(|(_, count)| *count);
+        details.extend(most.map(|(object, count)| format!("{count} of them to {object}")));
         details.extend(changed.iter().take(5).map(|key| format!("{key} changed")));
         let title = if self.is_storm() {
             format!("the program writes more than {STORM} times a second")
