@@ -87,6 +87,8 @@ pub fn causal_chain(
         links.extend(CAUSED_BY_FAULTS.iter().filter_map(first_of));
     }
     links.extend(injected);
+    // The step that ends an outage can be a little later than its end: waiting requests succeed too.
+    links.retain(|event| time(event) < end + patience + BUCKET as f64);
     links.sort_by_key(|event| event.id);
     links.dedup_by_key(|event| event.id);
     let steps = &outcome.steps;

@@ -7,7 +7,7 @@
 //! Requests have no timeout, and the leader checks its renew deadline of 10 s only between
 //! attempts. A leader with a hanging request therefore keeps leading until the request returns
 //! (fixed in client-go in 2018). Kubernetes 1.35 uses Lease objects, and its leader renews them
-//! without reading them first.
+//! without reading them first and stops at the deadline.
 
 mod lease;
 mod record;
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use harness_env::{Env, Rng};
 use serde_json::{Value, json};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 pub use record::Record;
 
@@ -116,7 +116,11 @@ impl Elector {
     pub fn new(env: &Env, client: Client, kind: LeaderLock, name: &str, identity: &str) -> Self {
         Elector {
             env: env.clone(),
-            client,
+            client: match kind {
+                // `NewFromKubeconfig` in `resourcelock`.
+                LeaderLock::Leases => client.with_timeout(RENEW_DEADLINE / 2),
+                _ => client,
+            },
             kind,
             name: name.to_string(),
             identity: identity.to_string(),
@@ -170,7 +174,11 @@ impl Elector {
                 }
                 let last = tick >= deadline;
                 tokio::time::sleep_until(tick.min(deadline)).await;
-                if self.attempt().await {
+                let is_renewed = match self.kind {
+                    LeaderLock::Leases => timeout_at(deadline, self.attempt()).await == Ok(true),
+                    _ => self.attempt().await,
+                };
+                if is_renewed {
                     break;
                 }
                 if last {

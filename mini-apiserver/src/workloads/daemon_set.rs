@@ -76,8 +76,10 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
             let finished = own.iter().copied().filter(|pod| accessors::is_finished(pod));
             let (mut surplus, mut live) = (finished.collect::<Vec<_>>(), own.to_vec());
             live.retain(|pod| pods::is_active(pod));
-            match accepts(node) {
-                true if own.is_empty() => create.push(bound_to(&pod, &context, &object, name)),
+            match may_stay(&pod, node) {
+                true if own.is_empty() && accepts(node) => {
+                    create.push(bound_to(&pod, &context, &object, name))
+                }
                 true => surplus.extend(live.iter().skip(1)),
                 false => surplus.extend(live),
             }
@@ -95,6 +97,17 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
     let status = status(&object, &nodes, &on_node, hash, now, &accepts);
     context.set_status("apps/v1/daemonsets", &object, status).await?;
     Ok(None)
+}
+
+/// Whether a pod that runs on a node may continue: `NoSchedule` only keeps new pods away
+/// (`NodeShouldRunDaemonPod`).
+fn may_stay(pod: &Value, node: &Value) -> bool {
+    let tolerations = accessors::items(pod, "/spec/tolerations");
+    let is_harmless = |taint: &Value| {
+        taint["effect"] != "NoExecute"
+            || tolerations.iter().any(|one| affinity::tolerates_taint(one, taint))
+    };
+    affinity::matches(pod, node) && accessors::items(node, "/spec/taints").iter().all(is_harmless)
 }
 
 /// Returns the node of a pod, bound or wanted.

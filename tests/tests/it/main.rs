@@ -2,6 +2,7 @@
 //! workspace, and several tests can use one run of the incident.
 
 mod bank_machines;
+mod current_release;
 mod engines_agree;
 mod env_settings;
 mod etcd_cluster;

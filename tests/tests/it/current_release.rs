@@ -1,0 +1,73 @@
+//! Scenarios without `[versions]`: the bank runs on Kubernetes 1.35.
+
+use harness_scenario::outcome::Severity;
+use harness_scenario::{Outcome, Scenario};
+
+use crate::short_incident::run;
+
+/// Runs a bank from 14:00 until `end`. Each step has a time, an action and its further keys.
+fn run_steps(end: &str, steps: &[(&str, &str, &str)]) -> Outcome {
+    let mut text = format!(
+        "include = 'bank'
+         title = 'A test'
+         time-zero = 2024-05-14T14:00:00Z
+         cluster = {{ zones = ['a', 'b', 'c'], namespace = 'bank', etcd-members = 3, apiservers = 1 }}
+         act = [{{ name = 'day', starts = 2024-05-14T14:00:00Z, ends = 2024-05-14T{end}:00Z }}]
+        "
+    );
+    for (at, action, keys) in steps {
+        let keys = keys.replace(", ", "\n");
+        text += &format!(
+            "[[step]]\nact = 'day'\nat = '{at}'\nactor = 'a'\naction = '{action}'\n{keys}\n"
+        );
+    }
+    let scenario = Scenario::parse("test", "test.toml", &text);
+    let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
+    assert_eq!(scenario.version(&scenario.defaults(), "kubernetes"), "1.35");
+    run(scenario, &[], 0)
+}
+
+/// Returns the times of a kind of event, in seconds from 14:00.
+fn times(outcome: &Outcome, kind: &str) -> Vec<f64> {
+    let entries = outcome.timeline.iter().filter(|entry| entry.kind == kind && entry.at >= 0.0);
+    entries.map(|entry| entry.at).collect()
+}
+
+#[test]
+fn controllers_delete_no_pod_while_all_nodes_are_cut_off() {
+    let cut = "from = 'all nodes', to = 'load-balancer', duration = '7m'";
+    let outcome = run_steps("14:09", &[("14:00", "partition", cut)]);
+    let counts =
+        ["node.lost", "node.evicted", "node.ready"].map(|kind| times(&outcome, kind).len());
+    assert_eq!(counts, [6, 0, 6]);
+    // A deleted pod would stop when its node returns.
+    let stopped: Vec<_> = outcome.state_changes.iter().filter(|change| change.at >= 0.0).collect();
+    assert!(stopped.iter().all(|change| !change.machine.starts_with("node-")), "{stopped:?}");
+    // The pods of a lost node are not ready. The proxies learn this when the partition ends, a few
+    // seconds before the kubelets correct it.
+    assert_eq!(outcome.severity, Severity::Degraded);
+}
+
+#[test]
+fn apiserver_leaves_an_etcd_member_without_power_within_a_minute() {
+    // Only the member that the apiserver uses has an effect.
+    let mut outcomes =
+        (1..=3).map(|n| run_steps("14:02", &[("14:00", "power-off", &format!("on = 'etcd-{n}'"))]));
+    let outcome = outcomes.find(|outcome| !times(outcome, "leader.lost").is_empty());
+    let outcome = outcome.expect("the leaders cannot renew their leases");
+    assert!(times(&outcome, "leader.lost").iter().all(|at| *at <= 10.0));
+    let acquired = times(&outcome, "leader.acquired");
+    assert!(!acquired.is_empty() && acquired.iter().all(|at| *at < 60.0), "{acquired:?}");
+}
+
+#[test]
+fn step_after_the_end_of_an_outage_is_no_cause() {
+    let scale = "service = 'ledger', replicas = 12";
+    let outcome = run_steps(
+        "14:03",
+        &[("14:00", "restart-mesh", "within = '10s'"), ("14:02", "scale", scale)],
+    );
+    assert_eq!(times(&outcome, "mesh.restarted").len(), 1);
+    let causes: Vec<&str> = outcome.causal_chain.iter().map(|cause| cause.kind.as_str()).collect();
+    assert_eq!(causes, ["step.restart-mesh"]);
+}
