@@ -16,6 +16,8 @@ const ETCD: &str = "etcd";
 const APISERVER: &str = "kube-apiserver";
 /// The process that makes a machine a worker.
 const KUBELET: &str = "kubelet";
+/// The beginning of the name of a proxy's pod.
+const PROXY: &str = "linkerd-";
 /// The process of the load balancer through which all machines reach the apiservers.
 const LOAD_BALANCER: &str = "elb";
 
@@ -122,6 +124,10 @@ impl<'a> ClusterState<'a> {
             LOAD_BALANCER => self.load_balancer = Some(machine),
             _ if change.state != ComponentState::Running => {
                 self.proxies.remove(&(machine, process));
+            }
+            // A proxy logs nothing while its first list of Endpoints hangs.
+            _ if process.starts_with(PROXY) => {
+                self.proxies.entry((machine, process)).or_insert(Discovery::Unavailable);
             }
             _ => {}
         }
