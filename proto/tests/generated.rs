@@ -39,6 +39,8 @@ fn generate(proto: &Path) -> Result<BTreeMap<String, Vec<u8>>, Box<dyn std::erro
     tonic_prost_build::configure()
         .btree_map(".")
         .bytes(".")
+        // Messages are moved often, and few have a snapshot.
+        .boxed(".raftpb.Message.snapshot")
         .build_transport(false)
         .out_dir(&out)
         .compile_fds(descriptors.clone())?;

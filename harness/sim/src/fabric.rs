@@ -9,6 +9,8 @@
 //! A packet under a [`Hold`](crate::Fault::Hold) is already on the link: it continues when the hold
 //! ends. Its sender gives up after the same time.
 
+mod acknowledgement;
+
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -19,6 +21,7 @@ use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 use turmoil_net::{Packet, TcpSegment, Transport};
 
+pub(crate) use self::acknowledgement::Response;
 use crate::fault::FaultId;
 use crate::flow::{
     Flow, FlowKey, Probe, Waiting, answers_syn, flow_stream, is_rst_for_syn, key_of, rst_for_syn,
@@ -117,8 +120,8 @@ impl Fabric {
         let Transport::Tcp(segment) = &packet.payload else { return None };
         let key = key_of(&packet, segment);
         self.sweep(now);
-        if segment.flags.fin || segment.flags.rst {
-            self.mark_ended(key.dst(), key.src());
+        if segment.flags.rst {
+            self.mark_gone(key.dst(), key.src());
         }
         if segment.flags.syn && !segment.flags.ack && self.dropped.remove(&key).is_some() {
             self.dropped.remove(&key.reversed());
@@ -147,10 +150,10 @@ impl Fabric {
                     to,
                     stream,
                     sent: 0,
-                    sent_before: 0,
                     end: 0,
                     edge: None,
-                    has_ended: false,
+                    acknowledged: None,
+                    is_gone: false,
                     has_sent_fin: false,
                     last_arrival: now,
                     waiting: None,
@@ -327,33 +330,11 @@ impl Fabric {
         resets
     }
 
-    /// Records the window that an arriving packet announces. Returns whether the packet can make
-    /// its receiver send: the receiver had filled the window, or its side of the connection has
-    /// ended.
-    pub fn on_arrival(&mut self, packet: &Packet) -> bool {
-        let Transport::Tcp(segment) = &packet.payload else { return true };
-        let key = key_of(packet, segment).reversed();
-        match self.flows.get_mut(&key) {
-            Some(flow) if !flow.has_ended && segment.flags.ack => {
-                let edge = segment.ack.wrapping_add(u32::from(segment.window));
-                let before = flow.edge.replace(edge);
-                before.is_none_or(|before| flow.end.wrapping_sub(before) as i32 >= 0)
-            }
-            _ => true,
-        }
-    }
-
-    /// Records that one side of a connection has ended or is ending.
-    pub fn mark_ended(&mut self, local: SocketAddr, peer: SocketAddr) {
+    /// Records that a kernel may no longer have its side of a connection.
+    pub fn mark_gone(&mut self, local: SocketAddr, peer: SocketAddr) {
         if let Some(flow) = self.flows.get_mut(&FlowKey::new(local, peer)) {
-            flow.has_ended = true;
+            flow.is_gone = true;
         }
-    }
-
-    /// Returns whether this direction of a connection has sent more than its first packet.
-    pub fn has_finished_handshake(&self, src: SocketAddr, dst: SocketAddr) -> bool {
-        let flow = self.flows.get(&FlowKey::new(src, dst));
-        flow.is_some_and(|flow| flow.sent - flow.sent_before > 1)
     }
 
     /// Returns whether a packet of one side waits for an acknowledgement.
@@ -382,7 +363,7 @@ impl Fabric {
     pub fn forget_senders(&mut self, is_gone: impl Fn(IpAddr) -> bool) {
         for (key, flow) in &mut self.flows {
             if is_gone(key.src().ip()) {
-                flow.has_ended = true;
+                flow.is_gone = true;
                 flow.waiting.take_if(|waiting| {
                     waiting.held_by.is_none() && !waiting.packets.front().is_some_and(answers_syn)
                 });

@@ -56,14 +56,15 @@ pub(crate) struct Flow {
     pub stream: u64,
     /// The number of packets sent.
     pub sent: u64,
-    /// The number of packets sent before the last SYN: a new connection can have the same ports.
-    pub sent_before: u64,
     /// The sequence number after the last byte sent.
     pub end: u32,
     /// The sequence number after the last byte that the receiver accepts, from its last
-    /// acknowledgement. `None` before the first acknowledgement.
+    /// acknowledgement. `None` if the flow was removed as unused since.
     pub edge: Option<u32>,
-    pub has_ended: bool,
+    /// The last immediate acknowledgement, until that of a packet reaches it.
+    pub acknowledged: Option<u32>,
+    /// Whether the kernel of the sender may have removed the connection.
+    pub is_gone: bool,
     pub has_sent_fin: bool,
     pub last_arrival: Instant,
     pub waiting: Option<Waiting>,
@@ -76,10 +77,12 @@ impl Flow {
         let numbers = segment.payload.len() as u32 + u32::from(flags.syn) + u32::from(flags.fin);
         self.end = segment.seq.wrapping_add(numbers);
         if flags.syn {
-            (self.has_ended, self.edge, self.sent_before) = (false, None, self.sent);
+            // The real edge is not known yet. This one says that no data waits for the window.
+            let edge = Some(self.end.wrapping_add(1));
+            (self.is_gone, self.edge, self.acknowledged) = (false, edge, None);
         }
         self.has_sent_fin = flags.fin || (self.has_sent_fin && !flags.syn);
-        self.has_ended |= flags.fin || flags.rst;
+        self.is_gone |= flags.rst;
     }
 
     /// Returns the arrival time of a packet that is sent now.
@@ -96,7 +99,8 @@ impl Flow {
         if !link.jitter.is_zero() || link.loss > 0.0 {
             let mut draws = rng::Rng::from_key(rng::derive_n(self.stream, nth));
             at += draws.duration(Duration::ZERO..link.jitter);
-            if link.loss > 0.0 {
+            // The next packet replaces a lost acknowledgement, and does not wait for it.
+            if link.loss > 0.0 && !is_bare_acknowledgement(packet) {
                 at += retransmissions(&mut draws, link.loss, is_handshake(packet));
             }
         }
@@ -167,6 +171,11 @@ pub(crate) fn rst_for_syn(answer: &Packet) -> Option<Packet> {
         let rst = TcpSegment { seq: 0, flags, window: 0, ..segment.clone() };
         Packet { payload: Transport::Tcp(rst), ..answer.clone() }
     })
+}
+
+pub(crate) fn is_bare_acknowledgement(packet: &Packet) -> bool {
+    let Transport::Tcp(TcpSegment { flags, payload, .. }) = &packet.payload else { return false };
+    payload.is_empty() && !(flags.syn || flags.fin || flags.rst)
 }
 
 pub(crate) fn is_handshake(packet: &Packet) -> bool {

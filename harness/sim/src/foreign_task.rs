@@ -81,7 +81,8 @@ pub(crate) fn install(builder: &mut Builder) -> &mut Builder {
 
 /// Adds a hook that crashes a process if it starts such a task.
 pub(crate) fn refuse(builder: &mut Builder) -> &mut Builder {
-    builder.on_task_spawn(|task| {
+    // Tasks that have yielded continue when no other is due. A number of polls would depend on all machines.
+    builder.event_interval(u32::MAX).on_task_spawn(|task| {
         assert!(
             IS_OWN.get() || current::process().is_none(),
             "this run refuses the `tokio::spawn` at {}: use `Env::tasks`",

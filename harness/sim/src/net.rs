@@ -98,15 +98,12 @@ pub(crate) fn purge_connections(ips: &[IpAddr]) {
     }
 }
 
-/// Delivers a reset from `peer` to the kernel at `local`.
+/// Delivers a reset from `peer` to the kernel at `local`. Packets that this kernel has sent still arrive.
 pub(crate) fn reset_connection(peer: SocketAddr, local: SocketAddr) {
-    with_state(|state| state.fabric.mark_ended(local, peer));
-    forget_connection(peer, local);
-}
-
-/// Removes a connection from the kernel at `local`. Packets that it has sent still arrive.
-pub(crate) fn forget_connection(peer: SocketAddr, local: SocketAddr) {
+    with_state(|state| state.fabric.mark_gone(local, peer));
     with_net(|net| net.deliver(reset(peer, local)));
+    // The kernel removes a closed socket when its packets are collected.
+    wake_driver();
 }
 
 /// Returns whether a packet is delivered to the kernel.

@@ -1,19 +1,16 @@
 //! The task that moves packets between the kernels and the fabric.
 //!
 //! Each use of a socket wakes the driver. Collecting packets scans every socket of every host, so
-//! the driver first waits until all other tasks are idle at this instant. It drops an
-//! acknowledgement if a later segment of the same flow repeats it, like delayed acknowledgements
-//! (RFC 1122, 4.2.3.2).
+//! the driver first waits until all other tasks are idle at this instant.
 
 use std::future::Future;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::time::{Instant, Sleep};
-use turmoil_net::{Packet, TcpSegment, Transport};
+use turmoil_net::Packet;
 
-use crate::fabric::{Delivery, NetworkEvent};
+use crate::fabric::{Delivery, NetworkEvent, Response};
 use crate::net::{
     clear_dirty, is_delivered, is_dirty, reset_connection, set_driver, socket_exists, wake_driver,
     with_net,
@@ -35,8 +32,6 @@ pub(crate) struct Driver {
     /// Whether a kernel may send something in response to them.
     expects_response: bool,
     outbound: Vec<Packet>,
-    /// For each outbound packet, whether it can be dropped.
-    redundant: Vec<bool>,
     /// The number of polls of other tasks at the last check.
     last_polls: u64,
     /// The number of consecutive checks that found busy tasks.
@@ -50,7 +45,6 @@ impl Driver {
             inbound: Vec::new(),
             expects_response: false,
             outbound: Vec::new(),
-            redundant: Vec::new(),
             last_polls: 0,
             rounds: 0,
         }
@@ -70,16 +64,18 @@ impl Driver {
     fn take_deliveries(&mut self, state: &mut State, now: Instant) -> Option<NetworkEvent> {
         loop {
             match state.fabric.pop_due(now)? {
-                NetworkEvent::Deliver(packet, machine) if state.is_up(machine, packet.dst) => {
-                    let is_ack = acknowledges_only(&packet);
-                    self.expects_response |= state.fabric.on_arrival(&packet) || !is_ack;
+                NetworkEvent::Deliver(mut packet, machine) if state.is_up(machine, packet.dst) => {
+                    let (fabric, topology) = state.fabric_and_topology();
+                    let response = fabric.on_arrival(now, &mut packet, &topology);
                     self.inbound.push(packet);
+                    match response {
+                        Response::None => {}
+                        Response::Immediate(acknowledgement) => self.inbound.push(acknowledgement),
+                        Response::Possible => self.expects_response = true,
+                    }
                 }
                 // The destination went away while the packet was on the link.
-                NetworkEvent::Deliver(packet, _) => {
-                    route(state, now, packet);
-                    self.expects_response = true;
-                }
+                NetworkEvent::Deliver(packet, _) => route(state, now, packet),
                 other => return Some(other),
             }
         }
@@ -99,9 +95,8 @@ impl Driver {
         clear_dirty();
         with_net(|net| net.egress_all(&mut self.outbound));
         with_state(|state| {
-            mark_redundant(state, &self.outbound, &mut self.redundant);
-            for (packet, redundant) in self.outbound.drain(..).zip(&self.redundant) {
-                if !redundant {
+            for packet in self.outbound.drain(..) {
+                if !state.fabric.is_redundant(&packet) {
                     route(state, now, packet);
                 }
             }
@@ -117,21 +112,19 @@ impl Future for Driver {
         set_driver(cx.waker());
         let now = Instant::now();
         loop {
-            let mut delivered = false;
             // Most events are deliveries, which are handled in batches.
             while let Some(Some(other)) = with_state(|state| this.take_deliveries(state, now)) {
                 this.deliver();
                 handle_due(now, other);
-                delivered = true;
             }
             this.deliver();
-            delivered |= std::mem::take(&mut this.expects_response);
-            if delivered {
+            let expects_response = std::mem::take(&mut this.expects_response);
+            if expects_response {
                 // The kernels may respond even if no task does.
                 wake_driver();
             }
             if is_dirty() {
-                if delivered || this.has_busy_tasks() {
+                if expects_response || this.has_busy_tasks() {
                     cx.waker().wake_by_ref();
                     return Poll::Pending;
                 }
@@ -152,40 +145,6 @@ impl Future for Driver {
             }
         }
     }
-}
-
-/// Marks bare acknowledgements that a later packet of the same flow repeats. The one that ends a
-/// handshake is not redundant: the kernel accepts no data before it.
-///
-/// The packets of a host are adjacent in `packets`.
-fn mark_redundant(state: &State, packets: &[Packet], redundant: &mut Vec<bool>) {
-    redundant.clear();
-    redundant.extend(packets.iter().enumerate().map(|(n, packet)| {
-        let Transport::Tcp(segment) = &packet.payload else { return false };
-        acknowledges_only(packet)
-            && packets[n + 1..]
-                .iter()
-                .take_while(|later| later.src == packet.src)
-                .any(|later| repeats(later, packet, segment))
-            && state.fabric.has_finished_handshake(
-                SocketAddr::new(packet.src, segment.src_port),
-                SocketAddr::new(packet.dst, segment.dst_port),
-            )
-    }));
-}
-
-/// Returns whether a packet is a bare acknowledgement.
-fn acknowledges_only(packet: &Packet) -> bool {
-    let Transport::Tcp(segment) = &packet.payload else { return false };
-    let flags = segment.flags;
-    flags.ack && !flags.syn && !flags.fin && !flags.rst && segment.payload.is_empty()
-}
-
-fn repeats(later: &Packet, packet: &Packet, segment: &TcpSegment) -> bool {
-    let Transport::Tcp(other) = &later.payload else { return false };
-    other.flags.ack
-        && (other.src_port, other.dst_port, later.dst)
-            == (segment.src_port, segment.dst_port, packet.dst)
 }
 
 /// Handles a due event that is not a delivery.

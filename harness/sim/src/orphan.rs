@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use turmoil_net::{HostId, NetstatState};
 
 use crate::fabric::NetworkEvent;
-use crate::net::{forget_connection, has_unread_data, wake_driver};
+use crate::net::{has_unread_data, reset_connection, wake_driver};
 use crate::process_state::{ProcessId, ProcessState, Slot, Socket};
 use crate::state::{State, with_state};
 
@@ -85,7 +85,7 @@ pub(crate) fn expire() {
 
 fn remove((local, peer): (SocketAddr, SocketAddr)) {
     with_state(|state| state.orphans.insert((local, peer)));
-    forget_connection(peer, local);
+    reset_connection(peer, local);
 }
 
 /// Returns after the driver has collected the packets of all kernels.

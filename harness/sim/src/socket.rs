@@ -281,7 +281,7 @@ impl AsyncRead for SimStream {
                     Arc::new(Reader { task: cx.waker().clone(), is_waiting: false.into() });
                 (reader.clone(), reader.into())
             });
-            if reader.is_waiting.load(Relaxed) {
+            if reader.is_waiting.load(Relaxed) && this.handle.slot.socket.lock().is_some() {
                 return Poll::Pending;
             }
             let cx = &mut Context::from_waker(waker);

@@ -33,7 +33,7 @@ impl<S: Storage> Raft<S> {
     }
 
     pub(super) fn handle_snapshot(&mut self, m: Message) {
-        let restored = self.restore(m.snapshot.unwrap_or_default());
+        let restored = self.restore(*m.snapshot.unwrap_or_default());
         let index = if restored { self.log.last_index() } else { self.log.committed };
         self.send(Message { index, ..message(MessageType::MsgAppResp, m.from) });
     }

@@ -175,6 +175,11 @@ impl<S: Storage> RawNode<S> {
         self.local(Message { from: id, reject: !ok, ..report });
     }
 
+    /// Returns the current term, vote and commit index, saved or not.
+    pub fn hard_state(&self) -> HardState {
+        self.raft.hard_state()
+    }
+
     /// Returns a copy of the state for metrics, status calls and tests.
     pub fn status(&self) -> Status {
         self.raft.status()

@@ -90,7 +90,7 @@ impl<S: Storage> Raft<S> {
                 let progress = self.tracker.progress.get_mut(&to).expect("found above");
                 progress.become_snapshot(index);
                 m.set_type(MessageType::MsgSnap);
-                m.snapshot = Some(snapshot);
+                m.snapshot = Some(Box::new(snapshot));
             }
         }
         self.send(m);

@@ -71,7 +71,7 @@ prop_compose! {
         }
         Message {
             r#type: kind, to: 1, from, term, log_term, index, commit, reject, reject_hint, entries,
-            snapshot, ..Message::default()
+            snapshot: snapshot.map(Box::new), ..Message::default()
         }
     }
 }

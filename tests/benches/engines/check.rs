@@ -24,7 +24,7 @@ pub fn check(cells: &[Cell]) -> bool {
     let (few, many) = (rate("harness-sim", 5, Load::Idle), rate("harness-sim", 100, Load::Idle));
     [
         ("22 machines, heartbeats: harness-sim / classic 10 ms", ours / classic, 3.0),
-        ("22 machines, heartbeats: harness-sim / floor", ours / floor, 0.5),
+        ("22 machines, heartbeats: harness-sim / floor", ours / floor, 0.65),
         ("idle: harness-sim with 100 machines / with 5", many / few, 0.7),
     ]
     .into_iter()

@@ -1,5 +1,6 @@
 //! Tests of the simulator with small programs.
 
+mod acknowledgement;
 mod disk;
 mod foreign_task;
 mod hold;

@@ -9,7 +9,7 @@ mod snapshot;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use anatomy_proto::raftpb::{ConfState, Message, MessageType};
+use anatomy_proto::raftpb::{ConfState, HardState, Message, MessageType};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
@@ -167,7 +167,7 @@ impl Node {
     fn send(&mut self, mut messages: Vec<Message>) {
         for message in &mut messages {
             if message.r#type() == MessageType::MsgSnap {
-                message.snapshot = Some(self.snapshot_now());
+                message.snapshot = Some(Box::new(self.snapshot_now()));
             }
         }
         self.observe(|_| Observation::Sent(&messages));
@@ -197,11 +197,11 @@ impl Node {
     }
 
     fn publish_progress(&self) {
-        let status = self.raft.status();
+        let HardState { term, commit, .. } = self.raft.hard_state();
         let before = self.shared.leader.get();
-        if before.term != status.term {
-            self.shared.leader.set(Leader { term: status.term, ..before });
+        if before.term != term {
+            self.shared.leader.set(Leader { term, ..before });
         }
-        self.shared.progress.set(Progress { commit: status.commit, applied: self.applied });
+        self.shared.progress.set(Progress { commit, applied: self.applied });
     }
 }

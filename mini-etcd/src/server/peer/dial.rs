@@ -11,7 +11,7 @@ use anatomy_proto::raftpb::MessageType;
 use harness_env::{Env, Lock, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout, timeout_at};
 
 use super::admission::{Admission, Contact};
 use super::wire::{self, Content, Frame, HandshakeResult, Hello, Welcome};
@@ -21,9 +21,8 @@ use crate::server::input::Input;
 pub(super) const IDLE_MAX: Duration = Duration::from_secs(5);
 /// The pause between two attempts to connect (etcd 3.2 rafthttp/stream.go, `streamReader.run`).
 const PAUSE: Duration = Duration::from_millis(100);
-/// After this long without a message, an empty frame is sent (rafthttp: a third of the read
-/// timeout, even if there are messages).
-const SILENCE_MAX: Duration = IDLE_MAX.checked_div(3).expect("three is not zero");
+/// The time between two empty frames, which show that a connection works (rafthttp, `streamWriter.run`).
+const KEEPALIVE: Duration = IDLE_MAX.checked_div(3).expect("three is not zero");
 /// The maximum size of one write: messages are collected up to this many bytes.
 const WRITE_BYTES: usize = 64 << 10;
 
@@ -122,15 +121,17 @@ impl Dialler {
     /// Writes messages until the connection fails.
     async fn pump(&mut self, mut stream: Box<dyn Stream>) -> io::Error {
         let mut reconnect = self.link.reconnect.subscribe();
-        // Both outlive a message: postponing a timer is cheaper than starting one.
         let mut reconnect = pin!(reconnect.changed());
-        let mut silence = pin!(sleep(SILENCE_MAX));
+        // All connections use the same instants, so the process wakes once for them.
+        let phase = self.env.wall().0.rem_euclid(KEEPALIVE.as_nanos() as i64);
+        let first = Instant::now() + KEEPALIVE - Duration::from_nanos(phase.unsigned_abs());
+        let mut keepalive = interval_at(first, KEEPALIVE);
+        keepalive.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut bytes = Vec::new();
         let mut nothing = [0; 16];
         loop {
             bytes.clear();
             let mut snapshots = 0;
-            silence.as_mut().reset(Instant::now() + SILENCE_MAX);
             let mut next = tokio::select! {
                 biased;
                 // The other side never sends data, so this returns only when the connection ends.
@@ -145,7 +146,7 @@ impl Dialler {
                     None => return io::Error::other("the member was removed"),
                     frame => frame,
                 },
-                () = &mut silence => Some(Frame::default()),
+                _ = keepalive.tick() => Some(Frame::default()),
             };
             while let Some(frame) = next {
                 snapshots += usize::from(is_snapshot(&frame));

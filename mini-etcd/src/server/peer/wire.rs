@@ -11,6 +11,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// The maximum size of a frame, far above any snapshot.
 const FRAME_MAX: usize = 512 << 20;
+/// The part of a frame that is allocated before it has arrived.
+const READ_BYTES: usize = 64 << 10;
 
 /// The first message of the dialling side.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -160,10 +162,11 @@ pub(crate) async fn read<M: Message + Default>(
         return Err(io::Error::new(io::ErrorKind::InvalidData, what));
     }
     // Grow with the received data: the announced length is not trusted.
-    let mut bytes = Vec::with_capacity(length.min(64 << 10));
-    from.take(length as u64).read_to_end(&mut bytes).await?;
-    if bytes.len() < length {
-        return Err(io::ErrorKind::UnexpectedEof.into());
+    let mut bytes = Vec::new();
+    while bytes.len() < length {
+        let start = bytes.len();
+        bytes.resize(length.min(start + READ_BYTES), 0);
+        from.read_exact(&mut bytes[start..]).await?;
     }
     let invalid = |e: prost::DecodeError| io::Error::new(io::ErrorKind::InvalidData, e);
     M::decode(Bytes::from(bytes)).map_err(invalid)

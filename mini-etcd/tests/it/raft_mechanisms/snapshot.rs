@@ -91,7 +91,7 @@ fn member_with_all_entries_ignores_a_snapshot() {
     leader.compact(0);
     let snapshot = Some(leader.storage.snapshot().unwrap());
     let offer = from(1, term, MessageType::MsgSnap);
-    cluster.with(2, |n| n.step(Message { snapshot, ..offer }));
+    cluster.with(2, |n| n.step(Message { snapshot: snapshot.map(Box::new), ..offer }));
     assert_eq!(cluster.node(2).storage.first_index(), 1);
     assert_eq!(sent(&cluster, 2, 1)[0].index, 2);
 }

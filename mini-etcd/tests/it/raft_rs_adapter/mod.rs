@@ -299,7 +299,7 @@ fn message_out(theirs: &pb::Message) -> Message {
         index: theirs.index,
         entries: theirs.entries.iter().map(entry_out).collect(),
         commit: if commits { theirs.commit } else { 0 },
-        snapshot: theirs.has_snapshot().then(|| snapshot_out(theirs.get_snapshot())),
+        snapshot: theirs.has_snapshot().then(|| Box::new(snapshot_out(theirs.get_snapshot()))),
         reject: theirs.reject,
         reject_hint: theirs.reject_hint,
         context: theirs.context.clone(),

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use harness_env::Env;
 use harness_http::{Connection, Order, Pool};
-use http::{Method, Request, header};
+use http::{HeaderValue, Method, Request, header};
 use http_body_util::{BodyExt, Full, Limited};
 
 use super::{Answer, BODY_BYTES_MAX};
@@ -53,17 +53,20 @@ pub struct OutgoingRequest<'a> {
 
 /// An HTTP client. Clones share its connections.
 #[derive(Clone)]
-pub struct Client(Pool);
+pub struct Client {
+    pool: Pool,
+    keeps_alive: bool,
+}
 
 impl Client {
     /// A client that reuses connections.
     pub fn new(env: &Env) -> Self {
-        Client(Pool::new(env, IDLE_MAX, IDLE_TIME, Order::LastReleased))
+        Client { pool: Pool::new(env, IDLE_MAX, IDLE_TIME, Order::LastReleased), keeps_alive: true }
     }
 
-    /// A client that closes each connection after the response.
+    /// A client that asks the server to close each connection with its response (`DisableKeepAlives`).
     pub fn without_keep_alive(env: &Env) -> Self {
-        Client(Pool::new(env, 0, IDLE_TIME, Order::LastReleased))
+        Client { pool: Pool::new(env, 0, IDLE_TIME, Order::LastReleased), keeps_alive: false }
     }
 
     /// Sends a request and reads the response, whatever its status is.
@@ -101,28 +104,35 @@ impl Client {
     }
 
     async fn exchange(&self, outgoing: &OutgoingRequest<'_>) -> Result<Answer, RequestError> {
-        if let Some(kept) = self.0.take_idle(outgoing.to).await
-            && let Ok(answer) = exchange_on(kept, outgoing).await
+        if let Some(kept) = self.pool.take_idle(outgoing.to).await
+            && let Ok(answer) = exchange_on(kept, outgoing, self.keeps_alive).await
         {
             return Ok(answer);
         }
-        let fresh =
-            self.0.connect(outgoing.to).await.map_err(|e| RequestError::Connect(outgoing.to, e))?;
-        exchange_on(fresh, outgoing).await
+        let fresh = self
+            .pool
+            .connect(outgoing.to)
+            .await
+            .map_err(|e| RequestError::Connect(outgoing.to, e))?;
+        exchange_on(fresh, outgoing, self.keeps_alive).await
     }
 }
 
 async fn exchange_on(
     mut on: Connection,
     outgoing: &OutgoingRequest<'_>,
+    keeps_alive: bool,
 ) -> Result<Answer, RequestError> {
     let broken = |why: String| RequestError::Broken(outgoing.to, why);
-    let request = Request::builder()
+    let mut request = Request::builder()
         .method(&outgoing.method)
         .uri(outgoing.path)
         .header(header::HOST, outgoing.host)
         .body(Full::new(outgoing.body.clone()))
         .map_err(|e| broken(e.to_string()))?;
+    if !keeps_alive {
+        request.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
     let answer = on.sender.send_request(request).await.map_err(|e| broken(e.to_string()))?;
     let (head, body) = answer.into_parts();
     let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
