@@ -77,7 +77,7 @@ fn record(level: &Level, fields: Fields) {
         };
         state.record.step(digest, &bytes, StepTime { at, wall }, || {
             let mut text = fields.message.clone();
-            for (name, value) in &fields.others {
+            for (name, value) in fields.others.iter().filter(|(_, value)| !value.is_empty()) {
                 let _ = write!(text, " {name}={value}");
             }
             let (machine, process) = (machine_name.clone(), process_name.clone());

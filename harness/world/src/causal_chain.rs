@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use harness_scenario::outcome::TimelineEntry;
 use harness_scenario::outcome::buckets::WIDTH as BUCKET;
-use harness_scenario::outcome::event_kind::{self as kinds, EventKind, Tone};
+use harness_scenario::outcome::event_kind::{self as kinds, EventKind};
+use harness_scenario::outcome::{ComponentState, FaultRecord, StepOutcome, TimelineEntry};
 use harness_scenario::{FaultAction, Outcome, Scenario};
 use harness_sim::{Event, FaultReport};
 
-use super::injected_faults::{self, is_inert};
+use super::injected_faults::is_inert;
 use super::quota_pools::Pools;
 use super::timeline::entry;
 
@@ -56,18 +56,12 @@ pub fn causal_chain(
             && !is_inert(event, faults)
     };
     let mut injected: Vec<&Event> = events.iter().filter(is_fault).collect();
-    // A step is no cause if its faults ended before the outage and no component had reported a failure.
+    // A step is no cause if its faults ended before the outage and no component reported lasting damage.
     let is_tolerated = |step: &Event| {
-        let own = faults.iter().filter(|fault| {
-            injected_faults::step(fault, events).is_some_and(|of| of.process_id == step.process_id)
-        });
-        // A fault without a duration, such as a power loss, has a lasting effect.
-        let end_of = |fault: &FaultReport| fault.wall.1.filter(|end| *end > fault.wall.0);
-        let ends = own.map(|fault| end_of(fault).map_or(f64::MAX, offset));
-        let until = ends.reduce(f64::max).unwrap_or(f64::MAX) + RECOVERY_SECONDS;
+        let until = end_of_faults(step, outcome) + RECOVERY_SECONDS;
         let meanwhile = events.iter().filter(|event| (time(step)..until).contains(&time(event)));
         let mut kinds = meanwhile.filter_map(|event| EventKind::find(&event.kind));
-        until < began && kinds.all(|kind| kind.tone != Tone::Bad)
+        until < began && kinds.all(|kind| !kind.is_lasting)
     };
     // A step that repeats its fault is one link.
     let mut steps_seen = BTreeSet::new();
@@ -93,6 +87,33 @@ pub fn causal_chain(
     links.dedup_by_key(|event| event.id);
     let steps = &outcome.steps;
     links.into_iter().map(|event| entry(event, steps, &scenario.calendar)).collect()
+}
+
+/// Returns when the last fault of a step ended, or `f64::MAX` if one did not end.
+fn end_of_faults(step: &Event, outcome: &Outcome) -> f64 {
+    let is_own = |own: &StepOutcome| own.process_id.is_some() && own.process_id == step.process_id;
+    let Some(index) = outcome.steps.iter().position(is_own) else { return f64::MAX };
+    let power_back = |machine: &String, lost: f64| {
+        let mut changes = outcome.state_changes.iter().filter(|change| change.at >= lost);
+        let back = changes.find(|change| {
+            change.machine == *machine
+                && change.process.is_empty()
+                && change.state == ComponentState::Running
+        });
+        back.map_or(f64::MAX, |change| change.at)
+    };
+    let end = |fault: &FaultRecord| match step.kind.as_str() {
+        // The supervisor restarts a killed program.
+        "step.kill" => fault.start,
+        "step.power-off" => {
+            let machines = outcome.steps[index].machines.iter();
+            machines.map(|machine| power_back(machine, fault.start)).fold(fault.start, f64::max)
+        }
+        // Dropped connections have no duration, and a lasting effect.
+        _ => fault.end.filter(|end| *end > fault.start).unwrap_or(f64::MAX),
+    };
+    let own = outcome.faults.iter().filter(|fault| fault.step_index == Some(index));
+    own.map(end).reduce(f64::max).unwrap_or(f64::MAX)
 }
 
 /// Returns the start of the act in which the outage began, and its beginning and end. Without an

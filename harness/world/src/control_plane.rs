@@ -102,12 +102,16 @@ impl ControlPlane {
     }
 
     /// Restarts the apiservers, with 5 s between two of them.
-    pub async fn restart_apiservers(&self) {
+    ///
+    /// # Errors
+    /// As [`Unit::restart`].
+    pub async fn restart_apiservers(&self) -> Result<(), String> {
         let units = self.masters.iter().flat_map(|master| &master.units);
         let apiservers: Vec<&Unit> = units.filter(|unit| unit.name() == APISERVER).collect();
         for unit in apiservers {
-            unit.restart().await;
+            unit.restart(None).await?;
             sleep(Duration::from_secs(5)).await;
         }
+        Ok(())
     }
 }

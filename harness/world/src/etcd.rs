@@ -16,7 +16,7 @@ use mini_etcd::client::{self, Client, Generation};
 use mini_etcd::server::{self, InitialState};
 use tokio::time::{sleep, timeout};
 
-use super::retry::{RetryLimit, retry};
+use super::retry::{OPERATOR_PATIENCE, RETRY_LIMIT, RetryLimit, given_up, retry};
 use super::topology::{Host, port};
 use super::unit::{Program, Unit, stop_requested};
 use harness_scenario::Action;
@@ -26,8 +26,6 @@ use harness_scenario::Action;
 const MEMBER_PAUSE: Duration = Duration::from_secs(10);
 /// The pause between two health checks.
 const POLL: Duration = Duration::from_secs(1);
-/// How often a rejected change of the members is repeated.
-const CHANGE_RETRIES: usize = 60;
 /// How long an operator waits for the list of the members.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -170,7 +168,7 @@ impl Etcd {
     /// `listed` members, or all members.
     ///
     /// # Errors
-    /// etcd has rejected a change of the members for several minutes.
+    /// A machine, a member or a change of the members has failed for [`OPERATOR_PATIENCE`].
     pub async fn execute(
         &self,
         env: &Env,
@@ -182,7 +180,7 @@ impl Etcd {
             Action::EtcdUpgrade { version } => {
                 let profile = version.parse().map_err(|_| "unknown etcd version".to_owned())?;
                 tracing::info!(kind = "step.etcd-upgrade", because, "upgrades etcd to {version}");
-                self.upgrade(env, profile).await;
+                self.upgrade(env, profile).await?;
                 tracing::info!(kind = "etcd.upgraded", "all etcd members run {version}");
             }
             Action::EtcdGrow { members } => {
@@ -203,40 +201,41 @@ impl Etcd {
                     because,
                     "restarts the {count} etcd members{which} one by one"
                 );
-                self.rolling_restart(env, count).await;
+                for (n, unit) in self.units().into_iter().take(count) {
+                    unit.restart(None).await?;
+                    self.await_member(env, n).await?;
+                }
             }
             other => return Err(format!("etcd has no action {}", other.name())),
         }
         Ok(())
     }
 
-    async fn upgrade(&self, env: &Env, to: Profile) {
+    async fn upgrade(&self, env: &Env, to: Profile) -> Result<(), String> {
         self.state().profile = to;
         for (n, unit) in self.units() {
             let known = KnownMembers::new(Lock::new(self.members()));
-            unit.replace(self.program(n, known, InitialState::New));
-            self.restart(env, n, &unit).await;
+            unit.restart(Some(self.program(n, known, InitialState::New))).await?;
+            self.await_member(env, n).await?;
         }
-    }
-
-    async fn rolling_restart(&self, env: &Env, count: usize) {
-        for (n, unit) in self.units().into_iter().take(count) {
-            self.restart(env, n, &unit).await;
-        }
-    }
-
-    async fn restart(&self, env: &Env, n: usize, unit: &Unit) {
-        unit.restart().await;
-        self.await_healthy(env, n).await;
-        sleep(MEMBER_PAUSE).await;
+        Ok(())
     }
 
     async fn grow(&self, env: &Env, to: usize) -> Result<(), String> {
         while self.size() < to {
-            let n = self.add(env, CHANGE_RETRIES).await?;
-            self.await_healthy(env, n).await;
-            sleep(MEMBER_PAUSE).await;
+            retry(RETRY_LIMIT, || async { self.unused_host() }).await?;
+            let n = self.add(env, RETRY_LIMIT).await?;
+            self.await_member(env, n).await?;
         }
+        Ok(())
+    }
+
+    /// Waits until a rolling operation can continue after a member.
+    async fn await_member(&self, env: &Env, n: usize) -> Result<(), String> {
+        let late =
+            |_| given_up(OPERATOR_PATIENCE, format!("{} does not serve", self.hosts[n].name));
+        timeout(OPERATOR_PATIENCE, self.await_healthy(env, n)).await.map_err(late)?;
+        sleep(MEMBER_PAUSE).await;
         Ok(())
     }
 
@@ -273,27 +272,32 @@ impl Etcd {
         }
     }
 
-    /// Adds a member through the API, then starts it. Returns the index of its host.
-    ///
-    /// # Errors
-    /// etcd has rejected the change more than `retries` times, no host is left, or a member has lost
-    /// its disk.
-    pub async fn add(&self, env: &Env, retries: usize) -> Result<usize, String> {
-        self.check_disks()?;
+    /// Returns the next unused host. It skips zones in which all machines that were ever used are without
+    /// power.
+    fn unused_host(&self) -> Result<usize, String> {
         let next = self.state().next;
-        // Skip hosts in a zone where all machines that were ever used are without power.
         let is_zone_powered = |n: &usize| {
             let zone = &self.hosts[*n].zone;
             let mut used = self.hosts[..next].iter().filter(|host| host.zone == *zone).peekable();
             used.peek().is_none() || used.any(|host| self.world.has_power(&host.name))
         };
-        let n = (next..self.hosts.len()).find(is_zone_powered).ok_or("there is no machine left")?;
+        let found = (next..self.hosts.len()).find(is_zone_powered);
+        found.ok_or_else(|| "no zone with power has an unused machine".to_owned())
+    }
+
+    /// Adds a member through the API, then starts it. Returns the index of its host.
+    ///
+    /// # Errors
+    /// etcd has rejected the change until `limit`, no host is left, or a member has lost its disk.
+    pub async fn add(&self, env: &Env, limit: RetryLimit) -> Result<usize, String> {
+        self.check_disks()?;
+        let n = self.unused_host()?;
         let host = &self.hosts[n];
         let url = server::config::url(host.port(port::ETCD_PEER));
         let client = self.client(env);
         self.state().next = n + 1;
         self.state().uncertain.insert(n);
-        let answer = retry(RetryLimit::Count(retries), || client.member_add(vec![url.clone()]))
+        let answer = retry(limit, || client.member_add(vec![url.clone()]))
             .await
             .map_err(|error| format!("member {} was not added: {error}", n + 1))?;
         self.record_members(&with_urls(answer.members));
@@ -317,8 +321,8 @@ impl Etcd {
     /// Removes the member on a host and stops it.
     ///
     /// # Errors
-    /// etcd has rejected the change more than `retries` times, or another member has lost its disk.
-    pub async fn remove(&self, env: &Env, n: usize, retries: usize) -> Result<(), String> {
+    /// etcd has rejected the change until `limit`, or another member has lost its disk.
+    pub async fn remove(&self, env: &Env, n: usize, limit: RetryLimit) -> Result<(), String> {
         let url = server::config::url(self.hosts[n].port(port::ETCD_PEER));
         let client = self.client(env);
         let id = listed(&client).await?.into_iter().find(|(_, at)| *at == url);
@@ -328,7 +332,7 @@ impl Etcd {
             self.check_disks()?;
         }
         self.state().uncertain.insert(n);
-        retry(RetryLimit::Count(retries), || client.member_remove(id))
+        retry(limit, || client.member_remove(id))
             .await
             .map_err(|error| format!("member {} was not removed: {error}", n + 1))?;
         self.stop_removed(n).await;
@@ -357,7 +361,7 @@ impl Etcd {
         self.reconcile_uncertain(env).await?;
         let without_data = self.state().without_data.clone();
         for n in without_data {
-            self.remove(env, n, 0).await?;
+            self.remove(env, n, RetryLimit::Count(0)).await?;
         }
         Ok(())
     }

@@ -8,6 +8,11 @@ use tokio::time::{Instant, sleep};
 /// The pause between two attempts.
 pub const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
+/// How long an operator repeats a failing request, or waits for a machine, before the step fails.
+pub const OPERATOR_PATIENCE: Duration = Duration::from_secs(600);
+/// The limit of all actions of operators, except for single `etcdctl` commands.
+pub const RETRY_LIMIT: RetryLimit = RetryLimit::Time(OPERATOR_PATIENCE);
+
 /// When to stop repeating a failing call.
 #[derive(Clone, Copy, Debug)]
 pub enum RetryLimit {
@@ -33,14 +38,17 @@ where
             Ok(value) => return Ok(value),
             Err(error) => error.to_string(),
         };
-        let is_over = match limit {
-            RetryLimit::Count(max) => repetitions >= max,
-            RetryLimit::Time(max) => began.elapsed() > max,
-        };
-        if is_over {
-            return Err(error);
+        match limit {
+            RetryLimit::Count(max) if repetitions >= max => return Err(error),
+            RetryLimit::Time(max) if began.elapsed() > max => return Err(given_up(max, error)),
+            _ => {}
         }
         sleep(RETRY_PAUSE).await;
         repetitions += 1;
     }
+}
+
+/// Describes an error that has lasted for `time`.
+pub fn given_up(time: Duration, error: impl Display) -> String {
+    format!("{error} (given up after {} min)", time.as_secs() / 60)
 }

@@ -72,7 +72,7 @@ impl StepRunner {
         due: ScheduledStep,
         operator: impl FnOnce(Env, &str) -> D + Send + 'static,
     ) {
-        let (at, actor) = (self.now(), due.step.actor.clone());
+        let (at, actor, action) = (self.now(), due.step.actor.clone(), due.step.action.name());
         if due.step.symptom.is_none() && due.decision == StepTrigger::Never {
             self.log.add(due.outcome(at, 0.0, Vec::new()));
             return;
@@ -106,7 +106,7 @@ impl StepRunner {
         process_id.get_or_init(|| worker.id);
         let mut error = None;
         if let Exit::Returned(Err(why)) = worker.exited().await {
-            tracing::info!(kind = "step.failed", "the step of {actor} failed: {why}");
+            tracing::info!(kind = "step.failed", "{action} by {actor} failed: {why}");
             error = Some(why);
         }
         if let Some(number) = number.lock().take() {

@@ -104,7 +104,10 @@ fn describe_replaced(mut nodes: Vec<String>) -> String {
         ..=NODES_MAX => join_names(&nodes),
         count => format!("{count} nodes"),
     };
-    format!("all {pods} deleted pods are replaced on {on}")
+    match pods {
+        1 => format!("the deleted pod is replaced on {on}"),
+        _ => format!("all {pods} deleted pods are replaced on {on}"),
+    }
 }
 
 /// Converts an event. `steps` are the known steps, from which it takes the operator and the evidence.

@@ -11,6 +11,7 @@ use harness_env::{Env, Lock};
 use harness_sim::{Exit, Process, World};
 use tokio::sync::watch;
 
+use super::retry::{RETRY_LIMIT, retry};
 use super::topology::Host;
 
 /// The pause before a restart.
@@ -146,10 +147,22 @@ impl Unit {
         }
     }
 
-    /// Stops the program and starts it again.
-    pub async fn restart(&self) {
+    /// Restarts the program as an operator does over SSH, as `upgrade` if that is given.
+    ///
+    /// # Errors
+    /// The machine stays without power for [`RETRY_LIMIT`].
+    pub async fn restart(&self, upgrade: Option<Program>) -> Result<(), String> {
+        retry(RETRY_LIMIT, || async {
+            let has_power = self.world.has_power(&self.machine);
+            has_power.then_some(()).ok_or_else(|| format!("{} does not answer", self.machine))
+        })
+        .await?;
+        if let Some(program) = upgrade {
+            self.replace(program);
+        }
         self.stop().await;
         self.start();
+        Ok(())
     }
 
     /// Uses another program from the next start on.

@@ -11,7 +11,7 @@ fn run_steps(end: &str, steps: &[(&str, &str, &str)]) -> Outcome {
         "include = 'bank'
          title = 'A test'
          time-zero = 2024-05-14T14:00:00Z
-         cluster = {{ zones = ['a', 'b', 'c'], namespace = 'bank', etcd-members = 3, apiservers = 1 }}
+         cluster = {{ zones = ['a', 'b', 'c'], namespace = 'default', etcd-members = 3, apiservers = 1 }}
          act = [{{ name = 'day', starts = 2024-05-14T14:00:00Z, ends = 2024-05-14T{end}:00Z }}]
         "
     );
@@ -70,4 +70,58 @@ fn step_after_the_end_of_an_outage_is_no_cause() {
     assert_eq!(times(&outcome, "mesh.restarted").len(), 1);
     let causes: Vec<&str> = outcome.causal_chain.iter().map(|cause| cause.kind.as_str()).collect();
     assert_eq!(causes, ["step.restart-mesh"]);
+}
+
+#[test]
+fn every_action_on_a_cluster_without_power_fails_after_ten_minutes() {
+    let actions = [
+        ("deploy", "service = 'ledger', version = 'v2'"),
+        ("rollback", "service = 'ledger'"),
+        ("scale", "service = 'ledger', replicas = 3"),
+        ("restart-mesh", "within = '1m'"),
+        ("restart-apiservers", ""),
+        ("delete-empty-services", ""),
+        ("etcd-upgrade", "version = '3.4'"),
+        ("etcd-grow", "members = 5"),
+        ("etcd-rolling-restart", ""),
+    ];
+    let mut steps = vec![("14:00", "power-off", "on = 'all'")];
+    steps.extend(actions.map(|(action, keys)| ("14:00:10", action, keys)));
+    let outcome = run_steps("14:12", &steps);
+    assert_eq!(outcome.steps.len(), steps.len());
+    for step in &outcome.steps[1..] {
+        let lasted = step.ended.unwrap_or(f64::MAX) - step.due;
+        assert!(step.error.is_some() && (600.0..700.0).contains(&lasted), "{step:?}");
+    }
+}
+
+#[test]
+fn operator_sees_no_symptom_until_the_load_balancer_loses_the_apiservers() {
+    let outcome = run_steps(
+        "14:01",
+        &[
+            ("14:00", "report", "symptom = 'mesh-stale'"),
+            ("14:00", "report", "symptom = 'apiservers-silent'"),
+            ("14:00:10", "partition", "from = 'load-balancer', to = 'all masters'"),
+            ("14:00:20", "report", "symptom = 'apiservers-silent'"),
+        ],
+    );
+    let taken: Vec<bool> = outcome.steps.iter().map(|step| step.taken).collect();
+    assert_eq!(taken, [false, false, true, true], "{:?}", outcome.steps);
+}
+
+#[test]
+fn faults_from_which_the_cluster_has_recovered_are_no_causes() {
+    let outcome = run_steps(
+        "14:04",
+        &[
+            ("14:00", "kill", "on = 'master-1'"),
+            ("14:00:10", "power-off", "on = 'all members'"),
+            ("14:00:40", "power-on", "on = 'all members'"),
+            ("14:02", "power-off", "on = 'all nodes'"),
+        ],
+    );
+    assert!(!times(&outcome, "leader.lost").is_empty(), "the first faults had an effect");
+    let causes: Vec<_> = outcome.causal_chain.iter().map(|cause| cause.kind.as_str()).collect();
+    assert_eq!(causes, ["step.power-off", "node.lost"]);
 }

@@ -13,7 +13,7 @@ use crate::runs::summary::Difference;
 use crate::runs::{Extent, RunQuery, RunSummary, Runs, conditioned_seeds};
 use harness_scenario::Kind;
 use harness_scenario::Scenario;
-use harness_scenario::outcome::Severity;
+use harness_scenario::outcome::{Severity, StepOutcome};
 
 /// The effect of changing one factor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -109,7 +109,9 @@ pub fn but_for(
             severity: row.severity,
             reaches: row.reaches(target),
             lost_seconds: row.lost_seconds(),
-            first: row.divergence_from(&base.digest).cloned(),
+            first: row
+                .divergence_from(&base.digest)
+                .map(|first| name_omitted_step(first, &base.steps, &row.steps)),
             gone,
             new,
             rare_event_differs: rare_event_differs(&scenario, base, row),
@@ -118,6 +120,27 @@ pub fn but_for(
         }
     });
     Ok(effects.collect())
+}
+
+/// The time from a step that does not run to the next packet or event, at most, in seconds.
+const NEXT_EVENT_MAX: f64 = 1.0;
+
+/// Describes the first difference by a step that runs only in the base run, if there is one at that time.
+/// Without a symptom, such a step has no event, so the difference is an unrelated packet or event.
+fn name_omitted_step(
+    first: &Difference,
+    base: &[StepOutcome],
+    other: &[StepOutcome],
+) -> Difference {
+    let runs_in_base = |step: &StepOutcome| {
+        base.iter().any(|same| same.taken && same.act == step.act && same.index == step.index)
+    };
+    let omitted = other.iter().find(|step| {
+        let is_close = (0.0..NEXT_EVENT_MAX).contains(&(first.at - step.decided_at()));
+        is_close && !step.taken && step.symptom.is_none() && runs_in_base(step)
+    });
+    let text = omitted.map(|step| format!("{}: {} does not run", step.actor, step.action));
+    Difference { text: text.unwrap_or_else(|| first.text.clone()), ..*first }
 }
 
 /// Returns whether the rare event occurs in only one of two runs.
@@ -134,4 +157,32 @@ fn changed(base: &RunSummary, other: &RunSummary) -> (Vec<String>, Vec<String>) 
     };
     let (old, new) = (kinds(base), kinds(other));
     (old.difference(&new).cloned().collect(), new.difference(&old).cloned().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_difference_names_the_step_that_runs_only_in_the_base_run() {
+        let steps = |taken: [bool; 2]| -> Vec<StepOutcome> {
+            let step = |(index, action): (usize, &str)| StepOutcome {
+                index,
+                due: 5.0,
+                actor: "cloud".to_owned(),
+                action: action.to_owned(),
+                taken: taken[index],
+                ..StepOutcome::default()
+            };
+            ["pause", "kill"].into_iter().enumerate().map(step).collect()
+        };
+        let first = |at: f64, base, other| {
+            let first = Difference { index: 0, at, text: "next".to_owned() };
+            name_omitted_step(&first, &steps(base), &steps(other)).text
+        };
+        assert_eq!(first(5.0, [true, true], [false, true]), "cloud: pause does not run");
+        assert_eq!(first(5.001, [false, true], [false, false]), "cloud: kill does not run");
+        assert_eq!(first(5.0, [false, false], [false, true]), "next");
+        assert_eq!([4.9, 9.0].map(|at| first(at, [true, true], [false, true])), ["next"; 2]);
+    }
 }

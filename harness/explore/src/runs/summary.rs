@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::sweep::RunKey;
 use harness_scenario::outcome::buckets::WIDTH;
-use harness_scenario::outcome::event_kind::PACKET;
 use harness_scenario::outcome::{
     ActSpan, Outage, PoolState, Reached, Severity, StepOutcome, TimelineEntry, Violation,
 };
@@ -175,22 +174,10 @@ pub fn impact(outcome: &Outcome, since: f64) -> Vec<Impact> {
     journeys.collect()
 }
 
-/// The time from a step that does not run to the next packet, at most, in seconds.
-const NEXT_PACKET_MAX: f64 = 1.0;
-
 fn divergence(outcome: &Outcome, digest: &str, events: usize) -> Divergence {
-    // Such a step has no event in this run, so the next packet is the first difference.
-    let is_skipped = |step: &&StepOutcome, at: f64| {
-        !step.taken && (0.0..NEXT_PACKET_MAX).contains(&(at - step.decided_at()))
-    };
     let first = match &outcome.diverged {
         Some(event) => {
-            let mut steps = outcome.steps.iter().filter(|_| event.kind == PACKET);
-            let text = match steps.find(|step| is_skipped(step, event.at)) {
-                Some(step) => format!("{}: {} does not run", step.actor, step.action),
-                None => event.describe(),
-            };
-            Some(Difference { index: event.index, at: event.at, text })
+            Some(Difference { index: event.index, at: event.at, text: event.describe() })
         }
         // The run equals the first part of the other one.
         None if outcome.digest_trace.len() < events && outcome.stopped_at.is_none() => {
@@ -213,24 +200,4 @@ fn replay(scenario: &Scenario, outcome: &Outcome) -> String {
     }
     let sets = outcome.settings.to_arguments(scenario);
     format!("anatomy run {} --seed {}{sets}", quoted(&scenario.found_by), outcome.seed)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use harness_scenario::outcome::{Event, fixtures};
-
-    #[test]
-    fn first_difference_is_the_step_that_does_not_run_and_not_the_next_packet() {
-        let mut outcome = fixtures::outcome(&fixtures::request());
-        let (actor, action) = ("cloud".to_owned(), "kill".to_owned());
-        outcome.steps = vec![StepOutcome { due: 5.0, actor, action, ..StepOutcome::default() }];
-        let mut first = |at: f64, kind: &str| {
-            outcome.diverged = Some(Event { at, kind: kind.to_owned(), ..Event::default() });
-            divergence(&outcome, "", 0).first.expect("a difference").text
-        };
-        assert_eq!(first(5.001, PACKET), "cloud: kill does not run");
-        assert!(!first(5.001, "node.lost").contains("kill"));
-        assert!(!first(4.9, PACKET).contains("kill") && !first(9.0, PACKET).contains("kill"));
-    }
 }

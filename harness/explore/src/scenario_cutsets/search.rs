@@ -143,15 +143,16 @@ pub struct CutSetSearchReport {
 impl CutSetSearchReport {
     /// Describes the cells: how many have which verdict, and what the verdicts mean.
     pub fn describe_cells(&self) -> String {
-        let CutSetSearchResult { evaluations, verdicts, open, .. } = &self.result;
+        let CutSetSearchResult { verdicts, open, .. } = &self.result;
+        let evaluated = verdicts.fail + verdicts.safe + verdicts.undetermined;
         let open = match open {
             Some(0) => "all others inferred".to_owned(),
-            Some(open) => format!("{open} others open"),
-            None => "an unknown number of others open".to_owned(),
+            Some(open) => format!("{open} remain open"),
+            None => "an unknown number remains open".to_owned(),
         };
         let bounds = self.test.map_or(String::new(), |test| format!(" ({})", test.bounds()));
         format!(
-            "Cells: {evaluations} evaluated, {} fail, {} safe, {} undetermined{bounds}; {open}.",
+            "Cells: {evaluated} evaluated, {} fail, {} safe, {} undetermined{bounds}; {open}.",
             verdicts.fail, verdicts.safe, verdicts.undetermined
         )
     }

@@ -37,8 +37,9 @@ pub fn request(
         let message = format!("--until {until}: `{}` has no such act; {help}", scenario.name);
         return Err(CliError::Usage(message));
     }
+    let origin = if options.set.is_empty() { scenario.found_by.as_str() } else { "--set" };
     world::check_capacity(scenario, &settings)
-        .map_err(|why| CliError::Usage(format!("--set: {why}")))?;
+        .map_err(|why| CliError::Usage(format!("{origin}: {why}")))?;
     let seed = seed.unwrap_or(scenario.seed);
     let mut request = Request::new(Arc::clone(scenario), settings, seed);
     request.until.clone_from(&options.until);

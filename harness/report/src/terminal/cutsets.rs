@@ -22,6 +22,10 @@ pub fn cut_sets(scenario: &Scenario, found: &CutSetAnalysis) -> String {
     } else {
         let mut text =
             format!("The search found no combination of factors that leads to {target}.");
+        if found.searches.iter().any(|search| search.result.verdicts.undetermined > 0) {
+            text += " Some combinations are undetermined: they may reach it with a part of the seeds. \
+                     `anatomy sweep` shows the share.";
+        }
         if found.target > Severity::Degraded {
             text += " `--target` selects a lower severity, for example that of `anatomy run`.";
         }
@@ -97,7 +101,8 @@ fn levels(page: &mut String, found: &CutSetAnalysis) {
 fn verdict(replication: Replication, side: &str, threshold: Option<f64>) -> String {
     match (replication, threshold) {
         (Replication::Confirmed, Some(share)) => format!("confirmed {side} {:.0} %", share * 100.0),
-        _ => replication.name().to_owned(),
+        (_, Some(share)) => format!("{} (threshold {:.0} %)", replication.name(), share * 100.0),
+        (_, None) => replication.name().to_owned(),
     }
 }
 

@@ -60,7 +60,7 @@ fn line(page: &mut String, calendar: &Calendar, entry: &TimelineEntry, actor_wid
     let text = if entry.text.is_empty() { &entry.kind } else { &entry.text };
     paragraph(page, &first, indent, text);
     let more = entry.because.len().saturating_sub(REASONS_MAX);
-    let more = (more > 0).then(|| format!("{more} more"));
+    let more = (more > 0).then(|| format!("of {more} more like this"));
     for because in entry.because.iter().take(REASONS_MAX).chain(&more) {
         let first = format!("{:indent$}{} ", "", paint(Paint::DIM, "because"));
         paragraph(page, &first, indent + 8, because);

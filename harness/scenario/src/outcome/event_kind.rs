@@ -21,6 +21,8 @@ pub struct EventKind {
     pub symptom: Option<Symptom>,
     /// Whether the first such event of the main act is a link of the causal chain.
     pub is_link: bool,
+    /// Whether it reports damage that remains when its cause has ended.
+    pub is_lasting: bool,
 }
 
 /// When the timeline shows an event with the same kind, actor and subject again.
@@ -65,7 +67,16 @@ pub enum Tone {
 
 impl EventKind {
     const fn new(name: &'static str, repetition: Repetition, lane: Lane, tone: Tone) -> Self {
-        EventKind { name, repetition, lane, tone, causes: &[], symptom: None, is_link: false }
+        EventKind {
+            name,
+            repetition,
+            lane,
+            tone,
+            causes: &[],
+            symptom: None,
+            is_link: false,
+            is_lasting: false,
+        }
     }
 
     const fn causes(self, causes: &'static [&'static str]) -> Self {
@@ -78,6 +89,10 @@ impl EventKind {
 
     const fn link(self) -> Self {
         EventKind { is_link: true, ..self }
+    }
+
+    const fn lasting(self) -> Self {
+        EventKind { is_lasting: true, ..self }
     }
 
     /// Returns the row of a kind; `None` for kinds that the timeline leaves out.
@@ -111,7 +126,7 @@ event_kinds! {
     APISERVER_STARTED        "apiserver.started"           Always     ControlPlane Neutral;
     APISERVER_TIMEOUT        "apiserver.timeout"           HalfHourly ControlPlane Bad;
     APISERVER_TOO_MANY       "apiserver.too-many-requests" HalfHourly ControlPlane Neutral;
-    ENDPOINTS_GIVEN_UP       "endpoints.given-up"          HalfHourly ControlPlane Bad;
+    ENDPOINTS_GIVEN_UP       "endpoints.given-up"          HalfHourly ControlPlane Bad .lasting();
     ENDPOINTS_UPDATE_FAILED  "endpoints.update-failed"     HalfHourly ControlPlane Bad
         .shows(Symptom::MeshStale).link();
     ETCD_GROWN               "etcd.grown"                  Always     Operators    Neutral;
@@ -128,19 +143,19 @@ event_kinds! {
     MESH_FIRST_RESTARTED     "mesh.restart.first"          Always     Operators    Neutral;
     MESH_RESTARTED           "mesh.restarted"              Always     Operators    Neutral;
     NAMER_FAILED             "mesh.namer.failed"           Once       Mesh         Bad
-        .shows(Symptom::DiscoveryFailing).link();
+        .shows(Symptom::DiscoveryFailing).link().lasting();
     NAMER_FROZEN             "mesh.namer.frozen"           Always     Mesh         Bad
-        .shows(Symptom::MeshStale);
-    NODE_EVICTED             "node.evicted"                Always     Nodes        Bad;
+        .shows(Symptom::MeshStale).lasting();
+    NODE_EVICTED             "node.evicted"                Always     Nodes        Bad .lasting();
     NODE_LOST                "node.lost"                   Always     Nodes        Bad
         .causes(&[NODE_EVICTED]).shows(Symptom::NodesLost);
     NODE_READY               "node.ready"                  Always     Nodes        Good;
     POD_MOUNT_FAILED         "pod.mount-failed"            HalfHourly Nodes        Bad
         .shows(Symptom::PodsNotStarting).link();
     POD_STARTED              "pod.started"                 Always     Nodes        Good;
-    PROCESS_CRASHED          "process.crashed"             Always     Other        Bad;
+    PROCESS_CRASHED          "process.crashed"             Always     Other        Bad .lasting();
     QUOTA_LOST               "etcd-client.quota.lost"      Always     ControlPlane Bad
-        .causes(&[ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED]);
+        .causes(&[ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED]).lasting();
     QUOTA_RECOVERED          "etcd-client.quota.recovered" Always     ControlPlane Good;
     RECONCILED               "reconciled"                  Always     StandIn      Good;
     SERVICE_DELETED          "service.deleted"             Always     Operators    Neutral;
@@ -162,9 +177,6 @@ event_kinds! {
     STEP_REMOVE_MEMBERS      "step.remove-silent-members"  Always     Operators    Action .link();
     STEP_REPLACE_MEMBERS     "step.replace-silent-members" Always     Operators    Action .link();
 }
-
-/// The kind of a packet in [`Outcome::diverged`](super::Outcome::diverged).
-pub const PACKET: &str = "packet";
 
 /// The row of all other steps. Those in the causal chain inject faults.
 const STEP: EventKind = EventKind::new("step.", Repetition::Always, Lane::Operators, Tone::Action)

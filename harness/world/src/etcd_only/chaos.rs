@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::operator_context::OperatorContext;
 use crate::faults::{partition, slow_link};
+use crate::retry::RetryLimit;
 
 /// The mean time between two faults.
 const MEAN_INTERVAL: Duration = Duration::from_millis(2500);
@@ -28,7 +29,7 @@ const SLOW_WRITE: Duration = Duration::from_millis(400);
 /// How long a member runs without its data until an operator replaces it.
 const UNTIL_REPLACEMENT: Duration = Duration::from_secs(8);
 /// How often a rejected replacement is repeated.
-const REPLACEMENT_RETRIES: usize = 3;
+const REPLACEMENT_RETRIES: RetryLimit = RetryLimit::Count(3);
 /// The timeout of a change of the members.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -189,9 +190,9 @@ async fn inject(env: &Env, context: &OperatorContext, planned: PlannedFault) {
             return faults.power_on(&targets);
         }
         ChaosFault::LostDisk => return replace_member(env, context, member, duration).await,
-        ChaosFault::Add => return log_rejection(etcd.add(env, 0)).await,
+        ChaosFault::Add => return log_rejection(etcd.add(env, RetryLimit::Count(0))).await,
         ChaosFault::AddTwo => {
-            let add = || log_rejection(etcd.add(env, 0));
+            let add = || log_rejection(etcd.add(env, RetryLimit::Count(0)));
             tokio::join!(add(), add());
             return;
         }
@@ -199,7 +200,9 @@ async fn inject(env: &Env, context: &OperatorContext, planned: PlannedFault) {
         // committed, and then needs both to commit it (etcd's raft, README, "Implementation
         // notes").
         ChaosFault::Remove if members.len() <= 2 => return,
-        ChaosFault::Remove => return log_rejection(etcd.remove(env, member, 0)).await,
+        ChaosFault::Remove => {
+            return log_rejection(etcd.remove(env, member, RetryLimit::Count(0))).await;
+        }
         ChaosFault::Compact(kept) => return log_rejection(compact(env, context, kept)).await,
         ChaosFault::Isolate => {
             let all: Vec<String> = members.iter().map(|n| hosts[*n].name.clone()).collect();

@@ -13,6 +13,7 @@ use super::chaos;
 use super::final_checks;
 use super::operator_context::OperatorContext;
 use crate::faults::join_names;
+use crate::retry::RetryLimit;
 use crate::step_runner;
 use crate::topology::port;
 use harness_scenario::outcome::Evidence;
@@ -99,7 +100,7 @@ impl OperatorContext {
                 for machine in &unresponsive {
                     let index =
                         self.faults.host_index(machine).ok_or("the machine has no member")?;
-                    self.etcd.remove(env, index, 0).await?;
+                    self.etcd.remove(env, index, RetryLimit::Count(0)).await?;
                 }
                 // Remove all unresponsive members first: etcd rejects new members until then.
                 for machine in unresponsive.iter().filter(|_| *replace) {
@@ -192,4 +193,4 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a new member may take to serve.
 const MEMBER_START_MAX: Duration = Duration::from_secs(60);
 /// How often a rejected change of the members is repeated.
-const CHANGE_RETRIES: usize = 12;
+const CHANGE_RETRIES: RetryLimit = RetryLimit::Count(12);

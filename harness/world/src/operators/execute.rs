@@ -7,11 +7,9 @@ use tokio::time::{Instant, sleep};
 
 use super::BankOperator;
 use crate::manifests::{self, Application, image};
-use crate::retry::{RetryLimit, retry};
+use crate::retry::{RETRY_LIMIT, retry};
 use harness_scenario::{Action, RolloutMode, Step};
 
-/// How long a failing request is repeated.
-pub(super) const RETRY_LIMIT: RetryLimit = RetryLimit::Time(Duration::from_secs(600));
 /// How long pods may take to start.
 pub(super) const DEPLOY_MAX: Duration = Duration::from_secs(1200);
 /// The pause between two checks whether pods run.
@@ -46,8 +44,7 @@ impl BankOperator {
                     because,
                     "restarts the apiservers"
                 );
-                self.context.machines.control_plane.restart_apiservers().await;
-                Ok(())
+                self.context.machines.control_plane.restart_apiservers().await
             }
             Action::Report => {
                 let what = step.symptom.expect("a report has a symptom").name();

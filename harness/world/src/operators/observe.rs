@@ -69,7 +69,7 @@ impl BankOperator {
         lost.map(|name| Evidence::new(format!("{name} is not ready"), &[name])).collect()
     }
 
-    /// Masters whose apiserver does not answer.
+    /// Masters whose apiserver does not answer, or else the load balancer if it does not.
     async fn silent_apiservers(&self) -> Vec<Evidence> {
         let mut evidence = Vec::new();
         for master in &self.context.topology.masters {
@@ -77,6 +77,11 @@ impl BankOperator {
                 let text = format!("the apiserver of {} does not answer", master.name);
                 evidence.push(Evidence::new(text, &[&master.name]));
             }
+        }
+        let topology = &self.context.topology;
+        if evidence.is_empty() && self.page(topology.api(), "/version").await.is_none() {
+            let text = "no apiserver answers through the load balancer".to_owned();
+            evidence.push(Evidence::new(text, &[&topology.api_balancer.name]));
         }
         evidence
     }
@@ -89,7 +94,8 @@ impl BankOperator {
         let mut evidence = Vec::new();
         for (node, routes) in self.routes().await {
             let mut dead: Vec<(String, String)> = Vec::new();
-            for (service, known) in services(&routes) {
+            // The endpoints of the Service `kubernetes` are the apiservers.
+            for (service, known) in services(&routes).filter(|(name, _)| name != "kubernetes") {
                 let addresses = known["endpoints"].as_array().cloned().unwrap_or_default();
                 let gone =
                     addresses.iter().filter_map(Value::as_str).find(|ip| !alive.contains(ip));

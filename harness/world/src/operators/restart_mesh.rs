@@ -6,9 +6,9 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::BankOperator;
-use super::execute::{DEPLOY_MAX, POLL, RETRY_LIMIT};
+use super::execute::{DEPLOY_MAX, POLL};
 use crate::manifests::MESH;
-use crate::retry::retry;
+use crate::retry::{RETRY_LIMIT, retry};
 use harness_scenario::{RolloutMode, Symptom};
 
 /// How long a canary may take to start, and how long it is watched. Both are assumptions: several
