@@ -6,7 +6,7 @@ use super::table::Table;
 use super::text::{Paint, command, heading, paint, paragraph};
 use super::{assumption_legend, mark_assumption, skipped};
 use harness_analysis::cutsets::Replication;
-use harness_analysis::stats::wilson;
+use harness_analysis::stats::{Sprt, Verdict, wilson};
 use harness_explore::scenario_cutsets::condition::{self, Condition};
 use harness_explore::scenario_cutsets::{CutSetAnalysis, CutSetSearchReport};
 use harness_scenario::Scenario;
@@ -97,12 +97,17 @@ fn levels(page: &mut String, found: &CutSetAnalysis) {
     let _ = writeln!(page, "{dim:#}");
 }
 
-/// Describes a verdict with the share of failures that its interval excludes.
-fn verdict(replication: Replication, side: &str, threshold: Option<f64>) -> String {
-    match (replication, threshold) {
-        (Replication::Confirmed, Some(share)) => format!("confirmed {side} {:.0} %", share * 100.0),
-        (_, Some(share)) => format!("{} (threshold {:.0} %)", replication.name(), share * 100.0),
-        (_, None) => replication.name().to_owned(),
+/// Describes whether new seeds give the `wanted` verdict, with the shares of failures that decide it.
+fn verdict(replication: Replication, wanted: Verdict, test: Option<Sprt>) -> String {
+    let name = replication.name();
+    let Some(test) = test else { return name.to_owned() };
+    let (safe, failing) = (test.p0 * 100.0, test.p1 * 100.0);
+    match (replication, wanted) {
+        (Replication::Undecided, _) => format!("{name} between {safe:.0} and {failing:.0} %"),
+        (Replication::Refuted, Verdict::Fail) => format!("{name}, below {failing:.0} %"),
+        (Replication::Refuted, _) => format!("{name}, above {safe:.0} %"),
+        (Replication::Confirmed, Verdict::Fail) => format!("{name} above {safe:.0} %"),
+        (Replication::Confirmed, _) => format!("{name} below {failing:.0} %"),
     }
 }
 
@@ -117,7 +122,7 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
         let head = format!("{letter}{} of order {}{}", n + 1, cut.order, since.unwrap_or_default());
         let _ = writeln!(page, "  {}", paint(Paint::HEAD, &head));
         paragraph(page, "    ", 4, &condition::all(&cut.conditions));
-        let held = verdict(cut.replication, "above", search.test.map(|test| test.p0));
+        let held = verdict(cut.replication, Verdict::Fail, search.test);
         paragraph(
             page,
             "    ",
@@ -149,7 +154,7 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
     for fix in &search.fixes {
         let fresh = fix.fresh.zip(fix.replication);
         let fresh = fresh.map_or(String::new(), |(fresh, held)| {
-            format!("{fresh}: {}", verdict(held, "below", search.test.map(|test| test.p1)))
+            format!("{fresh}: {}", verdict(held, Verdict::Safe, search.test))
         });
         fixes.row([fix.cost.to_string(), fresh, condition::describe_changes(&fix.changes)]);
     }
