@@ -89,7 +89,7 @@ pub fn causal_chain(
     links.into_iter().map(|event| entry(event, steps, &scenario.calendar)).collect()
 }
 
-/// Returns when the last fault of a step ended, or `f64::MAX` if one did not end.
+/// Returns when the last fault of a step ended, or `f64::MAX` if an end is not recorded, as for a pause.
 fn end_of_faults(step: &Event, outcome: &Outcome) -> f64 {
     let is_own = |own: &StepOutcome| own.process_id.is_some() && own.process_id == step.process_id;
     let Some(index) = outcome.steps.iter().position(is_own) else { return f64::MAX };

@@ -147,7 +147,7 @@ impl Unit {
         }
     }
 
-    /// Restarts the program as an operator does over SSH, as `upgrade` if that is given.
+    /// Waits until the machine has power, then restarts the program. `upgrade` replaces the program.
     ///
     /// # Errors
     /// The machine stays without power for [`RETRY_LIMIT`].

@@ -55,7 +55,7 @@ fn with_times(file: &str, [apiservers, report, deletion, end]: [&str; 4]) -> Sce
         assert_eq!(text.matches(from).count(), 1, "{from}");
         text.replace(from, to)
     });
-    let text = text + &BANK.replace("rate = 2.0", "rate = 1.0").replace("rate = 1.0", "rate = 0.5");
+    let text = text + &BANK.replace("rate = 2.0", "rate = 0.5").replace("rate = 1.0", "rate = 0.5");
     let scenario = Scenario::parse(name, &file, &text);
     let found_by = save(&file, &text).display().to_string();
     Scenario { found_by, ..scenario.expect("the shorter file is valid") }

@@ -125,8 +125,8 @@ pub fn but_for(
 /// The time from a step that does not run to the next packet or event, at most, in seconds.
 const NEXT_EVENT_MAX: f64 = 1.0;
 
-/// Describes the first difference by a step that runs only in the base run, if there is one at that time.
-/// Without a symptom, such a step has no event, so the difference is an unrelated packet or event.
+/// Replaces the text of the first difference if the other run omits a step at that time. An omitted step
+/// without a symptom logs nothing, so the text would describe an unrelated packet or event.
 fn name_omitted_step(
     first: &Difference,
     base: &[StepOutcome],

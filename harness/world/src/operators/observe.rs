@@ -69,7 +69,7 @@ impl BankOperator {
         lost.map(|name| Evidence::new(format!("{name} is not ready"), &[name])).collect()
     }
 
-    /// Masters whose apiserver does not answer, or else the load balancer if it does not.
+    /// Masters whose apiserver does not answer. If all answer, it checks the load balancer.
     async fn silent_apiservers(&self) -> Vec<Evidence> {
         let mut evidence = Vec::new();
         for master in &self.context.topology.masters {
