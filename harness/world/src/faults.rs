@@ -19,7 +19,9 @@ use super::etcd::Etcd;
 use super::leaders::Leaders;
 use super::topology::{API_BALANCER, Host};
 use super::unit::{SupervisedMachine, Unit};
-use harness_scenario::{Action, FaultAction, FaultDuration, ResolvedTarget, Settings, Target};
+use harness_scenario::{
+    Action, FaultAction, FaultDuration, ResolvedTarget, Settings, Target, describe_duration,
+};
 
 /// Injects faults. Clones share their state.
 #[derive(Clone)]
@@ -347,12 +349,12 @@ pub fn slow_link(from: &[String], to: &[String], by: Duration) -> Vec<Fault> {
     pairs(from, to).map(|(from, to)| Fault::Degrade { from, to, link }).collect()
 }
 
-/// Formats a duration: `500ms`, `90s`, and from two minutes on `17 min`.
+/// Formats a duration: `500 ms`, `1.5 s`, and from two minutes on `17 min`.
 fn format_duration(duration: Duration) -> String {
     match duration.as_secs() {
-        ..120 => format!("{duration:?}"),
-        seconds if seconds.is_multiple_of(60) => format!("{} min", seconds / 60),
-        seconds => format!("{} min {} s", seconds / 60, seconds % 60),
+        0 => format!("{} ms", duration.as_millis()),
+        1..120 => format!("{} s", duration.as_secs_f64()),
+        _ => describe_duration(duration.as_secs_f64()),
     }
 }
 

@@ -195,7 +195,8 @@ async fn evict(
         kind = "node.evicted",
         node,
         pods = count,
-        "{count} pods of the lost {node} are deleted"
+        "deletes {count} pod{} of the lost {node}",
+        if count == 1 { "" } else { "s" }
     );
     Ok(())
 }

@@ -142,7 +142,8 @@ async fn sync(
             kind = "node.evicted",
             node = name,
             pods,
-            "{pods} pods of the tainted {name} are deleted"
+            "deletes {pods} pod{} of the tainted {name}",
+            if pods == 1 { "" } else { "s" }
         );
     }
     Ok(Some(PERIOD))

@@ -147,6 +147,7 @@ impl CutSetSearchReport {
         let evaluated = verdicts.fail + verdicts.safe + verdicts.undetermined;
         let open = match open {
             Some(0) => "all others inferred".to_owned(),
+            Some(1) => "1 remains open".to_owned(),
             Some(open) => format!("{open} remain open"),
             None => "an unknown number remains open".to_owned(),
         };
