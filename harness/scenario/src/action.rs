@@ -116,6 +116,16 @@ impl Action {
         self.parts().0
     }
 
+    /// Returns the service that it changes, if there is one.
+    pub fn service(&self) -> Option<&str> {
+        match self {
+            Action::Deploy { service, .. }
+            | Action::Rollback { service }
+            | Action::Scale { service, .. } => Some(service),
+            _ => None,
+        }
+    }
+
     /// Returns the keys of a step that has this action.
     pub fn to_table(&self) -> Table {
         let (name, arguments) = self.parts();

@@ -26,6 +26,11 @@ pub(super) fn event_name(name: &'static str) -> &'static str {
     EVENT_NAMES.iter().find(|(new, _)| *new == name).map_or(name, |(_, old)| old)
 }
 
+/// Returns the name in files of an action in events and results.
+pub(super) fn keyword(name: &str) -> &str {
+    EVENT_NAMES.iter().find(|(_, old)| *old == name).map_or(name, |(new, _)| new)
+}
+
 /// The name of an action in files, and its arguments. `None` is an optional argument without a
 /// value.
 pub(super) type Parts = (&'static str, Vec<(&'static str, Option<Value>)>);

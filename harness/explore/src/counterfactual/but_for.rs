@@ -139,7 +139,7 @@ fn name_omitted_step(
         let is_close = (0.0..NEXT_EVENT_MAX).contains(&(first.at - step.decided_at()));
         is_close && !step.taken && step.symptom.is_none() && runs_in_base(step)
     });
-    let text = omitted.map(|step| format!("{}: {} does not run", step.actor, step.action));
+    let text = omitted.map(|step| format!("{}: {} does not run", step.actor, step.keyword()));
     Difference { text: text.unwrap_or_else(|| first.text.clone()), ..*first }
 }
 

@@ -230,9 +230,8 @@ fn mitigation(report: &Report, outage: Outage) -> String {
 fn last_step<'r>(report: &Report<'r>, at: f64) -> Option<(&'r StepOutcome, String)> {
     let Report { scenario, outcome, .. } = report;
     let changes = |step: &StepOutcome| {
-        let planned = scenario.act(&step.act).and_then(|act| act.steps.get(step.index));
         !matches!(
-            planned.map(|planned| &planned.action),
+            step.action_in(scenario),
             Some(
                 Action::Report
                     | Action::Etcdctl(
@@ -254,5 +253,5 @@ fn last_step<'r>(report: &Report<'r>, at: f64) -> Option<(&'r StepOutcome, Strin
         key(one).partial_cmp(&key(other)).unwrap_or(std::cmp::Ordering::Equal)
     })?;
     let text = causal_links::announcement(outcome, n).map(|n| outcome.timeline[n].text.as_str());
-    Some((step, format!("“{}” ({})", text.unwrap_or(&step.action), step.actor)))
+    Some((step, format!("“{}” ({})", text.unwrap_or(step.keyword()), step.actor)))
 }

@@ -141,7 +141,7 @@ pub struct StepOutcome {
     pub waited: f64,
     /// The operator.
     pub actor: String,
-    /// The name of the action in scenario files.
+    /// The name of the action in events.
     pub action: String,
     /// The factor that controls the step.
     pub factor: Option<String>,
@@ -171,6 +171,16 @@ pub struct StepOutcome {
 }
 
 impl StepOutcome {
+    /// Returns the name of the action in scenario files.
+    pub fn keyword(&self) -> &str {
+        crate::arguments::keyword(&self.action)
+    }
+
+    /// Returns the action as `scenario` defines it.
+    pub fn action_in<'s>(&self, scenario: &'s Scenario) -> Option<&'s Action> {
+        Some(&scenario.act(&self.act)?.steps.get(self.index)?.action)
+    }
+
     /// Returns the time of the decision, in seconds from the scenario's zero.
     pub fn decided_at(&self) -> f64 {
         self.due + self.waited

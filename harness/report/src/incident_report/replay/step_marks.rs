@@ -115,21 +115,9 @@ pub fn place_labels(marks: &mut [StepMark], is_labelled: impl Fn(&StepMark) -> b
 
 /// Returns the action of a step with its name in scenario files.
 fn occurrence(scenario: &Scenario, step: &StepOutcome) -> Occurrence {
-    let planned = scenario.act(&step.act).and_then(|act| act.steps.get(step.index));
-    let action = planned.map(|planned| &planned.action);
-    let services = match action {
-        Some(
-            Action::Deploy { service, .. }
-            | Action::Rollback { service }
-            | Action::Scale { service, .. },
-        ) => vec![service.clone()],
-        _ => Vec::new(),
-    };
-    let name = match action {
-        Some(action) => action.keyword(),
-        None => &step.action,
-    };
-    let mut name = name.replace('-', " ");
+    let action = step.action_in(scenario);
+    let services = action.and_then(Action::service).map(str::to_owned).into_iter().collect();
+    let mut name = step.keyword().replace('-', " ");
     if let (Some(Action::Report), Some(symptom)) = (action, &step.symptom) {
         name += &format!(" {}", symptom.replace('-', " "));
     }
@@ -139,8 +127,7 @@ fn occurrence(scenario: &Scenario, step: &StepOutcome) -> Occurrence {
 /// Returns the faults that the action `chaos` injected.
 fn random_faults(scenario: &Scenario, outcome: &Outcome) -> Vec<Occurrence> {
     let is_chaos = |step: &&StepOutcome| {
-        let planned = scenario.act(&step.act).and_then(|act| act.steps.get(step.index));
-        matches!(planned.map(|one| &one.action), Some(Action::Fault(FaultAction::Chaos(_))))
+        matches!(step.action_in(scenario), Some(Action::Fault(FaultAction::Chaos(_))))
     };
     let chaos = outcome.steps.iter().filter(|step| step.taken).find(is_chaos);
     let Some(start) = chaos.map(StepOutcome::decided_at) else { return Vec::new() };
