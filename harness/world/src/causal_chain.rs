@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use harness_scenario::outcome::buckets::WIDTH as BUCKET;
 use harness_scenario::outcome::event_kind::{self as kinds, EventKind};
 use harness_scenario::outcome::{ComponentState, FaultRecord, StepOutcome, TimelineEntry};
-use harness_scenario::{FaultAction, Outcome, Scenario};
+use harness_scenario::{Action, FaultAction, Outcome, Scenario};
 use harness_sim::{Event, FaultReport};
 
 use super::injected_faults::is_inert;
@@ -39,8 +39,10 @@ pub fn causal_chain(
     let time = |event: &Event| offset(event.wall);
     let is_before = |event: &Event| time(event) < start;
     let first = |kind: &str| events.iter().find(|event| event.kind == kind);
-    let in_the_outage =
-        |kind: &EventKind| events.iter().find(|event| event.kind == kind.name && !is_before(event));
+    let in_the_outage = |kind: &EventKind| {
+        let mut all = events.iter().filter(|event| event.kind == kind.name && !is_before(event));
+        all.find(|event| !is_unrelated(event, kind, events, outcome, scenario))
+    };
     let mut links = quotas_lost(events, is_before);
     if !links.is_empty() {
         links.extend(stream_limit(events));
@@ -89,10 +91,34 @@ pub fn causal_chain(
     links.into_iter().map(|event| entry(event, steps, &scenario.calendar)).collect()
 }
 
-/// Returns when the last fault of a step ended, or `f64::MAX` if an end is not recorded, as for a pause.
+/// Returns the index of the step that reported an event.
+fn step_index(event: &Event, outcome: &Outcome) -> Option<usize> {
+    let is_own = |own: &StepOutcome| own.process_id.is_some() && own.process_id == event.process_id;
+    outcome.steps.iter().position(is_own)
+}
+
+/// Whether a step changed a service that no journey calls, and no failure that it can cause followed.
+fn is_unrelated(
+    event: &Event,
+    kind: &EventKind,
+    events: &[Event],
+    outcome: &Outcome,
+    scenario: &Scenario,
+) -> bool {
+    let action = step_index(event, outcome).and_then(|n| outcome.steps[n].action_in(scenario));
+    let Some(service) = action.and_then(Action::service) else { return false };
+    let mut called = scenario.workload.journeys.iter().flat_map(|journey| &journey.path);
+    let mut later = events.iter().filter(|later| later.id > event.id);
+    called.all(|name| name != service)
+        && later.all(|later| !kind.causes.contains(&later.kind.as_str()))
+}
+
+/// Returns when the last fault of a step ended, or `f64::MAX` if it did not.
 fn end_of_faults(step: &Event, outcome: &Outcome) -> f64 {
-    let is_own = |own: &StepOutcome| own.process_id.is_some() && own.process_id == step.process_id;
-    let Some(index) = outcome.steps.iter().position(is_own) else { return f64::MAX };
+    let Some(index) = step_index(step, outcome) else { return f64::MAX };
+    if step.kind == "step.pause" {
+        return outcome.steps[index].ended.unwrap_or(f64::MAX);
+    }
     let power_back = |machine: &String, lost: f64| {
         let mut changes = outcome.state_changes.iter().filter(|change| change.at >= lost);
         let back = changes.find(|change| {

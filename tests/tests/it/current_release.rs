@@ -111,11 +111,13 @@ fn operator_sees_no_symptom_until_the_load_balancer_loses_the_apiservers() {
 }
 
 #[test]
-fn faults_from_which_the_cluster_has_recovered_are_no_causes() {
+fn causal_chain_omits_recovered_faults_and_services_without_journeys() {
     let outcome = run_steps(
         "14:04",
         &[
             ("14:00", "kill", "on = 'master-1'"),
+            ("14:00", "pause", "on = 'node-1', duration = '5s'"),
+            ("14:00", "deploy", "service = 'reports', version = 'v1', replicas = 1"),
             ("14:00:10", "power-off", "on = 'all members'"),
             ("14:00:40", "power-on", "on = 'all members'"),
             ("14:02", "power-off", "on = 'all nodes'"),
