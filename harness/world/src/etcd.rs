@@ -230,11 +230,19 @@ impl Etcd {
         Ok(())
     }
 
-    /// Waits until a rolling operation can continue after a member.
-    async fn await_member(&self, env: &Env, n: usize) -> Result<(), String> {
+    /// Waits until a member serves.
+    ///
+    /// # Errors
+    /// It does not serve within [`OPERATOR_PATIENCE`].
+    pub async fn await_serving(&self, env: &Env, n: usize) -> Result<(), String> {
         let late =
             |_| given_up(OPERATOR_PATIENCE, format!("{} does not serve", self.hosts[n].name));
-        timeout(OPERATOR_PATIENCE, self.await_healthy(env, n)).await.map_err(late)?;
+        timeout(OPERATOR_PATIENCE, self.await_healthy(env, n)).await.map_err(late)
+    }
+
+    /// Waits until a rolling operation can continue after a member.
+    async fn await_member(&self, env: &Env, n: usize) -> Result<(), String> {
+        self.await_serving(env, n).await?;
         sleep(MEMBER_PAUSE).await;
         Ok(())
     }
@@ -325,7 +333,7 @@ impl Etcd {
     pub async fn remove(&self, env: &Env, n: usize, limit: RetryLimit) -> Result<(), String> {
         let url = server::config::url(self.hosts[n].port(port::ETCD_PEER));
         let client = self.client(env);
-        let id = listed(&client).await?.into_iter().find(|(_, at)| *at == url);
+        let id = retry(limit, || listed(&client)).await?.into_iter().find(|(_, at)| *at == url);
         let (id, _) = id.ok_or("it is not a member of the cluster")?;
         // No member loses its disk between this check and the entry in `uncertain`.
         if !self.state().without_data.contains(&n) {

@@ -162,6 +162,29 @@ fn replacing_a_lost_member_keeps_quorum_after_a_second_loss() {
 }
 
 #[test]
+fn replacement_without_a_quorum_gives_up_after_ten_minutes() {
+    let text = "
+        title = 'A test'
+        world = 'etcd'
+        time-zero = 2018-03-01T12:00:00Z
+        cluster = { zones = ['a', 'b', 'c'], etcd-members = 3 }
+        workload.patience = '10s'
+        workload.journey = [{ name = 'writes', entry = 'write', rate = 0.1, objective = 0.99 }]
+        act = [{ name = 'day', starts = 2018-03-01T12:00:00Z, ends = 2018-03-01T12:12:00Z }]
+        step = [
+            { act = 'day', at = '+10s', actor = 'a', action = 'power-off', on = 'member 1, member 2' },
+            { act = 'day', at = '+20s', actor = 'b', action = 'etcd-replace', on = 'member 2' },
+        ]";
+    let scenario = scenario::Scenario::parse("test", "test.toml", text);
+    let scenario = Arc::new(scenario.unwrap_or_else(|error| panic!("{error}")));
+    let outcome = runner::execute(Request::new(scenario.clone(), scenario.defaults(), 0));
+    let step = &outcome.expect("the cluster can be built").steps[1];
+    let error = step.error.as_deref().unwrap_or_default();
+    assert!(error.ends_with("(given up after 10 min)"), "{step:?}");
+    assert!((620.0..640.0).contains(&step.ended.unwrap_or_default()), "{step:?}");
+}
+
+#[test]
 fn rolling_upgrade_under_load_loses_no_acknowledged_write() {
     insta::assert_snapshot!(render(&run("rolling-upgrade-under-load", &[], None)));
 }

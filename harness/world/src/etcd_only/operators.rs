@@ -13,7 +13,7 @@ use super::chaos;
 use super::final_checks;
 use super::operator_context::OperatorContext;
 use crate::faults::join_names;
-use crate::retry::RetryLimit;
+use crate::retry::{RETRY_LIMIT, RetryLimit};
 use crate::step_runner;
 use crate::topology::port;
 use harness_scenario::outcome::Evidence;
@@ -84,7 +84,7 @@ impl OperatorContext {
                 for machine in &machines {
                     let index =
                         self.faults.host_index(machine).ok_or("the machine has no member")?;
-                    self.etcd.remove(env, index, CHANGE_RETRIES).await?;
+                    self.etcd.remove(env, index, RETRY_LIMIT).await?;
                     self.add_replacement(env, machine).await?;
                 }
             }
@@ -131,10 +131,9 @@ impl OperatorContext {
 
     /// Adds a member on an unused machine in place of the member on `machine`.
     async fn add_replacement(&self, env: &Env, machine: &str) -> Result<(), String> {
-        let new = self.etcd.add(env, CHANGE_RETRIES).await?;
-        let serves = timeout(MEMBER_START_MAX, self.etcd.await_healthy(env, new)).await;
+        let new = self.etcd.add(env, RETRY_LIMIT).await?;
+        self.etcd.await_serving(env, new).await?;
         let new = &self.etcd.hosts()[new].name;
-        serves.map_err(|_| format!("{new} does not serve after {MEMBER_START_MAX:?}"))?;
         tracing::info!(kind = "step.replaced", "{new} replaces {machine}");
         Ok(())
     }
@@ -190,7 +189,3 @@ impl OperatorContext {
 
 /// The timeout of a status request.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a new member may take to serve.
-const MEMBER_START_MAX: Duration = Duration::from_secs(60);
-/// How often a rejected change of the members is repeated.
-const CHANGE_RETRIES: RetryLimit = RetryLimit::Count(12);
