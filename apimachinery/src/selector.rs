@@ -4,15 +4,55 @@ use serde_json::Value;
 
 use crate::{Resource, Status};
 
-/// One condition on a label.
+/// One condition on a label, with the key of the label.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Label {
+pub enum Label {
+    /// The label has one of the values.
     In(String, Vec<String>),
+    /// The label is absent or has none of the values.
     NotIn(String, Vec<String>),
+    /// The label has any value.
     Exists(String),
+    /// The label is absent.
     Absent(String),
+    /// The label is a greater number.
     Greater(String, i64),
+    /// The label is a smaller number.
     Less(String, i64),
+}
+
+impl Label {
+    /// Parses the parameter `labelSelector` of a URL.
+    ///
+    /// # Errors
+    /// The message of Kubernetes.
+    pub fn parse_all(text: &str) -> Result<Vec<Label>, String> {
+        labels::parse(text)
+    }
+
+    /// Converts an item of `matchExpressions`.
+    pub fn new(key: String, operator: &str, values: Vec<String>) -> Label {
+        match operator {
+            "In" => Label::In(key, values),
+            "NotIn" => Label::NotIn(key, values),
+            "Exists" => Label::Exists(key),
+            _ => Label::Absent(key),
+        }
+    }
+
+    /// Whether the condition holds. `value` returns the value of a label by its key.
+    pub fn matches<'v>(&self, value: impl Fn(&str) -> Option<&'v str>) -> bool {
+        let number = |key| value(key).and_then(|value| value.parse::<i64>().ok());
+        let is_in = |key, values: &[String]| values.iter().any(|one| value(key) == Some(one));
+        match self {
+            Label::In(key, values) => is_in(key, values),
+            Label::NotIn(key, values) => !is_in(key, values),
+            Label::Exists(key) => value(key).is_some(),
+            Label::Absent(key) => value(key).is_none(),
+            Label::Greater(key, than) => number(key).is_some_and(|number| number > *than),
+            Label::Less(key, than) => number(key).is_some_and(|number| number < *than),
+        }
+    }
 }
 
 /// One condition on a field.
@@ -58,12 +98,7 @@ impl Selector {
         for wanted in selector["matchExpressions"].as_array().into_iter().flatten() {
             let key = text(&wanted["key"]);
             let values = wanted["values"].as_array().into_iter().flatten().map(text).collect();
-            labels.push(match wanted["operator"].as_str() {
-                Some("In") => Label::In(key, values),
-                Some("NotIn") => Label::NotIn(key, values),
-                Some("Exists") => Label::Exists(key),
-                _ => Label::Absent(key),
-            });
+            labels.push(Label::new(key, &text(&wanted["operator"]), values));
         }
         Selector { labels, fields: Vec::new() }
     }
@@ -81,20 +116,7 @@ impl Selector {
 
     /// Whether the conditions on labels hold for `labels`, a JSON object or null.
     pub fn matches_labels(&self, labels: &Value) -> bool {
-        let value = |key: &String| labels.get(key).and_then(Value::as_str);
-        let number = |key: &String| value(key).and_then(|value| value.parse::<i64>().ok());
-        self.labels.iter().all(|label| match label {
-            Label::In(key, values) => {
-                value(key).is_some_and(|value| values.iter().any(|known| known == value))
-            }
-            Label::NotIn(key, values) => {
-                !value(key).is_some_and(|value| values.iter().any(|known| known == value))
-            }
-            Label::Exists(key) => value(key).is_some(),
-            Label::Absent(key) => value(key).is_none(),
-            Label::Greater(key, than) => number(key).is_some_and(|number| number > *than),
-            Label::Less(key, than) => number(key).is_some_and(|number| number < *than),
-        })
+        self.labels.iter().all(|label| label.matches(|key| labels.get(key)?.as_str()))
     }
 }
 

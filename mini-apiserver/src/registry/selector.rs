@@ -1,17 +1,10 @@
 //! Label and field selectors of lists and watches.
 
+use apimachinery::selector::Label;
+
 use crate::objects::meta::LabelSelector;
 use crate::objects::{Kind, Object};
 use crate::status::Status;
-
-/// One condition on a label.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Label {
-    In(String, Vec<String>),
-    NotIn(String, Vec<String>),
-    Exists(String),
-    Absent(String),
-}
 
 /// One condition on a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,8 +35,9 @@ impl Selector {
     /// # Errors
     /// 400 with the invalid part.
     pub fn parse(kind: Kind, labels: &str, fields: &str) -> Result<Selector, Status> {
-        let labels = parts(labels).map(parse_label).collect::<Result<_, _>>()?;
-        let fields = parts(fields).map(|part| parse_field(kind, part)).collect::<Result<_, _>>()?;
+        let labels = Label::parse_all(labels).map_err(Status::bad_request)?;
+        let parts = fields.split(',').filter(|part| !part.trim().is_empty());
+        let fields = parts.map(|part| parse_field(kind, part)).collect::<Result<_, _>>()?;
         Ok(Selector { labels, fields })
     }
 
@@ -55,12 +49,7 @@ impl Selector {
         }
         for wanted in selector.match_expressions.iter().flatten() {
             let (key, values) = (wanted.key.clone(), wanted.values.clone().unwrap_or_default());
-            labels.push(match wanted.operator.as_str() {
-                "In" => Label::In(key, values),
-                "NotIn" => Label::NotIn(key, values),
-                "Exists" => Label::Exists(key),
-                _ => Label::Absent(key),
-            });
+            labels.push(Label::new(key, &wanted.operator, values));
         }
         Selector { labels, fields: Vec::new() }
     }
@@ -83,18 +72,9 @@ impl Selector {
 
     /// Whether all conditions hold.
     pub fn matches(&self, object: &Object) -> bool {
-        self.matches_labels(object) && self.fields.iter().all(|field| field.matches(object))
-    }
-
-    fn matches_labels(&self, object: &Object) -> bool {
-        let labels = object.meta().labels.as_ref();
-        let value = |key: &String| labels.and_then(|labels| labels.get(key));
-        self.labels.iter().all(|label| match label {
-            Label::In(key, values) => value(key).is_some_and(|value| values.contains(value)),
-            Label::NotIn(key, values) => !value(key).is_some_and(|value| values.contains(value)),
-            Label::Exists(key) => value(key).is_some(),
-            Label::Absent(key) => value(key).is_none(),
-        })
+        let value = |key: &str| Some(object.meta().labels.as_ref()?.get(key)?.as_str());
+        self.labels.iter().all(|label| label.matches(value))
+            && self.fields.iter().all(|field| field.matches(object))
     }
 }
 
@@ -110,49 +90,6 @@ impl Field {
         };
         (value == self.value) == self.equal
     }
-}
-
-/// Splits at commas outside parentheses.
-fn parts(text: &str) -> impl Iterator<Item = &str> {
-    let mut depth = 0usize;
-    text.split(move |c| {
-        match c {
-            '(' => depth += 1,
-            ')' => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        c == ',' && depth == 0
-    })
-    .map(str::trim)
-    .filter(|part| !part.is_empty())
-}
-
-fn parse_label(part: &str) -> Result<Label, Status> {
-    let wrong = || {
-        let expected = "key=value, key!=value, key in (…), key notin (…), key or !key";
-        Status::bad_request(format!("unable to parse label selector {part:?}: expected {expected}"))
-    };
-    let (key, label): (&str, Label) = if let Some((key, value)) = part.split_once("!=") {
-        (key, Label::NotIn(key.trim().into(), vec![value.trim().into()]))
-    } else if let Some((key, value)) = part.split_once("==").or_else(|| part.split_once('=')) {
-        (key, Label::In(key.trim().into(), vec![value.trim().into()]))
-    } else if let Some((left, values)) = part.split_once('(') {
-        let values = values.strip_suffix(')').ok_or_else(wrong)?;
-        let values = values.split(',').map(|value| value.trim().to_string()).collect();
-        let (key, operator) = left.trim().rsplit_once(char::is_whitespace).ok_or_else(wrong)?;
-        match operator {
-            "in" => (key, Label::In(key.trim().into(), values)),
-            "notin" => (key, Label::NotIn(key.trim().into(), values)),
-            _ => return Err(wrong()),
-        }
-    } else if let Some(key) = part.strip_prefix('!') {
-        (key, Label::Absent(key.trim().into()))
-    } else {
-        (part, Label::Exists(part.into()))
-    };
-    let known = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
-    let key = key.trim();
-    if key.is_empty() || !key.chars().all(known) { Err(wrong()) } else { Ok(label) }
 }
 
 fn parse_field(kind: Kind, part: &str) -> Result<Field, Status> {
