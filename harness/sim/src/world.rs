@@ -112,13 +112,6 @@ impl World {
         with_run(|state| state.machines[state.machine(machine)].boot)
     }
 
-    /// Returns the machines of a zone, in the order of declaration.
-    pub fn machines_in(&self, zone: &str) -> Vec<String> {
-        with_run(|state| {
-            state.machines.iter().filter(|m| m.zone == zone).map(|m| m.name.clone()).collect()
-        })
-    }
-
     /// Starts a program at the address of a machine.
     ///
     /// # Panics

@@ -43,11 +43,6 @@ impl Keys {
         &self.start
     }
 
-    /// Whether this is one key and not a range.
-    pub fn is_single(&self) -> bool {
-        self.end == End::Single
-    }
-
     /// Whether `key` is in the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         match &self.end {

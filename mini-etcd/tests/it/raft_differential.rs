@@ -18,7 +18,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use crate::raft_rs_adapter::CrateMember;
-use crate::raft_support::action::action;
+use crate::raft_support::action::{action, config};
 use crate::raft_support::cluster::{Cluster, Node};
 use crate::raft_support::member::{Member, blank};
 
@@ -143,20 +143,6 @@ impl Node for Pair {
     }
     fn removed(&self) -> bool {
         self.ours.removed
-    }
-}
-
-prop_compose! {
-    fn config()(
-        check_quorum in any::<bool>(),
-        pre_vote in any::<bool>(),
-        max_size_per_msg in prop_oneof![Just(0u64), Just(100), Just(1 << 20)],
-        max_inflight_msgs in prop_oneof![1..4usize, Just(512)],
-    ) -> Config {
-        Config {
-            election_tick: 5, check_quorum, pre_vote, max_size_per_msg, max_inflight_msgs,
-            ..Config::new(1)
-        }
     }
 }
 

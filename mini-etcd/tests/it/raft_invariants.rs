@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::RngSeed;
 
-use crate::raft_support::action::{Action, action};
+use crate::raft_support::action::{Action, action, config};
 use crate::raft_support::cluster::Cluster;
 use crate::raft_support::member::Member;
 
@@ -106,20 +106,6 @@ fn check(size: u64, config: Config, seed: u64, prompt: bool, schedule: &[Action]
     }
     drop(cluster);
     Rc::try_unwrap(seen).ok().expect("the cluster is gone").into_inner()
-}
-
-prop_compose! {
-    fn config()(
-        check_quorum in any::<bool>(),
-        pre_vote in any::<bool>(),
-        max_size_per_msg in prop_oneof![Just(0u64), Just(100), Just(1 << 20)],
-        max_inflight_msgs in prop_oneof![1..4usize, Just(512)],
-    ) -> Config {
-        Config {
-            election_tick: 5, check_quorum, pre_vote, max_size_per_msg, max_inflight_msgs,
-            ..Config::new(1)
-        }
-    }
 }
 
 proptest! {

@@ -1,6 +1,7 @@
 //! The steps of a random schedule. Numbers select from the members and links that exist when a step
 //! is executed, so every schedule is valid and shrinks well.
 
+use mini_etcd::raft::Config;
 use proptest::prelude::*;
 
 #[derive(Debug, Clone, Copy)]
@@ -114,4 +115,19 @@ pub fn action() -> impl Strategy<Value = Action> {
         8 => n().prop_map(|member| Take { member }),
         8 => n().prop_map(|member| Finish { member }),
     ]
+}
+
+prop_compose! {
+    /// The settings of the members.
+    pub fn config()(
+        check_quorum in any::<bool>(),
+        pre_vote in any::<bool>(),
+        max_size_per_msg in prop_oneof![Just(0u64), Just(100), Just(1 << 20)],
+        max_inflight_msgs in prop_oneof![1..4usize, Just(512)],
+    ) -> Config {
+        Config {
+            election_tick: 5, check_quorum, pre_vote, max_size_per_msg, max_inflight_msgs,
+            ..Config::new(1)
+        }
+    }
 }
