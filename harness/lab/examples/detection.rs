@@ -60,7 +60,7 @@ fn measure(scenario: &Arc<Scenario>, defect: Defect, starts: u64, seeds: u64) ->
             return;
         }
     };
-    pool::run_parallel(pool::default_jobs(), 0..starts, search, |()| {});
+    harness_env::run_parallel(pool::default_jobs(), 0..starts, search, |()| {});
     let (mut needed, checkers) = found.into_inner();
     needed.sort_unstable();
     // Ranges that did not find the defect sort last.

@@ -46,5 +46,5 @@ pub use process_state::Exit;
 pub use record::{
     ComponentState, Digest, Event, EventSink, ProgressSink, StateChange, Step, StepDescription,
 };
-pub use run::{Report, run, run_many};
+pub use run::{Report, run};
 pub use world::World;

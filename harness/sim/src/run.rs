@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{LazyLock, Once};
 use std::time::Duration;
 
@@ -88,36 +87,6 @@ where
         Ok(report) => report,
         Err(panic) => resume_unwind(panic),
     }
-}
-
-/// Calls `one` for the numbers `0..count` on `jobs` threads, and `done` with each result, in any
-/// order. `one` usually calls [`run`].
-pub fn run_many<T: Send>(
-    jobs: usize,
-    count: usize,
-    one: impl Fn(usize) -> T + Sync,
-    mut done: impl FnMut(usize, T),
-) {
-    let next = AtomicUsize::new(0);
-    let (sender, receiver) = std::sync::mpsc::channel();
-    std::thread::scope(|scope| {
-        for _ in 0..jobs.clamp(1, count.max(1)) {
-            let sender = sender.clone();
-            let (next, one) = (&next, &one);
-            scope.spawn(move || {
-                loop {
-                    let n = next.fetch_add(1, Ordering::Relaxed);
-                    if n >= count || sender.send((n, one(n))).is_err() {
-                        break;
-                    }
-                }
-            });
-        }
-        drop(sender);
-        for (n, result) in receiver {
-            done(n, result);
-        }
-    });
 }
 
 /// Receives no events. While there is only one subscriber, `tracing` asks that of the current thread

@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use harness_env::Lock;
-use harness_explore::sweep::pool;
 use harness_scenario as scenario;
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Outcome, Request};
@@ -217,7 +216,7 @@ const SEEDS: u64 = 12;
 #[test]
 fn invariants_hold_for_several_seeds_of_random_faults() {
     let failures = Lock::new(Vec::new());
-    pool::run_parallel(
+    harness_env::run_parallel(
         env_settings::jobs(),
         env_settings::seeds(0..SEEDS),
         |seed| {

@@ -14,7 +14,7 @@ use super::progress::ProgressReporter;
 use super::query::{Extent, RunQuery};
 use super::run_cache::RunCache;
 use super::summary::RunSummary;
-use crate::sweep::{RunKey, pool};
+use crate::sweep::RunKey;
 use harness_env::Lock;
 use harness_scenario::Constraint;
 use harness_scenario::{Outcome, Request, Scenario, Settings};
@@ -138,16 +138,19 @@ impl<'a> Runs<'a> {
             queue.finish(n);
             (n, result)
         };
-        pool::run_parallel(self.jobs, std::iter::from_fn(|| queue.next()), work, |(n, result)| {
-            match result {
+        harness_env::run_parallel(
+            self.jobs,
+            std::iter::from_fn(|| queue.next()),
+            work,
+            |(n, result)| match result {
                 Ok((row, is_new)) => {
                     any_executed |= is_new;
                     self.progress.answered(is_new.then_some(&*row));
                     results[n] = Some(row);
                 }
                 Err(error) => failures.push(format!("seed {}: {error}", queries[n].seed)),
-            }
-        });
+            },
+        );
         self.progress.end();
         self.stats.lock().rounds += u64::from(any_executed);
         failures.sort();

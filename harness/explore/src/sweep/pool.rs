@@ -1,13 +1,10 @@
-//! Executes runs in parallel, each on a new thread.
+//! Executes each run on a new thread.
 //!
 //! A run must not reuse a thread: the standard library caches hash keys per thread and hyper the
 //! date, so a second run would depend on the first one.
 
-use std::panic::resume_unwind;
-use std::sync::mpsc;
-use std::thread::{Builder, scope};
+use std::thread::Builder;
 
-use harness_env::Lock;
 use harness_scenario::{Outcome, Request, Runner};
 
 /// The stack size of a run. Requests pass through deeply nested futures of proxies and servers.
@@ -42,39 +39,6 @@ fn message(panic: &(dyn std::any::Any + Send)) -> &str {
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
 }
 
-/// Calls `work` for every item, on `jobs` threads, and `done` for every result, on the calling
-/// thread and in the order of completion.
-pub fn run_parallel<T: Send, R: Send>(
-    jobs: usize,
-    items: impl IntoIterator<Item = T, IntoIter: Send>,
-    work: impl Fn(T) -> R + Sync,
-    mut done: impl FnMut(R),
-) {
-    let items = Lock::new(items.into_iter());
-    let next = || items.lock_unless_poisoned().and_then(|mut items| items.next());
-    scope(|scope| {
-        let (sender, results) = mpsc::channel();
-        let mut workers = Vec::new();
-        for _ in 0..jobs.max(1) {
-            let (sender, next, work) = (sender.clone(), &next, &work);
-            workers.push(scope.spawn(move || {
-                while let Some(item) = next() {
-                    if sender.send(work(item)).is_err() {
-                        return;
-                    }
-                }
-            }));
-        }
-        drop(sender);
-        results.into_iter().for_each(&mut done);
-        for worker in workers {
-            if let Err(panic) = worker.join() {
-                resume_unwind(panic);
-            }
-        }
-    });
-}
-
 /// Returns the default number of parallel runs: one per core.
 pub fn default_jobs() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
@@ -84,16 +48,6 @@ pub fn default_jobs() -> usize {
 mod tests {
     use super::*;
     use harness_scenario::outcome::fixtures;
-
-    #[test]
-    fn every_item_is_processed_once_for_any_number_of_jobs() {
-        for jobs in [0, 1, 3, 50] {
-            let mut squares = Vec::new();
-            run_parallel(jobs, 0..20u64, |n| n * n, |square| squares.push(square));
-            squares.sort_unstable();
-            assert_eq!(squares, (0..20).map(|n| n * n).collect::<Vec<_>>());
-        }
-    }
 
     #[test]
     fn panic_of_a_run_is_an_error_with_its_message() {

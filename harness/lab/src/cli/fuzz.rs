@@ -8,7 +8,6 @@ use super::error::CliError;
 use super::{analysis, output, request};
 use harness_explore::fuzz::{Plan, SavedFinding, Search, check_baseline, fuzz_seed};
 use harness_explore::runs::{Execute, RunCache, RunCounter, Runs};
-use harness_explore::sweep::pool;
 use harness_report::terminal;
 use harness_scenario as scenario;
 use harness_scenario::Scenario;
@@ -51,7 +50,7 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
 
     let bar = output::bar(args.seeds.clone().count(), "fuzzing");
     let (mut searches, mut failed) = (Vec::new(), None);
-    pool::run_parallel(
+    harness_env::run_parallel(
         args.analysis.workers.jobs(),
         args.seeds.clone(),
         |seed| fuzz_seed(&plan, seed, &open),

@@ -8,7 +8,7 @@ use super::error::CliError;
 use super::value_parsers::Shard;
 use super::{output, request};
 use harness_explore::runs::Execute;
-use harness_explore::sweep::{RunKey, SweepLine, open, pool};
+use harness_explore::sweep::{RunKey, SweepLine, open};
 use harness_report::terminal::summary;
 use harness_scenario::Request;
 
@@ -27,7 +27,7 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let mut failures = Vec::new();
     let mut write_error = None;
     let work = |seed: u64| (seed, execute(&Request { seed, ..request.clone() }));
-    pool::run_parallel(args.workers.jobs(), seeds, work, |(seed, result)| {
+    harness_env::run_parallel(args.workers.jobs(), seeds, work, |(seed, result)| {
         bar.inc(1);
         match result {
             Ok(outcome) => {

@@ -50,7 +50,7 @@ pub(super) fn compare(
         .flat_map(|seed| [(*seed, ProcessKind::SameProcess), (*seed, ProcessKind::OwnProcess)])
         .collect();
     let mut outcomes: BTreeMap<(u64, ProcessKind), Result<Outcome, String>> = BTreeMap::new();
-    pool::run_parallel(jobs, items, work, |(seed, process, result)| {
+    harness_env::run_parallel(jobs, items, work, |(seed, process, result)| {
         bar.inc(1);
         outcomes.insert((seed, process), result);
     });

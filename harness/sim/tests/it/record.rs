@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use harness_sim::{Fault, Link, Report, Side, run, run_many};
+use harness_sim::{Fault, Link, Report, Side, run};
 use tokio::time::sleep;
 
 use crate::support::*;
@@ -45,11 +45,11 @@ fn digest_of_a_seed_does_not_depend_on_parallel_runs() {
     let alone = run_two_pairs(7, false, None);
     let mut digests = BTreeSet::new();
     let mut machines = BTreeSet::new();
-    run_many(
+    harness_env::run_parallel(
         4,
-        12,
-        |n| run_two_pairs(if n % 3 == 0 { 7 } else { n as u64 }, false, None),
-        |n, report| {
+        0..12,
+        |n| (n, run_two_pairs(if n % 3 == 0 { 7 } else { n }, false, None)),
+        |(n, report)| {
             if n % 3 == 0 {
                 digests.insert(report.digest);
                 machines.insert(report.machines);

@@ -265,10 +265,10 @@ fn first_failure(
         if outcome.violation.is_some() {
             lowest.fetch_min(number, Ordering::Relaxed);
         }
-        Some(outcome)
+        Some((number, outcome))
     };
-    harness_sim::run_many(jobs, schedules.len(), one, |number, outcome| {
-        let Some(outcome) = outcome else { return };
+    harness_env::run_parallel(jobs, 0..schedules.len(), one, |done| {
+        let Some((number, outcome)) = done else { return };
         summary.simulated += outcome.simulated;
         summary.missed += usize::from(!outcome.missed.is_empty());
         summary.add_requests(&outcome.history);
