@@ -160,6 +160,7 @@ fn parse_field(part: &str, resource: &Resource) -> Result<Field, String> {
 /// The grammar of label selectors (k8s.io/apimachinery/pkg/labels/selector.go).
 mod labels {
     use super::Label;
+    use crate::validate::formats::qualified_name;
 
     #[derive(Clone, Debug, PartialEq)]
     enum Token {
@@ -247,6 +248,11 @@ mod labels {
                 Token::Word(word) => word,
                 other => return Err(format!("found '{}', expected: identifier", other.shown())),
             };
+            let errors = qualified_name(&key).join("; ");
+            if !errors.is_empty() {
+                let cause = format!("<nil>: Invalid value: {key:?}: {errors}");
+                return Err(format!("unable to parse requirement: {cause}"));
+            }
             if absent {
                 return Ok(Label::Absent(key));
             }
@@ -371,6 +377,12 @@ mod tests {
     fn invalid_selector_gives_the_message_of_kubernetes() {
         for (labels, fields, message) in [
             ("a==b==c", "", "found '==', expected: ',' or 'end of string'"),
+            ("a=b,", "", "found '', expected: identifier after ','"),
+            (
+                "/a=b",
+                "",
+                "unable to parse requirement: <nil>: Invalid value: \"/a\": prefix part must be non-empty",
+            ),
             (
                 "",
                 "data.colour=red",
