@@ -160,8 +160,8 @@ fn replacing_a_lost_member_keeps_quorum_after_a_second_loss() {
     assert!(refused_steps(&outcome) > 0, "without a new member a second loss costs the quorum");
 }
 
-#[test]
-fn replacement_without_a_quorum_gives_up_after_ten_minutes() {
+/// Replaces a member while two of three have no power. The act ends at the clock time `end`.
+fn replace_without_a_quorum(end: &str) -> Outcome {
     let text = "
         title = 'A test'
         world = 'etcd'
@@ -169,15 +169,28 @@ fn replacement_without_a_quorum_gives_up_after_ten_minutes() {
         cluster = { zones = ['a', 'b', 'c'], etcd-members = 3 }
         workload.patience = '10s'
         workload.journey = [{ name = 'writes', entry = 'write', rate = 0.1, objective = 0.99 }]
-        act = [{ name = 'day', starts = 2018-03-01T12:00:00Z, ends = 2018-03-01T12:12:00Z }]
+        act = [{ name = 'day', starts = 2018-03-01T12:00:00Z, ends = 2018-03-01TENDZ }]
         step = [
             { act = 'day', at = '+10s', actor = 'a', action = 'power-off', on = 'member 1, member 2' },
             { act = 'day', at = '+20s', actor = 'b', action = 'etcd-replace', on = 'member 2' },
         ]";
-    let scenario = scenario::Scenario::parse("test", "test.toml", text);
+    let scenario = scenario::Scenario::parse("test", "test.toml", &text.replace("END", end));
     let scenario = Arc::new(scenario.unwrap_or_else(|error| panic!("{error}")));
     let outcome = runner::execute(Request::new(scenario.clone(), scenario.defaults(), 0));
-    let step = &outcome.expect("the cluster can be built").steps[1];
+    outcome.expect("the cluster can be built")
+}
+
+#[test]
+fn final_checks_wait_for_a_replacement_that_continues_after_the_last_act() {
+    let outcome = replace_without_a_quorum("12:02:00");
+    assert_eq!(outcome.violations, []);
+    let is_replaced = outcome.timeline.iter().any(|entry| entry.kind == "step.replaced");
+    assert!(is_replaced, "{}", render(&outcome));
+}
+
+#[test]
+fn replacement_without_a_quorum_gives_up_after_ten_minutes() {
+    let step = &replace_without_a_quorum("12:12:00").steps[1];
     let error = step.error.as_deref().unwrap_or_default();
     assert!(error.ends_with("(given up after 10 min)"), "{step:?}");
     assert!((620.0..640.0).contains(&step.ended.unwrap_or_default()), "{step:?}");

@@ -104,6 +104,7 @@ pub async fn run_scenario(
         faults,
         history: history.clone(),
         changing: Arc::default(),
+        acting: Arc::default(),
     };
     let (stop, stop_signal) = watch::channel(false);
     context.start_clients(request, members, &stop_signal);
@@ -127,6 +128,8 @@ pub async fn run_scenario(
         });
     }
     context.faults.heal();
+    // An action that waited for a quorum continues now, and can still change the members.
+    drop(context.acting.write().await);
     sleep(RECOVERY_TIME).await;
     stop.send_replace(true);
     let auditor = {

@@ -24,4 +24,6 @@ pub struct OperatorContext {
     pub history: ClientHistory,
     /// Held by an operator that removes unresponsive members.
     pub changing: Arc<tokio::sync::Mutex<()>>,
+    /// Each running action other than a fault has a read lock, so that the final checks can wait for them.
+    pub acting: Arc<tokio::sync::RwLock<()>>,
 }

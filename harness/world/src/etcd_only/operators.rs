@@ -51,6 +51,8 @@ impl step_runner::Operator for EtcdOperator {
     }
 
     async fn execute(&self, step: &Step, _: RolloutMode, because: &str) -> Result<(), String> {
+        let is_fault = matches!(step.action, Action::Fault(_));
+        let _acting = if is_fault { None } else { Some(self.context.acting.read().await) };
         self.context.act(&self.env, step, because).await
     }
 }
