@@ -39,9 +39,11 @@ pub fn causal_chain(
     let time = |event: &Event| offset(event.wall);
     let is_before = |event: &Event| time(event) < start;
     let first = |kind: &str| events.iter().find(|event| event.kind == kind);
+    let until_the_end =
+        &events[..events.iter().rposition(|event| time(event) < end).map_or(0, |n| n + 1)];
     let in_the_outage = |kind: &EventKind| {
         let mut all = events.iter().filter(|event| event.kind == kind.name && !is_before(event));
-        all.find(|event| !is_unrelated(event, kind, events, outcome, scenario))
+        all.find(|event| !is_unrelated(event, kind, until_the_end, outcome, scenario))
     };
     let mut links = quotas_lost(events, is_before);
     if !links.is_empty() {
@@ -97,7 +99,8 @@ fn step_index(event: &Event, outcome: &Outcome) -> Option<usize> {
     outcome.steps.iter().position(is_own)
 }
 
-/// Whether a step changed a service that no journey calls, and no failure that it can cause followed.
+/// Whether a step changed a service that no journey calls, and `events` has no later failure that it
+/// can cause.
 fn is_unrelated(
     event: &Event,
     kind: &EventKind,

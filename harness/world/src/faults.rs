@@ -353,7 +353,7 @@ pub fn slow_link(from: &[String], to: &[String], by: Duration) -> Vec<Fault> {
 fn format_duration(duration: Duration) -> String {
     match duration.as_secs() {
         0 => format!("{} ms", duration.as_millis()),
-        1..120 => format!("{} s", duration.as_secs_f64()),
+        1..120 => format!("{} s", duration.as_millis() as f64 / 1e3),
         _ => describe_duration(duration.as_secs_f64()),
     }
 }
