@@ -7,6 +7,8 @@
 //!
 //! Monotonic time and logging need no interface: programs use [`tokio::time`], which is virtual in
 //! a simulation, and emit `tracing` events with fields.
+//!
+//! [`run_parallel`] is for the code that starts runs. A program inside a run must not use it.
 
 pub mod disk;
 mod env;
