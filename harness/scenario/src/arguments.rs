@@ -26,7 +26,7 @@ pub(super) fn event_name(name: &'static str) -> &'static str {
     EVENT_NAMES.iter().find(|(new, _)| *new == name).map_or(name, |(_, old)| old)
 }
 
-/// Returns the name in files of an action in events and results.
+/// Converts the name of an action in events to its name in files.
 pub(super) fn keyword(name: &str) -> &str {
     EVENT_NAMES.iter().find(|(_, old)| *old == name).map_or(name, |(new, _)| new)
 }

@@ -191,12 +191,12 @@ async fn evict(
         );
         count += 1;
     }
+    let (noun, verb) = if count == 1 { ("pod", "is") } else { ("pods", "are") };
     tracing::info!(
         kind = "node.evicted",
         node,
         pods = count,
-        "deletes {count} pod{} of the lost {node}",
-        if count == 1 { "" } else { "s" }
+        "{count} {noun} of the lost {node} {verb} deleted"
     );
     Ok(())
 }

@@ -138,12 +138,12 @@ async fn sync(
         );
     }
     if let pods @ 1.. = leaving.len() {
+        let (noun, verb) = if pods == 1 { ("pod", "is") } else { ("pods", "are") };
         tracing::info!(
             kind = "node.evicted",
             node = name,
             pods,
-            "deletes {pods} pod{} of the tainted {name}",
-            if pods == 1 { "" } else { "s" }
+            "{pods} {noun} of the tainted {name} {verb} deleted"
         );
     }
     Ok(Some(PERIOD))

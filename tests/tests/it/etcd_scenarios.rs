@@ -169,12 +169,12 @@ fn replace_without_a_quorum(end: &str) -> Outcome {
         cluster = { zones = ['a', 'b', 'c'], etcd-members = 3 }
         workload.patience = '10s'
         workload.journey = [{ name = 'writes', entry = 'write', rate = 0.1, objective = 0.99 }]
-        act = [{ name = 'day', starts = 2018-03-01T12:00:00Z, ends = 2018-03-01TENDZ }]
+        act = [{ name = 'day', starts = 2018-03-01T12:00:00Z, ends = 2018-03-01T<end>Z }]
         step = [
             { act = 'day', at = '+10s', actor = 'a', action = 'power-off', on = 'member 1, member 2' },
             { act = 'day', at = '+20s', actor = 'b', action = 'etcd-replace', on = 'member 2' },
         ]";
-    let scenario = scenario::Scenario::parse("test", "test.toml", &text.replace("END", end));
+    let scenario = scenario::Scenario::parse("test", "test.toml", &text.replace("<end>", end));
     let scenario = Arc::new(scenario.unwrap_or_else(|error| panic!("{error}")));
     let outcome = runner::execute(Request::new(scenario.clone(), scenario.defaults(), 0));
     outcome.expect("the cluster can be built")
