@@ -14,7 +14,7 @@ use futures_util::future::join_all;
 use harness_env::Env;
 use harness_env::local::LocalNet;
 use harness_env::real::Machine;
-use harness_http::{Order, Pool};
+use harness_http::Pool;
 use http::request::Builder;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -100,7 +100,7 @@ async fn send(pool: &Pool, address: SocketAddr, request: Builder, body: String) 
 /// Counts the events of a watch, and adds one to `open` when it has begun. The server closes a watch
 /// that falls behind; it then begins again with all objects.
 async fn count_events(env: &Env, address: SocketAddr, open: &AtomicUsize, seen: &AtomicUsize) {
-    let pool = Pool::new(env, 0, Duration::ZERO, Order::LastReleased);
+    let pool = Pool::new(env, 0, Duration::ZERO);
     loop {
         let mut connection = pool.connect(address).await.expect("it listens");
         let uri = format!("{MAPS}?watch=true&labelSelector=bench");
@@ -123,7 +123,7 @@ fn measure(version: Version) -> Rates {
     let address = start(version);
     runtime().block_on(async {
         let env = machine("client");
-        let pool = Pool::new(&env, CONNECTIONS, Duration::from_secs(60), Order::LastReleased);
+        let pool = Pool::new(&env, CONNECTIONS, Duration::from_secs(60));
         let data = json!({"text": "x".repeat(200)});
         let create = async |metadata: Value| {
             let request = Request::post(MAPS).header("content-type", "application/json");

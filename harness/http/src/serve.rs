@@ -1,4 +1,4 @@
-//! The accept loop of an HTTP/1.1 server.
+//! The accept loop of an HTTP server.
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -8,14 +8,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use harness_env::host::BoxFuture;
+use harness_env::tasks::Executor;
 use harness_env::{Listener, Stream, Tasks};
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::{Body, Incoming};
-use hyper::server::conn::http1;
+use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::time::timeout;
+
+use crate::peek;
 
 type BoxError = Box<dyn Error + Send + Sync>;
 type Answer = BoxFuture<'static, Result<Response<UnsyncBoxBody<Bytes, BoxError>>, BoxError>>;
@@ -23,21 +27,25 @@ type Service = Arc<dyn Fn(Request<Incoming>) -> Answer + Send + Sync>;
 
 /// Pause after a failed `accept`: without free descriptors it would fail again at once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The concurrent requests on an HTTP/2 connection (`defaultMaxStreams` in Go's `x/net/http2`).
+const STREAMS_MAX: u32 = 250;
 
 /// Limits of each connection of a server.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// The largest head of a request, and the part of a response that waits for its client, in bytes.
     pub buffer: usize,
-    /// The time until the next request must have begun; `None` is unlimited.
+    /// The time until the next request of HTTP/1.1 must have begun; `None` is unlimited.
     pub idle_time: Option<Duration>,
+    /// Whether a client may speak HTTP/2 without negotiation (RFC 9113, section 3.3).
+    pub accepts_http2: bool,
 }
 
 impl Default for Limits {
-    /// Returns the buffer size of hyper, and no time limit. As in Go's server of 2017, an idle
+    /// Returns the buffer size of hyper, no time limit and only HTTP/1.1. As in Go's server of 2017, an idle
     /// connection stays open and needs no timer.
     fn default() -> Self {
-        Limits { buffer: 8192 + 4096 * 100, idle_time: None }
+        Limits { buffer: 8192 + 4096 * 100, idle_time: None, accepts_http2: false }
     }
 }
 
@@ -94,14 +102,54 @@ pub async fn serve_within<S, F, B, E>(
 
 /// Not generic, so that all programs share one compiled server.
 fn serve_connection(tasks: &Tasks, stream: Box<dyn Stream>, limits: Limits, service: Service) {
-    let connection = http1::Builder::new()
+    if !limits.accepts_http2 {
+        return tasks.spawn(serve_http1(stream, limits, service));
+    }
+    let executor = tasks.executor();
+    tasks.spawn(async move {
+        let peeked = match limits.idle_time {
+            Some(limit) => timeout(limit, peek(stream)).await.unwrap_or(Ok(None)),
+            None => peek(stream).await,
+        };
+        match peeked {
+            // Boxed, so that a connection of HTTP/1.1 does not need its memory.
+            Ok(Some((stream, true))) => {
+                serve_http2(executor, stream, limits, service).boxed().await
+            }
+            Ok(Some((stream, false))) => serve_http1(stream, limits, service).await,
+            Ok(None) | Err(_) => {}
+        }
+    });
+}
+
+/// Serves a connection until it ends. After an error, the client sees the end too.
+fn serve_http1(
+    stream: Box<dyn Stream>,
+    limits: Limits,
+    service: Service,
+) -> impl Future<Output = ()> {
+    http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.idle_time)
         .max_buf_size(limits.buffer)
         .auto_date_header(false)
-        .serve_connection(TokioIo::new(stream), service_fn(move |request| service(request)));
-    // After an error, the client sees the connection end too.
-    tasks.spawn(connection.map(drop));
+        .serve_connection(TokioIo::new(stream), service_fn(move |request| service(request)))
+        .map(drop)
+}
+
+/// As [`serve_http1`]. Each request runs in a task of `executor`.
+fn serve_http2(
+    executor: Executor,
+    stream: Box<dyn Stream>,
+    limits: Limits,
+    service: Service,
+) -> impl Future<Output = ()> {
+    http2::Builder::new(executor)
+        .max_concurrent_streams(STREAMS_MAX)
+        .max_send_buf_size(limits.buffer)
+        .auto_date_header(false)
+        .serve_connection(TokioIo::new(stream), service_fn(move |request| service(request)))
+        .map(drop)
 }
 
 #[cfg(test)]
@@ -110,7 +158,7 @@ mod tests {
     use http_body_util::Full;
 
     use super::*;
-    use crate::{Order, Pool};
+    use crate::Pool;
 
     #[tokio::test]
     async fn server_answers_two_requests_on_one_connection() {
@@ -127,7 +175,7 @@ mod tests {
             serve(&connections, listener, echo).await;
         });
 
-        let pool = Pool::new(&env, 1, Duration::from_secs(1), Order::LastReleased);
+        let pool = Pool::new(&env, 1, Duration::from_secs(1));
         let mut connection = pool.connect(address).await.expect("it listens");
         for path in ["/a", "/b"] {
             let request = Request::get(path).body(Full::default()).expect("a request");

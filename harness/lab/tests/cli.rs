@@ -85,7 +85,7 @@ fn invalid_scenario_file_is_rejected_with_its_line_and_the_allowed_values() {
         "titel",
         "did you mean `title`?",
     ]);
-    File::with("toml", "seed = 90", "seed = = 90").assert_rejected(&["line 15:"]);
+    File::with("toml", "seed = 76", "seed = = 76").assert_rejected(&["line 15:"]);
     File::with("level", "\"grpc-1.0.5\"]", "\"grpc-1.0.6\"]").assert_rejected(&[
         "line ",
         "grpc-1.0.6",

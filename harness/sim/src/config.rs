@@ -1,6 +1,5 @@
 //! The configuration of a run.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use harness_env::WallTime;
@@ -15,7 +14,6 @@ pub struct Config {
     pub(crate) machines: Vec<MachineSpec>,
     pub(crate) epoch: WallTime,
     pub(crate) preemption: f64,
-    pub(crate) multiplexed: Vec<SocketAddr>,
     pub(crate) allows_tokio_spawn: bool,
     pub(crate) digest_trace: bool,
     pub(crate) compare_with: Option<Arc<[u16]>>,
@@ -31,7 +29,6 @@ impl Config {
             machines: Vec::new(),
             epoch: WallTime::from_unix(1_483_228_800),
             preemption: 0.0,
-            multiplexed: Vec::new(),
             allows_tokio_spawn: true,
             digest_trace: false,
             compare_with: None,
@@ -58,15 +55,6 @@ impl Config {
     #[must_use]
     pub fn preemption(mut self, probability: f64) -> Self {
         self.preemption = probability;
-        self
-    }
-
-    /// Declares that the connections of a client to `server` stand for a single HTTP/2 connection. A
-    /// client that still has one of those that [`crate::World::drop_connections`] has lost cannot open
-    /// another until TCP would have given up.
-    #[must_use]
-    pub fn multiplexed(mut self, server: SocketAddr) -> Self {
-        self.multiplexed.push(server);
         self
     }
 

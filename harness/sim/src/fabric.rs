@@ -17,7 +17,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use harness_env::rng;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use tokio::time::Instant;
 use turmoil_net::{Packet, TcpSegment, Transport};
 
@@ -119,7 +119,6 @@ impl Fabric {
     ) -> Option<(usize, Delivery)> {
         let Transport::Tcp(segment) = &packet.payload else { return None };
         let key = key_of(&packet, segment);
-        self.sweep(now);
         if segment.flags.rst {
             self.mark_gone(key.dst(), key.src());
         }
@@ -371,13 +370,22 @@ impl Fabric {
         }
     }
 
-    /// Removes finished flows when the number of flows has doubled.
-    fn sweep(&mut self, now: Instant) {
+    /// Removes closed and unused flows when the number of flows has doubled.
+    pub fn sweep(&mut self, now: Instant) {
         if self.flows.len() >= self.sweep_at {
+            let has_ended = |key: &FlowKey| {
+                self.flows.get(key).is_some_and(|flow| {
+                    flow.has_sent_fin && flow.waiting.is_none() && flow.last_arrival < now
+                })
+            };
+            let finished =
+                self.flows.keys().filter(|key| has_ended(key) && has_ended(&key.reversed()));
+            let finished: FxHashSet<FlowKey> = finished.copied().collect();
             // A flow without recent packets needs no ordering. If it sends again, its jitter stream
             // starts from the beginning, which is harmless.
-            self.flows.retain(|_, flow| {
-                flow.waiting.is_some() || flow.last_arrival + Duration::from_secs(600) > now
+            self.flows.retain(|key, flow| {
+                let is_recent = flow.last_arrival + Duration::from_secs(600) > now;
+                flow.waiting.is_some() || (is_recent && !finished.contains(key))
             });
             self.sweep_at = (self.flows.len() * 2).max(1024);
         }

@@ -53,6 +53,14 @@ pub(crate) fn is_dirty() -> bool {
     DIRTY.get()
 }
 
+/// Removes closed sockets, which otherwise keep their ports until packets are next collected.
+pub(crate) fn remove_closed_sockets() {
+    if !is_dirty() {
+        // The kernels have only acknowledgements that the fabric would discard.
+        with_net(|net| net.egress_all(&mut Vec::new()));
+    }
+}
+
 pub(crate) fn set_driver(waker: &Waker) {
     DRIVER.with(|driver| {
         let mut driver = driver.borrow_mut();

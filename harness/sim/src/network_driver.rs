@@ -100,6 +100,7 @@ impl Driver {
                     route(state, now, packet);
                 }
             }
+            state.fabric.sweep(now);
         });
     }
 }

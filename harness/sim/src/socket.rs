@@ -26,11 +26,11 @@ use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
 
 use crate::foreign_task::poll_paused;
 use crate::keepalive;
-use crate::net::wake_driver;
-use crate::orphan::{close, connections_of, release_port};
+use crate::net::{remove_closed_sockets, wake_driver};
+use crate::orphan::{close, release_port};
 use crate::process_state::{ProcessId, Slot, Socket};
-use crate::retransmission::{SYN_GIVE_UP, data_give_up};
-use crate::state::{State, with_state};
+use crate::retransmission::SYN_GIVE_UP;
+use crate::state::with_state;
 
 /// The size of the kernel's receive buffer.
 pub(crate) const READ_CHUNK: usize = 64 * 1024;
@@ -130,6 +130,7 @@ fn host_of(process: ProcessId) -> io::Result<HostId> {
 
 pub(crate) async fn listen(process: ProcessId, addr: SocketAddr) -> io::Result<Box<dyn Listener>> {
     let host = host_of(process)?;
+    remove_closed_sockets();
     let bind = || OnHost(host, Some(Box::pin(TcpListener::bind(addr))));
     let listener = match bind().await {
         Err(e) if e.kind() == io::ErrorKind::AddrInUse => {
@@ -146,11 +147,6 @@ pub(crate) async fn listen(process: ProcessId, addr: SocketAddr) -> io::Result<B
 
 pub(crate) async fn connect(process: ProcessId, addr: SocketAddr) -> io::Result<Box<dyn Stream>> {
     let host = host_of(process)?;
-    if with_state(|state| has_lost_connection(state, process, host, addr)) == Some(true) {
-        // The client would send its request on the lost connection.
-        tokio::time::sleep(data_give_up()).await;
-        return Err(io::ErrorKind::TimedOut.into());
-    }
     let start = Instant::now();
     let connected = OnHost(host, Some(Box::pin(TcpStream::connect(addr)))).await;
     let stream = connected.map_err(|e| {
@@ -165,25 +161,6 @@ pub(crate) async fn connect(process: ProcessId, addr: SocketAddr) -> io::Result<
     let stream = SimStream::new(process, host, stream)?;
     keepalive::start(process, stream.local, stream.peer);
     Ok(Box::new(stream))
-}
-
-/// Whether `process` has a connection to a multiplexed `server` that loses all packets and that TCP
-/// would not have given up yet. If so, counts the effect.
-fn has_lost_connection(
-    state: &mut State,
-    process: ProcessId,
-    host: HostId,
-    server: SocketAddr,
-) -> bool {
-    if !state.multiplexed.contains(&server) {
-        return false;
-    }
-    let since = state.now().saturating_sub(data_give_up());
-    let own = connections_of(state.process(process), host);
-    let to_server = own.into_iter().filter(|(_, peer)| *peer == server);
-    let mut lost = to_server.filter_map(|(local, peer)| state.fabric.dropped_by(local, peer));
-    let fault = lost.find(|fault| state.faults[fault].report.from > since);
-    fault.inspect(|fault| state.count_effects(*fault, 1)).is_some()
 }
 
 struct SimListener {

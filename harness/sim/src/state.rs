@@ -44,8 +44,6 @@ pub(crate) struct State {
     /// The sum of all jumps of the wall clock, in nanoseconds.
     pub jumped: i64,
     pub preemption: f64,
-    /// See [`Config::multiplexed`].
-    pub multiplexed: Vec<SocketAddr>,
     pub machines: Vec<Machine>,
     by_name: BTreeMap<String, usize>,
     pub by_ip: BTreeMap<IpAddr, usize>,
@@ -195,7 +193,6 @@ pub(crate) fn build(config: &Config) -> Net {
             epoch: config.epoch,
             jumped: 0,
             preemption: config.preemption,
-            multiplexed: config.multiplexed.clone(),
             machines,
             by_name,
             by_ip,

@@ -367,8 +367,7 @@ impl World {
     }
 
     /// Loses all further packets of the connections that exist between two machines, as if one of
-    /// them had moved to another address. Neither end receives a reset. New connections work, except
-    /// those of [`Config::multiplexed`](crate::Config::multiplexed).
+    /// them had moved to another address. Neither end receives a reset. New connections work.
     ///
     /// # Panics
     /// If there is no such machine.

@@ -10,7 +10,6 @@ use mini_apiserver::{Version, apiserver};
 use mini_etcd::server;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::balancer::SessionAffinity;
 use super::control_plane::{self, ControlPlane};
 use super::etcd::Etcd;
 use super::external_systems::ExternalSystems;
@@ -134,7 +133,7 @@ fn balance(world: World, topology: &Topology, applications: &[manifests::Applica
     let apiservers: Vec<_> = topology.masters.iter().map(|m| m.port(port::APISERVER)).collect();
     let servers = apiservers.clone();
     let balancer = world.start(&topology.api_balancer.name, "elb", move |env| {
-        balancer::run(env, port::APISERVER, servers, SessionAffinity::ClientIp)
+        balancer::run(env, port::APISERVER, servers)
     });
     // The probes of a client end at the balancer, so it probes the apiservers itself.
     apiservers.iter().for_each(|server| balancer.keepalive(*server, KEEPALIVE));
@@ -142,7 +141,7 @@ fn balance(world: World, topology: &Topology, applications: &[manifests::Applica
         let nodes = topology.workers.iter().map(|worker| worker.host.port(entry)).collect();
         let name = format!("elb-{entry}");
         world.start(&topology.edge_balancer.name, &name, move |env| {
-            balancer::run(env, entry, nodes, SessionAffinity::None)
+            balancer::run(env, entry, nodes)
         });
     }
 }

@@ -95,8 +95,7 @@ pub fn check_capacity(scenario: &Scenario, settings: &Settings) -> Result<(), St
 fn run_bank(request: &Request) -> Result<Outcome, String> {
     let (scenario, settings) = (&request.scenario, &request.settings);
     let topology = Arc::new(Topology::of(scenario, settings));
-    // Real clients of the apiservers have one HTTP/2 connection each.
-    let config = config(request, topology.machines()).multiplexed(topology.api());
+    let config = config(request, topology.machines());
     let external = ExternalSystems::new(scenario, settings, request.goal);
     let report = {
         let (request, external) = (request.clone(), external.clone());

@@ -1,13 +1,16 @@
-//! Serves HTTP/1.1 connections.
+//! Serves connections of HTTP/1.1 and HTTP/2.
 //!
 //! Each request runs in its own task and not in the task of the connection: like a Go handler, it
 //! continues after its client has disconnected. Idle connections stay open, because the Go server
 //! of that time sets no read timeout.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use harness_env::{Listener, Tasks};
+use harness_http::Limits;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -24,7 +27,9 @@ const BODY_MAX: usize = 3 << 20;
 
 /// Serves every connection of `listener`, until dropped.
 pub(super) async fn serve(server: Arc<Server>, tasks: &Tasks, listener: Box<dyn Listener>) {
-    harness_http::serve(tasks, listener, move |request| respond_to(server.clone(), request)).await;
+    let limits = Limits { accepts_http2: true, ..Limits::default() };
+    let service = move |request| respond_to(server.clone(), request).map(Ok::<_, Infallible>);
+    harness_http::serve_within(tasks, listener, limits, service).await;
 }
 
 async fn respond_to(server: Arc<Server>, request: Request<Incoming>) -> Response<Body> {

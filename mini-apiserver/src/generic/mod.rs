@@ -76,7 +76,8 @@ pub async fn serve(env: Env, config: Config, listener: Box<dyn Listener>) -> Res
         %address,
         "apiserver {} serves on {address}", config.version
     );
-    let limits = Limits { buffer: respond::CHUNK, idle_time: config.idle_time };
+    let limits =
+        Limits { buffer: respond::CHUNK, idle_time: config.idle_time, accepts_http2: true };
     harness_http::serve_within(&tasks, listener, limits, move |request| {
         let server = server.clone();
         async move { Ok::<_, Infallible>(dispatch::respond(&server, request).await) }

@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use harness_env::host::BoxFuture;
 use harness_env::{Env, Tasks};
+use harness_http::SharedConnection;
 use serde_json::Value;
 use tokio::sync::{mpsc, watch};
 
@@ -76,6 +77,8 @@ struct Node {
     name: String,
     has_token_secrets: bool,
     client: Client,
+    /// The connection of `client`.
+    connection: SharedConnection,
     runtime: Arc<dyn Runtime>,
     addresses: Arc<addresses::Addresses>,
     secrets: secrets::Secrets,
@@ -122,13 +125,16 @@ pub fn run_release(
 async fn run_kubelet(env: Env, config: Config, version: Version) -> Result<(), Error> {
     let user = Identity::User(format!("system:node:{}", config.node));
     let name = format!("kubelet/{}", config.node);
+    let connection = SharedConnection::new(&env, config.server);
     let client = Client::new(&env, &name, config.server, user).with_rate_limit(QPS, BURST);
+    let client = client.with_http2(connection.clone());
     let kubelet = Arc::new(Node {
         version,
         env: env.clone(),
         name: config.node.clone(),
         has_token_secrets: config.has_token_secrets,
         client: client.clone(),
+        connection,
         addresses: addresses::Addresses::new(config.pod_ips.clone()),
         secrets: secrets::Secrets::new(client.clone()),
         pleg: pleg::Pleg::new(config.runtime.clone()),

@@ -55,7 +55,7 @@ pub(super) async fn run(node: Arc<Node>, config: Config) {
                 }
                 Err(error) => {
                     if closes_dead_connections && attempt > 1 {
-                        node.client.close_connections();
+                        node.connection.close();
                     }
                     log_failure(&node, "report", &error);
                 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use harness_env::Env;
 use harness_env::host::BoxFuture;
-use harness_http::{Connection, Order, Pool};
+use harness_http::{Connection, Pool, SharedConnection};
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -39,10 +39,17 @@ pub enum Identity {
     },
 }
 
+/// The connections of a client.
+#[derive(Clone)]
+enum Transport {
+    Http1(Pool),
+    Http2(SharedConnection),
+}
+
 /// A client of the apiserver. Clones share connections and rate limit.
 #[derive(Clone)]
 pub struct Client {
-    pool: Pool,
+    transport: Transport,
     server: SocketAddr,
     host: HeaderValue,
     agent: HeaderValue,
@@ -67,7 +74,7 @@ impl Client {
             }
         };
         Client {
-            pool: Pool::new(env, usize::MAX, IDLE_TIME, Order::FirstOpened),
+            transport: Transport::Http1(Pool::new(env, usize::MAX, IDLE_TIME)),
             server,
             host: value(&server.to_string()),
             agent: value(name),
@@ -90,9 +97,10 @@ impl Client {
         Client { limiter: Some(Arc::new(Limiter::new(qps, burst))), ..self.clone() }
     }
 
-    /// Closes all connections, also those of watches. The next request opens a new one.
-    pub fn close_connections(&self) {
-        self.pool.close_all();
+    /// Returns this client with HTTP/2: all its requests and watches use `connection`.
+    #[must_use]
+    pub fn with_http2(&self, connection: SharedConnection) -> Client {
+        Client { transport: Transport::Http2(connection), ..self.clone() }
     }
 
     /// Returns the client's name.
@@ -224,51 +232,43 @@ impl Client {
         }
     }
 
-    /// Sends a request and returns when the response headers arrive. If the server had closed the
-    /// idle connection, the request is sent again on a new one, unless it may have had an effect.
-    /// Go's transport does the same.
-    ///
-    /// client-go has one HTTP/2 connection to the apiserver. So if a request loses its connection to
-    /// the retransmission timeout of TCP, all connections of the client are closed. Otherwise a
-    /// watch whose server has lost power would never end.
+    /// Sends a request and returns when the response headers arrive, with the connection if it belongs
+    /// to the pool. If the server had closed that idle connection, the request is sent again on a new
+    /// one, unless it may have had an effect. Go's transport does the same.
     async fn exchange(
         &self,
         method: &Method,
         path: &str,
         body: Option<(&'static str, Bytes)>,
-    ) -> Result<(Response<Incoming>, Connection), Error> {
+    ) -> Result<(Response<Incoming>, Option<Connection>), Error> {
         if let Some(limiter) = &self.limiter {
             limiter.take().await;
         }
-        let mut connection = match self.pool.take_idle(self.server).await {
+        let pool = match &self.transport {
+            Transport::Http1(pool) => pool,
+            Transport::Http2(connection) => {
+                let request = self.build(method, &format!("http://{}{path}", self.server), body)?;
+                let response = dial(connection.sender()).await?.send_request(request).await;
+                return Ok((response.map_err(|error| Error::from_hyper(&error))?, None));
+            }
+        };
+        let mut connection = match pool.take_idle(self.server).await {
             Some(connection) => connection,
-            None => self.dial().await?,
+            None => dial(pool.connect(self.server)).await?,
         };
         loop {
             let request = self.build(method, path, body.clone())?;
             match connection.sender.try_send_request(request).await {
-                Ok(response) => return Ok((response, connection)),
+                Ok(response) => return Ok((response, Some(connection))),
                 Err(mut failure) => {
-                    let error = Error::from_hyper(failure.error());
-                    if matches!(&error, Error::Io(error) if error.kind() == io::ErrorKind::TimedOut)
-                    {
-                        connection.close_pool();
-                    }
                     let unsent = failure.take_message().is_some();
-                    if connection.is_reused() && (unsent || *method == Method::GET) {
-                        connection = self.dial().await?;
-                        continue;
+                    if !(connection.is_reused() && (unsent || *method == Method::GET)) {
+                        return Err(Error::from_hyper(failure.error()));
                     }
-                    return Err(error);
+                    connection = dial(pool.connect(self.server)).await?;
                 }
             }
         }
-    }
-
-    async fn dial(&self) -> Result<Connection, Error> {
-        let connecting = self.pool.connect(self.server);
-        let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "dial: i/o timeout");
-        Ok(tokio::time::timeout(DIAL_TIMEOUT, connecting).await.map_err(timed_out)??)
     }
 
     fn build(
@@ -296,11 +296,17 @@ impl Client {
     }
 }
 
+/// Limits the time to connect.
+async fn dial<T>(connecting: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "dial: i/o timeout");
+    tokio::time::timeout(DIAL_TIMEOUT, connecting).await.map_err(timed_out)?
+}
+
 /// Reads a response completely and returns its connection to the pool.
 async fn read_response(
     path: &str,
     response: Response<Incoming>,
-    connection: Connection,
+    connection: Option<Connection>,
 ) -> Result<Value, Error> {
     let status = response.status();
     let retry_after = response
@@ -310,7 +316,9 @@ async fn read_response(
         .map(Duration::from_secs);
     let body = response.into_body().collect().await;
     let body = body.map_err(|error| Error::from_hyper(&error))?.to_bytes();
-    connection.release();
+    if let Some(connection) = connection {
+        connection.release();
+    }
     let value = serde_json::from_slice::<Value>(&body);
     if !status.is_success() {
         let text = || json!({ "message": String::from_utf8_lossy(&body).trim() });

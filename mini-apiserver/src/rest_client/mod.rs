@@ -3,9 +3,9 @@
 //! Objects are plain JSON values, because the wire format is where the releases of Kubernetes
 //! differ; [`accessors`] reads their fields.
 //!
-//! Real clients share one HTTP/2 connection and therefore stay on one apiserver. This client speaks
-//! HTTP/1.1 and approximates that: it reuses the oldest idle connection and opens a new one only if
-//! all are busy.
+//! A client speaks HTTP/1.1, which is cheaper to simulate, unless it is built with [`Client::with_http2`].
+//! Kubelets are: they reach the apiservers through a load balancer, where the fate of their one
+//! connection matters.
 
 pub mod accessors;
 mod client;

@@ -22,16 +22,16 @@ pub enum EventType {
     Error,
 }
 
-/// The events of a watch, in order. Dropping it closes the connection.
+/// The events of a watch, in order. Dropping it ends the request.
 pub struct WatchStream {
     path: String,
     lines: Lines,
-    /// The body and its connection; `None` after the end of the stream.
-    source: Option<(Incoming, Connection)>,
+    /// The body and its connection of HTTP/1.1; `None` after the end of the stream.
+    source: Option<(Incoming, Option<Connection>)>,
 }
 
 impl WatchStream {
-    pub(crate) fn new(path: String, body: Incoming, connection: Connection) -> Self {
+    pub(crate) fn new(path: String, body: Incoming, connection: Option<Connection>) -> Self {
         WatchStream { path, lines: Lines::default(), source: Some((body, connection)) }
     }
 
@@ -77,7 +77,7 @@ impl WatchStream {
                     return Err(Error::from_hyper(&error));
                 }
                 None => {
-                    if let Some((_, connection)) = self.source.take() {
+                    if let Some((_, Some(connection))) = self.source.take() {
                         connection.release();
                     }
                     if !self.lines.rest().is_empty() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use harness_env::local::LocalNet;
 use harness_env::{Env, Listener, Stream, Tasks};
-use harness_http::{Order, Pool};
+use harness_http::Pool;
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use mini_apiserver::control_plane::Limited;
@@ -165,7 +165,7 @@ async fn ten_thousand_watches_need_little_memory() {
     let program = Program::start("watches", &["--no-nodes"]);
     let (env, client) = program.client().await;
     let (address, before) = (program.address(), program.memory());
-    let pool = Pool::new(&env, 0, Duration::ZERO, Order::LastReleased);
+    let pool = Pool::new(&env, 0, Duration::ZERO);
     let mut watches = Vec::new();
     for _ in 0..count {
         let mut connection = pool.connect(address).await.expect("it is accepted");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use harness_env::local::LocalNet;
-use harness_http::{Order, Pool};
+use harness_http::Pool;
 use http::Request;
 use http_body_util::Full;
 use mini_apiserver::control_plane::{self, Config};
@@ -226,7 +226,7 @@ async fn request_of_a_foreign_web_page_is_refused() {
     let server = listener.local_addr();
     let config = Config { etcd: Vec::new(), data_dir: None, nodes: 0 };
     let user = async {
-        let pool = Pool::new(&env, 1, Duration::from_secs(60), Order::FirstOpened);
+        let pool = Pool::new(&env, 1, Duration::from_secs(60));
         for (host, origin, status) in [
             ("127.0.0.1:8080", "http://127.0.0.1:8080", 200),
             ("pages.example:8080", "http://pages.example:8080", 403),

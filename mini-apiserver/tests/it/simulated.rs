@@ -94,7 +94,8 @@ fn watch_survives_a_restart_of_etcd_but_not_of_the_apiserver() {
 
 /// Watches an apiserver that loses power, and sends it a request every ten seconds.
 async fn client_of_lost_server(env: Env, server: SocketAddr) -> Result<(), String> {
-    let client = Client::new(&env, "tester", server, Identity::User("tester".into()));
+    let client = Client::new(&env, "tester", server, Identity::User("tester".into()))
+        .with_http2(harness_http::SharedConnection::new(&env, server));
     create(&client, "first").await;
     let mut watch = client.watch(&format!("{MAPS}?watch=true")).await.map_err(|e| e.to_string())?;
     assert_eq!(next(&mut watch).await, Some((EventType::Added, "first".into())));

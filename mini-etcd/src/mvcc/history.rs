@@ -30,6 +30,12 @@ impl Store {
         })
     }
 
+    /// Returns the key of each change from the revision `from` on, the last first.
+    pub fn changed_keys(&self, from: i64) -> impl Iterator<Item = &Bytes> {
+        let latest = self.records.iter().rev().take_while(move |(at, _)| at.main >= from);
+        latest.map(|(_, record)| &record.kv.key)
+    }
+
     /// Adds the previous pair to the event, if it is not compacted.
     pub fn with_previous(&self, mut event: Event) -> Event {
         let kv = event.kv.as_ref().expect("every event has a pair");

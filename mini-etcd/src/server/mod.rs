@@ -37,6 +37,7 @@ mod shared;
 mod signal;
 pub mod state;
 mod stop;
+mod subscriptions;
 mod tick_monitor;
 
 use std::collections::{BTreeSet, VecDeque};

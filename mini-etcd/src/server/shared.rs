@@ -23,6 +23,7 @@ use super::peer::pending::PendingRequests;
 use super::rpc_error::RpcError;
 use super::signal::Signal;
 use super::state::State;
+use super::subscriptions::Subscriptions;
 use super::tick_monitor::TickMonitor;
 use crate::raft::{MemStorage, NONE};
 
@@ -53,6 +54,8 @@ pub(crate) struct Shared {
     state: Lock<State>,
     /// The store's revision, for watches.
     pub revision: Signal<i64>,
+    /// The keys that watch streams wait for.
+    pub subscriptions: Subscriptions,
     pub progress: Signal<Progress>,
     pub leader: Signal<Leader>,
     pub tick_monitor: TickMonitor,
@@ -116,6 +119,7 @@ impl Shared {
             tick_monitor: TickMonitor::new(Instant::now(), config.heartbeat),
             config,
             revision: Signal::new(state.store.revision()),
+            subscriptions: Subscriptions::default(),
             state: Lock::new(state),
             progress: Signal::new(Progress::default()),
             leader: Signal::new(leader),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use harness_env::{Env, Lock};
-use harness_http::{Connection, Order, Pool};
+use harness_http::{Connection, Pool};
 use http::request::Parts;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
@@ -59,7 +59,7 @@ impl Endpoint {
     pub fn new(env: &Env, address: SocketAddr, rng: harness_env::Rng) -> Self {
         Endpoint {
             address,
-            pool: Pool::new(env, IDLE_MAX, IDLE_TIME, Order::LastReleased),
+            pool: Pool::new(env, IDLE_MAX, IDLE_TIME),
             load: AtomicUsize::new(0),
             accrual: Lock::new(Accrual::new(rng)),
         }

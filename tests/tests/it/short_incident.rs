@@ -39,8 +39,6 @@ fn with_times(file: &str, [apiservers, report, deletion, end]: [&str; 4]) -> Sce
         first("+1m", "+0s", "\"accounts-team"),
         step("+4m", "+30s"),
         ["include = \"bank\"", ""].map(str::to_owned),
-        // With this seed, the same clients lose their quota as in the full incident.
-        ["90", "6"].map(|seed| format!("\nseed = {seed}\n")),
         ["14:07:00", "14:09:00"].map(|at| format!("starts = 2017-10-27T{at}")),
         step("14:18:00", "14:12:30"),
         step("14:26:00", "14:13:00"),

@@ -2,7 +2,7 @@
 //!
 //! Half of all packets would be bare acknowledgements, and each costs a search of all sockets. Their
 //! time matters only to a sender whose window fills up, or under a fault. In all other cases, the sender
-//! gets its acknowledgement when its data arrives, and the fabric discards that of the receiver. The
+//! gets its acknowledgement when its data or FIN arrives, and the fabric discards that of the receiver. The
 //! edge of the window stays where it was, so the throughput of a connection still depends on its latency.
 
 use tokio::time::Instant;
@@ -52,13 +52,17 @@ impl Fabric {
         let edge = back.edge.replace(segment.ack.wrapping_add(segment.window.into()));
         let was_blocked = edge.is_none_or(|edge| distance(back.end, edge) <= 0);
         let Some(flow) = flow else { return Response::Possible };
-        // The kernel removes a closed socket when its packets are collected.
-        let is_closed = flow.has_sent_fin && back.has_sent_fin;
-        if was_blocked || is_closed || back.is_gone || flags.syn || flags.fin || flags.rst {
+        if was_blocked || back.is_gone || flags.syn || flags.rst {
             return Response::Possible;
         }
-        if segment.payload.is_empty() {
-            return Response::None;
+        if segment.payload.is_empty() && !flags.fin {
+            // A kernel that has removed the connection answers with a reset.
+            let is_closed = flow.has_sent_fin && back.has_sent_fin;
+            return if is_closed { Response::Possible } else { Response::None };
+        }
+        if flags.fin && back.last_arrival > now {
+            // The sender of the FIN must keep its socket until the packets on the link have arrived.
+            return Response::Possible;
         }
         let path = topology.path(back.from, back.to, packet.src);
         let is_open = matches!(path, Path::Open(_, faults) if faults.is_empty())
@@ -69,7 +73,7 @@ impl Fabric {
         let Some(edge) = edge else { return Response::Possible };
         // Keeps the flow from being removed as unused.
         back.last_arrival = back.last_arrival.max(now);
-        let ack = segment.seq.wrapping_add(segment.payload.len() as u32);
+        let ack = segment.seq.wrapping_add(segment.payload.len() as u32 + u32::from(flags.fin));
         flow.acknowledged = Some(ack);
         let payload = Transport::Tcp(TcpSegment {
             src_port: segment.dst_port,

@@ -21,7 +21,7 @@ fn length(writes: &Writes) -> usize {
     writes.iter().map(|(_, size)| size).sum()
 }
 
-/// Writes, and reads `expected` bytes after `delay` milliseconds. Returns whether they are intact.
+/// Writes and closes that direction, and reads `expected` bytes after `delay` milliseconds. Returns whether they are intact.
 async fn exchange(
     stream: Box<dyn Stream>,
     (writes, delay): (Writes, u64),
@@ -35,11 +35,12 @@ async fn exchange(
             sleep(Duration::from_millis(pause)).await;
             writer.write_all(rest.split_off(..size).expect("enough")).await.expect("it is open");
         }
+        writer.shutdown().await.expect("it is open");
     };
     let read = async {
         sleep(Duration::from_millis(delay)).await;
-        let mut received = vec![0; expected];
-        reader.read_exact(&mut received).await.is_ok() && received == content(expected)
+        let mut received = Vec::new();
+        reader.read_to_end(&mut received).await.is_ok() && received == content(expected)
     };
     let both = timeout(Duration::from_secs(60), async { tokio::join!(write, read).1 });
     both.await == Ok(true)
@@ -103,6 +104,25 @@ fn small_messages_need_one_packet_each() {
         report.steps
     };
     assert_eq!(steps(110) - steps(10), 100);
+}
+
+#[test]
+fn connection_without_data_needs_five_packets() {
+    let steps = |connections: u64| {
+        let report = run(machines(1, &["a", "b"]), move |world| async move {
+            world.start("b", "echo", echo);
+            let to = address(world, "b");
+            on(world, "a", move |env| async move {
+                for _ in 0..connections {
+                    drop(env.connect(to).await.expect("it listens"));
+                    sleep(Duration::from_millis(100)).await;
+                }
+            })
+            .await;
+        });
+        report.steps
+    };
+    assert_eq!(steps(110) - steps(10), 100 * 5, "the handshake, and a FIN in each direction");
 }
 
 #[test]

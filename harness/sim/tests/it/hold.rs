@@ -1,14 +1,12 @@
 //! Tests of `Fault::Hold`: packets stay on the link until the hold ends, and then arrive in order.
 
 use std::io::ErrorKind;
-use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use harness_sim::{Digest, Exit, Fault, Process, World, run};
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use crate::support::*;
@@ -73,33 +71,6 @@ fn dropped_connection_times_out_and_new_connections_work() {
         assert_eq!(pinger.exited().await, Exit::Returned(Err("TimedOut".into())));
         assert_eq!(world.now().as_secs(), 10 + 924);
         assert_eq!(world.faults()[0].effects, 2, "one connection, one packet");
-    });
-}
-
-#[test]
-fn client_of_a_multiplexed_server_reconnects_after_it_has_closed_a_dropped_connection() {
-    let config = machines(1, &["a", "b"]);
-    let server = SocketAddr::from(([10, 0, 0, 2], PORT));
-    run(config.multiplexed(server), move |world| async move {
-        world.start("b", "echo", echo);
-        let (connected, dropped) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-        let (tell, wait) = (connected.clone(), dropped.clone());
-        let client = world.start("a", "client", move |env| async move {
-            let connect = || timeout(seconds(30), env.connect(server));
-            let old = connect().await.map_err(|e| e.to_string())?;
-            tell.notify_one();
-            wait.notified().await;
-            let second = connect().await.is_ok();
-            drop(old);
-            let third = matches!(connect().await, Ok(Ok(_)));
-            Err(format!("{second} {third}"))
-        });
-        connected.notified().await;
-        world.drop_connections("a", "b");
-        dropped.notify_one();
-        let other = on(world, "a", move |env| async move { env.connect(server).await.is_ok() });
-        assert!(other.await, "another client has another connection");
-        assert_eq!(client.exited().await, Exit::Returned(Err("false true".into())));
     });
 }
 

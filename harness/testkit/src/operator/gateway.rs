@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use harness_env::{Env, Lock};
-use harness_http::{Connection, Order, Pool, try_serve};
+use harness_http::{Connection, Pool, try_serve};
 use http::{Method, Request, Response, StatusCode, header, request};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -50,7 +50,7 @@ pub(crate) async fn run(
     history: Arc<Lock<History>>,
     replicas: usize,
 ) -> Result<(), String> {
-    let pool = Pool::new(&env, usize::MAX, IDLE_TIME, Order::LastReleased);
+    let pool = Pool::new(&env, usize::MAX, IDLE_TIME);
     let gateway = Arc::new(Gateway { pool, injector, history });
     let tasks = env.tasks();
     let listen = async |port| env.listen_port(port).await.map_err(|error| error.to_string());

@@ -20,7 +20,6 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioIo;
-use tokio::io::AsyncReadExt;
 use tokio::sync::Notify;
 
 use crate::Connector;
@@ -28,8 +27,6 @@ use crate::search::{self, Fault, History, Injector, Kind, Sender};
 
 type Body = UnsyncBoxBody<Bytes, hyper::Error>;
 
-/// The start of every HTTP/2 connection, and of no request of HTTP/1.1.
-const HTTP2: [u8; 3] = *b"PRI";
 /// The verb of a message of a stream in the history.
 const MESSAGE: &str = "MESSAGE";
 
@@ -84,14 +81,10 @@ async fn serve(
         let call = Call { gateway: gateway.clone(), route: route.clone(), end: end.clone() };
         async move { Ok::<_, Infallible>(call.answer(request).await) }
     });
-    let (mut reader, writer) = tokio::io::split(stream);
-    let mut start = [0; HTTP2.len()];
-    if reader.read_exact(&mut start).await.is_err() {
-        return;
-    }
-    let io = TokioIo::new(tokio::io::join(std::io::Cursor::new(start).chain(reader), writer));
+    let Ok(Some((stream, is_http2))) = harness_http::peek(stream).await else { return };
+    let io = TokioIo::new(stream);
     let connection = async {
-        if start == HTTP2 {
+        if is_http2 {
             let _ = http2::Builder::new(executor).serve_connection(io, answer).await;
         } else {
             let _ = http1::Builder::new().serve_connection(io, answer).await;

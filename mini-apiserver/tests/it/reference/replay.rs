@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use harness_env::{Env, Lock, Tasks};
-use harness_http::{Order, Pool};
+use harness_http::Pool;
 use harness_sim::{Config, MachineSpec, Process, World};
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
@@ -156,7 +156,7 @@ impl Client {
         etcd: SocketAddr,
         restarts: mpsc::UnboundedSender<bool>,
     ) -> Self {
-        let pool = Pool::new(&env, 1, Duration::from_secs(1), Order::LastReleased);
+        let pool = Pool::new(&env, 1, Duration::from_secs(1));
         let config =
             mini_etcd::client::Config { endpoints: vec![etcd], generation: Generation::Grpc105 };
         let etcd = mini_etcd::client::Client::new(&env, "client", config);

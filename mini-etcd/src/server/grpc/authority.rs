@@ -15,9 +15,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BytesMut};
+use harness_http::PREFACE;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-use super::peek::PREFACE;
 
 /// The size of a frame header: length in 3 bytes, type, flags, stream in 4 bytes (RFC 9113, section
 /// 4.1).

@@ -10,7 +10,6 @@ mod kv;
 mod lease;
 mod limits;
 mod maintenance;
-mod peek;
 mod reflection;
 mod routes;
 pub(super) mod serve;

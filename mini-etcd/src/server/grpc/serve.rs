@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use harness_env::tasks::Executor;
 use harness_env::{Env, Listener, Stream, Tasks};
+use harness_http::peek;
 use http::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -14,7 +15,6 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 
 use super::authority::AuthorityRewriter;
 use super::http::answer;
-use super::peek::peek;
 use super::{Api, routes};
 use crate::profile::Disconnect;
 use crate::server::shared::Shared;

@@ -33,8 +33,6 @@ struct Session {
     /// Whether the client has closed its sending half.
     is_half_closed: bool,
     watchers: Watchers,
-    /// The store's revision at the last poll of the watches.
-    seen: i64,
     out: VecDeque<WatchResponse>,
     /// The number of progress requests without a response.
     progress_requests: usize,
@@ -51,7 +49,8 @@ impl Watch for Api {
     ) -> Result<Response<Self::WatchStream>, Status> {
         self.admit(request.metadata())?;
         let config = &self.shared.config;
-        let mut watchers = Watchers::new(message_bytes(config.max_request_bytes));
+        let largest = message_bytes(config.max_request_bytes);
+        let mut watchers = Watchers::new(largest, self.shared.subscriptions.subscribe());
         watchers.plant(config.defects);
         let session = Session {
             api: self.clone(),
@@ -60,7 +59,6 @@ impl Watch for Api {
             is_half_closed: false,
             watchers,
             progress_requests: 0,
-            seen: 0,
             out: VecDeque::new(),
         };
         let answers = unfold(Some(session), |session| async move {
@@ -86,19 +84,18 @@ impl Session {
             }
             let shared = self.api.shared.clone();
             let due = self.watchers.next_progress(PROGRESS);
-            let seen = self.seen;
             tokio::select! {
                 biased;
                 request = self.requests.message(), if !self.is_half_closed => match request? {
                     Some(request) => self.handle(request),
                     None => self.is_half_closed = true,
                 },
-                revision = shared.revision.wait(|revision| revision != seen) => {
+                () = self.watchers.changed() => {
                     let state = shared.state();
                     self.out.extend(self.watchers.poll(&state.store));
-                    let behind = self.watchers.is_behind(&state.store);
-                    self.seen = if behind { 0 } else { revision };
-                    if !behind {
+                    if self.watchers.is_behind(&state.store) {
+                        self.watchers.wake();
+                    } else {
                         self.send_progress(&state.store);
                     }
                 }
@@ -118,8 +115,6 @@ impl Session {
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
                 self.out.push_back(self.watchers.create(create, &state.store));
-                // The new watch may start at an old revision.
-                self.seen = 0;
             }
             Some(RequestUnion::CancelRequest(cancel)) => {
                 self.out.extend(self.watchers.cancel(cancel.watch_id, &state.store));
@@ -127,7 +122,7 @@ impl Session {
             Some(RequestUnion::ProgressRequest(_)) => {
                 self.progress_requests += 1;
                 // The response follows after all watches are up to date.
-                self.seen = 0;
+                self.watchers.wake();
             }
             None => {}
         }

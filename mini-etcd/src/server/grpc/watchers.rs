@@ -3,7 +3,7 @@
 //! etcd pushes changes into a channel per stream, and slow watches catch up from history. Here
 //! every watch reads history from its position: the events and their order are the same, and slow
 //! watches need no separate path. One response holds all events of a revision; for a watch that is
-//! behind, it holds up to 1,000 revisions.
+//! behind, it holds up to 1,000 revisions. A [`Subscription`] wakes the stream only for its own keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use crate::defects::{Defect, Defects};
 use crate::mvcc::{Keys, Store};
 use crate::server::apply_kv::header;
+use crate::server::subscriptions::Subscription;
 
 /// The maximum number of revisions in one response (etcd 3.2 mvcc/watcher_group.go
 /// `watchBatchMaxRevs`).
@@ -28,6 +29,9 @@ pub(super) struct Watchers {
     next_id: i64,
     watches: BTreeMap<i64, Watch>,
     defects: Defects,
+    subscription: Subscription,
+    /// The store's revision when the subscription was last asked for changes.
+    asked: i64,
 }
 
 struct Watch {
@@ -46,8 +50,33 @@ struct Watch {
 
 impl Watchers {
     /// Creates a stream without watches.
-    pub fn new(largest: usize) -> Self {
-        Watchers { largest, next_id: 0, watches: BTreeMap::new(), defects: Defects::default() }
+    pub fn new(largest: usize, subscription: Subscription) -> Self {
+        let (watches, defects) = Default::default();
+        Watchers { largest, next_id: 0, watches, defects, subscription, asked: 0 }
+    }
+
+    /// Waits until [`Watchers::poll`] may return responses.
+    pub async fn changed(&self) {
+        self.subscription.wake.notified().await;
+    }
+
+    /// Lets [`Watchers::changed`] return.
+    pub fn wake(&self) {
+        self.subscription.wake.notify_one();
+    }
+
+    /// Moves the watches that were up to date past the revisions that changed none of the keys. A
+    /// compaction of these revisions must not cancel them.
+    fn skip_unchanged(&mut self, store: &Store) {
+        let first_change = self.subscription.take_first_change().unwrap_or(store.revision() + 1);
+        let asked = std::mem::replace(&mut self.asked, store.revision());
+        for watch in self.watches.values_mut().filter(|watch| watch.next > asked) {
+            watch.next = watch.next.max(first_change);
+        }
+    }
+
+    fn subscribe(&self) {
+        self.subscription.set_keys(self.watches.values().map(|watch| watch.keys.clone()).collect());
     }
 
     /// Enables defects, to test the checkers.
@@ -93,19 +122,25 @@ impl Watchers {
             fragment: request.fragment,
             keys,
         };
+        self.skip_unchanged(store);
         self.watches.insert(id, watch);
+        self.subscribe();
+        // The new watch may start at an old revision.
+        self.wake();
         response
     }
 
     /// Cancels a watch. Returns `None` if it does not exist.
     pub fn cancel(&mut self, id: i64, store: &Store) -> Option<WatchResponse> {
         self.watches.remove(&id)?;
+        self.subscribe();
         let header = header(store.revision());
         Some(WatchResponse { header, watch_id: id, canceled: true, ..WatchResponse::default() })
     }
 
     /// Returns the next responses of all watches. Call it until there are none.
     pub fn poll(&mut self, store: &Store) -> Vec<WatchResponse> {
+        self.skip_unchanged(store);
         let (now, compacted) = (store.revision(), store.compacted());
         let mut responses = Vec::new();
         let mut gone = Vec::new();
@@ -224,128 +259,4 @@ fn keys(request: &WatchCreateRequest) -> Keys {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use bytes::Bytes;
-
-    fn put(store: &mut Store, keys: &[&'static str]) {
-        let mut write = store.write();
-        for key in keys {
-            write.put(Bytes::from_static(key.as_bytes()), Bytes::from_static(b"v"), 0);
-        }
-        write.finish();
-    }
-
-    fn on(key: &'static str, end: &'static str) -> WatchCreateRequest {
-        let (key, range_end) =
-            (Bytes::from_static(key.as_bytes()), Bytes::from_static(end.as_bytes()));
-        WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() }
-    }
-
-    #[test]
-    fn watch_receives_only_later_changes_of_its_keys() {
-        let (mut store, mut watchers) = (Store::default(), Watchers::new(usize::MAX));
-        put(&mut store, &["a"]);
-        assert!(watchers.create(on("a", "b"), &store).created);
-        assert!(watchers.poll(&store).is_empty());
-        put(&mut store, &["a", "b"]);
-        let responses = watchers.poll(&store);
-        assert_eq!((responses.len(), responses[0].events.len()), (1, 1));
-        assert_eq!(responses[0].header.unwrap().revision, 3);
-        assert!(watchers.poll(&store).is_empty());
-    }
-
-    #[test]
-    fn events_of_one_revision_are_in_one_response() {
-        let (mut store, mut watchers) = (Store::default(), Watchers::new(usize::MAX));
-        (0..1500).for_each(|_| put(&mut store, &["a", "b"]));
-        watchers.create(WatchCreateRequest { start_revision: 2, ..on("a", "\0") }, &store);
-        let first = watchers.poll(&store);
-        assert_eq!(first[0].events.len(), 2000);
-        assert!(watchers.is_behind(&store));
-        assert_eq!(watchers.poll(&store)[0].events.len(), 1000);
-        assert!(!watchers.is_behind(&store));
-    }
-
-    #[test]
-    fn watch_on_compacted_revision_is_canceled_with_compact_revision() {
-        let (mut store, mut watchers) = (Store::default(), Watchers::new(usize::MAX));
-        (0..5).for_each(|_| put(&mut store, &["a"]));
-        store.compact(4).unwrap();
-        watchers.create(WatchCreateRequest { start_revision: 3, ..on("a", "") }, &store);
-        let responses = watchers.poll(&store);
-        assert!(responses[0].canceled && responses[0].compact_revision == 4);
-        assert!(watchers.poll(&store).is_empty());
-        watchers.create(WatchCreateRequest { start_revision: 4, ..on("a", "") }, &store);
-        assert_eq!(watchers.poll(&store)[0].events.len(), 3);
-    }
-
-    #[test]
-    fn events_contain_the_previous_pair_on_request() {
-        let (mut store, mut watchers) = (Store::default(), Watchers::new(usize::MAX));
-        put(&mut store, &["a"]);
-        watchers.create(WatchCreateRequest { prev_kv: true, ..on("a", "") }, &store);
-        put(&mut store, &["a"]);
-        let responses = watchers.poll(&store);
-        assert_eq!(responses[0].events[0].prev_kv.as_ref().unwrap().mod_revision, 2);
-    }
-
-    #[test]
-    fn large_response_is_split_for_watches_with_fragments() {
-        let (mut store, mut watchers) = (Store::default(), Watchers::new(60));
-        watchers.create(WatchCreateRequest { fragment: true, ..on("a", "\0") }, &store);
-        watchers.create(on("a", "\0"), &store);
-        put(&mut store, &["a", "b", "c", "d", "e"]);
-        let responses = watchers.poll(&store);
-        let whole = responses.last().unwrap();
-        assert_eq!((whole.watch_id, whole.events.len(), whole.fragment), (1, 5, false));
-        let parts = &responses[..responses.len() - 1];
-        assert!(parts.len() > 1);
-        assert!(parts.iter().all(|part| part.watch_id == 0 && !part.events.is_empty()));
-        assert!(parts.iter().all(|part| part.events.len() == 1 || part.encoded_len() < 60));
-        let more: Vec<bool> = parts.iter().map(|part| part.fragment).collect();
-        assert_eq!(more.iter().filter(|more| !**more).count(), 1, "{more:?}");
-        assert!(!more[more.len() - 1]);
-        let events: Vec<_> = parts.iter().flat_map(|part| part.events.clone()).collect();
-        assert_eq!(events, whole.events);
-    }
-
-    #[test]
-    fn watch_with_empty_range_or_duplicate_id_is_rejected() {
-        let (store, mut watchers) = (Store::default(), Watchers::new(usize::MAX));
-        let refused = watchers.create(on("b", "a"), &store);
-        assert!(refused.created && refused.canceled && refused.watch_id == -1);
-        assert_eq!(refused.cancel_reason, "mvcc: watcher range is empty");
-        let seven = || WatchCreateRequest { watch_id: 7, ..on("a", "") };
-        assert_eq!(watchers.create(seven(), &store).watch_id, 7);
-        assert!(watchers.create(seven(), &store).cancel_reason.contains("duplicate watch ID"));
-    }
-
-    #[test]
-    fn filters_exclude_puts_or_deletions() {
-        let (mut store, mut watchers) = (Store::default(), Watchers::new(usize::MAX));
-        let filtered =
-            |kind: FilterType| WatchCreateRequest { filters: vec![kind.into()], ..on("a", "") };
-        watchers.create(filtered(FilterType::Noput), &store);
-        watchers.create(filtered(FilterType::Nodelete), &store);
-        put(&mut store, &["a"]);
-        let responses = watchers.poll(&store);
-        assert_eq!((responses.len(), responses[0].watch_id), (1, 1));
-        let mut write = store.write();
-        write.delete_range(&Keys::single(Bytes::from_static(b"a")));
-        write.finish();
-        let responses = watchers.poll(&store);
-        assert_eq!((responses.len(), responses[0].watch_id), (1, 0));
-    }
-
-    #[test]
-    fn watch_waits_for_a_future_revision() {
-        let (mut store, mut watchers) = (Store::default(), Watchers::new(usize::MAX));
-        watchers.create(WatchCreateRequest { start_revision: 4, ..on("a", "") }, &store);
-        put(&mut store, &["a"]);
-        put(&mut store, &["a"]);
-        assert!(watchers.poll(&store).is_empty());
-        put(&mut store, &["a"]);
-        assert_eq!(watchers.poll(&store)[0].events.len(), 1);
-    }
-}
+mod tests;

@@ -35,6 +35,7 @@ impl Node {
         let undecodable = Error::Undecodable { index, what: "expected a state" };
         {
             let mut state = self.shared.state();
+            self.shared.subscriptions.notify_all(state.store.revision());
             let parts = std::slice::from_ref(&snapshot.data);
             state.restore(parts).map_err(|_| undecodable)?;
             self.saved = state.store.extent();

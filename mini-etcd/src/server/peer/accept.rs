@@ -145,13 +145,13 @@ async fn receive(
             }
             Some(Content::Question(question)) => {
                 if let Some(answer) = shared.answer_now(&question) {
-                    shared.transport.send_frame(from, Frame::answer(answer));
+                    shared.transport.send_frame(from, &Frame::answer(answer));
                     continue;
                 }
                 let shared = shared.clone();
                 answering.execute(async move {
                     let answer = shared.answer(&question).await;
-                    shared.transport.send_frame(from, Frame::answer(answer));
+                    shared.transport.send_frame(from, &Frame::answer(answer));
                 });
             }
             Some(Content::Answer(answer)) => shared.pending_requests.answered(answer),

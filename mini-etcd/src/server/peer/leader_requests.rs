@@ -158,7 +158,7 @@ impl Shared {
         let (number, answer) = self.pending_requests.open();
         question.number = number;
         let frame = Frame { content: Some(Content::Question(question)) };
-        if !self.transport.send_frame(leader.id, frame) {
+        if !self.transport.send_frame(leader.id, &frame) {
             return None;
         }
         let answer = timeout(within, answer).await.ok()?.ok()?;

@@ -12,23 +12,22 @@ pub(super) mod admission;
 pub(super) mod dial;
 pub(super) mod join;
 mod leader_requests;
+mod link;
 pub(super) mod pending;
 pub(super) mod wire;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anatomy_proto::raftpb::{Message, MessageType};
 use harness_env::{Env, Lock, Task, Tasks};
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use dial::{IDLE_MAX, Link};
+use dial::IDLE_MAX;
+use link::Link;
 use wire::Frame;
-
-/// The size of the queue for one member (etcd 3.2 rafthttp/peer.go `streamBufSize`).
-const QUEUE: usize = 4096;
 
 /// The connections to all other members.
 pub(super) struct Transport {
@@ -40,7 +39,6 @@ pub(super) struct Transport {
 
 struct Peer {
     addr: SocketAddr,
-    outbox: mpsc::Sender<Frame>,
     link: Arc<Link>,
     _task: Task,
 }
@@ -74,18 +72,16 @@ impl Transport {
             return;
         }
         self.local.admission.expect(id);
-        let (outbox, inbox) = mpsc::channel(QUEUE);
-        let link = Arc::new(Link::new());
+        let link = Arc::new(Link::default());
         let dialler = dial::Dialler {
             env: self.env.clone(),
             local: self.local.clone(),
             to: id,
             addr,
             link: link.clone(),
-            inbox,
         };
         let task = self.tasks.spawn_owned(dialler.run());
-        peers.insert(id, Peer { addr, outbox, link, _task: task });
+        peers.insert(id, Peer { addr, link, _task: task });
     }
 
     /// Connects to a member at this address, unless there is a connection.
@@ -105,28 +101,33 @@ impl Transport {
         self.peers().retain(|id, _| keep(*id));
     }
 
-    /// Queues Raft messages. Returns those without a connection or space in the queue: Raft repeats
+    /// Sends Raft messages. Returns those without a connection or space in the queue: Raft repeats
     /// them.
     pub fn send(&self, messages: Vec<Message>) -> Vec<Undelivered> {
         let peers = self.peers();
         let mut undelivered = Vec::new();
-        for message in messages {
+        let mut messages = messages.into_iter().peekable();
+        while let Some(message) = messages.next() {
             let (to, snapshot) = (message.to, message.r#type() == MessageType::MsgSnap);
-            let sent = peers.get(&to).is_some_and(|peer| {
-                peer.link.since().is_some() && peer.outbox.try_send(Frame::raft(message)).is_ok()
-            });
-            if !sent {
+            let link = peers.get(&to).map(|peer| &peer.link);
+            if !link.is_some_and(|link| link.push(&Frame::raft(message))) {
                 undelivered.push(Undelivered { to, snapshot });
+            }
+            // Consecutive messages to one member need one system call.
+            if let Some(link) = link.filter(|_| messages.peek().is_none_or(|next| next.to != to)) {
+                link.flush();
             }
         }
         undelivered
     }
 
-    /// Queues a frame for one member. Returns false without a connection or space in the queue.
-    pub fn send_frame(&self, to: u64, frame: Frame) -> bool {
-        self.peers()
-            .get(&to)
-            .is_some_and(|peer| peer.link.since().is_some() && peer.outbox.try_send(frame).is_ok())
+    /// Sends a frame to one member. Returns false without a connection or space in the queue.
+    pub fn send_frame(&self, to: u64, frame: &Frame) -> bool {
+        let peers = self.peers();
+        let Some(link) = peers.get(&to).map(|peer| &peer.link) else { return false };
+        let is_queued = link.push(frame);
+        link.flush();
+        is_queued
     }
 
     /// Opens the connection to a member again after [`IDLE_MAX`] without a message from it, unless
@@ -140,7 +141,7 @@ impl Transport {
         let peers = self.peers();
         let Some(link) = peers.get(&id).map(|peer| &peer.link) else { return };
         if link.since().is_some_and(|since| since.elapsed() >= IDLE_MAX) {
-            link.reconnect.send_replace(());
+            link.fail(io::Error::other("the peer sends nothing"));
         }
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use harness_env::Env;
-use harness_http::{Connection, Order, Pool};
+use harness_http::{Connection, Pool};
 use http::{HeaderValue, Method, Request, header};
 use http_body_util::{BodyExt, Full, Limited};
 
@@ -61,12 +61,12 @@ pub struct Client {
 impl Client {
     /// A client that reuses connections.
     pub fn new(env: &Env) -> Self {
-        Client { pool: Pool::new(env, IDLE_MAX, IDLE_TIME, Order::LastReleased), keeps_alive: true }
+        Client { pool: Pool::new(env, IDLE_MAX, IDLE_TIME), keeps_alive: true }
     }
 
     /// A client that asks the server to close each connection with its response (`DisableKeepAlives`).
     pub fn without_keep_alive(env: &Env) -> Self {
-        Client { pool: Pool::new(env, 0, IDLE_TIME, Order::LastReleased), keeps_alive: false }
+        Client { pool: Pool::new(env, 0, IDLE_TIME), keeps_alive: false }
     }
 
     /// Sends a request and reads the response, whatever its status is.

@@ -2,6 +2,7 @@
 //! etcd).
 
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -9,10 +10,10 @@ use harness_env::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 /// The first bytes of every HTTP/2 connection.
-pub(super) const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// A stream that returns the peeked bytes again.
-pub(super) struct PeekedStream {
+struct PeekedStream {
     first: [u8; PREFACE.len()],
     at: usize,
     len: usize,
@@ -21,7 +22,10 @@ pub(super) struct PeekedStream {
 
 /// Reads the first bytes of a connection. Returns the stream and whether it is HTTP/2, or `None` if
 /// it ended too early.
-pub(super) async fn peek(mut stream: Box<dyn Stream>) -> io::Result<Option<(PeekedStream, bool)>> {
+///
+/// # Errors
+/// A read failed.
+pub async fn peek(mut stream: Box<dyn Stream>) -> io::Result<Option<(Box<dyn Stream>, bool)>> {
     let mut first = [0; PREFACE.len()];
     let mut len = 0;
     // Read until the bytes differ from the preface or contain all of it.
@@ -32,7 +36,17 @@ pub(super) async fn peek(mut stream: Box<dyn Stream>) -> io::Result<Option<(Peek
         }
     }
     let is_http2 = first[..len] == PREFACE[..len];
-    Ok(Some((PeekedStream { first, at: 0, len, stream }, is_http2)))
+    Ok(Some((Box::new(PeekedStream { first, at: 0, len, stream }), is_http2)))
+}
+
+impl Stream for PeekedStream {
+    fn local_addr(&self) -> SocketAddr {
+        self.stream.local_addr()
+    }
+
+    fn peer_addr(&self) -> SocketAddr {
+        self.stream.peer_addr()
+    }
 }
 
 impl AsyncRead for PeekedStream {
@@ -58,6 +72,18 @@ impl AsyncWrite for PeekedStream {
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, buf)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
