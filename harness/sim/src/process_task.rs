@@ -14,7 +14,7 @@ use harness_env::host::BoxFuture;
 
 use crate::process::end_process;
 use crate::process_state::{Exit, ProcessId};
-use crate::state::with_state;
+use crate::state::{State, with_state};
 use crate::{current, entropy, refused_call};
 
 thread_local! {
@@ -69,40 +69,44 @@ pub(crate) struct Turn {
     outer_process: Option<ProcessId>,
     outer_cause: Option<u64>,
     outer_source: entropy::Source,
+    /// The source of the process at the start.
+    source: entropy::Source,
 }
 
 impl Turn {
     /// Starts a turn. `cause` is the last event of the task.
     pub fn begin(process: ProcessId, cause: Option<u64>) -> Self {
+        let source = with_state(|state| source_of(state, process)).flatten();
+        Self::with_source(process, cause, source.unwrap_or_else(entropy::source))
+    }
+
+    #[inline]
+    fn with_source(process: ProcessId, cause: Option<u64>, source: entropy::Source) -> Self {
         // A program can catch its own panics.
         PANIC.set(None);
-        let source = with_state(|state| {
-            let process = state.process(process)?;
-            Some(entropy::Source { skew: state.machines[process.machine].skew, ..process.source })
-        });
-        let outer_source = match source.flatten() {
-            Some(source) => entropy::replace(source),
-            None => entropy::source(),
-        };
+        let outer_source = entropy::replace(source);
         let (outer_process, outer_cause) = current::replace(Some(process), cause);
-        Turn { process, outer_process, outer_cause, outer_source }
+        Turn { process, outer_process, outer_cause, outer_source, source }
     }
 
     /// Ends the turn. Returns the last event of the task.
+    #[inline]
     pub fn end(self) -> Option<u64> {
-        refused_call::refuse_threads();
         let source = entropy::replace(self.outer_source);
-        let has_refused_call = with_state(|state| {
-            let process = state.process_mut(self.process)?;
-            process.source = source;
-            Some(process.refused_call.is_some())
-        });
-        if has_refused_call.flatten() == Some(true) {
+        if source != self.source {
+            with_state(|state| state.process_mut(self.process).map(|it| it.source = source));
+        }
+        if refused_call::is_refused(self.process) {
             end_process(self.process, Exit::Killed);
         }
         let (_, cause) = current::replace(self.outer_process, self.outer_cause);
         cause
     }
+}
+
+fn source_of(state: &State, process: ProcessId) -> Option<entropy::Source> {
+    let process = state.process(process)?;
+    Some(entropy::Source { skew: state.machines[process.machine].skew, ..process.source })
 }
 
 /// A task of a process. See the module documentation.
@@ -117,13 +121,6 @@ impl ProcessTask {
     pub fn new(process: ProcessId, task: u64, inner: BoxFuture<'static, ()>) -> Self {
         ProcessTask { process, task, cause: current::cause(), inner: Some(inner) }
     }
-
-    fn enter<T>(&mut self, f: impl FnOnce(&mut Self) -> T) -> T {
-        let turn = Turn::begin(self.process, self.cause);
-        let result = f(self);
-        self.cause = turn.end();
-        result
-    }
 }
 
 impl Future for ProcessTask {
@@ -132,42 +129,38 @@ impl Future for ProcessTask {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         count_poll();
         let id = self.process;
-        let runs = with_state(|state| {
-            state.process_mut(id).is_some_and(|process| process.may_run(cx.waker()))
+        let source = with_state(|state| {
+            let may_run = state.process_mut(id)?.may_run(cx.waker());
+            source_of(state, id).filter(|_| may_run)
         });
-        if runs != Some(true) {
-            return Poll::Pending;
-        }
-        self.enter(|this| {
-            let Some(inner) = this.inner.as_mut() else { return Poll::Ready(()) };
-            match catch_unwind(AssertUnwindSafe(|| inner.as_mut().poll(cx))) {
-                Ok(Poll::Pending) => Poll::Pending,
-                Ok(Poll::Ready(())) => {
-                    this.inner = None;
-                    with_state(|state| {
-                        if let Some(process) = state.process_mut(this.process) {
-                            process.tasks.remove(&this.task);
-                        }
-                    });
-                    Poll::Ready(())
-                }
-                Err(payload) => {
-                    this.inner = None;
-                    end_process(this.process, Exit::Crashed(panic_message(&*payload)));
-                    Poll::Ready(())
-                }
+        let Some(source) = source.flatten() else { return Poll::Pending };
+        let turn = Turn::with_source(id, self.cause, source);
+        let inner = self.inner.as_mut().expect("the task has not completed");
+        let polled = match catch_unwind(AssertUnwindSafe(|| inner.as_mut().poll(cx))) {
+            Ok(Poll::Pending) => Poll::Pending,
+            Ok(Poll::Ready(())) => {
+                self.inner = None;
+                with_state(|state| state.process_mut(id)?.tasks.remove(&self.task));
+                Poll::Ready(())
             }
-        })
+            Err(payload) => {
+                self.inner = None;
+                end_process(id, Exit::Crashed(panic_message(&*payload)));
+                Poll::Ready(())
+            }
+        };
+        self.cause = turn.end();
+        polled
     }
 }
 
 impl Drop for ProcessTask {
     fn drop(&mut self) {
         if let Some(inner) = self.inner.take() {
-            self.enter(|_| {
-                // The process is already ending, so a panic of a destructor changes nothing.
-                let _ = catch_unwind(AssertUnwindSafe(|| drop(inner)));
-            });
+            let turn = Turn::begin(self.process, self.cause);
+            // The process is already ending, so a panic of a destructor changes nothing.
+            let _ = catch_unwind(AssertUnwindSafe(|| drop(inner)));
+            turn.end();
         }
     }
 }

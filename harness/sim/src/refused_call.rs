@@ -7,10 +7,11 @@
 //! order of anything else.
 
 use std::backtrace::Backtrace;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 
 use crate::current;
+use crate::process_state::ProcessId;
 use crate::state::with_state;
 
 /// The beginning of tokio's panic message on a runtime without I/O. There is no typed interface.
@@ -23,6 +24,8 @@ const LIBRARIES: [&str; 4] = ["/rustc/", "/rustlib/", "/registry/src/", "/git/ch
 const OWN_FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/");
 
 thread_local! {
+    /// Whether this run has had a refused call or a thread. Other runs need no check after each poll.
+    static HAS_CALLS: Cell<bool> = const { Cell::new(false) };
     /// The threads that the current task has started and not waited for.
     static THREADS: RefCell<Vec<(libc::pthread_t, Backtrace)>> = const { RefCell::new(Vec::new()) };
 }
@@ -80,13 +83,18 @@ pub(crate) fn refuse_panic(message: &str) {
     }
 }
 
-/// Ends the current process if its task has started a thread and not waited for it.
-pub(crate) fn refuse_threads() {
-    if !THREADS.with_borrow(Vec::is_empty)
-        && let Some((_, backtrace)) = THREADS.take().into_iter().next()
-    {
+/// Returns whether the current process must end: it has made a call that does not work, or its task has
+/// started a thread and not waited for it.
+#[inline]
+pub(crate) fn is_refused(process: ProcessId) -> bool {
+    if !HAS_CALLS.get() {
+        return false;
+    }
+    if let Some((_, backtrace)) = THREADS.take().into_iter().next() {
         explain(Call::Thread, &backtrace);
     }
+    with_state(|state| state.process(process).is_some_and(|it| it.refused_call.is_some()))
+        == Some(true)
 }
 
 /// Lets the current process end when its task returns. Returns false outside of a process.
@@ -100,6 +108,7 @@ fn refuse(call: Call) -> bool {
 
 fn explain(call: Call, backtrace: &Backtrace) {
     let Some(process) = current::process() else { return };
+    HAS_CALLS.set(true);
     let (functions, caller) = find_caller(&backtrace.to_string());
     let explanation = call.within(&functions).explanation();
     let text = format!("{caller} does not work in the simulator: {explanation}");
@@ -169,7 +178,7 @@ mod interposed {
     use std::ffi::{c_int, c_void};
     use std::sync::OnceLock;
 
-    use super::{Call, THREADS, refuse};
+    use super::{Call, HAS_CALLS, THREADS, refuse};
     use crate::current;
     use crate::entropy::interposed::next_symbol;
 
@@ -237,6 +246,7 @@ mod interposed {
             // SAFETY: the call has written the identifier.
             let thread = unsafe { *thread };
             let backtrace = Backtrace::force_capture();
+            HAS_CALLS.set(true);
             THREADS.with_borrow_mut(|threads| threads.push((thread, backtrace)));
         }
         result

@@ -78,7 +78,11 @@ impl KeyIndex {
     /// Returns the state of the key after the changes of `main`.
     pub fn get(&self, main: i64) -> Option<Found> {
         for generation in self.generations.iter().rev() {
-            let upto = generation.revisions.partition_point(|r| r.main <= main);
+            let upto = match generation.revisions.last() {
+                // Most reads are of the current revision, and a lock has thousands.
+                Some(last) if last.main <= main => generation.revisions.len(),
+                _ => generation.revisions.partition_point(|r| r.main <= main),
+            };
             if upto == 0 {
                 continue;
             }
