@@ -9,10 +9,13 @@
 //! library. The time is a plain number, because a call into tokio could recurse.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 thread_local! {
     static SOURCE: Cell<Option<Source>> = const { Cell::new(None) };
-    static CLOCK: Cell<Option<Clock>> = const { Cell::new(None) };
+    static MONOTONIC: Cell<Option<Duration>> = const { Cell::new(None) };
+    /// Nanoseconds since the Unix epoch, plus one for each read at this instant.
+    static WALL: Cell<Option<i64>> = const { Cell::new(None) };
 }
 
 /// The random numbers of a process, and the error of its wall clock.
@@ -24,30 +27,21 @@ pub(crate) struct Source {
     pub skew: i64,
 }
 
-#[derive(Clone, Copy)]
-struct Clock {
-    /// Nanoseconds since the start of the run.
-    elapsed: u64,
-    /// Nanoseconds since the Unix epoch.
-    wall: i64,
-    /// The number of times that the wall clock was read at this instant.
-    reads: i64,
-}
-
-/// The monotonic clock at the start of a run, in nanoseconds. It is large because libraries
+/// The monotonic clock at the start of a run. It is large because libraries
 /// subtract durations from the current time.
-const MONOTONIC_BASE: u64 = 1_000_000 * 1_000_000_000;
+const MONOTONIC_BASE: Duration = Duration::from_secs(1_000_000);
 
 /// Starts the overrides on this thread. [`set_clock`] advances the clocks.
 pub fn arm(seed: u64, wall_nanos: i64) {
     SOURCE.set(Some(Source { random: seed, skew: 0 }));
-    CLOCK.set(Some(Clock { elapsed: 0, wall: wall_nanos, reads: 0 }));
+    set_clock(Duration::ZERO, wall_nanos);
 }
 
 /// Ends the overrides on this thread.
 pub fn disarm() {
     SOURCE.set(None);
-    CLOCK.set(None);
+    MONOTONIC.set(None);
+    WALL.set(None);
 }
 
 /// Returns the source of the process that is running.
@@ -62,13 +56,14 @@ pub(crate) fn replace(source: Source) -> Source {
 
 /// Returns whether the overrides are active on this thread.
 pub fn is_armed() -> bool {
-    CLOCK.get().is_some()
+    SOURCE.get().is_some()
 }
 
 /// Sets the clocks of an armed thread.
-pub fn set_clock(elapsed_nanos: u64, wall_nanos: i64) {
-    if CLOCK.get().is_some() {
-        CLOCK.set(Some(Clock { elapsed: elapsed_nanos, wall: wall_nanos, reads: 0 }));
+pub fn set_clock(elapsed: Duration, wall_nanos: i64) {
+    if is_armed() {
+        MONOTONIC.set(Some(MONOTONIC_BASE + elapsed));
+        WALL.set(Some(wall_nanos));
     }
 }
 
@@ -78,9 +73,9 @@ pub fn set_clock(elapsed_nanos: u64, wall_nanos: i64) {
 /// The name of a function that is not overridden. A run would then not be deterministic.
 #[expect(clippy::disallowed_methods, reason = "checks that the clock is overridden")]
 pub fn self_check() -> Result<(), String> {
-    let Some(clock) = CLOCK.get() else { return Err("the thread is not armed".into()) };
-    let wall = std::time::SystemTime::UNIX_EPOCH
-        + std::time::Duration::from_nanos(u64::try_from(clock.wall).unwrap_or(0));
+    let Some(wall) = WALL.get() else { return Err("the thread is not armed".into()) };
+    let wall =
+        std::time::SystemTime::UNIX_EPOCH + Duration::from_nanos(u64::try_from(wall).unwrap_or(0));
     if std::time::SystemTime::now() != wall {
         return Err("clock_gettime is not overridden".into());
     }

@@ -31,6 +31,7 @@ pub(crate) fn polls() -> u64 {
 }
 
 /// Counts a poll of a task, and sets the thread's clocks if virtual time may have passed.
+#[inline(always)]
 pub(crate) fn count_poll() {
     POLLS.set(POLLS.get() + 1);
     if CLOCKS_LAG.replace(false) {
@@ -80,7 +81,7 @@ impl Turn {
         Self::with_source(process, cause, source.unwrap_or_else(entropy::source))
     }
 
-    #[inline]
+    #[inline(always)]
     fn with_source(process: ProcessId, cause: Option<u64>, source: entropy::Source) -> Self {
         // A program can catch its own panics.
         PANIC.set(None);
@@ -90,7 +91,7 @@ impl Turn {
     }
 
     /// Ends the turn. Returns the last event of the task.
-    #[inline]
+    #[inline(always)]
     pub fn end(self) -> Option<u64> {
         let source = entropy::replace(self.outer_source);
         if source != self.source {

@@ -89,7 +89,7 @@ impl State {
     pub fn sync_clocks(&self) {
         let elapsed = self.now();
         let wall = self.epoch.plus(elapsed).0 + self.jumped;
-        entropy::set_clock(elapsed.as_nanos() as u64, wall);
+        entropy::set_clock(elapsed, wall);
     }
 
     pub fn process(&self, id: ProcessId) -> Option<&ProcessState> {

@@ -2,8 +2,9 @@
 //! library.
 
 use std::sync::OnceLock;
+use std::time::Duration;
 
-use super::{CLOCK, Clock, MONOTONIC_BASE, SOURCE, fill};
+use super::{MONOTONIC, SOURCE, WALL, fill};
 
 /// Returns the address of the C library's function with this name.
 pub(crate) fn next_symbol(name: &'static std::ffi::CStr, cell: &OnceLock<usize>) -> usize {
@@ -87,36 +88,51 @@ unsafe extern "C" fn syscall(
     unsafe { real(number, a, b, c, d, e, f) }
 }
 
+/// tokio reads the monotonic clock whenever the runtime parks, so that case comes first.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(id: libc::clockid_t, out: *mut libc::timespec) -> libc::c_int {
-    if let Ok(Some(clock)) = CLOCK.try_with(std::cell::Cell::get) {
-        let nanos = match id {
-            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => {
-                // Libraries build names from the time, and no real clock stands still.
-                let reads = clock.reads + 1;
-                CLOCK.set(Some(Clock { reads, ..clock }));
-                let skew = SOURCE.get().map_or(0, |source| source.skew);
-                Some(clock.wall + skew + clock.reads)
-            }
-            libc::CLOCK_MONOTONIC
-            | libc::CLOCK_MONOTONIC_RAW
-            | libc::CLOCK_MONOTONIC_COARSE
-            | libc::CLOCK_BOOTTIME => Some((MONOTONIC_BASE + clock.elapsed) as i64),
-            _ => None,
-        };
-        if let Some(nanos) = nanos {
-            let time = libc::timespec {
-                tv_sec: nanos.div_euclid(1_000_000_000),
-                tv_nsec: nanos.rem_euclid(1_000_000_000),
-            };
+    match MONOTONIC.get() {
+        Some(time) if id == libc::CLOCK_MONOTONIC => {
             // SAFETY: the caller of clock_gettime(2) passes a valid pointer.
-            unsafe { out.write(time) };
-            return 0;
+            unsafe { out.write(timespec(time)) };
+            0
         }
+        // SAFETY: the caller's arguments, unchanged.
+        _ => unsafe { read_other_clock(id, out) },
+    }
+}
+
+#[cold]
+unsafe fn read_other_clock(id: libc::clockid_t, out: *mut libc::timespec) -> libc::c_int {
+    let time = match id {
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => {
+            WALL.get().map(|wall| {
+                // Libraries build names from the time, and no real clock stands still.
+                WALL.set(Some(wall + 1));
+                let nanos = wall + SOURCE.get().map_or(0, |source| source.skew);
+                libc::timespec {
+                    tv_sec: nanos.div_euclid(1_000_000_000),
+                    tv_nsec: nanos.rem_euclid(1_000_000_000),
+                }
+            })
+        }
+        libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_MONOTONIC_COARSE | libc::CLOCK_BOOTTIME => {
+            MONOTONIC.get().map(timespec)
+        }
+        _ => None,
+    };
+    if let Some(time) = time {
+        // SAFETY: the caller of clock_gettime(2) passes a valid pointer.
+        unsafe { out.write(time) };
+        return 0;
     }
     // SAFETY: the symbol has this type.
     let real: ClockGettime =
         unsafe { std::mem::transmute(next_symbol(c"clock_gettime", &CLOCK_GETTIME)) };
     // SAFETY: the caller's arguments, unchanged.
     unsafe { real(id, out) }
+}
+
+fn timespec(time: Duration) -> libc::timespec {
+    libc::timespec { tv_sec: time.as_secs() as i64, tv_nsec: time.subsec_nanos().into() }
 }
