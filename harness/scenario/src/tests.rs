@@ -42,7 +42,7 @@ fn error_with(from: &str, to: &str) -> (String, String) {
 fn error_about_a_very_long_value_quotes_a_part_of_it() {
     let value = "ä".repeat(50_000);
     for long in [format!("{value} = 1"), format!("seed = \"{value}\"")] {
-        let error = parse(&with("seed = 90", &long)).expect_err("it is no scenario");
+        let error = parse(&with("seed = 76", &long)).expect_err("it is no scenario");
         let page = error.render();
         assert!(page.len() < 3000 && page.contains("ää"), "{} bytes", page.len());
     }
