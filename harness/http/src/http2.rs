@@ -1,6 +1,6 @@
 //! A client with one HTTP/2 connection, like Go's `net/http` with a server that speaks HTTP/2.
 //!
-//! All requests share the fate of the connection. The client sends no pings, so a connection that loses
+//! If the connection ends, all its requests fail. The client sends no pings, so a connection that loses
 //! its packets stays in use until TCP gives up or the program closes it.
 
 use std::io;

@@ -108,7 +108,7 @@ fn orphans_of(state: &State, machine: usize) -> Vec<(SocketAddr, SocketAddr)> {
 }
 
 /// Returns the connections (local, peer) of processes on a host.
-pub(crate) fn connections_of<'p>(
+fn connections_of<'p>(
     processes: impl IntoIterator<Item = &'p ProcessState>,
     host: HostId,
 ) -> Vec<(SocketAddr, SocketAddr)> {

@@ -24,8 +24,8 @@ const LIBRARIES: [&str; 4] = ["/rustc/", "/rustlib/", "/registry/src/", "/git/ch
 const OWN_FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/");
 
 thread_local! {
-    /// Whether this run has had a refused call or a thread. Other runs need no check after each poll.
-    static HAS_CALLS: Cell<bool> = const { Cell::new(false) };
+    /// Whether [`is_refused`] can be true: a program of this run has made a refused call or started a thread.
+    static NEEDS_CHECK: Cell<bool> = const { Cell::new(false) };
     /// The threads that the current task has started and not waited for.
     static THREADS: RefCell<Vec<(libc::pthread_t, Backtrace)>> = const { RefCell::new(Vec::new()) };
 }
@@ -87,7 +87,7 @@ pub(crate) fn refuse_panic(message: &str) {
 /// started a thread and not waited for it.
 #[inline]
 pub(crate) fn is_refused(process: ProcessId) -> bool {
-    if !HAS_CALLS.get() {
+    if !NEEDS_CHECK.get() {
         return false;
     }
     if let Some((_, backtrace)) = THREADS.take().into_iter().next() {
@@ -108,7 +108,7 @@ fn refuse(call: Call) -> bool {
 
 fn explain(call: Call, backtrace: &Backtrace) {
     let Some(process) = current::process() else { return };
-    HAS_CALLS.set(true);
+    NEEDS_CHECK.set(true);
     let (functions, caller) = find_caller(&backtrace.to_string());
     let explanation = call.within(&functions).explanation();
     let text = format!("{caller} does not work in the simulator: {explanation}");
@@ -178,7 +178,7 @@ mod interposed {
     use std::ffi::{c_int, c_void};
     use std::sync::OnceLock;
 
-    use super::{Call, HAS_CALLS, THREADS, refuse};
+    use super::{Call, NEEDS_CHECK, THREADS, refuse};
     use crate::current;
     use crate::entropy::interposed::next_symbol;
 
@@ -246,7 +246,7 @@ mod interposed {
             // SAFETY: the call has written the identifier.
             let thread = unsafe { *thread };
             let backtrace = Backtrace::force_capture();
-            HAS_CALLS.set(true);
+            NEEDS_CHECK.set(true);
             THREADS.with_borrow_mut(|threads| threads.push((thread, backtrace)));
         }
         result

@@ -3,9 +3,8 @@
 //! Objects are plain JSON values, because the wire format is where the releases of Kubernetes
 //! differ; [`accessors`] reads their fields.
 //!
-//! A client speaks HTTP/1.1, which is cheaper to simulate, unless it is built with [`Client::with_http2`].
-//! Kubelets are: they reach the apiservers through a load balancer, where the fate of their one
-//! connection matters.
+//! A client speaks HTTP/1.1 by default. Kubelets use [`Client::with_http2`], because they reach the
+//! apiservers through a load balancer: there, one lost connection must stop all their requests.
 
 pub mod accessors;
 mod client;

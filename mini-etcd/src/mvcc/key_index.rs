@@ -79,7 +79,7 @@ impl KeyIndex {
     pub fn get(&self, main: i64) -> Option<Found> {
         for generation in self.generations.iter().rev() {
             let upto = match generation.revisions.last() {
-                // Most reads are of the current revision, and a lock has thousands.
+                // Most reads are of the current revision, and the key of a leader lock has thousands.
                 Some(last) if last.main <= main => generation.revisions.len(),
                 _ => generation.revisions.partition_point(|r| r.main <= main),
             };

@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 
 use crate::mvcc::{Keys, Store};
 
-/// The subscriptions of a member. Clones share them. All calls that name revisions must hold the lock of
-/// the store.
+/// The subscriptions of a member. Clones share them. A caller that passes or receives a revision
+/// must hold the lock of the store.
 #[derive(Clone, Default)]
 pub(crate) struct Subscriptions(Arc<Lock<BTreeMap<u64, Subscriber>>>);
 
@@ -23,7 +23,7 @@ struct Subscriber {
     wake: Arc<Notify>,
 }
 
-/// The subscription of one stream. Dropping it ends it.
+/// The subscription of one stream, until it is dropped.
 pub(crate) struct Subscription {
     all: Subscriptions,
     id: u64,
