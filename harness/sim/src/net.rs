@@ -85,6 +85,11 @@ pub(crate) fn has_unread_data(local: SocketAddr, peer: SocketAddr) -> bool {
     find_socket(local, peer).is_some_and(|entry| entry.recv_q > 0)
 }
 
+/// Returns whether the kernel at `local` has data of this connection that its peer has not acknowledged.
+pub(crate) fn has_queued_data(local: SocketAddr, peer: SocketAddr) -> bool {
+    find_socket(local, peer).is_some_and(|entry| entry.send_q > 0)
+}
+
 fn find_socket(local: SocketAddr, peer: SocketAddr) -> Option<NetstatEntry> {
     let mut entries = turmoil_net::netstat(local.ip()).entries.into_iter();
     entries.find(|entry| entry.local == local && entry.peer == Some(peer))

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use turmoil_net::{HostId, NetstatState};
 
 use crate::fabric::NetworkEvent;
-use crate::net::{has_unread_data, reset_connection, wake_driver};
+use crate::net::{has_queued_data, has_unread_data, reset_connection, wake_driver};
 use crate::process_state::{ProcessId, ProcessState, Slot, Socket};
 use crate::state::{State, with_state};
 
@@ -71,7 +71,9 @@ pub(crate) fn expire() {
         let earlier = state.expiring.take().unwrap_or_default();
         let (expired, recent): (Vec<_>, Vec<_>) = (0..state.machines.len())
             .flat_map(|machine| orphans_of(state, machine))
-            .filter(|(local, peer)| state.fabric.has_sent_fin(*local, *peer))
+            .filter(|&(local, peer)| {
+                state.fabric.has_sent_fin(local, peer) || !has_queued_data(local, peer)
+            })
             // A later reset would make `turmoil-net` discard what the peer has received.
             .partition(|orphan| earlier.contains(orphan) && !has_unread_data(orphan.1, orphan.0));
         if !recent.is_empty() {
