@@ -26,7 +26,7 @@ use crate::fault::FaultId;
 use crate::flow::{
     Flow, FlowKey, Probe, Waiting, answers_syn, flow_stream, is_rst_for_syn, key_of, rst_for_syn,
 };
-use crate::queue::Queue;
+use crate::queue::{Due, Queue};
 use crate::retransmission::{SYN_GIVE_UP, data_give_up, next_retransmission};
 use crate::topology::{Path, Topology};
 
@@ -96,7 +96,7 @@ impl Fabric {
 
     /// Adds an event that no packet causes.
     pub fn schedule(&mut self, (at, event): (Instant, NetworkEvent)) {
-        self.queue.push(at, event);
+        self.queue.push(at, Due::Later, event);
     }
 
     /// Returns the instant of the next event.
@@ -178,7 +178,11 @@ impl Fabric {
                 && let Some(timeout) = response_timeout(segment)
             {
                 waiting.has_timeout = true;
-                self.queue.push(now + timeout, NetworkEvent::GiveUp(key, waiting.generation));
+                self.queue.push(
+                    now + timeout,
+                    Due::Later,
+                    NetworkEvent::GiveUp(key, waiting.generation),
+                );
             }
             waiting.packets.push_back(packet);
             return Some((from, Delivery::Waits(fault)));
@@ -187,7 +191,7 @@ impl Fabric {
             Path::Open(link, faults) => {
                 let to = flow.to?;
                 let at = flow.arrival(now, &packet, &link, &mut self.busy);
-                self.queue.push(at, NetworkEvent::Deliver(packet, to));
+                self.queue.push(at, Due::Soon, NetworkEvent::Deliver(packet, to));
                 Some((from, Delivery::Arrives(at, faults)))
             }
             // A reset is not retransmitted. But each retransmitted SYN gets a new reset.
@@ -209,16 +213,16 @@ impl Fabric {
         let timeout = response_timeout(segment);
         let generation = self.queue.pushed();
         let flow = self.flows.get_mut(&key).expect("route() inserted the flow");
-        flow.waiting = Some(Waiting {
+        flow.waiting = Some(Box::new(Waiting {
             since: now,
             generation,
             handshake: timeout == Some(SYN_GIVE_UP),
             held_by,
             has_timeout: timeout.is_some(),
             packets: VecDeque::from([packet]),
-        });
+        }));
         if let Some(timeout) = timeout {
-            self.queue.push(now + timeout, NetworkEvent::GiveUp(key, generation));
+            self.queue.push(now + timeout, Due::Later, NetworkEvent::GiveUp(key, generation));
         }
     }
 
@@ -232,7 +236,7 @@ impl Fabric {
                     topology.path(flow.from, flow.to, key.dst().ip())
             {
                 let at = next_retransmission(waiting.since, now, waiting.handshake);
-                self.queue.push(at, NetworkEvent::Retry(*key, waiting.generation));
+                self.queue.push(at, Due::Later, NetworkEvent::Retry(*key, waiting.generation));
             }
         }
     }
@@ -241,7 +245,7 @@ impl Fabric {
     pub fn release(&mut self, now: Instant, hold: FaultId) {
         for (key, _, waiting) in waiting_flows(&self.flows) {
             if waiting.held_by == Some(hold) {
-                self.queue.push(now, NetworkEvent::Retry(*key, waiting.generation));
+                self.queue.push(now, Due::Later, NetworkEvent::Retry(*key, waiting.generation));
             }
         }
     }
@@ -265,7 +269,7 @@ impl Fabric {
             (Path::Open(link, _), Some(to)) => {
                 for packet in waiting.packets {
                     let at = flow.arrival(now, &packet, &link, &mut self.busy);
-                    self.queue.push(at, NetworkEvent::Deliver(packet, to));
+                    self.queue.push(at, Due::Soon, NetworkEvent::Deliver(packet, to));
                 }
             }
             (path, _) => {
@@ -277,7 +281,7 @@ impl Fabric {
 
     /// Returns whether the waiting packets of a flow are on the link.
     pub fn is_on_link(&self, key: FlowKey) -> bool {
-        let waiting = self.flows.get(&key).and_then(|flow| flow.waiting.as_ref());
+        let waiting = self.flows.get(&key).and_then(|flow| flow.waiting.as_deref());
         waiting.is_some_and(Waiting::is_on_link)
     }
 
@@ -342,7 +346,8 @@ impl Fabric {
         flow.is_some_and(|flow| flow.waiting.is_some())
     }
 
-    /// Returns whether one side has passed its FIN to the fabric, and therefore all its data.
+    /// Returns whether one side has passed its FIN to the fabric, and therefore all its data. False
+    /// after [`Fabric::sweep`] has removed the flow.
     pub fn has_sent_fin(&self, local: SocketAddr, peer: SocketAddr) -> bool {
         self.flows.get(&FlowKey::new(local, peer)).is_some_and(|flow| flow.has_sent_fin)
     }
@@ -394,7 +399,8 @@ impl Fabric {
 
 /// Returns the flows that have waiting packets, ordered by their addresses.
 fn waiting_flows(flows: &FxHashMap<FlowKey, Flow>) -> Vec<(&FlowKey, &Flow, &Waiting)> {
-    let waiting = flows.iter().filter_map(|(key, flow)| Some((key, flow, flow.waiting.as_ref()?)));
+    let waiting =
+        flows.iter().filter_map(|(key, flow)| Some((key, flow, flow.waiting.as_deref()?)));
     let mut waiting: Vec<_> = waiting.collect();
     waiting.sort_unstable_by_key(|(key, ..)| **key);
     waiting

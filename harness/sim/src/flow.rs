@@ -67,7 +67,8 @@ pub(crate) struct Flow {
     pub is_gone: bool,
     pub has_sent_fin: bool,
     pub last_arrival: Instant,
-    pub waiting: Option<Waiting>,
+    /// Boxed, because it is rare and each packet reads two flows.
+    pub waiting: Option<Box<Waiting>>,
 }
 
 impl Flow {

@@ -1,14 +1,23 @@
 //! A queue of future events, ordered by instant and then by insertion.
 //!
-//! Packets are large and a heap moves its elements often, so the heap contains slot numbers.
+//! Packets are large and a heap moves its elements often, so the heap contains slot numbers. Packets have a
+//! heap of their own: each would otherwise pass all timeouts, which are minutes away.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use tokio::time::Instant;
 
+/// The expected distance of an event. It affects only the speed of the queue.
+#[derive(Clone, Copy)]
+pub(crate) enum Due {
+    Soon,
+    Later,
+}
+
 pub(crate) struct Queue<T> {
-    heap: BinaryHeap<Reverse<(Instant, u64, usize)>>,
+    /// One heap for each [`Due`].
+    heaps: [BinaryHeap<Reverse<(Instant, u64, usize)>>; 2],
     slots: Vec<Option<T>>,
     free: Vec<usize>,
     pushed: u64,
@@ -16,7 +25,7 @@ pub(crate) struct Queue<T> {
 
 impl<T> Queue<T> {
     pub fn new() -> Self {
-        Queue { heap: BinaryHeap::new(), slots: Vec::new(), free: Vec::new(), pushed: 0 }
+        Queue { heaps: Default::default(), slots: Vec::new(), free: Vec::new(), pushed: 0 }
     }
 
     /// Returns the number of pushes so far. It serves as a unique number for the next one.
@@ -24,19 +33,19 @@ impl<T> Queue<T> {
         self.pushed
     }
 
-    pub fn push(&mut self, at: Instant, event: T) {
+    pub fn push(&mut self, at: Instant, due: Due, event: T) {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
             self.slots.len() - 1
         });
         self.slots[slot] = Some(event);
-        self.heap.push(Reverse((at, self.pushed, slot)));
+        self.heaps[due as usize].push(Reverse((at, self.pushed, slot)));
         self.pushed += 1;
     }
 
     /// Returns the instant of the first event.
     pub fn next(&self) -> Option<Instant> {
-        self.heap.peek().map(|Reverse((at, ..))| *at)
+        self.heaps[self.first_heap()].peek().map(|Reverse((at, ..))| *at)
     }
 
     /// Removes the first event if its time is at or before `now`.
@@ -44,9 +53,15 @@ impl<T> Queue<T> {
         if self.next()? > now {
             return None;
         }
-        let Reverse((.., slot)) = self.heap.pop()?;
+        let Reverse((.., slot)) = self.heaps[self.first_heap()].pop()?;
         self.free.push(slot);
         self.slots[slot].take()
+    }
+
+    /// Returns the index of the heap with the first event.
+    fn first_heap(&self) -> usize {
+        // An earlier event is greater, and any event is greater than none.
+        usize::from(self.heaps[1].peek() > self.heaps[0].peek())
     }
 }
 
@@ -60,11 +75,16 @@ mod tests {
     async fn queue_pops_by_instant_and_then_by_insertion() {
         let (mut queue, now) = (Queue::new(), Instant::now());
         let later = now + Duration::from_millis(1);
-        for (at, event) in [(later, 'c'), (now, 'a'), (later, 'd'), (now, 'b')] {
-            queue.push(at, event);
+        for (at, due, event) in [
+            (later, Due::Soon, 'c'),
+            (now, Due::Later, 'a'),
+            (later, Due::Later, 'd'),
+            (now, Due::Soon, 'b'),
+        ] {
+            queue.push(at, due, event);
         }
         assert_eq!([queue.pop(now), queue.pop(now), queue.pop(now)], [Some('a'), Some('b'), None]);
-        queue.push(later, 'e');
+        queue.push(later, Due::Soon, 'e');
         assert_eq!(queue.next(), Some(later));
         let rest: String = std::iter::from_fn(|| queue.pop(later)).collect();
         assert_eq!(rest, "cde");

@@ -10,6 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use harness_env::{WallTime, rng};
+use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 use turmoil_fs::{Fs, FsConfig};
 use turmoil_net::{KernelConfig, Net};
@@ -48,7 +49,7 @@ pub(crate) struct State {
     by_name: BTreeMap<String, usize>,
     pub by_ip: BTreeMap<IpAddr, usize>,
     /// The process of each pod address that is in use.
-    pub holders: BTreeMap<IpAddr, ProcessId>,
+    pub holders: FxHashMap<IpAddr, ProcessId>,
     pub processes: Vec<ProcessState>,
     pub incarnations: BTreeMap<(usize, String), u64>,
     pub fabric: Fabric,
@@ -196,7 +197,7 @@ pub(crate) fn build(config: &Config) -> Net {
             machines,
             by_name,
             by_ip,
-            holders: BTreeMap::new(),
+            holders: FxHashMap::default(),
             processes: Vec::new(),
             incarnations: BTreeMap::new(),
             fabric: Fabric::new(config.seed),

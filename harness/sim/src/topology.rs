@@ -5,6 +5,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use rustc_hash::FxHashMap;
+
 use crate::fault::{Fault, FaultId, Side};
 use crate::link::Link;
 use crate::machine::Machine;
@@ -44,7 +46,7 @@ pub(crate) struct Links {
 pub(crate) struct NetworkView<'a> {
     pub machines: &'a [Machine],
     pub by_ip: &'a BTreeMap<IpAddr, usize>,
-    pub holders: &'a BTreeMap<IpAddr, ProcessId>,
+    pub holders: &'a FxHashMap<IpAddr, ProcessId>,
     pub links: &'a Links,
     pub path_faults: &'a [(FaultId, Fault)],
 }
