@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use harness_env::host::BoxFuture;
 use harness_env::{Env, Lock, Tasks};
 use http_body_util::Full;
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -62,12 +63,15 @@ impl Pool {
     ///
     /// # Errors
     /// As [`Env::connect`].
-    pub async fn connect(&self, address: SocketAddr) -> io::Result<Connection> {
-        let stream = self.0.env.connect(address).await?;
-        let (sender, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        // `sender` reports the same error.
-        self.0.tasks.spawn(driver.map(drop));
-        Ok(Connection { sender, address, released: None, pool: Arc::downgrade(&self.0) })
+    pub fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Connection>> {
+        // With an `async fn`, each crate that calls it would compile hyper's client again.
+        Box::pin(async move {
+            let stream = TokioIo::new(self.0.env.connect(address).await?);
+            let (sender, driver) = handshake(stream).await.map_err(io::Error::other)?;
+            // `sender` reports the same error.
+            self.0.tasks.spawn(driver.map(drop));
+            Ok(Connection { sender, address, released: None, pool: Arc::downgrade(&self.0) })
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use harness_env::host::BoxFuture;
 use harness_env::{Env, Preemption, Rng};
 
 use super::generation::Generation;
@@ -29,12 +30,13 @@ impl Dialler {
         self.env.preemption(&format!("etcd-client {} {what}", self.name))
     }
 
-    pub async fn dial(
+    /// Connects to an endpoint. Boxed, so that the crates of callers do not compile h2 again.
+    pub fn dial(
         &self,
         endpoint: SocketAddr,
         settings: Preemption,
-    ) -> io::Result<Arc<Transport>> {
+    ) -> BoxFuture<'_, io::Result<Arc<Transport>>> {
         let label = Label { client: self.name.clone(), endpoint };
-        Transport::dial(&self.env, label, self.generation, self.pings, settings).await
+        Box::pin(Transport::dial(&self.env, label, self.generation, self.pings, settings))
     }
 }

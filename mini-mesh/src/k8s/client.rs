@@ -8,13 +8,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bytes::Bytes;
-use harness_env::{Env, Task, Tasks};
+use harness_env::Env;
+use harness_http::{Connection, Pool};
 use http::{Request, StatusCode, header};
-use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 
 use crate::k8s::{EndpointsList, Event, EventParser, Malformed};
 
@@ -59,8 +57,8 @@ impl ApiError {
 
 /// A client for the Endpoints of one namespace.
 pub struct Api {
-    env: Env,
-    tasks: Tasks,
+    /// Keeps no idle connections.
+    pool: Pool,
     address: SocketAddr,
     token: Option<String>,
     path: String,
@@ -78,8 +76,7 @@ impl Api {
     /// Returns a client for `namespace` at the apiserver `address`.
     pub fn new(env: &Env, address: SocketAddr, token: Option<String>, namespace: &str) -> Self {
         Api {
-            env: env.clone(),
-            tasks: env.tasks(),
+            pool: Pool::new(env, 0, Duration::ZERO),
             address,
             token,
             path: format!("/api/v1/namespaces/{namespace}/endpoints"),
@@ -127,15 +124,11 @@ impl Api {
     }
 
     async fn get(&self, target: &str) -> Result<(StatusCode, Exchange), ApiError> {
-        let stream = tokio::time::timeout(CONNECT_TIMEOUT, self.env.connect(self.address))
+        let mut connection = tokio::time::timeout(CONNECT_TIMEOUT, self.pool.connect(self.address))
             .await
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))
             .flatten()
             .map_err(ApiError::Connect)?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        let task = self.tasks.spawn_owned(async move {
-            let _ = connection.await;
-        });
         let mut request = Request::get(target)
             .header(header::HOST, self.address.to_string())
             .header(header::ACCEPT, "application/json")
@@ -143,18 +136,17 @@ impl Api {
         if let Some(token) = &self.token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
         }
-        let request = request.body(Empty::<Bytes>::new()).expect("the parts were checked");
-        let response = sender.send_request(request).await?;
+        let request = request.body(Full::default()).expect("the parts were checked");
+        let response = connection.sender.send_request(request).await?;
         let status = response.status();
-        Ok((status, Exchange { body: response.into_body(), _sender: sender, _task: task }))
+        Ok((status, Exchange { body: response.into_body(), _connection: connection }))
     }
 }
 
 /// A response body and the connection that it is read from.
 struct Exchange {
     body: Incoming,
-    _sender: http1::SendRequest<Empty<Bytes>>,
-    _task: Task,
+    _connection: Connection,
 }
 
 /// The events of a watch.
