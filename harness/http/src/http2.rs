@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use harness_env::host::BoxFuture;
 use harness_env::{Env, Lock, Tasks};
 use http_body_util::Full;
 use hyper::client::conn::http2::{SendRequest, handshake};
@@ -38,7 +39,12 @@ impl SharedConnection {
     ///
     /// # Errors
     /// As [`Env::connect`].
-    pub async fn sender(&self) -> io::Result<SendRequest<Full<Bytes>>> {
+    pub fn sender(&self) -> BoxFuture<'_, io::Result<SendRequest<Full<Bytes>>>> {
+        // Boxed for the same reason as `Pool::connect`.
+        Box::pin(self.sender_or_connect())
+    }
+
+    async fn sender_or_connect(&self) -> io::Result<SendRequest<Full<Bytes>>> {
         let Shared { env, server, open, connecting } = &*self.0;
         let _connecting = connecting.lock().await;
         if let Some((sender, _)) = open.lock().as_ref().filter(|(sender, _)| !sender.is_closed()) {
@@ -64,14 +70,18 @@ mod tests {
     use std::convert::Infallible;
     use std::net::IpAddr;
     use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+    use std::time::Duration;
 
     use harness_env::local::LocalNet;
     use http::{Request, Response};
     use http_body_util::{BodyExt, StreamBody};
     use hyper::body::{Frame, Incoming};
+    use tokio::time::{sleep, timeout};
 
     use super::*;
     use crate::{Limits, serve_within};
+
+    const IDLE_TIME: Duration = Duration::from_secs(90);
 
     /// Starts a server whose responses never end, behind a proxy that counts its connections.
     async fn start(tasks: &Tasks, env: &Env) -> (SharedConnection, Arc<AtomicUsize>) {
@@ -79,7 +89,8 @@ mod tests {
         let proxy = env.listen_port(81).await.expect("a free port");
         let (server, connections) = (listener.local_addr(), env.tasks());
         tasks.spawn(async move {
-            let limits = Limits { accepts_http2: true, ..Limits::default() };
+            let idle_time = Some(IDLE_TIME);
+            let limits = Limits { accepts_http2: true, idle_time, ..Limits::default() };
             let endless = |_| async {
                 let frames = futures_util::stream::pending::<Result<Frame<Bytes>, Infallible>>();
                 Ok::<_, Infallible>(Response::new(StreamBody::new(frames)))
@@ -120,5 +131,23 @@ mod tests {
         }
         drop(get(&connection).await);
         assert_eq!(count.load(Relaxed), 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn server_closes_a_connection_only_after_the_idle_time_without_requests() {
+        let env = LocalNet::default().env("test", IpAddr::from([10, 0, 0, 1]), None);
+        let tasks = env.tasks();
+        let (connection, count) = start(&tasks, &env).await;
+        let mut watch = get(&connection).await;
+        assert!(timeout(3 * IDLE_TIME, watch.frame()).await.is_err(), "the response continues");
+        drop(watch);
+        let second = Duration::from_secs(1);
+        for (pause, connections) in
+            [(IDLE_TIME - second, 1), (IDLE_TIME - second, 1), (IDLE_TIME + second, 2)]
+        {
+            sleep(pause).await;
+            drop(get(&connection).await);
+            assert_eq!(count.load(Relaxed), connections);
+        }
     }
 }

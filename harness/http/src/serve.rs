@@ -2,11 +2,15 @@
 
 use std::convert::Infallible;
 use std::error::Error;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::FutureExt;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, StreamExt};
 use harness_env::host::BoxFuture;
 use harness_env::tasks::Executor;
 use harness_env::{Listener, Stream, Tasks};
@@ -17,6 +21,7 @@ use hyper::body::{Body, Incoming};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 use crate::peek;
@@ -35,7 +40,7 @@ const STREAMS_MAX: u32 = 250;
 pub struct Limits {
     /// The largest head of a request, and the part of a response that waits for its client, in bytes.
     pub buffer: usize,
-    /// The time until the next request of HTTP/1.1 must have begun; `None` is unlimited.
+    /// The time after which a connection without requests is closed; `None` is unlimited.
     pub idle_time: Option<Duration>,
     /// Whether a client may speak HTTP/2 without negotiation (RFC 9113, section 3.3).
     pub accepts_http2: bool,
@@ -144,12 +149,54 @@ fn serve_http2(
     limits: Limits,
     service: Service,
 ) -> impl Future<Output = ()> {
-    http2::Builder::new(executor)
+    let (service, mut idle_periods) = match limits.idle_time {
+        Some(limit) => track_idle_periods(service, limit),
+        None => (service, stream::pending().boxed()),
+    };
+    let mut connection = http2::Builder::new(executor)
         .max_concurrent_streams(STREAMS_MAX)
         .max_send_buf_size(limits.buffer)
         .auto_date_header(false)
-        .serve_connection(TokioIo::new(stream), service_fn(move |request| service(request)))
-        .map(drop)
+        .serve_connection(TokioIo::new(stream), service_fn(move |request| service(request)));
+    let mut is_closing = false;
+    poll_fn(move |cx| {
+        while idle_periods.poll_next_unpin(cx).is_ready() {
+            if std::mem::replace(&mut is_closing, true) {
+                // The client has not confirmed the GOAWAY, or does not read the end of a response.
+                return Poll::Ready(());
+            }
+            // A request that is already on its way still gets its response.
+            Pin::new(&mut connection).graceful_shutdown();
+        }
+        connection.poll_unpin(cx).map(drop)
+    })
+}
+
+/// Wraps `service`, and returns a stream with an item whenever no request was open for `limit`. hyper has
+/// no idle timeout for HTTP/2.
+fn track_idle_periods(service: Service, limit: Duration) -> (Service, BoxStream<'static, ()>) {
+    // The channel has a receiver for each open request.
+    let (open, begun) = (watch::Sender::new(()), Arc::new(Notify::new()));
+    let periods = stream::unfold((open.clone(), begun.clone()), move |(open, begun)| async move {
+        loop {
+            open.closed().await;
+            if timeout(limit, begun.notified()).await.is_err() {
+                return Some(((), (open, begun)));
+            }
+        }
+    });
+    let service: Service = Arc::new(move |request| {
+        let receiver = open.subscribe();
+        begun.notify_one();
+        // The body owns the receiver. `map_frame` would hide its length.
+        let keep_receiver = move |error| {
+            let _ = &receiver;
+            error
+        };
+        let wrap = |body: UnsyncBoxBody<_, _>| body.map_err(keep_receiver).boxed_unsync();
+        Box::pin(service(request).map(|result| Ok(result?.map(wrap))))
+    });
+    (service, periods.boxed())
 }
 
 #[cfg(test)]
