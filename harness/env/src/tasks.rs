@@ -33,12 +33,12 @@ impl Tasks {
 
     /// Starts a task. It stops when the set is dropped.
     pub fn spawn(&self, future: impl Future<Output = ()> + Send + 'static) {
-        spawn(&*self.host, &self.running, Box::pin(future));
+        spawn(&*self.host, &self.running, future);
     }
 
     /// Starts a task. It stops when the returned [`Task`] or the set is dropped.
     pub fn spawn_owned(&self, future: impl Future<Output = ()> + Send + 'static) -> Task {
-        Task(spawn(&*self.host, &self.running, Box::pin(future)))
+        Task(spawn(&*self.host, &self.running, future))
     }
 
     /// Returns an executor for libraries. After the end of the set it drops new tasks.
@@ -69,17 +69,25 @@ impl Drop for Tasks {
 fn spawn(
     host: &dyn Host,
     running: &Arc<Lock<Running>>,
+    future: impl Future + Send + 'static,
+) -> AbortHandle {
+    let done = Done::new(running);
+    let id = done.id;
+    // An async block would contain the future twice.
+    start(host, running, id, Box::pin(future.map(move |_| drop(done))))
+}
+
+/// The part of [`spawn`] that is not generic.
+fn start(
+    host: &dyn Host,
+    running: &Lock<Running>,
+    id: u64,
     future: BoxFuture<'static, ()>,
 ) -> AbortHandle {
-    let mut inner = running.lock();
-    let id = inner.next;
-    inner.next += 1;
-    let done = Done { id, running: Arc::downgrade(running) };
-    let handle = host.spawn(Box::pin(async move {
-        let _done = done;
-        future.await;
-    }));
-    inner.handles.insert(id, handle.clone());
+    // Locked first: on another thread, the task could end before it is in the set.
+    let mut running = running.lock();
+    let handle = host.spawn(future);
+    running.handles.insert(id, handle.clone());
     handle
 }
 
@@ -87,6 +95,14 @@ fn spawn(
 struct Done {
     id: u64,
     running: Weak<Lock<Running>>,
+}
+
+impl Done {
+    fn new(running: &Arc<Lock<Running>>) -> Self {
+        let mut inner = running.lock();
+        inner.next += 1;
+        Done { id: inner.next, running: Arc::downgrade(running) }
+    }
 }
 
 impl Drop for Done {
@@ -130,8 +146,7 @@ where
 {
     fn execute(&self, future: F) {
         if let Some(running) = self.running.upgrade() {
-            // An async block would contain the future twice.
-            spawn(&*self.host, &running, Box::pin(future.map(drop)));
+            spawn(&*self.host, &running, future);
         }
     }
 }

@@ -35,7 +35,7 @@ async fn periodic(shared: &Shared, period: Duration) {
     let mut noted: VecDeque<i64> = VecDeque::new();
     let (mut last, mut wait) = (Instant::now(), period);
     loop {
-        noted.push_back(shared.revision.get());
+        noted.push_back(shared.state().store.revision());
         if noted.len() > kept {
             noted.pop_front();
         }
@@ -55,7 +55,7 @@ async fn revisions(shared: &Shared, kept: i64) {
     let mut last = 0;
     loop {
         sleep(BETWEEN_REVISIONS).await;
-        let at = shared.revision.get() - kept;
+        let at = shared.state().store.revision() - kept;
         if shared.is_leader() && at > 0 && at != last && compact(shared, at).await {
             last = at;
         }

@@ -46,6 +46,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb::InternalRaftRequest;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use harness_env::host::BoxFuture;
 use harness_env::{Env, Listener};
 use tokio::sync::mpsc;
@@ -167,15 +169,23 @@ async fn run_until(env: Env, config: Config, mut stop: BoxFuture<'_, ()>) -> Res
         tasks.spawn(grpc::serve::run(env.clone(), shared.clone(), listener, served.clone()));
     }
 
+    let end = async {
+        tokio::select! {
+            biased;
+            () = shared.transport.admission().refused() => Err(Error::Bootstrapped { id }),
+            () = removed(&shared) => Ok(()),
+            () = async {
+                stop.await;
+                stop::stop(&shared, grpc::serve::drained(&served)).await;
+            } => Ok(()),
+        }
+    };
+    // This set polls its future only after a wake-up of its own, not after each message for the node.
+    let mut end = FuturesUnordered::from_iter([end]);
     tokio::select! {
         biased;
         error = node.run() => return Err(error),
-        () = shared.transport.admission().refused() => return Err(Error::Bootstrapped { id }),
-        () = removed(&shared) => {}
-        () = async {
-            stop.await;
-            stop::stop(&shared, grpc::serve::drained(&served)).await;
-        } => {}
+        Some(result) = end.next() => result?,
     }
     tracing::info!(kind = "etcd.stopped", member = %name, "etcd member {name} stopped");
     Ok(())

@@ -52,8 +52,6 @@ pub(crate) struct Shared {
     pub id: u64,
     pub config: Config,
     state: Lock<State>,
-    /// The store's revision, for watches.
-    pub revision: Signal<i64>,
     /// The keys that watch streams wait for.
     pub subscriptions: Subscriptions,
     pub progress: Signal<Progress>,
@@ -118,7 +116,6 @@ impl Shared {
             id,
             tick_monitor: TickMonitor::new(Instant::now(), config.heartbeat),
             config,
-            revision: Signal::new(state.store.revision()),
             subscriptions: Subscriptions::default(),
             state: Lock::new(state),
             progress: Signal::new(Progress::default()),

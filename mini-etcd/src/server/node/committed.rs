@@ -35,7 +35,7 @@ impl Node {
         self.applied = index;
         self.observe(|node| Observation::Applied {
             entry: &applied,
-            revision: node.shared.revision.get(),
+            revision: node.shared.state().store.revision(),
             members: &node.members,
         });
         Ok(())
@@ -56,7 +56,6 @@ impl Node {
                 self.shared.metrics.applied(&kind, before, &state.store);
             }
             self.shared.leases.set(state.lessor.is_watching());
-            self.shared.revision.set(state.store.revision());
             self.shared.subscriptions.notify(&state.store, before);
             (outcome, !state.is_full() && self.shared.is_over_quota(state.store.bytes(), 0))
         };

@@ -40,7 +40,6 @@ impl Node {
             state.restore(parts).map_err(|_| undecodable)?;
             self.saved = state.store.extent();
             self.shared.leases.set(state.lessor.is_watching());
-            self.shared.revision.set(state.store.revision());
             let members = &state.membership.members;
             self.shared.transport.retain(|id| members.contains_key(&id));
             for (id, addr) in members.iter().filter_map(|(id, m)| Some((*id, peer_addr(m)?))) {
