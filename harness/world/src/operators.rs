@@ -6,6 +6,7 @@
 
 mod execute;
 mod observe;
+mod pods;
 mod restart_mesh;
 
 use std::net::SocketAddr;

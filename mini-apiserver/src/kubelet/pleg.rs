@@ -3,7 +3,6 @@
 //! The real kubelet lists containers every second and generates events from the differences (pod
 //! lifecycle event generator). As there, one list serves all pods.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,13 +16,12 @@ const RELIST_PERIOD: Duration = Duration::from_secs(1);
 /// The last known set of running sandboxes.
 pub(super) struct Pleg {
     runtime: Arc<dyn Runtime>,
-    running: watch::Sender<BTreeSet<String>>,
+    running: watch::Sender<Vec<String>>,
 }
 
 impl Pleg {
     pub(super) fn new(runtime: Arc<dyn Runtime>) -> Self {
-        let running = runtime.running().into_iter().collect();
-        Pleg { runtime, running: watch::Sender::new(running) }
+        Pleg { running: watch::Sender::new(runtime.running()), runtime }
     }
 
     /// Updates the set every second, forever.
@@ -35,7 +33,7 @@ impl Pleg {
     }
 
     fn relist(&self) {
-        let now: BTreeSet<String> = self.runtime.running().into_iter().collect();
+        let now = self.runtime.running();
         self.running.send_if_modified(|running| {
             let differs = *running != now;
             *running = now;
@@ -46,12 +44,13 @@ impl Pleg {
     /// Whether the sandbox is running now.
     pub(super) fn is_running(&self, uid: &str) -> bool {
         self.relist();
-        self.running.borrow().contains(uid)
+        self.running.borrow().iter().any(|it| it == uid)
     }
 
     /// Waits until a running sandbox has exited.
     pub(super) async fn exited(&self, uid: &str) {
         // Cannot fail: `self` owns the sender.
-        let _ = self.running.subscribe().wait_for(|running| !running.contains(uid)).await;
+        let _ =
+            self.running.subscribe().wait_for(|running| running.iter().all(|it| it != uid)).await;
     }
 }

@@ -125,7 +125,14 @@ pub fn take<T: Json>(
 }
 
 pub(super) fn write_str(text: &str, out: &mut Vec<u8>) {
-    serde_json::to_writer(out, text).expect("a string always encodes");
+    // Few strings need an escape (RFC 8259, section 7). Unlike `any`, `fold` checks many bytes at once.
+    let is_escaped = |byte| (byte < b' ') | (byte == b'"') | (byte == b'\\');
+    if text.bytes().fold(false, |any, byte| any | is_escaped(byte)) {
+        return serde_json::to_writer(out, text).expect("a string always encodes");
+    }
+    out.push(b'"');
+    out.extend_from_slice(text.as_bytes());
+    out.push(b'"');
 }
 
 impl Json for String {
@@ -286,5 +293,21 @@ impl<T: Json> Json for Option<BTreeMap<String, T>> {
             Ok((name, value))
         };
         entries.into_iter().map(read).collect::<Result<_, _>>().map(Some)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn string_is_written_as_by_serde_json(text in "[\\x00-\\x7fä€]{0,8}") {
+            let mut out = Vec::new();
+            write_str(&text, &mut out);
+            prop_assert_eq!(out, serde_json::to_vec(&text).unwrap());
+        }
     }
 }

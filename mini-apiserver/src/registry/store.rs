@@ -9,6 +9,7 @@ use std::sync::Arc;
 use anatomy_proto::etcdserverpb as pb;
 use anatomy_proto::mvccpb::KeyValue;
 use bytes::Bytes;
+use harness_env::Lock;
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::request_op::Request;
 use pb::response_op::Response;
@@ -24,6 +25,15 @@ pub struct Store {
     etcd: Arc<dyn Etcd>,
     kind: Kind,
     version: Version,
+    /// Clients repeat lists in which little has changed, and only that part is decoded again.
+    last_list: Arc<Lock<DecodedList>>,
+}
+
+/// A list as etcd sent it, and the object of each pair.
+#[derive(Default)]
+struct DecodedList {
+    kvs: Vec<KeyValue>,
+    objects: Vec<Arc<Object>>,
 }
 
 /// All objects under a prefix, as of a revision.
@@ -43,7 +53,7 @@ impl From<EtcdError> for Status {
 impl Store {
     /// Creates the storage of `kind`.
     pub fn new(etcd: Arc<dyn Etcd>, kind: Kind, version: Version) -> Self {
-        Store { etcd, kind, version }
+        Store { etcd, kind, version, last_list: Arc::default() }
     }
 
     /// Returns the etcd client.
@@ -85,11 +95,15 @@ impl Store {
             ..Default::default()
         };
         let response = self.etcd.range(request).await?;
-        let items = response
-            .kvs
-            .iter()
-            .map(|kv| self.decode(kv).map(Arc::new))
-            .collect::<Result<_, _>>()?;
+        let mut last_list = self.last_list.lock();
+        let DecodedList { kvs, objects } = &*last_list;
+        let decode = |kv: &KeyValue| match kvs.binary_search_by_key(&&kv.key, |old| &old.key) {
+            // The revision alone is not enough: after a restore of etcd, it can have another value.
+            Ok(n) if kvs[n] == *kv => Ok(objects[n].clone()),
+            _ => self.decode(kv).map(Arc::new),
+        };
+        let items: Vec<_> = response.kvs.iter().map(decode).collect::<Result<_, _>>()?;
+        *last_list = DecodedList { kvs: response.kvs, objects: items.clone() };
         Ok(ObjectList { items, revision: response.header.unwrap_or_default().revision })
     }
 
@@ -262,5 +276,36 @@ fn read_in(response: pb::TxnResponse) -> Option<KeyValue> {
     match response.responses.into_iter().next()?.response? {
         Response::ResponseRange(range) => range.kvs.into_iter().next(),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::registry::fake::Fake;
+
+    /// Returns the storage of a new etcd with two ConfigMaps. The second has this value.
+    async fn store_with(value: &str) -> Store {
+        let store = Store::new(Fake::new(), Kind::ConfigMap, Version::V1_7);
+        for (name, value) in [("a", "same"), ("b", value)] {
+            let metadata = json!({"name": name, "namespace": "default"});
+            let document = json!({"metadata": metadata, "data": {"key": value}});
+            store.create(&Object::read(Kind::ConfigMap, document).unwrap()).await.unwrap();
+        }
+        store
+    }
+
+    #[tokio::test]
+    async fn list_reuses_unchanged_objects_but_not_another_value_with_the_same_revision() {
+        let prefix = Kind::ConfigMap.prefix();
+        let (store, restored) = (store_with("old").await, store_with("new").await);
+        let before = store.list(&prefix).await.unwrap().items;
+        let store = Store { etcd: restored.etcd.clone(), ..store };
+        let after = store.list(&prefix).await.unwrap().items;
+        assert!(Arc::ptr_eq(&before[0], &after[0]));
+        assert_eq!(before[1].revision(), after[1].revision());
+        assert_eq!(after, restored.list(&prefix).await.unwrap().items);
     }
 }

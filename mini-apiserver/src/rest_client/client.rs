@@ -12,6 +12,7 @@ use harness_http::{Connection, Pool, SharedConnection};
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::error::Error;
@@ -116,6 +117,14 @@ impl Client {
         self.request(Method::GET, path, None).await
     }
 
+    /// As [`Client::get`], but builds only the fields of `T`, which is faster for a large list.
+    ///
+    /// # Errors
+    /// As [`Client::get`], and [`Error::Decode`] if the response is not a `T`.
+    pub async fn get_as<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
+        self.request(Method::GET, path, None).await
+    }
+
     /// Reads a list.
     ///
     /// # Errors
@@ -185,20 +194,29 @@ impl Client {
         if response.status() == StatusCode::OK {
             return Ok(WatchStream::new(path.to_string(), response.into_body(), connection));
         }
-        Err(read_response(path, response, connection).await.err().unwrap_or_else(|| {
-            Error::Decode {
-                path: path.to_string(),
-                detail: "expected a watch, got something else".to_string(),
-            }
+        Err(read_response(response, connection).await.err().unwrap_or_else(|| Error::Decode {
+            path: path.to_string(),
+            detail: "expected a watch, got something else".to_string(),
         }))
     }
 
-    fn request<'a>(
+    async fn request<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<(&'static str, &Value)>,
+    ) -> Result<T, Error> {
+        serde_json::from_slice(&self.send(method, path, body).await?).map_err(|error| {
+            Error::Decode { path: path.to_string(), detail: format!("expected JSON: {error}") }
+        })
+    }
+
+    fn send<'a>(
         &'a self,
         method: Method,
         path: &'a str,
         body: Option<(&'static str, &Value)>,
-    ) -> BoxFuture<'a, Result<Value, Error>> {
+    ) -> BoxFuture<'a, Result<Bytes, Error>> {
         let body = body.map(|(kind, value)| (kind, Bytes::from(value.to_string())));
         let exchange = self.send_with_retries(method, path, body);
         match self.timeout {
@@ -216,11 +234,11 @@ impl Client {
         method: Method,
         path: &str,
         body: Option<(&'static str, Bytes)>,
-    ) -> Result<Value, Error> {
+    ) -> Result<Bytes, Error> {
         let mut retries = 0;
         loop {
             let (response, connection) = self.exchange(&method, path, body.clone()).await?;
-            match read_response(path, response, connection).await {
+            match read_response(response, connection).await {
                 Err(Error::Status { code: 429 | 500.., retry_after: Some(wait), .. })
                     if retries < RETRIES_MAX =>
                 {
@@ -304,10 +322,9 @@ async fn dial<T>(connecting: impl Future<Output = io::Result<T>>) -> io::Result<
 
 /// Reads a response completely and returns its connection to the pool.
 async fn read_response(
-    path: &str,
     response: Response<Incoming>,
     connection: Option<Connection>,
-) -> Result<Value, Error> {
+) -> Result<Bytes, Error> {
     let status = response.status();
     let retry_after = response
         .headers()
@@ -319,14 +336,11 @@ async fn read_response(
     if let Some(connection) = connection {
         connection.release();
     }
-    let value = serde_json::from_slice::<Value>(&body);
     if !status.is_success() {
+        let value = serde_json::from_slice::<Value>(&body);
         let text = || json!({ "message": String::from_utf8_lossy(&body).trim() });
         let object = value.ok().filter(Value::is_object).unwrap_or_else(text);
         return Err(Error::from_status(status.as_u16(), &object, retry_after));
     }
-    value.map_err(|error| Error::Decode {
-        path: path.to_string(),
-        detail: format!("expected JSON: {error}"),
-    })
+    Ok(body)
 }

@@ -180,11 +180,8 @@ impl BankOperator {
         }
         let began = Instant::now();
         loop {
-            let running = |pod: &&Value| {
-                pod.pointer("/status/phase").and_then(Value::as_str) == Some("Running")
-            };
-            let found = self.pods().await.unwrap_or_default();
-            let ready = found.iter().filter(running).count();
+            let found = self.list_pods().await.unwrap_or_default();
+            let ready = found.iter().filter(|pod| pod.is_running()).count();
             if ready >= pods {
                 return Ok(());
             }

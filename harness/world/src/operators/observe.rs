@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use mini_apiserver::rest_client::{Error, accessors};
+use mini_apiserver::rest_client::accessors;
 
 use super::BankOperator;
+use super::pods::Pod;
 use crate::topology::port;
 use harness_scenario::outcome::Evidence;
 use harness_scenario::{Journey, Symptom};
@@ -88,9 +89,9 @@ impl BankOperator {
 
     /// Proxies with addresses that belong to no pod.
     async fn stale_routes(&self) -> Vec<Evidence> {
-        let Some(pods) = self.pods().await else { return Vec::new() };
+        let Ok(pods) = self.list_pods().await else { return Vec::new() };
         let alive: BTreeSet<&str> =
-            pods.iter().filter_map(|pod| pod.pointer("/status/podIP")?.as_str()).collect();
+            pods.iter().filter_map(|pod| pod.status.pod_ip.as_deref()).collect();
         let mut evidence = Vec::new();
         for (node, routes) in self.routes().await {
             let mut dead: Vec<(String, String)> = Vec::new();
@@ -111,15 +112,14 @@ impl BankOperator {
     }
 
     async fn waiting_pods(&self) -> Vec<Evidence> {
-        let Some(pods) = self.pods().await else { return Vec::new() };
+        let Ok(pods) = self.list_pods().await else { return Vec::new() };
         let now = self.env.wall().unix();
-        let waiting = |pod: &Value| {
-            let created = pod.pointer("/metadata/creationTimestamp")?.as_str()?;
+        let waiting = |pod: &Pod| {
+            let created = pod.metadata.creation_timestamp.as_ref()?;
             let created: jiff::Timestamp = created.parse().ok()?;
-            let phase = pod.pointer("/status/phase")?.as_str()?;
             let age = now - created.as_second();
-            let name = pod.pointer("/metadata/name")?.as_str()?;
-            (phase == "Pending" && age >= POD_START_MAX.as_secs() as i64)
+            let name = &pod.metadata.name;
+            (pod.status.phase == "Pending" && age >= POD_START_MAX.as_secs() as i64)
                 .then(|| format!("{name} has been Pending for {} min", age / 60))
                 .map(|text| Evidence::new(text, &[name]))
         };
@@ -152,23 +152,6 @@ impl BankOperator {
             }
         }
         pages
-    }
-
-    /// All pods; `None` if no apiserver answers.
-    pub(super) async fn pods(&self) -> Option<Vec<Value>> {
-        self.list_pods().await.ok()
-    }
-
-    /// All pods, from the cache of the apiserver.
-    ///
-    /// # Errors
-    /// As [`Client::list`](mini_apiserver::rest_client::Client::list).
-    pub(super) async fn list_pods(&self) -> Result<Vec<Value>, Error> {
-        let mut list = self.api.list("/api/v1/pods?resourceVersion=0").await?;
-        match list["items"].take() {
-            Value::Array(items) => Ok(items),
-            _ => Ok(Vec::new()),
-        }
     }
 }
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::BankOperator;
 use super::execute::{DEPLOY_MAX, POLL};
+use super::pods::Pod;
 use crate::manifests::MESH;
 use crate::retry::{RETRY_LIMIT, retry};
 use harness_scenario::{RolloutMode, Symptom};
@@ -95,7 +95,7 @@ impl BankOperator {
         .await?;
         let began = Instant::now();
         loop {
-            let pods = self.pods().await.unwrap_or_default();
+            let pods = self.list_pods().await.unwrap_or_default();
             let successor =
                 |new: &Proxy| new.node == old.node && new.name != old.name && new.running;
             if pods.iter().filter_map(proxy).any(|new| successor(&new)) {
@@ -117,12 +117,11 @@ struct Proxy {
     running: bool,
 }
 
-fn proxy(pod: &Value) -> Option<Proxy> {
-    let text = |path: &str| pod.pointer(path).and_then(Value::as_str);
-    (text("/metadata/labels/app") == Some(MESH)).then_some(())?;
+fn proxy(pod: &Pod) -> Option<Proxy> {
+    pod.metadata.labels.get("app").filter(|app| *app == MESH)?;
     Some(Proxy {
-        name: text("/metadata/name")?.to_owned(),
-        node: text("/spec/nodeName")?.to_owned(),
-        running: text("/status/phase") == Some("Running"),
+        name: pod.metadata.name.clone(),
+        node: pod.spec.node_name.clone()?,
+        running: pod.is_running(),
     })
 }
