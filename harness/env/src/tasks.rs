@@ -84,7 +84,7 @@ fn start(
     id: u64,
     future: BoxFuture<'static, ()>,
 ) -> AbortHandle {
-    // Locked first: on another thread, the task could end before it is in the set.
+    // The lock keeps a task on another thread from removing itself before it is in the set.
     let mut running = running.lock();
     let handle = host.spawn(future);
     running.handles.insert(id, handle.clone());

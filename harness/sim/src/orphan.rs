@@ -71,6 +71,8 @@ pub(crate) fn expire() {
         let earlier = state.expiring.take().unwrap_or_default();
         let (expired, recent): (Vec<_>, Vec<_>) = (0..state.machines.len())
             .flat_map(|machine| orphans_of(state, machine))
+            // An orphan stays while it has data to send. The fabric forgets the FIN of a finished flow,
+            // so an empty send queue counts as well.
             .filter(|&(local, peer)| {
                 state.fabric.has_sent_fin(local, peer) || !has_queued_data(local, peer)
             })

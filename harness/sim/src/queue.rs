@@ -1,14 +1,14 @@
 //! A queue of future events, ordered by instant and then by insertion.
 //!
 //! Packets are large and a heap moves its elements often, so the heap contains slot numbers. Packets have a
-//! heap of their own: each would otherwise pass all timeouts, which are minutes away.
+//! small heap of their own, because most timeouts stay in the queue for minutes.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use tokio::time::Instant;
 
-/// The expected distance of an event. It affects only the speed of the queue.
+/// Selects the heap of an event. It affects the speed of the queue, not the order of events.
 #[derive(Clone, Copy)]
 pub(crate) enum Due {
     Soon,
@@ -60,7 +60,7 @@ impl<T> Queue<T> {
 
     /// Returns the index of the heap with the first event.
     fn first_heap(&self) -> usize {
-        // An earlier event is greater, and any event is greater than none.
+        // With `Reverse`, the earlier event is the greater one. An empty heap is less than any other.
         usize::from(self.heaps[1].peek() > self.heaps[0].peek())
     }
 }

@@ -25,7 +25,7 @@ pub struct Store {
     etcd: Arc<dyn Etcd>,
     kind: Kind,
     version: Version,
-    /// Clients repeat lists in which little has changed, and only that part is decoded again.
+    /// The result of the last list. The next list decodes only the pairs that differ from it.
     last_list: Arc<Lock<DecodedList>>,
 }
 

@@ -180,7 +180,7 @@ async fn run_until(env: Env, config: Config, mut stop: BoxFuture<'_, ()>) -> Res
             } => Ok(()),
         }
     };
-    // This set polls its future only after a wake-up of its own, not after each message for the node.
+    // Each message for the node wakes this task. `FuturesUnordered` polls `end` only if `end` was woken.
     let mut end = FuturesUnordered::from_iter([end]);
     tokio::select! {
         biased;

@@ -77,7 +77,8 @@ impl<H: Serialize + DeserializeOwned> TraceFile<H> {
     }
 }
 
-/// Not generic, so that it is optimised in a program that is not: a trace has millions of steps.
+/// A trace has millions of steps. In a generic function, this loop would be compiled in `anatomy-lab`,
+/// which is not optimised.
 fn append_steps(trace: &[u16], bytes: &mut Vec<u8>) {
     bytes.extend(trace.iter().flat_map(|step| step.to_le_bytes()));
 }

@@ -1,4 +1,6 @@
 //! Lists pods, with the fields that an operator reads.
+//!
+//! The `Pod` of the apiserver is read from a whole `serde_json::Value`, which is slow for a list that is polled.
 
 use std::collections::BTreeMap;
 
