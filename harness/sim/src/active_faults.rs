@@ -71,6 +71,9 @@ impl State {
             Fault::Skew { machine, nanos } => {
                 let machine = self.machine(machine);
                 self.machines[machine].skew += if on { *nanos } else { -*nanos };
+                for process in self.processes.iter_mut().filter(|it| it.machine == machine) {
+                    process.source.skew = self.machines[machine].skew;
+                }
                 self.count_effects(id, 1);
             }
             Fault::SlowCores { machine, factor } => {

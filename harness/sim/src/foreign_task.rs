@@ -138,6 +138,7 @@ fn hold(id: Id, task: ForeignTask) {
 }
 
 /// Lets a task of a paused process wait until the process resumes. Sockets call this first.
+#[inline(always)]
 pub(crate) fn poll_paused(context: &Context<'_>) -> Poll<()> {
     let Some(process) = PAUSED.get() else { return Poll::Ready(()) };
     with_state(|state| state.process_mut(process).map(|it| it.may_run(context.waker())));

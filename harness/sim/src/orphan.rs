@@ -7,6 +7,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -26,6 +27,7 @@ const EXPIRY_SECONDS: u64 = 60;
 /// Closes a socket on its own host.
 pub(crate) fn close(slot: &Slot) {
     let socket = slot.socket.lock().take();
+    slot.is_read_pending.store(false, Relaxed);
     if let Some(socket) = socket {
         if with_state(schedule_expiry).is_some() {
             turmoil_net::set_current(slot.host);

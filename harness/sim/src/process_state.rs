@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::Duration;
@@ -68,7 +69,7 @@ pub(crate) struct ProcessState {
     pub keepalive: BTreeMap<SocketAddr, Duration>,
     /// The wakers of tasks that were polled while the process was paused.
     pub parked: Vec<Waker>,
-    /// The random numbers of libraries.
+    /// The random numbers of libraries, and a copy of the machine's skew: each poll of a task reads both.
     pub source: entropy::Source,
     /// The explanation of a [`refused_call`](crate::refused_call), which ends the process.
     pub refused_call: Option<String>,
@@ -101,6 +102,9 @@ impl ProcessState {
 pub(crate) struct Slot {
     pub host: HostId,
     pub socket: Lock<Option<Socket>>,
+    /// Whether a read is known to return `Pending`. Such a read needs no call into the kernel: hyper polls a
+    /// connection for reading whenever it writes.
+    pub is_read_pending: AtomicBool,
 }
 
 pub(crate) enum Socket {

@@ -14,7 +14,7 @@ use harness_env::host::BoxFuture;
 
 use crate::process::end_process;
 use crate::process_state::{Exit, ProcessId};
-use crate::state::{State, with_state};
+use crate::state::with_state;
 use crate::{current, entropy, refused_call};
 
 thread_local! {
@@ -70,14 +70,14 @@ pub(crate) struct Turn {
     outer_process: Option<ProcessId>,
     outer_cause: Option<u64>,
     outer_source: entropy::Source,
-    /// The source of the process at the start.
-    source: entropy::Source,
+    /// The state of the process's random generator at the start.
+    random: u64,
 }
 
 impl Turn {
     /// Starts a turn. `cause` is the last event of the task.
     pub fn begin(process: ProcessId, cause: Option<u64>) -> Self {
-        let source = with_state(|state| source_of(state, process)).flatten();
+        let source = with_state(|state| Some(state.process(process)?.source)).flatten();
         Self::with_source(process, cause, source.unwrap_or_else(entropy::source))
     }
 
@@ -87,15 +87,15 @@ impl Turn {
         PANIC.set(None);
         let outer_source = entropy::replace(source);
         let (outer_process, outer_cause) = current::replace(Some(process), cause);
-        Turn { process, outer_process, outer_cause, outer_source, source }
+        Turn { process, outer_process, outer_cause, outer_source, random: source.random }
     }
 
     /// Ends the turn. Returns the last event of the task.
     #[inline(always)]
     pub fn end(self) -> Option<u64> {
-        let source = entropy::replace(self.outer_source);
-        if source != self.source {
-            with_state(|state| state.process_mut(self.process).map(|it| it.source = source));
+        let random = entropy::replace(self.outer_source).random;
+        if random != self.random {
+            with_state(|state| state.process_mut(self.process).map(|it| it.source.random = random));
         }
         if refused_call::is_refused(self.process) {
             end_process(self.process, Exit::Killed);
@@ -103,11 +103,6 @@ impl Turn {
         let (_, cause) = current::replace(self.outer_process, self.outer_cause);
         cause
     }
-}
-
-fn source_of(state: &State, process: ProcessId) -> Option<entropy::Source> {
-    let process = state.process(process)?;
-    Some(entropy::Source { skew: state.machines[process.machine].skew, ..process.source })
 }
 
 /// A task of a process. See the module documentation.
@@ -131,8 +126,8 @@ impl Future for ProcessTask {
         count_poll();
         let id = self.process;
         let source = with_state(|state| {
-            let may_run = state.process_mut(id)?.may_run(cx.waker());
-            source_of(state, id).filter(|_| may_run)
+            let process = state.process_mut(id)?;
+            process.may_run(cx.waker()).then_some(process.source)
         });
         let Some(source) = source.flatten() else { return Poll::Pending };
         let turn = Turn::with_source(id, self.cause, source);

@@ -87,9 +87,11 @@ pub(crate) fn refuse_panic(message: &str) {
 /// started a thread and not waited for it.
 #[inline]
 pub(crate) fn is_refused(process: ProcessId) -> bool {
-    if !NEEDS_CHECK.get() {
-        return false;
-    }
+    NEEDS_CHECK.get() && check_refusal(process)
+}
+
+#[cold]
+fn check_refusal(process: ProcessId) -> bool {
     if let Some((_, backtrace)) = THREADS.take().into_iter().next() {
         explain(Call::Thread, &backtrace);
     }

@@ -13,7 +13,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, Wake, Waker, ready};
 
 use async_trait::async_trait;
@@ -48,7 +48,8 @@ struct Handle {
 
 impl Handle {
     fn new(process: ProcessId, host: HostId, socket: Socket) -> io::Result<Self> {
-        let slot = Arc::new(Slot { host, socket: Lock::new(Some(socket)) });
+        let slot =
+            Arc::new(Slot { host, socket: Lock::new(Some(socket)), is_read_pending: false.into() });
         let id = with_state(|state| {
             state.process_mut(process).filter(|p| p.is_alive()).map(|p| p.register_socket(&slot))
         });
@@ -198,20 +199,19 @@ struct SimStream {
     peer: SocketAddr,
     /// Bytes that were read from the kernel, but not yet by the program.
     buffered: Bytes,
-    /// The last reader, and the waker that the kernel gets for it.
-    reader: Option<(Arc<Reader>, Waker)>,
+    /// The waker of the last task that has read, and its [`Reader`].
+    reader: Option<(Waker, Waker)>,
 }
 
-/// A task that reads a stream. Until the kernel wakes it, further reads need no call into the kernel:
-/// hyper polls a connection for reading whenever it writes.
+/// The waker that the kernel gets for a task that reads a stream.
 struct Reader {
     task: Waker,
-    is_waiting: AtomicBool,
+    slot: Arc<Slot>,
 }
 
 impl Wake for Reader {
     fn wake(self: Arc<Self>) {
-        self.is_waiting.store(false, Relaxed);
+        self.slot.is_read_pending.store(false, Relaxed);
         self.task.wake_by_ref();
     }
 }
@@ -222,6 +222,34 @@ impl SimStream {
         let (local, peer) = (stream.local_addr()?, stream.peer_addr()?);
         let handle = Handle::new(process, host, Socket::Stream(stream))?;
         Ok(SimStream { handle, local, peer, buffered: Bytes::new(), reader: None })
+    }
+
+    /// Empties the kernel's buffer into `buf`, and keeps the bytes that do not fit. `reader` must be `None` or
+    /// belong to `task`.
+    fn poll_kernel(&mut self, task: &Waker, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let slot = &self.handle.slot;
+        let (_, reader) = self.reader.get_or_insert_with(|| {
+            (task.clone(), Arc::new(Reader { task: task.clone(), slot: slot.clone() }).into())
+        });
+        let cx = &mut Context::from_waker(reader);
+        let read = SCRATCH.with_borrow_mut(|scratch| {
+            let mut all = ReadBuf::new(scratch);
+            ready!(self.handle.with_stream(|stream| stream.poll_read(cx, &mut all)))?;
+            let all = all.filled();
+            let (now, later) = all.split_at(all.len().min(buf.remaining()));
+            buf.put_slice(now);
+            // Assigning an empty `Bytes` costs more than the rest of this function.
+            if !later.is_empty() {
+                self.buffered = Bytes::copy_from_slice(later);
+            }
+            // Only a read of this size makes the kernel announce a reopened window.
+            if all.len() >= READ_CHUNK / 2 {
+                wake_driver();
+            }
+            Poll::Ready(Ok(()))
+        });
+        slot.is_read_pending.store(read.is_pending(), Relaxed);
+        read.map_err(|e| self.translate(e))
     }
 
     /// Turns a reset into a timeout if the fabric ended the connection. `turmoil-net` has only
@@ -252,38 +280,14 @@ impl AsyncRead for SimStream {
         ready!(poll_paused(cx));
         let this = self.get_mut();
         if this.buffered.is_empty() {
-            this.reader.take_if(|(reader, _)| !reader.task.will_wake(cx.waker()));
-            let (reader, waker) = this.reader.get_or_insert_with(|| {
-                let reader =
-                    Arc::new(Reader { task: cx.waker().clone(), is_waiting: false.into() });
-                (reader.clone(), reader.into())
-            });
-            if reader.is_waiting.load(Relaxed) && this.handle.slot.socket.lock().is_some() {
+            let is_same_task =
+                this.reader.as_ref().is_some_and(|(task, _)| task.will_wake(cx.waker()));
+            if !is_same_task {
+                this.reader = None;
+            } else if this.handle.slot.is_read_pending.load(Relaxed) {
                 return Poll::Pending;
             }
-            let cx = &mut Context::from_waker(waker);
-            let read = SCRATCH.with_borrow_mut(|scratch| {
-                let mut all = ReadBuf::new(scratch);
-                let polled = this.handle.with_stream(|stream| stream.poll_read(cx, &mut all));
-                polled.map_ok(|()| {
-                    let filled = all.filled();
-                    let n = filled.len().min(buf.remaining());
-                    buf.put_slice(&filled[..n]);
-                    this.buffered = Bytes::copy_from_slice(&filled[n..]);
-                    filled.len()
-                })
-            });
-            reader.is_waiting.store(read.is_pending(), Relaxed);
-            return read.map(|result| match result {
-                Ok(n) => {
-                    // Only a read of this size makes the kernel announce a reopened window.
-                    if n >= READ_CHUNK / 2 {
-                        wake_driver();
-                    }
-                    Ok(())
-                }
-                Err(e) => Err(this.translate(e)),
-            });
+            return this.poll_kernel(cx.waker(), buf);
         }
         let n = this.buffered.len().min(buf.remaining());
         buf.put_slice(&this.buffered[..n]);

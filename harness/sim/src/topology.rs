@@ -56,6 +56,7 @@ impl Topology for NetworkView<'_> {
         self.by_ip.get(&ip).copied()
     }
 
+    #[inline(always)]
     fn path(&self, source: usize, destination: Option<usize>, dst: IpAddr) -> Path {
         if self.machines[source].powered {
             self.path_from_link(source, destination, dst)
@@ -64,13 +65,25 @@ impl Topology for NetworkView<'_> {
         }
     }
 
+    #[inline(always)]
     fn path_from_link(&self, source: usize, destination: Option<usize>, dst: IpAddr) -> Path {
-        let from = &self.machines[source];
         let Some(destination) = destination else { return Path::Blocked(None) };
         let to = &self.machines[destination];
         if !to.powered || (to.ip != dst && !self.holders.contains_key(&dst)) {
             return Path::Blocked(None);
         }
+        if self.path_faults.is_empty() {
+            Path::Open(self.link(source, destination), Vec::new())
+        } else {
+            self.path_under_faults(source, destination)
+        }
+    }
+}
+
+impl NetworkView<'_> {
+    /// Returns the path between two machines that are up.
+    fn path_under_faults(&self, source: usize, destination: usize) -> Path {
+        let (from, to) = (&self.machines[source], &self.machines[destination]);
         let (mut held, mut link) = (None, None);
         // The probability that no fault loses a packet.
         let (mut kept, mut faults) = (1.0, Vec::new());
@@ -112,9 +125,8 @@ impl Topology for NetworkView<'_> {
         }
         Path::Open(link, faults)
     }
-}
 
-impl NetworkView<'_> {
+    #[inline(always)]
     fn link(&self, from: usize, to: usize) -> Link {
         if let Some(link) = self.links.pairs.get(&(from, to)) {
             *link

@@ -178,7 +178,7 @@ impl World {
                 next_socket: 0,
                 keepalive: BTreeMap::new(),
                 parked: Vec::new(),
-                source: Source { random: rng::derive(key, "entropy"), skew: 0 },
+                source: Source { random: rng::derive(key, "entropy"), skew: machine.skew },
                 refused_call: None,
                 exit,
             });

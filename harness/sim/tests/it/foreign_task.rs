@@ -191,6 +191,32 @@ fn libraries_see_host_name_clock_and_entropy_of_their_machine() {
     assert_eq!(after.random, first.random, "other processes do not change the random numbers");
 }
 
+#[test]
+fn clock_of_a_running_process_is_skewed_only_during_the_fault() {
+    let report = run(machines(1, &["a", "b"]), |world| async move {
+        let watch = |machine| {
+            on(world, machine, |_| async {
+                let start = look().time;
+                let mut seconds = Vec::new();
+                for _ in 0..2 {
+                    sleep(Duration::from_secs(10)).await;
+                    let elapsed = look().time.duration_since(start).expect("a later time");
+                    seconds.push(elapsed.as_secs_f64().round());
+                }
+                seconds
+            })
+        };
+        let skew = async {
+            sleep(Duration::from_secs(5)).await;
+            let fault = world.begin(Fault::Skew { machine: "a".into(), nanos: -3_000_000_000 });
+            sleep(Duration::from_secs(10)).await;
+            world.end(fault);
+        };
+        tokio::join!(watch("a"), watch("b"), skew)
+    });
+    assert_eq!(report.result, (vec![7.0, 20.0], vec![10.0, 20.0], ()));
+}
+
 /// Returns how often a task of a live process ran that yields at the same instants at which tasks of a
 /// dead process are due. The live process starts before the dead one, or after it.
 fn runs_beside_a_dead_process(is_first: bool) -> usize {

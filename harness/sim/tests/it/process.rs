@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use harness_sim::{Exit, Fault, MachineSpec, run};
 use tokio::io::AsyncReadExt;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::support::*;
 
@@ -31,6 +31,29 @@ fn killed_process_closes_its_sockets() {
         assert_eq!(world.now(), Duration::from_millis(1001), "EOF arrives after one latency");
         let (error, _) = connect_error(world, "a", to).await;
         assert_eq!(error, Some(std::io::ErrorKind::ConnectionRefused), "the listener is closed");
+    });
+}
+
+#[test]
+fn pending_read_fails_after_the_end_of_the_process() {
+    run(machines(1, &["a", "b"]), |world| async move {
+        world.start("b", "echo", echo);
+        let to = address(world, "b");
+        let (send, stream) = tokio::sync::oneshot::channel();
+        let owner = world.start("a", "owner", move |env| async move {
+            let _ = send.send(env.connect(to).await.map_err(|e| e.to_string())?);
+            std::future::pending().await
+        });
+        let mut stream = stream.await.expect("the owner connects");
+        let read = on(world, "a", move |_| async move {
+            let second = Duration::from_secs(1);
+            timeout(second, stream.read_u8()).await.expect_err("the server sends nothing");
+            world.kill(&owner);
+            // The read must fail before the FIN of the server wakes it.
+            let read = timeout(Duration::ZERO, stream.read_u8()).await;
+            read.ok().map(|read| read.map_err(|e| e.kind()))
+        });
+        assert_eq!(read.await, Some(Err(std::io::ErrorKind::ConnectionAborted)));
     });
 }
 
