@@ -6,6 +6,7 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use tokio::time::{Instant, Sleep};
 use turmoil_net::Packet;
@@ -75,7 +76,7 @@ impl Driver {
                     }
                 }
                 // The destination went away while the packet was on the link.
-                NetworkEvent::Deliver(packet, _) => route(state, now, packet),
+                NetworkEvent::Deliver(packet, _) => route(state, now, state.elapsed(now), packet),
                 other => return Some(other),
             }
         }
@@ -83,11 +84,7 @@ impl Driver {
 
     fn deliver(&mut self) {
         // is_delivered() depends on the packets before, so filter and deliver one at a time.
-        for packet in self.inbound.drain(..) {
-            if is_delivered(&packet) {
-                with_net(|net| net.deliver(packet));
-            }
-        }
+        with_net(|net| self.inbound.drain(..).filter(is_delivered).for_each(|it| net.deliver(it)));
     }
 
     /// Passes the outbound packets of all kernels to the fabric.
@@ -95,9 +92,10 @@ impl Driver {
         clear_dirty();
         with_net(|net| net.egress_all(&mut self.outbound));
         with_state(|state| {
+            let elapsed = state.elapsed(now);
             for packet in self.outbound.drain(..) {
                 if !state.fabric.is_redundant(&packet) {
-                    route(state, now, packet);
+                    route(state, now, elapsed, packet);
                 }
             }
             state.fabric.sweep(now);
@@ -176,9 +174,9 @@ fn handle_due(now: Instant, event: NetworkEvent) {
     }
 }
 
-/// Passes a packet to the fabric and records it.
-fn route(state: &mut State, now: Instant, packet: Packet) {
-    let digest = PacketDigest::of(&packet);
+/// Passes a packet to the fabric and records it. `elapsed` is `now` as the time since the start of the run.
+fn route(state: &mut State, now: Instant, elapsed: Duration, packet: Packet) {
+    let mut digest = PacketDigest::of(&packet);
     let (fabric, topology) = state.fabric_and_topology();
     let Some((machine, delivery)) = fabric.route(now, packet, &topology) else { return };
     let (at, faults) = match delivery {
@@ -186,8 +184,7 @@ fn route(state: &mut State, now: Instant, packet: Packet) {
         Delivery::Waits(fault) => (now, fault.into_iter().collect()),
     };
     faults.into_iter().for_each(|fault| state.count_effects(fault, 1));
-    let elapsed = state.elapsed(now);
-    let digest = digest.at(elapsed, elapsed + at.saturating_duration_since(now));
+    digest.set_times(elapsed, state.elapsed(at.max(now)));
     let when = StepTime { at: elapsed, wall: state.wall_at(elapsed, 0).0 };
     let machine = &mut state.machines[machine];
     state.record.step(&mut machine.digest, digest.bytes(), when, || StepDescription {

@@ -39,10 +39,9 @@ impl PacketDigest {
     }
 
     /// Sets the time of sending and the time of arrival.
-    pub fn at(mut self, sent: Duration, arrives: Duration) -> Self {
+    pub fn set_times(&mut self, sent: Duration, arrives: Duration) {
         self.0[..8].copy_from_slice(&(sent.as_nanos() as u64).to_le_bytes());
         self.0[8..16].copy_from_slice(&(arrives.as_nanos() as u64).to_le_bytes());
-        self
     }
 
     pub fn bytes(&self) -> &[u8] {

@@ -16,16 +16,25 @@ pub(crate) enum Due {
 }
 
 pub(crate) struct Queue<T> {
-    /// One heap for each [`Due`].
-    heaps: [BinaryHeap<Reverse<(Instant, u64, usize)>>; 2],
-    slots: Vec<Option<T>>,
+    /// One heap of keys and slots for each [`Due`]. A key has the nanoseconds since `start` in its upper half
+    /// and the number of the push in its lower half, because one integer compares faster than a tuple.
+    heaps: [BinaryHeap<Reverse<(u128, usize)>>; 2],
+    start: Instant,
+    slots: Vec<Option<(Instant, T)>>,
     free: Vec<usize>,
     pushed: u64,
 }
 
 impl<T> Queue<T> {
+    /// Creates a queue for events from the current instant on.
     pub fn new() -> Self {
-        Queue { heaps: Default::default(), slots: Vec::new(), free: Vec::new(), pushed: 0 }
+        Queue {
+            heaps: Default::default(),
+            start: Instant::now(),
+            slots: Vec::new(),
+            free: Vec::new(),
+            pushed: 0,
+        }
     }
 
     /// Returns the number of pushes so far. It serves as a unique number for the next one.
@@ -38,14 +47,16 @@ impl<T> Queue<T> {
             self.slots.push(None);
             self.slots.len() - 1
         });
-        self.slots[slot] = Some(event);
-        self.heaps[due as usize].push(Reverse((at, self.pushed, slot)));
+        self.slots[slot] = Some((at, event));
+        let nanos = (at - self.start).as_nanos().min(u64::MAX.into());
+        self.heaps[due as usize].push(Reverse((nanos << 64 | u128::from(self.pushed), slot)));
         self.pushed += 1;
     }
 
     /// Returns the instant of the first event.
     pub fn next(&self) -> Option<Instant> {
-        self.heaps[self.first_heap()].peek().map(|Reverse((at, ..))| *at)
+        let Reverse((_, slot)) = self.heaps[self.first_heap()].peek()?;
+        self.slots[*slot].as_ref().map(|(at, _)| *at)
     }
 
     /// Removes the first event if its time is at or before `now`.
@@ -53,9 +64,9 @@ impl<T> Queue<T> {
         if self.next()? > now {
             return None;
         }
-        let Reverse((.., slot)) = self.heaps[self.first_heap()].pop()?;
+        let Reverse((_, slot)) = self.heaps[self.first_heap()].pop()?;
         self.free.push(slot);
-        self.slots[slot].take()
+        self.slots[slot].take().map(|(_, event)| event)
     }
 
     /// Returns the index of the heap with the first event.

@@ -19,6 +19,7 @@ pub struct Digest(pub u128);
 
 impl Digest {
     /// Adds `bytes`.
+    #[inline(always)]
     pub fn feed(&mut self, bytes: &[u8]) {
         let mut buf = [0u8; 144];
         if bytes.len() <= 128 {
