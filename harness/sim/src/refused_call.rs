@@ -90,6 +90,7 @@ pub(crate) fn is_refused(process: ProcessId) -> bool {
     NEEDS_CHECK.get() && check_refusal(process)
 }
 
+/// The part of [`is_refused`] that most runs never reach.
 #[cold]
 fn check_refusal(process: ProcessId) -> bool {
     if let Some((_, backtrace)) = THREADS.take().into_iter().next() {

@@ -199,7 +199,7 @@ struct SimStream {
     peer: SocketAddr,
     /// Bytes that were read from the kernel, but not yet by the program.
     buffered: Bytes,
-    /// The waker of the last task that has read, and its [`Reader`].
+    /// The waker of the last task that has read, and the [`Reader`] that wraps it for the kernel.
     reader: Option<(Waker, Waker)>,
 }
 

@@ -56,6 +56,7 @@ impl Topology for NetworkView<'_> {
         self.by_ip.get(&ip).copied()
     }
 
+    // Each packet needs two paths. Inlining avoids copies of the large result.
     #[inline(always)]
     fn path(&self, source: usize, destination: Option<usize>, dst: IpAddr) -> Path {
         if self.machines[source].powered {

@@ -85,6 +85,7 @@ impl Record {
         let synced = (place.synced as u32).to_le_bytes();
         let header = crc(place.offset as u32, &[&length, &synced]);
         let whole = crc(place.chain, &[&length, &synced, &[kind], &payload, &[END]]);
+        // Four header fields, the payload, and one byte each for the kind and the end.
         out.reserve(4 * size_of::<u32>() + payload.len() + 2);
         for part in [&length, &synced, &header.to_le_bytes(), &whole.to_le_bytes()] {
             out.extend_from_slice(part);
