@@ -20,5 +20,5 @@ jobs:
         uses: actions/cache@v5
         with:
           path: target
-          key: target-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml') }}
+          key: target-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/*') }}
       - run: .ci/run

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 thread_local! {
     static SOURCE: Cell<Option<Source>> = const { Cell::new(None) };
-    static MONOTONIC: Cell<Option<Duration>> = const { Cell::new(None) };
+    static MONOTONIC: Cell<Option<libc::timespec>> = const { Cell::new(None) };
     /// Nanoseconds since the Unix epoch, plus one for each read at this instant.
     static WALL: Cell<Option<i64>> = const { Cell::new(None) };
 }
@@ -27,9 +27,9 @@ pub(crate) struct Source {
     pub skew: i64,
 }
 
-/// The monotonic clock at the start of a run. It is large because libraries
+/// The monotonic clock at the start of a run, in seconds. It is large because libraries
 /// subtract durations from the current time.
-const MONOTONIC_BASE: Duration = Duration::from_secs(1_000_000);
+const MONOTONIC_BASE: i64 = 1_000_000;
 
 /// Starts the overrides on this thread. [`set_clock`] advances the clocks.
 pub fn arm(seed: u64, wall_nanos: i64) {
@@ -62,7 +62,8 @@ pub fn is_armed() -> bool {
 /// Sets the clocks of an armed thread.
 pub fn set_clock(elapsed: Duration, wall_nanos: i64) {
     if is_armed() {
-        MONOTONIC.set(Some(MONOTONIC_BASE + elapsed));
+        let tv_sec = MONOTONIC_BASE + elapsed.as_secs() as i64;
+        MONOTONIC.set(Some(libc::timespec { tv_sec, tv_nsec: elapsed.subsec_nanos().into() }));
         WALL.set(Some(wall_nanos));
     }
 }

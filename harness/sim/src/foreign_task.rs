@@ -23,7 +23,7 @@ use tokio::task::{Id, coop};
 use crate::current;
 use crate::process_state::{ProcessId, RunState};
 use crate::process_task::{self, Turn};
-use crate::state::with_state;
+use crate::state::{State, with_state};
 
 thread_local! {
     static TASKS: RefCell<BTreeMap<Id, ForeignTask>> = const { RefCell::new(BTreeMap::new()) };
@@ -96,10 +96,10 @@ fn before_poll(id: Id) {
     let run_state = task.and_then(|task| {
         with_state(|state| state.process(task.process).map_or(RunState::Dead, |it| it.run_state))
     });
-    let Some(task) = task else { return count_active_poll() };
+    let Some(task) = task else { return begin_active_poll() };
     match run_state {
         Some(RunState::Running) => {
-            count_active_poll();
+            begin_active_poll();
             process_task::count_poll();
         }
         Some(RunState::Paused) => hold(id, task),
@@ -111,8 +111,10 @@ fn before_poll(id: Id) {
     POLLED.set(Some((id, Turn::begin(task.process, task.cause))));
 }
 
-fn count_active_poll() {
+/// Counts a poll of the director or of a task that is not held, and sets the thread's clocks for it.
+fn begin_active_poll() {
     ACTIVE_POLLS.set(ACTIVE_POLLS.get() + 1);
+    with_state(State::sync_clocks_after_park);
 }
 
 /// Prevents the next poll from making progress, because the process of the task is paused.
@@ -126,8 +128,8 @@ fn hold(id: Id, task: ForeignTask) {
     if task.held_at == Some(ACTIVE_POLLS.get()) {
         // Everything else waits for a timer. The first poll of this future advances the clock.
         let _ = pin!(tokio::time::advance(TIMER_RESOLUTION)).poll(&mut context);
-        process_task::time_may_have_passed();
-        count_active_poll();
+        with_state(|state| state.sync_clocks());
+        ACTIVE_POLLS.set(ACTIVE_POLLS.get() + 1);
     }
     TASKS.with_borrow_mut(|tasks| {
         if let Some(task) = tasks.get_mut(&id) {
@@ -161,7 +163,7 @@ fn after_poll() {
 pub(crate) fn block_on<F: Future>(runtime: &Runtime, future: F) -> F::Output {
     let mut future = pin!(future);
     let mut counted = std::future::poll_fn(|context| {
-        count_active_poll();
+        begin_active_poll();
         future.as_mut().poll(context)
     });
     loop {

@@ -19,8 +19,6 @@ use crate::{current, entropy, refused_call};
 
 thread_local! {
     static POLLS: Cell<u64> = const { Cell::new(0) };
-    /// Whether the thread's clocks may be behind virtual time.
-    static CLOCKS_LAG: Cell<bool> = const { Cell::new(true) };
     /// The message and the source location of the last panic.
     static PANIC: Cell<Option<String>> = const { Cell::new(None) };
 }
@@ -30,19 +28,10 @@ pub(crate) fn polls() -> u64 {
     POLLS.get()
 }
 
-/// Counts a poll of a task, and sets the thread's clocks if virtual time may have passed.
+/// Counts a poll of a task.
 #[inline(always)]
 pub(crate) fn count_poll() {
     POLLS.set(POLLS.get() + 1);
-    if CLOCKS_LAG.replace(false) {
-        with_state(|state| state.sync_clocks());
-    }
-}
-
-/// Makes the next poll set the thread's clocks. The runtime calls this when it unparks: virtual
-/// time passes only while it is parked.
-pub(crate) fn time_may_have_passed() {
-    CLOCKS_LAG.set(true);
 }
 
 /// Stores the message of a panic, with its source location.
@@ -126,6 +115,7 @@ impl Future for ProcessTask {
         count_poll();
         let id = self.process;
         let source = with_state(|state| {
+            state.sync_clocks_after_park();
             let process = state.process_mut(id)?;
             process.may_run(cx.waker()).then_some(process.source)
         });

@@ -110,7 +110,6 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     let runtime = hooks(&mut builder)
         .enable_time()
         .start_paused(true)
-        .on_thread_unpark(process_task::time_may_have_passed)
         .rng_seed(tokio::runtime::RngSeed::from_bytes(&config.seed.to_le_bytes()))
         .build()
         .expect("a runtime without I/O always builds");
@@ -131,7 +130,11 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     let result = catch_unwind(AssertUnwindSafe(|| foreign_task::block_on(&runtime, body)));
     // Keep this order also after a panic of the director: the network must outlive the tasks,
     // because it contains their sockets.
-    let ended = state::tear_down();
+    let ended = {
+        // The length of the run comes from the clock of the runtime.
+        let _entered = runtime.enter();
+        state::tear_down()
+    };
     net::forget_driver();
     // A refused thread can run forever.
     runtime.shutdown_background();

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use harness_env::{WallTime, rng};
 use rustc_hash::FxHashMap;
+use tokio::runtime::{Handle, RuntimeMetrics};
 use tokio::time::Instant;
 use turmoil_fs::{Fs, FsConfig};
 use turmoil_net::{KernelConfig, Net};
@@ -40,6 +41,10 @@ pub(crate) fn with_state<R>(f: impl FnOnce(&mut State) -> R) -> Option<R> {
 
 pub(crate) struct State {
     start: Instant,
+    /// The counters of the run's runtime.
+    runtime: RuntimeMetrics,
+    /// How often the runtime had parked when a poll last set the thread's clocks.
+    parks_at_sync: u64,
     pub seed: u64,
     epoch: WallTime,
     /// The sum of all jumps of the wall clock, in nanoseconds.
@@ -91,6 +96,16 @@ impl State {
         let elapsed = self.now();
         let wall = self.epoch.plus(elapsed).0 + self.jumped;
         entropy::set_clock(elapsed, wall);
+    }
+
+    /// Sets the thread's clocks if the runtime has parked since the last call: virtual time passes only then.
+    /// A hook of the runtime would cost more, because tokio parks about three times for each timer.
+    #[inline(always)]
+    pub fn sync_clocks_after_park(&mut self) {
+        let parks = self.runtime.worker_park_count(0);
+        if std::mem::replace(&mut self.parks_at_sync, parks) != parks {
+            self.sync_clocks();
+        }
     }
 
     pub fn process(&self, id: ProcessId) -> Option<&ProcessState> {
@@ -190,6 +205,8 @@ pub(crate) fn build(config: &Config) -> Net {
     STATE.with(|slot| {
         *slot.borrow_mut() = Some(State {
             start,
+            runtime: Handle::current().metrics(),
+            parks_at_sync: 0,
             seed: config.seed,
             epoch: config.epoch,
             jumped: 0,

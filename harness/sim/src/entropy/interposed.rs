@@ -2,7 +2,6 @@
 //! library.
 
 use std::sync::OnceLock;
-use std::time::Duration;
 
 use super::{MONOTONIC, SOURCE, WALL, fill};
 
@@ -94,7 +93,7 @@ unsafe extern "C" fn clock_gettime(id: libc::clockid_t, out: *mut libc::timespec
     match MONOTONIC.get() {
         Some(time) if id == libc::CLOCK_MONOTONIC => {
             // SAFETY: the caller of clock_gettime(2) passes a valid pointer.
-            unsafe { out.write(timespec(time)) };
+            unsafe { out.write(time) };
             0
         }
         // SAFETY: the caller's arguments, unchanged.
@@ -117,7 +116,7 @@ unsafe fn read_other_clock(id: libc::clockid_t, out: *mut libc::timespec) -> lib
             })
         }
         libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_MONOTONIC_COARSE | libc::CLOCK_BOOTTIME => {
-            MONOTONIC.get().map(timespec)
+            MONOTONIC.get()
         }
         _ => None,
     };
@@ -131,8 +130,4 @@ unsafe fn read_other_clock(id: libc::clockid_t, out: *mut libc::timespec) -> lib
         unsafe { std::mem::transmute(next_symbol(c"clock_gettime", &CLOCK_GETTIME)) };
     // SAFETY: the caller's arguments, unchanged.
     unsafe { real(id, out) }
-}
-
-fn timespec(time: Duration) -> libc::timespec {
-    libc::timespec { tv_sec: time.as_secs() as i64, tv_nsec: time.subsec_nanos().into() }
 }

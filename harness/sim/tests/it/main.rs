@@ -1,6 +1,7 @@
 //! Tests of the simulator with small programs.
 
 mod acknowledgement;
+mod clock;
 mod disk;
 mod foreign_task;
 mod hold;
