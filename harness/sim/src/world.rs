@@ -4,7 +4,7 @@
 //! thread-local. Every task of the director can have a copy.
 
 use std::collections::BTreeMap;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +48,12 @@ impl World {
 
     /// Starts a task of the director. It belongs to no process and ends with the run.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let mut task: BoxFuture<'static, ()> = Box::pin(task);
+        // A run that refuses `tokio::spawn` has no hook that sets the clocks before a poll.
+        let task = poll_fn(move |context| {
+            with_state(State::sync_clocks_after_park);
+            task.as_mut().poll(context)
+        });
         #[expect(clippy::disallowed_methods, reason = "the run's runtime drops it at the end")]
         foreign_task::without_hook(|| tokio::spawn(task));
     }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use harness_env::WallTime;
 use harness_sim::run;
+use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use crate::support::*;
@@ -34,6 +35,18 @@ fn clocks_of_a_process_advance_in_a_run_that_refuses_tokio_spawn() {
         on(world, "a", |_| measure_sleep()).await
     });
     assert_eq!(report.result, [NAP.as_millis(); 2]);
+}
+
+#[test]
+fn clocks_advance_in_tasks_of_the_director() {
+    for config in [machines(1, &["a"]), machines(1, &["a"]).refuse_tokio_spawn()] {
+        let report = run(config, |world| async move {
+            let (sender, result) = oneshot::channel();
+            world.spawn(async { sender.send(measure_sleep().await).expect("the director waits") });
+            result.await.expect("the task ends")
+        });
+        assert_eq!(report.result, [NAP.as_millis(); 2]);
+    }
 }
 
 #[test]
