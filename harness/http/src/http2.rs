@@ -1,19 +1,29 @@
 //! A client with one HTTP/2 connection, like Go's `net/http` with a server that speaks HTTP/2.
 //!
-//! If the connection ends, all its requests fail. The client sends no pings, so a connection that loses
-//! its packets stays in use until TCP gives up or the program closes it.
+//! If the connection ends, the requests that it has sent fail. The client sends no pings, so a connection that
+//! loses its packets stays in use until TCP gives up or the program closes it.
 
+use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use harness_env::host::BoxFuture;
 use harness_env::{Env, Lock, Tasks};
+use http::{Request, Response};
 use http_body_util::Full;
+use hyper::body::Incoming;
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
+
+use crate::dial;
+
+/// The attempts of a request: a GOAWAY rejects the first, hyper notices the GOAWAY at the second, and the third
+/// uses a new connection.
+const ATTEMPTS_MAX: u32 = 3;
 
 /// An HTTP/2 connection to one server, opened on demand. Clones share it; dropping the last clone closes it.
 #[derive(Clone)]
@@ -22,8 +32,10 @@ pub struct SharedConnection(Arc<Shared>);
 struct Shared {
     env: Env,
     server: SocketAddr,
-    /// The sender of the connection, and the tasks that own its socket.
-    open: Lock<Option<(SendRequest<Full<Bytes>>, Tasks)>>,
+    /// The sender of the newest connection.
+    sender: Lock<Option<SendRequest<Full<Bytes>>>>,
+    /// The tasks that own the sockets. After a GOAWAY, a connection stays open until its responses end.
+    tasks: Lock<Tasks>,
     /// Held while a request connects, so that the others use its connection.
     connecting: tokio::sync::Mutex<()>,
 }
@@ -31,38 +43,68 @@ struct Shared {
 impl SharedConnection {
     /// Returns a connection to `server` that is not open yet.
     pub fn new(env: &Env, server: SocketAddr) -> Self {
-        let (open, connecting) = Default::default();
-        SharedConnection(Arc::new(Shared { env: env.clone(), server, open, connecting }))
+        let (sender, connecting) = Default::default();
+        let tasks = Lock::new(env.tasks());
+        SharedConnection(Arc::new(Shared { env: env.clone(), server, sender, tasks, connecting }))
     }
 
-    /// Returns a sender of requests. Connects if there is no connection, or if the last one has ended.
+    /// Sends a request and returns when the head of its response arrives. Connects if no connection accepts
+    /// requests. Like Go's transport (`canRetryError`), it repeats a request that was not sent or that a
+    /// GOAWAY has rejected.
     ///
     /// # Errors
-    /// As [`Env::connect`].
-    pub fn sender(&self) -> BoxFuture<'_, io::Result<SendRequest<Full<Bytes>>>> {
+    /// The outer error is that of [`dial`] with `dial_timeout`. The inner error is that of the request.
+    pub fn send(
+        &self,
+        request: Request<Full<Bytes>>,
+        dial_timeout: Duration,
+    ) -> BoxFuture<'_, io::Result<hyper::Result<Response<Incoming>>>> {
         // Boxed for the same reason as `Pool::connect`.
-        Box::pin(self.sender_or_connect())
+        Box::pin(async move {
+            let mut attempt = 1;
+            loop {
+                let mut sender = dial(dial_timeout, self.sender()).await?;
+                let failure = match sender.try_send_request(request.clone()).await {
+                    Ok(response) => return Ok(Ok(response)),
+                    Err(failure) => failure,
+                };
+                let is_unprocessed = failure.message().is_some() || is_go_away(failure.error());
+                if !is_unprocessed || attempt == ATTEMPTS_MAX {
+                    return Ok(Err(failure.into_error()));
+                }
+                attempt += 1;
+            }
+        })
     }
 
-    async fn sender_or_connect(&self) -> io::Result<SendRequest<Full<Bytes>>> {
-        let Shared { env, server, open, connecting } = &*self.0;
+    async fn sender(&self) -> io::Result<SendRequest<Full<Bytes>>> {
+        let Shared { env, server, sender, tasks, connecting } = &*self.0;
         let _connecting = connecting.lock().await;
-        if let Some((sender, _)) = open.lock().as_ref().filter(|(sender, _)| !sender.is_closed()) {
-            return Ok(sender.clone());
+        if let Some(open) = sender.lock().as_ref().filter(|it| !it.is_closed()) {
+            return Ok(open.clone());
         }
-        let (stream, tasks) = (TokioIo::new(env.connect(*server).await?), env.tasks());
-        let (sender, driver) =
-            handshake(tasks.executor(), stream).await.map_err(io::Error::other)?;
+        let stream = TokioIo::new(env.connect(*server).await?);
+        let executor = tasks.lock().executor();
+        let (open, driver) = handshake(executor, stream).await.map_err(io::Error::other)?;
         // The requests report the same error.
-        tasks.spawn(driver.map(drop));
-        *open.lock() = Some((sender.clone(), tasks));
-        Ok(sender)
+        tasks.lock().spawn(driver.map(drop));
+        *sender.lock() = Some(open.clone());
+        Ok(open)
     }
 
-    /// Closes the connection. Its requests fail, and the next request opens a new one.
+    /// Closes all connections. The requests that they have sent fail, and the next request opens a new one.
     pub fn close(&self) {
-        self.0.open.lock().take();
+        self.0.sender.lock().take();
+        *self.0.tasks.lock() = self.0.env.tasks();
     }
+}
+
+/// Returns whether a GOAWAY of the server excludes the request from those that it processes (RFC 9113, section 6.8).
+///
+/// This needs a runtime with one thread. Otherwise hyper can report the same error for a request that it has just sent.
+fn is_go_away(error: &hyper::Error) -> bool {
+    let error = error.source().and_then(|source| source.downcast_ref::<h2::Error>());
+    error.is_some_and(|it| it.is_go_away() && it.is_remote())
 }
 
 #[cfg(test)]
@@ -70,12 +112,12 @@ mod tests {
     use std::convert::Infallible;
     use std::net::IpAddr;
     use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-    use std::time::Duration;
 
+    use harness_env::Stream;
     use harness_env::local::LocalNet;
-    use http::{Request, Response};
     use http_body_util::{BodyExt, StreamBody};
-    use hyper::body::{Frame, Incoming};
+    use hyper::body::Frame;
+    use tokio::task::yield_now;
     use tokio::time::{sleep, timeout};
 
     use super::*;
@@ -114,8 +156,8 @@ mod tests {
 
     async fn get(connection: &SharedConnection) -> Incoming {
         let request = Request::get("http://server/").body(Full::default()).expect("a request");
-        let mut sender = connection.sender().await.expect("it listens");
-        sender.send_request(request).await.expect("a response").into_body()
+        let response = connection.send(request, Duration::from_secs(1)).await.expect("it listens");
+        response.expect("a response").into_body()
     }
 
     #[tokio::test(start_paused = true)]
@@ -148,6 +190,62 @@ mod tests {
             sleep(pause).await;
             drop(get(&connection).await);
             assert_eq!(count.load(Relaxed), connections);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn request_that_the_server_accepted_before_its_goaway_is_not_repeated() {
+        let env = LocalNet::default().env("test", IpAddr::from([10, 0, 0, 1]), None);
+        let listener = env.listen_port(80).await.expect("a free port");
+        let connection = SharedConnection::new(&env, listener.local_addr());
+        let server = async {
+            let stream = listener.accept().await.expect("a client");
+            let mut server = h2::server::handshake(stream).await.expect("a preface");
+            let _unanswered = server.accept().await;
+            server.abrupt_shutdown(h2::Reason::NO_ERROR);
+            while server.accept().await.is_some() {}
+        };
+        let request = Request::post("http://server/").body(Full::default()).expect("a request");
+        let (sent, ()) =
+            tokio::join!(timeout(IDLE_TIME, connection.send(request, IDLE_TIME)), server);
+        assert!(matches!(sent, Ok(Ok(Err(_)))), "{sent:?}");
+        assert!(timeout(IDLE_TIME, listener.accept()).await.is_err(), "no second connection");
+    }
+
+    /// Answers one request with an endless response, and sends GOAWAY after [`IDLE_TIME`].
+    async fn answer_and_go_away(stream: Box<dyn Stream>) {
+        let mut server = h2::server::handshake(stream).await.expect("a preface");
+        let (_, mut respond) = server.accept().await.expect("open").expect("a request");
+        let _body = respond.send_response(Response::new(()), false).expect("open");
+        assert!(timeout(IDLE_TIME, server.accept()).await.is_err(), "no second request");
+        server.graceful_shutdown();
+        while let Some(Ok((_, mut respond))) = server.accept().await {
+            respond.send_response(Response::new(()), true).expect("open");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn goaway_fails_neither_a_new_request_nor_an_open_response() {
+        // The number of yields moves the request across the steps of the shutdown.
+        for yields in 0..4 {
+            let env = LocalNet::default().env("test", IpAddr::from([10, 0, 0, 1]), None);
+            let listener = env.listen_port(80).await.expect("a free port");
+            let connection = SharedConnection::new(&env, listener.local_addr());
+            let (tasks, connections) = (env.tasks(), env.tasks());
+            tasks.spawn(async move {
+                while let Ok(stream) = listener.accept().await {
+                    connections.spawn(answer_and_go_away(stream));
+                }
+            });
+            let mut watch = get(&connection).await;
+            sleep(IDLE_TIME).await;
+            for _ in 0..yields {
+                yield_now().await;
+            }
+            drop(get(&connection).await);
+            assert!(timeout(IDLE_TIME, watch.frame()).await.is_err(), "the response continues");
+            connection.close();
+            assert!(matches!(watch.frame().await, Some(Err(_))));
         }
     }
 }

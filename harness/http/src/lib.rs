@@ -1,13 +1,15 @@
 //! HTTP over `harness-env`: a pool of HTTP/1.1 connections, a shared HTTP/2 connection and an accept loop.
 //!
-//! Timeouts, retries and limits on bodies stay with each program, because they model different
-//! clients and servers.
+//! Each program chooses its timeouts, its limits on bodies and its retries of processed requests, because they
+//! model different clients and servers.
 
+mod dial;
 mod http2;
 mod peek;
 mod pool;
 mod serve;
 
+pub use dial::dial;
 pub use http2::SharedConnection;
 pub use peek::{PREFACE, peek};
 pub use pool::{Connection, Pool};

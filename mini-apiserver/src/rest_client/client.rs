@@ -1,6 +1,5 @@
 //! The client: identity, rate limit, timeout and retries.
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use harness_env::Env;
 use harness_env::host::BoxFuture;
-use harness_http::{Connection, Pool, SharedConnection};
+use harness_http::{Connection, Pool, SharedConnection, dial};
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -266,13 +265,13 @@ impl Client {
             Transport::Http1(pool) => pool,
             Transport::Http2(connection) => {
                 let request = self.build(method, &format!("http://{}{path}", self.server), body)?;
-                let response = dial(connection.sender()).await?.send_request(request).await;
+                let response = connection.send(request, DIAL_TIMEOUT).await?;
                 return Ok((response.map_err(|error| Error::from_hyper(&error))?, None));
             }
         };
         let mut connection = match pool.take_idle(self.server).await {
             Some(connection) => connection,
-            None => dial(pool.connect(self.server)).await?,
+            None => dial(DIAL_TIMEOUT, pool.connect(self.server)).await?,
         };
         loop {
             let request = self.build(method, path, body.clone())?;
@@ -283,7 +282,7 @@ impl Client {
                     if !(connection.is_reused() && (unsent || *method == Method::GET)) {
                         return Err(Error::from_hyper(failure.error()));
                     }
-                    connection = dial(pool.connect(self.server)).await?;
+                    connection = dial(DIAL_TIMEOUT, pool.connect(self.server)).await?;
                 }
             }
         }
@@ -312,12 +311,6 @@ impl Client {
             detail: format!("not a path that can be asked for: {error}"),
         })
     }
-}
-
-/// Limits the time to connect.
-async fn dial<T>(connecting: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "dial: i/o timeout");
-    tokio::time::timeout(DIAL_TIMEOUT, connecting).await.map_err(timed_out)?
 }
 
 /// Reads a response completely and returns its connection to the pool.
