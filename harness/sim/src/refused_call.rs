@@ -179,23 +179,10 @@ mod interposed {
 
     use std::backtrace::Backtrace;
     use std::ffi::{c_int, c_void};
-    use std::sync::OnceLock;
 
     use super::{Call, NEEDS_CHECK, THREADS, refuse};
     use crate::current;
-    use crate::entropy::interposed::next_symbol;
-
-    /// Calls the function of the C library with this name and type.
-    macro_rules! real {
-        ($name:literal, fn($($type:ty),*), $($argument:ident),*) => {{
-            static REAL: OnceLock<usize> = OnceLock::new();
-            // SAFETY: the symbol has this type.
-            let real: unsafe extern "C" fn($($type),*) -> c_int =
-                unsafe { std::mem::transmute(next_symbol($name, &REAL)) };
-            // SAFETY: the caller's arguments, unchanged.
-            unsafe { real($($argument),*) }
-        }};
-    }
+    use crate::entropy::interposed::real;
 
     macro_rules! refused {
         ($($call:ident $symbol:literal $name:ident($($argument:ident: $type:ty),*) $result:expr;)*) => {$(
@@ -206,7 +193,7 @@ mod interposed {
                     unsafe { *libc::__errno_location() = libc::EPERM };
                     return $result;
                 }
-                real!($symbol, fn($($type),*), $($argument),*)
+                real!($symbol, fn($($type),*) -> c_int $(, $argument)*)
             }
         )*};
     }
@@ -239,7 +226,7 @@ mod interposed {
         type Thread = *mut libc::pthread_t;
         let result = real!(
             c"pthread_create",
-            fn(Thread, Pointer, Pointer, Pointer),
+            fn(Thread, Pointer, Pointer, Pointer) -> c_int,
             thread,
             attributes,
             start,
@@ -260,6 +247,6 @@ mod interposed {
         if current::process().is_some() {
             THREADS.with_borrow_mut(|threads| threads.retain(|(other, _)| *other != thread));
         }
-        real!(c"pthread_join", fn(libc::pthread_t, Pointer), thread, result)
+        real!(c"pthread_join", fn(libc::pthread_t, Pointer) -> c_int, thread, result)
     }
 }

@@ -1,41 +1,45 @@
 //! The overridden C functions. The linker prefers symbols of the program to those of the C
 //! library.
 
-use std::sync::OnceLock;
+use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
+use std::sync::atomic::{AtomicPtr, Ordering};
 
 use super::{MONOTONIC, SOURCE, WALL, fill};
 
-/// Returns the address of the C library's function with this name.
-pub(crate) fn next_symbol(name: &'static std::ffi::CStr, cell: &OnceLock<usize>) -> usize {
-    *cell.get_or_init(|| {
+/// Returns the address of the C library's function with this name, and stores it in `cache`.
+///
+/// Several threads can look up the same function. A `OnceLock` would wait with `syscall`, which needs this lookup.
+pub(crate) fn next_symbol(name: &CStr, cache: &AtomicPtr<c_void>) -> *mut c_void {
+    let mut address = cache.load(Ordering::Acquire);
+    if address.is_null() {
         // SAFETY: a valid C string; RTLD_NEXT searches the libraries after this program.
-        let found = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
-        assert!(!found.is_null(), "the C library has no {name:?}");
-        found as usize
-    })
+        address = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
+        assert!(!address.is_null(), "the C library has no {name:?}");
+        cache.store(address, Ordering::Release);
+    }
+    address
 }
 
-static GETHOSTNAME: OnceLock<usize> = OnceLock::new();
-static GETRANDOM: OnceLock<usize> = OnceLock::new();
-static SYSCALL: OnceLock<usize> = OnceLock::new();
-static CLOCK_GETTIME: OnceLock<usize> = OnceLock::new();
-
-type Gethostname = unsafe extern "C" fn(*mut libc::c_char, usize) -> libc::c_int;
-type Getrandom = unsafe extern "C" fn(*mut libc::c_void, usize, libc::c_uint) -> isize;
-type Syscall =
-    unsafe extern "C" fn(libc::c_long, usize, usize, usize, usize, usize, usize) -> libc::c_long;
-type ClockGettime = unsafe extern "C" fn(libc::clockid_t, *mut libc::timespec) -> libc::c_int;
+/// Calls the function of the C library with this name and type. The arguments must be those of the override.
+macro_rules! real {
+    ($name:literal, fn($($type:ty),*) -> $result:ty $(, $argument:ident)*) => {{
+        use std::sync::atomic::AtomicPtr;
+        static CACHE: AtomicPtr<std::ffi::c_void> = AtomicPtr::new(std::ptr::null_mut());
+        let address = $crate::entropy::interposed::next_symbol($name, &CACHE);
+        // SAFETY: the symbol has this type.
+        let real: unsafe extern "C" fn($($type),*) -> $result = unsafe { std::mem::transmute(address) };
+        // SAFETY: the caller's arguments, unchanged.
+        unsafe { real($($argument),*) }
+    }};
+}
+pub(crate) use real;
 
 /// Writes the name of the simulated machine, so that replicas of a program on different machines
 /// have different identities.
 #[unsafe(no_mangle)]
-unsafe extern "C" fn gethostname(name: *mut libc::c_char, len: usize) -> libc::c_int {
+unsafe extern "C" fn gethostname(name: *mut c_char, len: usize) -> c_int {
     let Some(machine) = crate::current::machine_name() else {
-        // SAFETY: the symbol has this type.
-        let real: Gethostname =
-            unsafe { std::mem::transmute(next_symbol(c"gethostname", &GETHOSTNAME)) };
-        // SAFETY: the caller's arguments, unchanged.
-        return unsafe { real(name, len) };
+        return real!(c"gethostname", fn(*mut c_char, usize) -> c_int, name, len);
     };
     let copied = machine.len().min(len.saturating_sub(1));
     if len > 0 {
@@ -49,47 +53,51 @@ unsafe extern "C" fn gethostname(name: *mut libc::c_char, len: usize) -> libc::c
 }
 
 #[unsafe(no_mangle)]
-unsafe extern "C" fn getrandom(buf: *mut libc::c_void, len: usize, flags: libc::c_uint) -> isize {
+unsafe extern "C" fn getrandom(buf: *mut c_void, len: usize, flags: c_uint) -> isize {
     // SAFETY: the caller of getrandom(2) passes a valid buffer.
     if unsafe { fill(buf.cast(), len) } {
         return len as isize;
     }
-    // SAFETY: the symbol has this type.
-    let real: Getrandom = unsafe { std::mem::transmute(next_symbol(c"getrandom", &GETRANDOM)) };
-    // SAFETY: the caller's arguments, unchanged.
-    unsafe { real(buf, len, flags) }
+    real!(c"getrandom", fn(*mut c_void, usize, c_uint) -> isize, buf, len, flags)
 }
 
 /// `syscall` is variadic. The System V ABIs of x86-64 and AArch64 pass variadic integer
 /// arguments in the same registers as fixed ones.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn syscall(
-    number: libc::c_long,
+    number: c_long,
     a: usize,
     b: usize,
     c: usize,
     d: usize,
     e: usize,
     f: usize,
-) -> libc::c_long {
+) -> c_long {
     let before = SOURCE.get();
     // SAFETY: for SYS_getrandom, `a` and `b` are the buffer and its length.
     if number == libc::SYS_getrandom && unsafe { fill(a as *mut u8, b) } {
         // mimalloc seeds itself with this call, at a time that depends on earlier runs.
-        if c as libc::c_uint == libc::GRND_NONBLOCK {
+        if c as c_uint == libc::GRND_NONBLOCK {
             SOURCE.set(before);
         }
-        return b as libc::c_long;
+        return b as c_long;
     }
-    // SAFETY: the symbol has this type as far as the ABI goes.
-    let real: Syscall = unsafe { std::mem::transmute(next_symbol(c"syscall", &SYSCALL)) };
-    // SAFETY: the caller's arguments, unchanged.
-    unsafe { real(number, a, b, c, d, e, f) }
+    real!(
+        c"syscall",
+        fn(c_long, usize, usize, usize, usize, usize, usize) -> c_long,
+        number,
+        a,
+        b,
+        c,
+        d,
+        e,
+        f
+    )
 }
 
 /// tokio reads the monotonic clock whenever the runtime parks, so that case comes first.
 #[unsafe(no_mangle)]
-unsafe extern "C" fn clock_gettime(id: libc::clockid_t, out: *mut libc::timespec) -> libc::c_int {
+unsafe extern "C" fn clock_gettime(id: libc::clockid_t, out: *mut libc::timespec) -> c_int {
     match MONOTONIC.get() {
         Some(time) if id == libc::CLOCK_MONOTONIC => {
             // SAFETY: the caller of clock_gettime(2) passes a valid pointer.
@@ -102,7 +110,7 @@ unsafe extern "C" fn clock_gettime(id: libc::clockid_t, out: *mut libc::timespec
 }
 
 #[cold]
-unsafe fn read_other_clock(id: libc::clockid_t, out: *mut libc::timespec) -> libc::c_int {
+unsafe fn read_other_clock(id: libc::clockid_t, out: *mut libc::timespec) -> c_int {
     let time = match id {
         libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => {
             WALL.get().map(|wall| {
@@ -125,9 +133,5 @@ unsafe fn read_other_clock(id: libc::clockid_t, out: *mut libc::timespec) -> lib
         unsafe { out.write(time) };
         return 0;
     }
-    // SAFETY: the symbol has this type.
-    let real: ClockGettime =
-        unsafe { std::mem::transmute(next_symbol(c"clock_gettime", &CLOCK_GETTIME)) };
-    // SAFETY: the caller's arguments, unchanged.
-    unsafe { real(id, out) }
+    real!(c"clock_gettime", fn(libc::clockid_t, *mut libc::timespec) -> c_int, id, out)
 }
