@@ -58,8 +58,12 @@ impl Config {
         self
     }
 
-    /// Declares that programs start all their tasks through their `Env`. A call of `tokio::spawn` then
-    /// crashes its process. Each poll of a task is cheaper in such a run.
+    /// Declares that programs start all their tasks through their `Env`, and the director through
+    /// [`World::spawn`](crate::World::spawn). `tokio::spawn` then panics, which crashes a process. Each poll of a
+    /// task is cheaper in such a run.
+    ///
+    /// The run does not detect two mistakes, which `clippy.toml` forbids. A task of `spawn_local` belongs to no
+    /// process. A thread of the director that is not joined, such as that of `spawn_blocking`, wakes tasks late.
     #[must_use]
     pub fn refuse_tokio_spawn(mut self) -> Self {
         self.allows_tokio_spawn = false;

@@ -20,10 +20,10 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::{Id, coop};
 
-use crate::current;
 use crate::process_state::{ProcessId, RunState};
 use crate::process_task::{self, Turn};
 use crate::state::{State, with_state};
+use crate::{current, own_task};
 
 thread_local! {
     static TASKS: RefCell<BTreeMap<Id, ForeignTask>> = const { RefCell::new(BTreeMap::new()) };
@@ -79,13 +79,13 @@ pub(crate) fn install(builder: &mut Builder) -> &mut Builder {
         })
 }
 
-/// Adds a hook that crashes a process if it starts such a task.
+/// Adds a hook that lets `tokio::spawn` panic.
 pub(crate) fn refuse(builder: &mut Builder) -> &mut Builder {
-    // Tasks that have yielded continue when no other is due. A number of polls would depend on all machines.
-    builder.event_interval(u32::MAX).on_task_spawn(|task| {
+    builder.on_task_spawn(|task| {
+        // A destructor can start a task after the end of the run has dropped the queue of `own_task`.
         assert!(
-            IS_OWN.get() || current::process().is_none(),
-            "this run refuses the `tokio::spawn` at {}: use `Env::tasks`",
+            IS_OWN.get(),
+            "this run refuses the `tokio::spawn` at {}: use `Env::tasks` or `World::spawn`",
             task.spawned_at()
         );
     })
@@ -164,7 +164,12 @@ pub(crate) fn block_on<F: Future>(runtime: &Runtime, future: F) -> F::Output {
     let mut future = pin!(future);
     let mut counted = std::future::poll_fn(|context| {
         begin_active_poll();
-        future.as_mut().poll(context)
+        let polled = future.as_mut().poll(context);
+        if polled.is_pending() {
+            // While the director yields, the runtime skips the hook that calls this.
+            own_task::poll_due();
+        }
+        polled
     });
     loop {
         match catch_unwind(AssertUnwindSafe(|| runtime.block_on(&mut counted))) {

@@ -12,7 +12,7 @@ use tokio::task::AbortHandle;
 use crate::process_state::ProcessId;
 use crate::process_task::ProcessTask;
 use crate::state::with_state;
-use crate::{cpu, disk, foreign_task, socket};
+use crate::{cpu, disk, own_task, socket};
 
 /// The machine as one process sees it. The state is in the thread-local of the run.
 pub(crate) struct SimHost {
@@ -79,8 +79,7 @@ pub(crate) fn spawn_in(process: ProcessId, future: BoxFuture<'static, ()>) -> Ab
     })
     .flatten();
     let wrapped = ProcessTask::new(process, task.unwrap_or(0), future);
-    #[expect(clippy::disallowed_methods, reason = "Tasks::spawn calls this")]
-    let handle = foreign_task::without_hook(|| tokio::spawn(wrapped)).abort_handle();
+    let handle = own_task::spawn(wrapped);
     match task {
         Some(task) => {
             with_state(|state| {

@@ -23,6 +23,7 @@ mod machine;
 mod net;
 mod network_driver;
 mod orphan;
+mod own_task;
 mod packet_digest;
 mod process;
 mod process_state;

@@ -1,7 +1,7 @@
 //! The wrapper of every task of a process.
 //!
-//! It records which process is running, polls nothing of a paused or dead process, sets the
-//! thread's clocks to virtual time, and turns a panic into a crash of the process.
+//! It records which process is running, polls nothing of a paused or dead process, and turns a
+//! panic into a crash of the process.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -115,7 +115,6 @@ impl Future for ProcessTask {
         count_poll();
         let id = self.process;
         let source = with_state(|state| {
-            state.sync_clocks_after_park();
             let process = state.process_mut(id)?;
             process.may_run(cx.waker()).then_some(process.source)
         });

@@ -18,7 +18,7 @@ use crate::network_driver::Driver;
 use crate::record::{Digest, Event, StateChange, Step};
 use crate::state::State;
 use crate::world::World;
-use crate::{current, entropy, foreign_task, net, process_task, state};
+use crate::{current, entropy, foreign_task, net, own_task, process_task, state};
 
 /// The longest run in virtual time. If no timer is due, time jumps here at once: a director that
 /// waits for an event that never occurs gets a panic instead of a hang.
@@ -105,9 +105,13 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     let _recording =
         tracing::subscriber::set_default(tracing_subscriber::registry().with(Recorder));
     let mut builder = tokio::runtime::Builder::new_current_thread();
-    let hooks =
-        if config.allows_tokio_spawn { foreign_task::install } else { foreign_task::refuse };
-    let runtime = hooks(&mut builder)
+    if config.allows_tokio_spawn {
+        foreign_task::install(&mut builder);
+    } else {
+        foreign_task::refuse(&mut builder);
+        own_task::install(&mut builder);
+    }
+    let runtime = builder
         .enable_time()
         .start_paused(true)
         .rng_seed(tokio::runtime::RngSeed::from_bytes(&config.seed.to_le_bytes()))
@@ -116,8 +120,7 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     let body = async {
         net::install(state::build(&config));
         net::clear_dirty();
-        #[expect(clippy::disallowed_methods, reason = "the driver belongs to no process")]
-        let driver = tokio::spawn(Driver::new());
+        let driver = own_task::spawn(Driver::new());
         tokio::select! {
             biased;
             () = director => {}
@@ -133,9 +136,11 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     let ended = {
         // The length of the run comes from the clock of the runtime.
         let _entered = runtime.enter();
-        state::tear_down()
+        let ended = state::tear_down();
+        net::forget_driver();
+        own_task::drop_queue();
+        ended
     };
-    net::forget_driver();
     // A refused thread can run forever.
     runtime.shutdown_background();
     net::forget_net();

@@ -99,7 +99,7 @@ impl State {
     }
 
     /// Sets the thread's clocks if the runtime has parked since the last call: virtual time passes only then.
-    /// A hook of the runtime would cost more, because tokio parks about three times for each timer.
+    /// Setting them after each park would cost more, because tokio parks several times for a timer.
     #[inline(always)]
     pub fn sync_clocks_after_park(&mut self) {
         let parks = self.runtime.worker_park_count(0);

@@ -4,7 +4,7 @@
 //! thread-local. Every task of the director can have a copy.
 
 use std::collections::BTreeMap;
-use std::future::{Future, poll_fn};
+use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use tokio::time::Instant;
 
 use crate::entropy::Source;
 use crate::fault::{Fault, FaultId, FaultReport, Side};
-use crate::foreign_task;
 use crate::host::{SimHost, spawn_in};
 use crate::link::Link;
 use crate::net::{purge_connections, wake_driver};
+use crate::own_task;
 use crate::process::{Process, end_process};
 use crate::process_state::{Exit, ProcessId, ProcessState, RunState};
 use crate::record::ComponentState;
@@ -48,14 +48,8 @@ impl World {
 
     /// Starts a task of the director. It belongs to no process and ends with the run.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let mut task: BoxFuture<'static, ()> = Box::pin(task);
-        // A run that refuses `tokio::spawn` has no hook that sets the clocks before a poll.
-        let task = poll_fn(move |context| {
-            with_state(State::sync_clocks_after_park);
-            task.as_mut().poll(context)
-        });
-        #[expect(clippy::disallowed_methods, reason = "the run's runtime drops it at the end")]
-        foreign_task::without_hook(|| tokio::spawn(task));
+        // Boxed, so that each caller does not compile a task of tokio.
+        own_task::spawn(Box::pin(task) as BoxFuture<'static, ()>);
     }
 
     /// Returns the virtual time of the last event at INFO or above.

@@ -6,6 +6,7 @@ mod disk;
 mod foreign_task;
 mod hold;
 mod network;
+mod own_task;
 mod power;
 mod process;
 mod rebind;
