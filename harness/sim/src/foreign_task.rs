@@ -79,10 +79,10 @@ pub(crate) fn install(builder: &mut Builder) -> &mut Builder {
         })
 }
 
-/// Adds a hook that lets `tokio::spawn` panic.
+/// Adds a hook that panics when a program or the director calls `tokio::spawn`.
 pub(crate) fn refuse(builder: &mut Builder) -> &mut Builder {
     builder.on_task_spawn(|task| {
-        // A destructor can start a task after the end of the run has dropped the queue of `own_task`.
+        // At the end of a run, `own_task::spawn` has no queue and calls `tokio::spawn` for destructors.
         assert!(
             IS_OWN.get(),
             "this run refuses the `tokio::spawn` at {}: use `Env::tasks` or `World::spawn`",
@@ -166,7 +166,7 @@ pub(crate) fn block_on<F: Future>(runtime: &Runtime, future: F) -> F::Output {
         begin_active_poll();
         let polled = future.as_mut().poll(context);
         if polled.is_pending() {
-            // While the director yields, the runtime skips the hook that calls this.
+            // The runtime skips `on_thread_park` after a yield of the director, so the tasks would starve.
             own_task::poll_due();
         }
         polled
