@@ -6,8 +6,6 @@
 #[path = "../tests/it/env_settings.rs"]
 #[expect(dead_code, reason = "the other tests need more")]
 mod env_settings;
-#[path = "../tests/it/runner.rs"]
-mod runner;
 #[path = "../tests/it/short_incident.rs"]
 #[expect(dead_code, reason = "the other tests need more")]
 mod short_incident;

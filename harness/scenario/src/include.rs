@@ -12,7 +12,7 @@ use super::file::{self, File};
 use super::suggest;
 
 /// The files that need no path.
-const BUILT_IN: &[(&str, &str)] = &[("bank", include_str!("../../../scenarios/include/bank.toml"))];
+const BUILT_IN: &[(&str, &str)] = &[("bank", include_str!("../builtin/include/bank.toml"))];
 
 /// An included file.
 pub(super) struct Include {

@@ -48,7 +48,7 @@ pub use etcdctl_action::EtcdctlAction;
 pub use factor::{Factor, Kind, Number};
 pub use fault_action::{FaultAction, FaultDuration, LossRate};
 pub use include::inline_include;
-pub use library::{BUILT_IN, FindError, Source, find, quoted, source};
+pub use library::{BUILT_IN, FindError, POLICIES, Source, find, quoted, source};
 pub use outcome::Outcome;
 pub use recorded_incident::{RecordedPhase, Reference};
 pub use request::{EventSink, Progress, ProgressSink, Request, Runner};

@@ -6,7 +6,7 @@ use super::{Error, Scenario, suggest};
 
 macro_rules! built_in {
     ($($name:literal),* $(,)?) => {
-        &[$(($name, include_str!(concat!("../../../scenarios/", $name, ".toml")))),*]
+        &[$(($name, include_str!(concat!("../builtin/", $name, ".toml")))),*]
     };
 }
 
@@ -25,6 +25,12 @@ pub const BUILT_IN: &[(&str, &str)] = built_in![
     "slow-disk",
     "partial-partition",
     "etcd-chaos",
+];
+
+/// The built-in policy files by scenario.
+pub const POLICIES: &[(&str, &str)] = &[
+    ("monzo-2017", include_str!("../builtin/policies/monzo-2017.toml")),
+    ("zone-loss-9", include_str!("../builtin/policies/zone-loss-9.toml")),
 ];
 
 /// The reason why a scenario cannot be loaded.

@@ -14,7 +14,7 @@ fn monzo() -> Scenario {
 /// Returns the text of `monzo-2017` with the services and journeys that it includes.
 fn text() -> &'static str {
     static TEXT: LazyLock<String> = LazyLock::new(|| {
-        let bank = include_str!("../../../scenarios/include/bank.toml");
+        let bank = include_str!("../builtin/include/bank.toml");
         BUILT_IN[0].1.replacen("include = \"bank\"\n", "", 1) + bank
     });
     &TEXT

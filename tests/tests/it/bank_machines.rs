@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use harness_env::Lock;
+use harness_explore::sweep::pool;
 use harness_scenario as scenario;
 use harness_scenario::outcome::Event;
 use harness_scenario::{Outcome, Scenario};
 
-use crate::{runner, short_incident};
+use crate::short_incident;
 
 /// Times of the power loss, in seconds from the start of the act. The node is marked lost, but its
 /// pods are not deleted yet.
@@ -36,7 +37,7 @@ fn power_loss(target: &str) -> (Outcome, Vec<Event>) {
     request.on_event = Some(Arc::new(move |event: &Event| {
         sink.lock().push(event.clone());
     }));
-    let outcome = runner::execute(request).expect("the cluster can be built");
+    let outcome = pool::execute(harness_world::run, request).expect("the cluster can be built");
     let events = events.lock().clone();
     assert_eq!(outcome.violations, []);
     let off = outcome.faults.iter().filter(|fault| fault.kind == "power off");

@@ -5,11 +5,12 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use harness_env::Lock;
+use harness_explore::sweep::pool;
 use harness_scenario as scenario;
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Outcome, Request};
 
-use crate::{env_settings, runner};
+use crate::env_settings;
 
 /// Runs a built-in scenario. Every fault must have an effect.
 pub(crate) fn run(name: &str, set: &[&str], seed: Option<u64>) -> Outcome {
@@ -20,7 +21,7 @@ pub(crate) fn run(name: &str, set: &[&str], seed: Option<u64>) -> Outcome {
     }
     let seed = env_settings::seed(seed.unwrap_or(scenario.seed));
     let scenario = Arc::new(scenario);
-    let outcome = runner::execute(Request::new(scenario.clone(), settings, seed));
+    let outcome = pool::execute(harness_world::run, Request::new(scenario.clone(), settings, seed));
     let outcome = outcome.expect("the cluster can be built");
     let replay = outcome.replay(&scenario);
     assert_eq!(outcome.violations, [], "{replay}");
@@ -176,7 +177,8 @@ fn replace_without_a_quorum(end: &str) -> Outcome {
         ]";
     let scenario = scenario::Scenario::parse("test", "test.toml", &text.replace("<end>", end));
     let scenario = Arc::new(scenario.unwrap_or_else(|error| panic!("{error}")));
-    let outcome = runner::execute(Request::new(scenario.clone(), scenario.defaults(), 0));
+    let outcome =
+        pool::execute(harness_world::run, Request::new(scenario.clone(), scenario.defaults(), 0));
     outcome.expect("the cluster can be built")
 }
 
@@ -235,7 +237,7 @@ fn invariants_hold_for_several_seeds_of_random_faults() {
         |seed| {
             let scenario = Arc::new(scenario::find("etcd-chaos").expect("a built-in scenario"));
             let request = Request::new(scenario.clone(), scenario.defaults(), seed);
-            match runner::execute(request) {
+            match pool::execute(harness_world::run, request) {
                 Ok(outcome) if outcome.violations.is_empty() => {}
                 Ok(outcome) => {
                     let failure =

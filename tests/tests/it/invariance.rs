@@ -3,10 +3,10 @@
 
 use harness_explore::runs::{RunSummary, equivalence};
 use harness_explore::sweep::RunKey;
+use harness_explore::sweep::pool;
 use harness_scenario::outcome::{Severity, digest_trace};
 use harness_scenario::{Outcome, Request};
 
-use crate::runner;
 use crate::shared_runs::{default_run, run_without_mesh_restart, shared_run};
 use crate::short_incident::{MESH_RESTART, first_minutes, request, short_incident};
 
@@ -15,7 +15,7 @@ const HUMAN_FACTORS: [&str; 4] =
     ["ledger-rollback", "mesh-restart", "apiserver-restart", "delete-empty-service"];
 
 fn execute(request: &Request) -> Outcome {
-    runner::execute(request.clone()).expect("the cluster can be built")
+    pool::execute(harness_world::run, request.clone()).expect("the cluster can be built")
 }
 
 fn short_request(set: &[&str]) -> Request {

@@ -12,7 +12,6 @@ mod grpc;
 mod invariance;
 mod lost_nodes;
 mod monzo;
-mod runner;
 mod scenario_guide;
 mod shared_runs;
 mod short_incident;

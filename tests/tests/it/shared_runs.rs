@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use harness_env::Lock;
+use harness_explore::sweep::pool;
 use harness_scenario::{Outcome, Scenario};
 
-use crate::runner;
 use crate::short_incident::{request, run, short_incident};
 
 type Key = (String, u64, Vec<String>);
@@ -30,6 +30,6 @@ pub fn run_without_mesh_restart() -> &'static Outcome {
     RUN.get_or_init(|| {
         let mut request = request(short_incident(), &["mesh-restart=off"], short_incident().seed);
         request.against = Some(Arc::from(default_run().digest_trace.as_slice()));
-        runner::execute(request).expect("the cluster can be built")
+        pool::execute(harness_world::run, request).expect("the cluster can be built")
     })
 }

@@ -4,10 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use harness_explore::sweep::pool;
 use harness_scenario::BUILT_IN;
 use harness_scenario::{Outcome, Request, Scenario};
 
-use crate::{env_settings, runner};
+use crate::env_settings;
 
 /// The times of operator steps, in seconds from 14:10.
 pub const MESH_RESTART: i64 = 3 * 60;
@@ -15,7 +16,7 @@ pub const APISERVER_RESTART: i64 = 6 * 60;
 pub const DELETION: i64 = 10 * 60;
 
 /// The services and journeys. Their requests are half of the cost of a run.
-const BANK: &str = include_str!("../../../scenarios/include/bank.toml");
+const BANK: &str = include_str!("../../../harness/scenario/builtin/include/bank.toml");
 
 /// Returns the scenario. The restart of the mesh takes two minutes instead of 36.
 pub fn short_incident() -> Scenario {
@@ -83,7 +84,8 @@ pub fn request(scenario: Scenario, set: &[&str], seed: u64) -> Request {
 /// Runs a scenario with the settings in `set`, and prints the command that replays the run.
 pub fn run(scenario: Scenario, set: &[&str], seed: u64) -> Outcome {
     let request = request(scenario, set, seed);
-    let outcome = runner::execute(request.clone()).expect("the cluster can be built");
+    let outcome =
+        pool::execute(harness_world::run, request.clone()).expect("the cluster can be built");
     eprintln!("cargo run --release -- {}", &outcome.replay(&request.scenario)["anatomy ".len()..]);
     outcome
 }

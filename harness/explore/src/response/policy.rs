@@ -6,13 +6,8 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use harness_scenario::Kind;
+use harness_scenario::POLICIES;
 use harness_scenario::{Scenario, Settings};
-
-/// The built-in policies by scenario.
-const BUILT_IN: &[(&str, &str)] = &[
-    ("monzo-2017", include_str!("../../../../policies/monzo-2017.toml")),
-    ("zone-loss-9", include_str!("../../../../policies/zone-loss-9.toml")),
-];
 
 /// A rule set for operators.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,7 +89,7 @@ impl Policy {
 /// Returns the built-in policies of a scenario. If it has none, they are one without steps and one
 /// with the scenario's defaults.
 pub fn built_in(scenario: &Scenario) -> Vec<Policy> {
-    let own = BUILT_IN.iter().find(|(name, _)| *name == scenario.name);
+    let own = POLICIES.iter().find(|(name, _)| *name == scenario.name);
     own.map_or_else(
         || {
             let human = scenario.factors.iter().filter(|factor| factor.kind == Kind::Human);

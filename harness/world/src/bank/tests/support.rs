@@ -30,7 +30,7 @@ pub fn machines(seed: u64) -> Config {
 
 /// The workload of `monzo-2017` at twice its rate, so that a minute has enough requests.
 pub fn workload() -> Arc<Workload> {
-    let text = include_str!("../../../../../scenarios/monzo-2017.toml");
+    let text = include_str!("../../../../scenario/builtin/monzo-2017.toml");
     let scenario = Scenario::parse("monzo-2017", "monzo-2017.toml", text);
     let mut workload = scenario.expect("the built-in scenario is good").workload;
     workload.journeys.iter_mut().for_each(|journey| journey.rate *= 2.0);

@@ -54,7 +54,7 @@ fn collect(value: &Value, objects: &mut Vec<(&'static Resource, Value)>) {
 
 #[test]
 fn recorded_objects_keep_their_form_when_decoded() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../mini-apiserver/tests/reference");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/reference");
     let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|f| f.unwrap().path()).collect();
     files.sort();
     let mut objects = Vec::new();

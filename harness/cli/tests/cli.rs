@@ -19,7 +19,7 @@ struct File(PathBuf);
 
 impl File {
     fn with(name: &str, from: &str, to: &str) -> Self {
-        let text = include_str!("../../../scenarios/monzo-2017.toml");
+        let text = include_str!("../../scenario/builtin/monzo-2017.toml");
         assert!(text.contains(from));
         let path = std::env::temp_dir().join(format!("anatomy-{}-{name}.toml", std::process::id()));
         std::fs::write(&path, text.replacen(from, to, 1)).expect("a file");
