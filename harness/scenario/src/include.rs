@@ -79,7 +79,7 @@ fn find(name: &str, from: &str) -> Result<(String, String), String> {
         return Err(format!("cannot include `{name}`; {help}, or the path of a .toml file"));
     }
     let path = Path::new(from).with_file_name(name);
-    let text = std::fs::read_to_string(&path)
+    let text = super::read_text(&path)
         .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     Ok((path.to_string_lossy().into_owned(), text))
 }

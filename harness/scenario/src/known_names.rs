@@ -4,7 +4,9 @@
 
 use super::SystemKind;
 
-/// The components with their simulated versions, the default first: the latest one.
+/// The components with their simulated versions, the default first.
+///
+/// Files without `[versions]` rely on the defaults, so a new version goes behind them.
 pub const COMPONENTS: &[(&str, &[&str])] = &[
     ("etcd", &["3.4", "3.2.9", "3.1.8"]),
     ("etcd-client", &["grpc-1.0.5", "grpc-1.0.4"]),

@@ -14,10 +14,12 @@ mod constraint;
 #[cfg(feature = "defects")]
 pub mod defect_factor;
 mod error;
+pub mod escape;
 mod etcdctl_action;
 mod factor;
 mod fault_action;
 mod file;
+mod format;
 mod include;
 mod inventory;
 pub mod known_names;
@@ -31,6 +33,7 @@ mod step;
 mod step_time;
 pub mod suggest;
 mod target;
+mod text_file;
 mod values;
 
 #[cfg(test)]
@@ -44,17 +47,20 @@ pub use calendar::{Calendar, describe_duration, format_duration, parse_duration}
 pub use client::{Client, ClientKind};
 pub use constraint::Constraint;
 pub use error::Error;
+pub use escape::shell as quoted;
 pub use etcdctl_action::EtcdctlAction;
 pub use factor::{Factor, Kind, Number};
 pub use fault_action::{FaultAction, FaultDuration, LossRate};
+pub use format::{Format, FormatError, Stamped};
 pub use include::inline_include;
-pub use library::{BUILT_IN, FindError, POLICIES, Source, find, quoted, source};
+pub use library::{BUILT_IN, FindError, POLICIES, Source, find, source};
 pub use outcome::Outcome;
 pub use recorded_incident::{RecordedPhase, Reference};
 pub use request::{EventSink, Progress, ProgressSink, Request, Runner};
 pub use settings::{Setting, Settings, SettingsError};
 pub use step::{Act, End, Repeat, RolloutMode, Step, StepTrigger, Symptom};
 pub use target::{ResolvedTarget, Target};
+pub use text_file::{TEXT_BYTES_MAX, read_text};
 
 /// A checked scenario.
 #[derive(Clone, Debug)]
@@ -230,6 +236,23 @@ impl Scenario {
             Some(version) => version,
             None => settings.level(component),
         }
+    }
+
+    /// Returns the components whose version the file does not name, with the assumed version.
+    pub fn assumed_versions(&self) -> Vec<(&'static str, &'static str)> {
+        let is_named = |name: &str| {
+            self.versions.contains_key(name) || self.factors.iter().any(|f| f.name == name)
+        };
+        let unnamed = known_names::components(self.world).filter(|name| !is_named(name));
+        unnamed.filter_map(|name| Some((name, *known_names::levels(name)?.first()?))).collect()
+    }
+
+    /// Describes [`Scenario::assumed_versions`] and how to set them, if there are any.
+    pub fn describe_assumed_versions(&self) -> Option<String> {
+        let assumed = self.assumed_versions();
+        let all: Vec<_> = assumed.iter().map(|(name, level)| format!("{name} {level}")).collect();
+        let all = all.join(", ");
+        (!all.is_empty()).then(|| format!("assumed versions: {all}; set others in [versions]"))
     }
 
     /// Returns the act called `name`.

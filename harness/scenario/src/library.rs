@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{Error, Scenario, suggest};
+use super::{Error, Scenario, read_text, suggest};
 
 macro_rules! built_in {
     ($($name:literal),* $(,)?) => {
@@ -103,20 +103,11 @@ pub fn source(name: &str) -> Result<Source, FindError> {
         let help = format!("{help}, or the path of a .toml file");
         return Err(FindError::Unknown { name: name.to_owned(), help });
     }
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| FindError::Unreadable { path: name.to_owned(), error })?;
+    let text =
+        read_text(path).map_err(|error| FindError::Unreadable { path: name.to_owned(), error })?;
     let stem = path.file_stem().map_or(name.into(), |stem| stem.to_string_lossy());
     let file = name.to_owned();
     Ok(Source { name: stem.into_owned(), found_by: file.clone(), file, text })
-}
-
-/// Quotes a path for a shell, if necessary.
-pub fn quoted(path: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || "/._-+=@%,:".contains(c);
-    match path.chars().all(plain) && !path.is_empty() {
-        true => path.to_owned(),
-        false => format!("'{}'", path.replace('\'', "'\\''")),
-    }
 }
 
 /// Loads the built-in scenario or the file `name`.

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Scenario, known_names, step_time, suggest};
+use super::{Scenario, escape, known_names, step_time, suggest};
 
 /// One setting.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -104,9 +104,10 @@ impl Settings {
         self.iter().filter(move |(name, setting)| defaults.0.get(*name) != Some(*setting))
     }
 
-    /// Returns the arguments for the command line, each after a space: ` --set linkerd=1.0.0`.
+    /// Returns the arguments for a shell, each after a space: ` --set linkerd=1.0.0`.
     pub fn to_arguments(&self, scenario: &Scenario) -> String {
-        self.non_defaults(scenario).map(|(name, to)| format!(" --set {name}={to}")).collect()
+        let argument = |(name, to)| format!(" --set {}", escape::shell(&format!("{name}={to}")));
+        self.non_defaults(scenario).map(argument).collect()
     }
 
     /// Overrides one setting. `given` is the value of `--set`: `NAME=VALUE`.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 
 use super::value_parsers::{self, Shard};
+use super::verify::VerifyArgs;
 use harness_analysis::cutsets::BarrierSearch;
 use harness_explore::sweep::pool;
 use harness_scenario::outcome::Severity;
@@ -161,21 +162,6 @@ pub struct SweepArgs {
     /// The file for the results; seeds that it already contains are skipped
     #[arg(long, value_name = "FILE.jsonl")]
     pub out: PathBuf,
-}
-
-#[derive(Args)]
-pub struct VerifyArgs {
-    /// The name of a built-in scenario, or the path of a file
-    #[arg(default_value = "monzo-2017")]
-    pub scenario: String,
-    /// The number of seeds from 0, or the seeds from A up to, but not including, B
-    #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B",
-          value_parser = value_parsers::count_or_range)]
-    pub seeds: Range<u64>,
-    #[command(flatten)]
-    pub workers: WorkerArgs,
-    #[command(flatten)]
-    pub options: RunOptions,
 }
 
 /// Options of all analyses.

@@ -5,15 +5,33 @@
 //! one of them changes the digest.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use super::args::VerifyArgs;
+use clap::Args;
+
+use super::args::{RunOptions, WorkerArgs};
 use super::error::CliError;
 use super::replay::describe;
-use super::{output, request};
+use super::{output, request, value_parsers};
 use harness_explore::runs::Execute;
 use harness_explore::sweep::pool;
 use harness_scenario::outcome::digest_trace;
 use harness_scenario::{Outcome, Request, Runner};
+
+#[derive(Args)]
+pub struct VerifyArgs {
+    /// The name of a built-in scenario, or the path of a file
+    #[arg(default_value = "monzo-2017")]
+    pub scenario: String,
+    /// The number of seeds from 0, or the seeds from A up to, but not including, B
+    #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B",
+          value_parser = value_parsers::count_or_range)]
+    pub seeds: Range<u64>,
+    #[command(flatten)]
+    pub workers: WorkerArgs,
+    #[command(flatten)]
+    pub options: RunOptions,
+}
 
 /// The process of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
