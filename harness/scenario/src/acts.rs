@@ -141,7 +141,8 @@ fn step(
     }
     let factor = factor.map(|factor| factor.name.clone());
     let (actor, doc) = (file.actor.get_ref().clone(), file.doc.clone());
-    Ok(Step { at, actor, action, repeat, factor, symptom, doc })
+    let number = acts.iter().map(|act| act.steps.len()).sum::<usize>() + 1;
+    Ok(Step { number, at, actor, action, repeat, factor, symptom, doc })
 }
 
 /// Reads `every` and `times`. The faults of a step must not overlap.

@@ -30,6 +30,7 @@ mod request;
 mod resolve;
 mod settings;
 mod step;
+mod step_switch;
 mod step_time;
 pub mod suggest;
 mod target;

@@ -125,6 +125,14 @@ impl Settings {
             return Err(wrong("expected NAME=VALUE".to_owned(), help));
         };
         let (name, value) = (known_names::current(name.trim()), value.trim());
+        if name.starts_with(super::step_switch::PREFIX) {
+            let switch = super::step_switch::read(scenario, name, value);
+            match switch.map_err(|(message, help)| wrong(message, help))? {
+                (name, true) => self.0.insert(name, Setting::Level("off".to_owned())),
+                (name, false) => self.0.remove(&name),
+            };
+            return Ok(());
+        }
         let setting = if let Some(factor) = scenario.factors.iter().find(|f| f.name == name) {
             let (level, time) = step_time::split_level_time(value);
             if !factor.levels.iter().any(|known| known == level) {

@@ -51,6 +51,8 @@ pub enum End {
 /// An action of an operator, or a fault, at a time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
+    /// Its place among the steps of the file, from 1.
+    pub number: usize,
     /// Its time, from the beginning of the act.
     pub at: Duration,
     /// The operator: a team, or a free label such as `chance`.
@@ -80,6 +82,7 @@ impl Step {
     /// Returns the condition under which the step runs with `settings`.
     pub fn trigger(&self, settings: &Settings) -> StepTrigger {
         match self.level(settings) {
+            _ if settings.level(&self.switch()) == "off" => StepTrigger::Never,
             Some("off") => StepTrigger::Never,
             Some("reactive" | "canary") | None if self.symptom.is_some() => StepTrigger::OnSymptom,
             _ => StepTrigger::Always,
