@@ -231,6 +231,7 @@ fn build_outcome<T>(
             steps: state.steps,
             irrelevant_factors,
             stopped: state.stopped,
+            ..RunRecord::default()
         },
     );
     let (events, faults) = (&report.events, &report.faults);

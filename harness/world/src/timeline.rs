@@ -131,6 +131,7 @@ pub(super) fn entry(event: &Event, steps: &[StepOutcome], calendar: &Calendar) -
         machine: event.machine.clone(),
         fields,
         step,
+        ..TimelineEntry::default()
     }
 }
 

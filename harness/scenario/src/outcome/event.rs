@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::event_kind::{APISERVER_TIMEOUT, ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED};
+use super::step_result::{StepId, StepResult};
 use crate::{Action, Scenario};
 
 /// A `tracing` event of a run. `--events` writes one per line.
@@ -61,9 +62,22 @@ pub struct TimelineEntry {
     /// The step during which an operator logged it: an index of [`Outcome::steps`](super::Outcome).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<usize>,
+    /// In the causal chain: whether a run without it has been compared. `None` on the timeline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tested: Option<bool>,
+    /// In the causal chain: the step that it stands for. `None` for an observed failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<StepId>,
 }
 
 impl TimelineEntry {
+    /// Whether both entries report one event, such as an entry of the causal chain and its entry on
+    /// the timeline.
+    pub fn is_same_event(&self, other: &TimelineEntry) -> bool {
+        (self.at, &self.actor, &self.kind, &self.fields, self.step)
+            == (other.at, &other.actor, &other.kind, &other.fields, other.step)
+    }
+
     /// Returns a field of the event.
     pub fn field(&self, name: &str) -> Option<&str> {
         self.fields.get(name).map(String::as_str)
@@ -165,12 +179,29 @@ pub struct StepOutcome {
     /// Why the action failed, if it did.
     #[serde(default)]
     pub error: Option<String>,
+    /// What became of the step.
+    #[serde(default)]
+    pub result: StepResult,
+    /// Why it had no effect, was skipped, failed or is unfinished. Empty otherwise.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub why: String,
     /// The operator's process in the simulation, by which events are assigned to the step.
     #[serde(skip)]
     pub process_id: Option<usize>,
 }
 
 impl StepOutcome {
+    /// Returns the step of the scenario.
+    pub fn id(&self) -> StepId {
+        StepId { act: self.act.clone(), index: self.index }
+    }
+
+    /// Describes the step with its time and why it has its result.
+    pub fn describe(&self, calendar: &crate::Calendar) -> String {
+        let at = super::periods::moment(calendar, self.decided_at());
+        format!("{} by {} at {at}: {}", self.keyword(), self.actor, self.why)
+    }
+
     /// Returns the name of the action in scenario files.
     pub fn keyword(&self) -> &str {
         crate::arguments::keyword(&self.action)

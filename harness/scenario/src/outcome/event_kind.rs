@@ -158,9 +158,11 @@ event_kinds! {
         .causes(&[ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED]).lasting();
     QUOTA_RECOVERED          "etcd-client.quota.recovered" Always     ControlPlane Good;
     RECONCILED               "reconciled"                  Always     StandIn      Good;
+    SCENARIO_ENDED           "scenario.ended"              Always     Other        Neutral;
     SERVICE_DELETED          "service.deleted"             Always     Operators    Neutral;
     STANDIN_OFF              "standin.off"                 Always     StandIn      Good;
     STANDIN_ON               "standin.on"                  Always     StandIn      Bad;
+    STEP_NO_EFFECT           "step.no-effect"              Always     Operators    Neutral;
     STEP_DELETE_SERVICES     "step.delete-empty-services"  Always     Operators    Action .link();
     STEP_DEPLOY              "step.deploy"                 Always     Operators    Action
         .causes(&[ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED]).link();

@@ -6,13 +6,16 @@
 pub mod buckets;
 mod component;
 pub mod digest_trace;
+mod downtime;
 mod event;
 pub mod event_kind;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
 mod journeys;
+mod periods;
 mod phases;
 mod severity;
+mod step_result;
 
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +23,7 @@ use crate::{Request, Scenario, Settings, quoted};
 
 pub use buckets::Sample;
 pub use component::{ComponentState, Machine, StateChange};
+pub use downtime::{ControlPlanePart, Downtime, LeftoverSocket};
 pub use event::{
     ActSpan, Event, Evidence, FaultRecord, PoolState, StepOutcome, TimelineEntry, Violation,
     pod_service,
@@ -28,6 +32,7 @@ pub use event_kind::EventKind;
 pub use journeys::{JourneyOutcome, MissedObjectives};
 pub use phases::{Outage, Phase};
 pub use severity::{Reached, Severity, reached};
+pub use step_result::{StepId, StepResult};
 
 /// The results of the simulated world.
 #[derive(Clone, Debug, Default)]
@@ -52,6 +57,10 @@ pub struct RunRecord {
     pub violations: Vec<Violation>,
     /// The stream-quota pools of the apiservers' etcd clients at the end of every act.
     pub pools: Vec<PoolState>,
+    /// The periods in which the control plane was down, in order of time.
+    pub downtimes: Vec<Downtime>,
+    /// The leftover sockets after the last act, before the remaining faults end.
+    pub leftover_sockets: Vec<LeftoverSocket>,
     /// The digest of the run.
     pub digest: u128,
     /// The simulated time in seconds.
@@ -87,7 +96,8 @@ pub struct Outcome {
     pub reached: Vec<Reached>,
     /// The reasons for the severity.
     pub reasons: Vec<String>,
-    /// The conditions that together led to the outage, in order of time.
+    /// The steps that may have led to the outage and the first failures, in order of time. One run
+    /// cannot show which of them are causes: see [`TimelineEntry::tested`].
     #[serde(rename = "chain")]
     pub causal_chain: Vec<TimelineEntry>,
     /// The digest in 32 hexadecimal digits. It is a function of the request.
@@ -122,6 +132,12 @@ pub struct Outcome {
     pub violations: Vec<Violation>,
     /// The stream-quota pools at the end of every act.
     pub pools: Vec<PoolState>,
+    /// The periods in which the control plane was down, in order of time.
+    #[serde(default)]
+    pub downtimes: Vec<Downtime>,
+    /// The leftover sockets after the last act, before the remaining faults end.
+    #[serde(default)]
+    pub leftover_sockets: Vec<LeftoverSocket>,
     /// Two bytes of the rolling digest after every event.
     #[serde(skip)]
     pub digest_trace: Vec<u16>,
@@ -170,6 +186,8 @@ impl Outcome {
             state_changes: record.state_changes,
             violations: record.violations,
             pools: record.pools,
+            downtimes: record.downtimes,
+            leftover_sockets: record.leftover_sockets,
             digest_trace: record.digest_trace,
             diverged: record.diverged,
         }
@@ -194,6 +212,16 @@ impl Outcome {
             true => ActSpan { end: main.end, ..act },
             false => main,
         }))
+    }
+
+    /// Returns the steps of the causal chain.
+    pub fn candidates(&self) -> impl Iterator<Item = &StepId> {
+        self.causal_chain.iter().filter_map(|entry| entry.origin.as_ref())
+    }
+
+    /// Returns the steps with a result.
+    pub fn steps_with(&self, result: StepResult) -> impl Iterator<Item = &StepOutcome> {
+        self.steps.iter().filter(move |step| step.result == result)
     }
 
     /// Returns the pools that had lost their quota at the end of an act.
@@ -236,15 +264,42 @@ impl Outcome {
     /// Returns the command that repeats the run and compares the digest.
     pub fn replay(&self, scenario: &crate::Scenario) -> String {
         let sets = self.settings.to_arguments(scenario);
-        let until = self.until.as_ref().map_or(String::new(), |act| format!(" --until {act}"));
-        let (name, seed, digest) = (quoted(&scenario.found_by), self.seed, &self.digest);
+        let until = self.until.as_deref().map(|act| format!(" --until {}", quoted(act)));
+        let (name, seed, digest) = (argument(scenario), self.seed, quoted(&self.digest));
+        let until = until.unwrap_or_default();
         format!("anatomy replay {name} --seed {seed} --digest {digest}{sets}{until}")
+    }
+
+    /// Returns the command that tests the candidates of this run.
+    pub fn explain_command(&self, scenario: &Scenario) -> String {
+        let sets = self.settings.to_arguments(scenario);
+        format!("anatomy explain {} --seed {}{sets}", argument(scenario), self.seed)
+    }
+}
+
+/// Returns the word that selects a scenario in a shell command.
+fn argument(scenario: &Scenario) -> String {
+    match scenario.found_by.starts_with('-') {
+        // It would be taken for an option.
+        true => quoted(&format!("./{}", scenario.found_by)),
+        false => quoted(&scenario.found_by),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn commands_quote_the_file_and_the_act() {
+        let request = fixtures::request();
+        let scenario = Scenario { found_by: "-my day.toml".into(), ..(*request.scenario).clone() };
+        let outcome = Outcome { until: Some("it's over".into()), ..fixtures::outcome(&request) };
+        let replay = outcome.replay(&scenario);
+        assert!(replay.starts_with("anatomy replay './-my day.toml' --seed 7 "), "{replay}");
+        assert!(replay.ends_with(r" --until 'it'\''s over'"), "{replay}");
+        assert_eq!(outcome.explain_command(&scenario), "anatomy explain './-my day.toml' --seed 7");
+    }
 
     #[test]
     fn step_without_effect_is_listed_once_and_only_if_none_of_its_faults_had_one() {

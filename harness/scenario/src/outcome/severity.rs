@@ -1,11 +1,12 @@
 //! Computes the severity of a run from the success ratios of its journeys.
 //!
-//! An outage lasts at least a minute, which is six buckets of ten seconds. A bucket without
-//! requests neither ends an outage nor adds to it.
+//! An outage needs a minute of failures, which is six buckets of ten seconds: without a break for
+//! `total`, within two minutes for `partial`. `docs/verdict.md` has the exact definition.
 
 use serde::{Deserialize, Serialize};
 
 use super::buckets::{MINUTE, Table, WIDTH};
+use super::periods::{self, Mark};
 use crate::{Calendar, Journey, SystemKind, describe_duration};
 
 /// The severity of a run, from the lowest to the highest.
@@ -19,10 +20,11 @@ pub enum Severity {
     Ok,
     /// A journey missed its objective.
     Degraded,
-    /// A critical journey had a success ratio below 50 % for a minute.
+    /// For one of two minutes, a critical journey was below 50 %, or all journeys through the mesh
+    /// below 5 %.
     Partial,
     /// All journeys through the mesh (without a bank: that need a quorum) were below 5 % for a
-    /// minute.
+    /// minute without a break.
     Total,
     /// An acknowledged write or payment was lost or executed twice.
     DataLoss,
@@ -93,25 +95,43 @@ pub(super) fn first_reached(
 /// The start of a bucket and its severity: `Ok`, `Partial` or `Total`.
 pub(super) type BucketSeverity = (i64, Severity);
 
-/// Returns the severity of every bucket. Only failures that last a minute count.
+/// The periods of each kind of failure, with a mark for every bucket.
+struct Failures {
+    /// All journeys through the mesh were below 5 % without a break.
+    total: Vec<Mark>,
+    /// The same with breaks.
+    recurring: Vec<Mark>,
+    /// A critical journey was below 50 %, with or without breaks.
+    critical: Vec<Mark>,
+}
+
+impl Failures {
+    fn of(table: &Table, journeys: &[Journey]) -> Self {
+        let mark = |bad: &[Option<bool>], window| periods::mark(&table.starts, bad, window);
+        let mut critical = vec![Mark::Outside; table.starts.len()];
+        for (_, buckets) in journeys.iter().zip(&table.journeys).filter(|(one, _)| one.critical) {
+            let bad: Vec<_> = buckets.iter().map(|bucket| Some(bucket.ratio()? < 0.5)).collect();
+            for (all, own) in critical.iter_mut().zip(mark(&bad, 2 * MINUTE)) {
+                *all = own.max(*all);
+            }
+        }
+        let down = all_down(table, journeys);
+        Failures { total: mark(&down, MINUTE), recurring: mark(&down, 2 * MINUTE), critical }
+    }
+
+    fn severity(&self, bucket: usize) -> Severity {
+        match (self.total[bucket], self.recurring[bucket].max(self.critical[bucket])) {
+            (Mark::Outside, Mark::Outside) => Severity::Ok,
+            (Mark::Outside, _) => Severity::Partial,
+            _ => Severity::Total,
+        }
+    }
+}
+
+/// Returns the severity of every bucket. Only failures that add up to a minute count.
 pub(super) fn severity_by_bucket(table: &Table, journeys: &[Journey]) -> Vec<BucketSeverity> {
-    let half = |ratio: f64| ratio < 0.5;
-    let critical: Vec<Vec<bool>> = journeys
-        .iter()
-        .zip(&table.journeys)
-        .filter(|(journey, _)| journey.critical)
-        .map(|(_, buckets)| {
-            let bad = buckets.iter().map(|bucket| bucket.ratio().map(half));
-            sustained(&table.starts, &bad.collect::<Vec<_>>())
-        })
-        .collect();
-    let total = sustained(&table.starts, &all_down(table, journeys));
-    let severity = |n: usize| match () {
-        () if total[n] => Severity::Total,
-        () if critical.iter().any(|bad| bad[n]) => Severity::Partial,
-        () => Severity::Ok,
-    };
-    table.starts.iter().enumerate().map(|(n, start)| (*start, severity(n))).collect()
+    let failures = Failures::of(table, journeys);
+    table.starts.iter().enumerate().map(|(n, start)| (*start, failures.severity(n))).collect()
 }
 
 /// Returns for each bucket whether every journey through the mesh was below 5 %; none without
@@ -124,32 +144,6 @@ fn all_down(table: &Table, journeys: &[Journey]) -> Vec<Option<bool>> {
         (!ratios.is_empty()).then(|| ratios.iter().all(|ratio| *ratio < 0.05))
     };
     (0..table.starts.len()).map(down).collect()
-}
-
-/// Returns which buckets belong to a bad period of at least a minute.
-fn sustained(starts: &[i64], bad: &[Option<bool>]) -> Vec<bool> {
-    let mut result = vec![false; bad.len()];
-    let mut period: Vec<usize> = Vec::new();
-    let mut close = |period: &mut Vec<usize>| {
-        if period.len() >= MINUTE {
-            let (first, last) = (period[0], period[period.len() - 1]);
-            result[first..=last].fill(true);
-        }
-        period.clear();
-    };
-    for n in 0..bad.len() {
-        // There are no requests between acts, so a period ends there.
-        if n > 0 && starts[n] - starts[n - 1] > MINUTE as i64 * WIDTH {
-            close(&mut period);
-        }
-        match bad[n] {
-            Some(true) => period.push(n),
-            Some(false) => close(&mut period),
-            None => {}
-        }
-    }
-    close(&mut period);
-    result
 }
 
 /// Returns the severity of a run and its reasons.
@@ -167,21 +161,24 @@ pub(super) fn judge(
         severity = Severity::DataLoss;
         reasons.push("an acknowledged write or payment was lost or executed twice".to_owned());
     }
+    severity = severities.iter().map(|(_, severity)| *severity).fold(severity, Severity::max);
+    let Failures { total, recurring, critical } = Failures::of(table, journeys);
+    let mut give = |what: &str, marks: &[Mark]| {
+        let when = periods::describe(&table.starts, marks, calendar);
+        reasons.extend(when.map(|when| format!("{what} {when}")));
+    };
     let all_down = format!("every journey {} below 5 %", world.shared_path());
-    for (level, what) in
-        [(Severity::Total, all_down.as_str()), (Severity::Partial, "a critical journey below 50 %")]
-    {
-        let bad = severities.iter().filter(|(_, severity)| *severity == level);
-        let bad: Vec<i64> = bad.map(|(start, _)| *start).collect();
-        let (Some(first), Some(last)) = (bad.first(), bad.last()) else { continue };
-        severity = severity.max(level);
-        let clock = |at: i64| calendar.time(at as f64);
-        let lasted = match (bad.len() as i64 * WIDTH) as f64 {
-            seconds if seconds < 60.0 => describe_duration(seconds),
-            seconds => format!("{:.0} min", seconds / 60.0),
-        };
-        let when = format!("from {} to {}", clock(*first), clock(last + WIDTH));
-        reasons.push(format!("{what} for {lasted} {when}"));
+    give(&all_down, &total);
+    // A lower severity is a reason only if it adds a bucket to those before it.
+    let adds = |marks: &[Mark], known: &[&[Mark]]| {
+        let is_new = |n: usize| known.iter().all(|known| known[n] == Mark::Outside);
+        (0..marks.len()).any(|n| marks[n] != Mark::Outside && is_new(n))
+    };
+    if adds(&critical, &[&total]) {
+        give("a critical journey below 50 %", &critical);
+    }
+    if adds(&recurring, &[&total, &critical]) {
+        give(&all_down, &recurring);
     }
     let mut missed = Vec::new();
     for (journey, buckets) in journeys.iter().zip(&table.journeys) {
@@ -194,7 +191,7 @@ pub(super) fn judge(
         }
     }
     if !missed.is_empty() {
-        reasons.push(format!("below the objective: {}", missed.join(", ")));
+        reasons.push(format!("below the objective, in all: {}", missed.join(", ")));
     }
     (severity, reasons)
 }
@@ -204,13 +201,53 @@ mod tests {
     use super::super::fixtures::{history, journeys};
     use super::*;
 
-    fn judged(samples: &[super::super::Sample], lost: bool) -> Severity {
+    fn judgement(samples: &[super::super::Sample], lost: bool) -> (Severity, Vec<String>) {
         let journeys = journeys();
         let table = Table::of(&journeys, samples);
         let severities = severity_by_bucket(&table, &journeys);
         let zero = "2017-10-27T14:10:00+01:00".parse().expect("a date");
         let calendar = Calendar::new(&zero).expect("a calendar");
-        judge(&table, &journeys, &severities, lost, SystemKind::Bank, &calendar).0
+        judge(&table, &journeys, &severities, lost, SystemKind::Bank, &calendar)
+    }
+
+    fn judged(samples: &[super::super::Sample], lost: bool) -> Severity {
+        judgement(samples, lost).0
+    }
+
+    #[test]
+    fn failures_with_breaks_are_an_outage_if_they_fill_one_of_two_minutes() {
+        let flapping =
+            |down: i64| history(0..300, |journey, at| journey != "pay" || at % 60 >= down);
+        assert_eq!(judged(&flapping(20), false), Severity::Degraded);
+        assert_eq!(judged(&flapping(30), false), Severity::Partial);
+        let reasons = [
+            "a critical journey below 50 % with breaks, for 4 min 10 s in all, between 14:10:00 and \
+             14:14:50",
+            "below the objective, in all: pay for 4 min 10 s",
+        ];
+        assert_eq!(judgement(&flapping(50), false).1, reasons);
+    }
+
+    #[test]
+    fn recurring_failure_of_all_journeys_is_partial_even_if_none_is_critical() {
+        let uncritical = &journeys()[..1];
+        assert_eq!(reached(uncritical, &history(0..300, |_, at| at % 60 >= 50)), Severity::Partial);
+    }
+
+    #[test]
+    fn each_period_has_its_own_duration_and_times() {
+        let samples = history(0..600, |journey, at| match journey {
+            "pay" => !(0..120).contains(&at) && !(330..420).contains(&at),
+            "feed" => !(30..120).contains(&at) && !(330..420).contains(&at),
+            _ => true,
+        });
+        let later = "and for 1 min 30 s from 14:15:30 to 14:17:00";
+        let total = "every journey through the mesh below 5 % for 1 min 30 s from 14:10:30";
+        let reasons = [
+            format!("{total} to 14:12:00, {later}"),
+            format!("a critical journey below 50 % for 2 min from 14:10:00 to 14:12:00, {later}"),
+        ];
+        assert_eq!(judgement(&samples, false).1[..2], reasons);
     }
 
     #[test]

@@ -1,0 +1,85 @@
+//! Finds the periods in which requests failed for a minute, and describes them.
+
+use std::ops::Range;
+
+use super::buckets::{MINUTE, WIDTH};
+use crate::{Calendar, describe_duration};
+
+/// The number of periods that a description lists.
+const LISTED_MAX: usize = 4;
+
+/// The relation of a bucket to the periods of failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Mark {
+    /// It belongs to no period.
+    Outside,
+    /// It is a break between the failures of a period.
+    Break,
+    /// It belongs to the failures of a period.
+    Down,
+}
+
+/// Marks the periods in which `window` consecutive buckets contain a minute of bad ones. `bad` is
+/// `None` for a bucket without requests, which neither ends a period nor adds to it.
+pub(super) fn mark(starts: &[i64], bad: &[Option<bool>], window: usize) -> Vec<Mark> {
+    let mut marks = vec![Mark::Outside; bad.len()];
+    for stretch in stretches(starts) {
+        let counted = stretch.filter(|n| bad[*n].is_some()).enumerate();
+        // The place of each bad bucket among those with requests, and among all.
+        let failures: Vec<(usize, usize)> =
+            counted.filter(|(_, n)| bad[*n] == Some(true)).collect();
+        for minute in failures.windows(MINUTE) {
+            let (first, last) = (minute[0], minute[MINUTE - 1]);
+            if last.0 - first.0 >= window {
+                continue;
+            }
+            let mut is_down = true;
+            for n in first.1..=last.1 {
+                is_down = bad[n].unwrap_or(is_down);
+                marks[n] = if is_down { Mark::Down } else { Mark::Break };
+            }
+        }
+    }
+    marks
+}
+
+/// Divides buckets wherever there was no request for a minute, as between acts.
+fn stretches(starts: &[i64]) -> impl Iterator<Item = Range<usize>> {
+    let chunks = starts.chunk_by(|one, next| next - one <= MINUTE as i64 * WIDTH);
+    chunks.scan(0, |end, chunk| {
+        *end += chunk.len();
+        Some(*end - chunk.len()..*end)
+    })
+}
+
+/// Describes the marked periods, each with its own duration and times. None if there is no period.
+pub(super) fn describe(starts: &[i64], marks: &[Mark], calendar: &Calendar) -> Option<String> {
+    let mut periods: Vec<String> = Vec::new();
+    for stretch in stretches(starts) {
+        let buckets: Vec<usize> = stretch.collect();
+        for period in buckets.split(|n| marks[*n] == Mark::Outside) {
+            let (Some(first), Some(last)) = (period.first(), period.last()) else { continue };
+            let (start, end) = (starts[*first], starts[*last] + WIDTH);
+            let breaks = period.iter().filter(|n| marks[**n] == Mark::Break).count() as i64;
+            let lasted = describe_duration((end - start - breaks * WIDTH) as f64);
+            let (from, to) = (moment(calendar, start as f64), calendar.time(end as f64));
+            periods.push(match breaks {
+                0 => format!("for {lasted} from {from} to {to}"),
+                _ => format!("with breaks, for {lasted} in all, between {from} and {to}"),
+            });
+        }
+    }
+    if periods.len() > LISTED_MAX {
+        let more = periods.split_off(LISTED_MAX - 1).len();
+        periods.push(format!("in {more} later periods"));
+    }
+    (!periods.is_empty()).then(|| periods.join(", and "))
+}
+
+/// Formats a clock time, with its day unless that is the day of time zero.
+pub(super) fn moment(calendar: &Calendar, at: f64) -> String {
+    match calendar.date(at) == calendar.date(0.0) {
+        true => calendar.time(at),
+        false => format!("{} on {}", calendar.time(at), calendar.day(at)),
+    }
+}
