@@ -1,27 +1,30 @@
-//! A small Kubernetes control plane: release 1.35, and 1.5 to 1.10 with their bugs.
+//! A small Kubernetes control plane: release 1.35, and 1.2 to 1.10 with their bugs.
 //!
 //! The apiserver and its clients (controllers, scheduler, kubelet) communicate only over HTTP.
 //! Every failure between them is therefore a failed request.
 //!
-//! Release 1.35 consists of [`generic`] (the apiserver), [`workloads`] and [`housekeeping`] (the
-//! controllers), and [`control_plane`] starts it in one process. Releases 1.5 to 1.10 consist of
-//! [`apiserver`], [`registry`], [`cacher`], [`objects`] and [`controllers`]. The scheduler, the
-//! kubelet, leader election and the client serve both.
+//! | module | content | imports |
+//! |---|---|---|
+//! | [`cluster`] | chooses the programs of a release, and starts them | the other three |
+//! | [`current`] | the apiserver and the controllers of 1.35 | `common` |
+//! | [`legacy`] | the apiserver and the controllers of 1.2 to 1.10 | `common` |
+//! | [`common`] | client, election, scheduler, kubelet, access to etcd | |
+//!
+//! All other modules at the top are shorter paths to parts of these four.
 
-pub mod apiserver;
-pub mod cacher;
-pub mod control_plane;
-pub mod controllers;
-pub mod election;
-pub mod generic;
-pub mod housekeeping;
-pub mod kubelet;
-pub mod objects;
-pub mod registry;
-pub mod rest_client;
-pub mod scheduler;
-pub mod status;
-mod version;
-pub mod workloads;
+pub mod cluster;
+pub mod common;
+pub mod current;
+pub mod legacy;
 
-pub use version::{UnknownVersion, Version};
+pub use cluster::{control_plane, controllers};
+pub use common::version::{UnknownVersion, Version};
+pub use common::{election, kubelet, rest_client, scheduler};
+pub use current::{apiserver as generic, housekeeping, workloads};
+pub use legacy::{cacher, objects, registry, status};
+
+/// The start of an apiserver of any release, and the parts of that of 1.2 to 1.10.
+pub mod apiserver {
+    pub use crate::cluster::apiserver::{run, serve};
+    pub use crate::legacy::apiserver::*;
+}

@@ -1,0 +1,267 @@
+//! The lifecycle of one pod.
+//!
+//! As in the real kubelet, each pod has its own task: it mounts, starts, monitors and stops the
+//! pod. A program that exits is restarted after 10 s, doubled up to 5 minutes while it keeps
+//! exiting; it keeps its address and files. Since 1.35, a program that its pod does not restart has
+//! succeeded, because a [`Runtime`](super::Runtime) reports no exit codes. The task stops the sandbox even
+//! if the object is already deleted.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::addresses::Address;
+use super::{Node, PodState, pod_spec, pod_status, volumes};
+use crate::Version;
+use crate::common::election::format_time;
+use crate::common::rest_client::accessors;
+
+/// `backOffPeriod` and `MaxContainerBackOff`. A program that ran for `RESTART_RESET` starts with
+/// the first pause again.
+const RESTART_BACKOFF: Duration = Duration::from_secs(10);
+const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(5 * 60);
+const RESTART_RESET: Duration = Duration::from_secs(10 * 60);
+/// The pause before looking for a free address again.
+const ADDRESS_RETRY: Duration = Duration::from_secs(10);
+/// The grace period of a pod that does not specify one.
+const GRACE_SECONDS: i64 = 30;
+
+/// Runs a pod until it has stopped.
+pub(super) async fn run(node: Arc<Node>, mut desired: watch::Receiver<PodState>) {
+    let pod = desired.borrow().pod.clone();
+    let mut worker = Worker {
+        restarts: accessors::items(&pod, "/status/containerStatuses")
+            .first()
+            .and_then(|status| accessors::number(status, "/restartCount"))
+            .unwrap_or_default(),
+        since: format_time(node.env.wall()),
+        last: pod["status"].clone(),
+        is_finished: false,
+        node,
+        pod,
+        address: None,
+    };
+    let stop_requested = {
+        let mut desired = desired.clone();
+        async move {
+            let left = desired.wait_for(PodState::is_stopping).await.is_ok();
+            // A closed channel means that the kubelet is stopping: its pods keep running.
+            if !left {
+                std::future::pending::<()>().await;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        () = stop_requested => {}
+        () = worker.keep_running() => {}
+    }
+    let last = desired.borrow_and_update().clone();
+    worker.stop(&last).await;
+}
+
+struct Worker {
+    node: Arc<Node>,
+    pod: Arc<Value>,
+    address: Option<Address>,
+    restarts: i64,
+    /// When the container last changed its state.
+    since: String,
+    /// The last reported status.
+    last: Value,
+    /// Whether the program has ended and is not restarted.
+    is_finished: bool,
+}
+
+/// The state of the container.
+enum Container<'a> {
+    Waiting(&'a str),
+    Running,
+    Ended,
+}
+
+impl Worker {
+    /// Starts the pod and restarts it forever.
+    async fn keep_running(&mut self) {
+        let node = self.node.clone();
+        let (uid, key) = (accessors::uid(&self.pod).to_string(), accessors::key(&self.pod));
+        let mut files = None;
+        let mut pause = RESTART_BACKOFF;
+        if node.pleg.is_running(&uid) {
+            self.adopt();
+        }
+        loop {
+            if !node.pleg.is_running(&uid) {
+                if files.is_none() {
+                    self.report(&Container::Waiting("ContainerCreating"));
+                    files = Some(volumes::mount_all(&node, &self.pod).await);
+                }
+                let ip = self.address().await;
+                let sandbox = pod_spec::sandbox(&self.pod, ip, files.clone().unwrap_or_default());
+                if let Err(why) = node.runtime.start(sandbox).await {
+                    tracing::info!(
+                        kind = "pod.start-failed", node = %node.name, pod = %key, %why,
+                        "{key} does not start on {}: {why}", node.name
+                    );
+                    self.report(&Container::Waiting("CrashLoopBackOff"));
+                    tokio::time::sleep(pause).await;
+                    pause = (pause * 2).min(RESTART_BACKOFF_MAX);
+                    continue;
+                }
+                self.since = format_time(node.env.wall());
+                tracing::info!(
+                    kind = "pod.started", node = %node.name, pod = %key, ip = %ip,
+                    "{key} runs on {} at {ip}", node.name
+                );
+                node.pleg.is_running(&uid);
+            }
+            self.report(&Container::Running);
+            let begun = Instant::now();
+            tokio::select! {
+                biased;
+                () = node.pleg.exited(&uid) => {}
+                () = volumes::refresh(&node, &self.pod) => {}
+            }
+            self.since = format_time(node.env.wall());
+            let policy = accessors::text(&self.pod, "/spec/restartPolicy");
+            if node.version >= Version::V1_35 && matches!(policy, "Never" | "OnFailure") {
+                self.is_finished = true;
+                self.report(&Container::Ended);
+                return std::future::pending().await;
+            }
+            self.restarts += 1;
+            tracing::info!(
+                kind = "container.exited", node = %node.name, pod = %key, restarts = self.restarts,
+                "{key} on {} exited", node.name
+            );
+            self.report(&Container::Waiting("CrashLoopBackOff"));
+            if begun.elapsed() >= RESTART_RESET {
+                pause = RESTART_BACKOFF;
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(RESTART_BACKOFF_MAX);
+        }
+    }
+
+    /// Adopts a sandbox that a previous kubelet started.
+    fn adopt(&mut self) {
+        let ip = accessors::text(&self.pod, "/status/podIP").parse().ok();
+        self.address = match ip {
+            Some(ip) if !pod_spec::has_host_network(&self.pod) => self.node.addresses.claim(ip),
+            _ => None,
+        };
+        let since = accessors::items(&self.pod, "/status/containerStatuses").first();
+        if let Some(since) = since.map(|status| accessors::text(status, "/state/running/startedAt"))
+            && !since.is_empty()
+        {
+            self.since = since.to_string();
+        }
+    }
+
+    /// Returns the pod's address; waits until one is free.
+    async fn address(&mut self) -> std::net::IpAddr {
+        loop {
+            if let Some(address) = &self.address {
+                return address.ip();
+            }
+            self.address = if pod_spec::has_host_network(&self.pod) {
+                Some(Address::of_the_node(self.node.env.ip()))
+            } else {
+                self.node.addresses.take()
+            };
+            if self.address.is_none() {
+                let (node, pod) = (&self.node.name, accessors::key(&self.pod));
+                tracing::info!(
+                    kind = "pod.no-address", %node, %pod, "{node} has no address left for {pod}"
+                );
+                tokio::time::sleep(ADDRESS_RETRY).await;
+            }
+        }
+    }
+
+    async fn stop(&mut self, desired: &PodState) {
+        let pod = &desired.pod;
+        let uid = accessors::uid(pod);
+        let grace = accessors::number(pod, "/metadata/deletionGracePeriodSeconds")
+            .or_else(|| accessors::number(pod, "/spec/terminationGracePeriodSeconds"))
+            .unwrap_or(GRACE_SECONDS);
+        let ran = self.node.pleg.is_running(uid);
+        if ran {
+            self.node.runtime.stop(uid, Duration::from_secs(grace.max(0) as u64)).await;
+            let (node, key) = (&self.node.name, accessors::key(pod));
+            tracing::info!(kind = "pod.stopped", %node, pod = %key, "{key} on {node} was stopped");
+        }
+        self.since = format_time(self.node.env.wall());
+        if !desired.gone {
+            self.pod = pod.clone();
+            let status = self.status(&Container::Ended);
+            self.node.statuses.set(pod, status, true);
+        }
+        self.address = None;
+    }
+
+    fn report(&mut self, container: &Container<'_>) {
+        let status = self.status(container);
+        self.node.statuses.set(&self.pod, status, false);
+    }
+
+    fn status(&mut self, container: &Container<'_>) -> Value {
+        let wall = format_time(self.node.env.wall());
+        let ready = matches!(container, Container::Running);
+        let started = match accessors::text(&self.pod, "/status/startTime") {
+            "" => accessors::text(&self.pod, "/metadata/creationTimestamp"),
+            started => started,
+        };
+        let first = accessors::items(&self.pod, "/spec/containers").first();
+        let state = match container {
+            Container::Waiting(reason) => json!({ "waiting": { "reason": reason } }),
+            Container::Running => json!({ "running": { "startedAt": self.since } }),
+            Container::Ended => json!({ "terminated": {
+                "exitCode": 0, "reason": "Completed", "finishedAt": self.since,
+                "startedAt": self.since,
+            } }),
+        };
+        let phase = match container {
+            Container::Waiting("ContainerCreating") => "Pending",
+            _ if self.is_finished => "Succeeded",
+            _ => "Running",
+        };
+        let condition = |kind: &str, holds: bool| {
+            let status = if holds { "True" } else { "False" };
+            json!({ "type": kind, "status": status, "lastTransitionTime": wall })
+        };
+        let mut status = json!({
+            "phase": phase,
+            "hostIP": self.node.env.ip().to_string(),
+            "startTime": (!started.is_empty()).then_some(started),
+            "conditions": [
+                condition("Initialized", true),
+                condition("Ready", ready),
+                condition("PodScheduled", true),
+            ],
+            "containerStatuses": [{
+                "name": first.map(|first| accessors::text(first, "/name")).unwrap_or_default(),
+                "image": first.map(|first| accessors::text(first, "/image")).unwrap_or_default(),
+                "imageID": "",
+                "ready": ready,
+                "restartCount": self.restarts,
+                "state": state,
+            }],
+        });
+        let known = match &self.address {
+            Some(address) => address.ip().to_string(),
+            None => accessors::text(&self.pod, "/status/podIP").to_string(),
+        };
+        if !known.is_empty() {
+            status["podIP"] = known.into();
+        }
+        if self.node.version >= Version::V1_35 {
+            pod_status::extend(&self.pod, &self.last, &mut status);
+            self.last = status.clone();
+        }
+        status
+    }
+}

@@ -1,0 +1,10 @@
+//! The parts that serve all releases. They import neither `current` nor `legacy`.
+
+pub mod controller;
+pub mod election;
+pub mod kubelet;
+pub mod rest_client;
+pub mod scheduler;
+pub mod server;
+pub mod storage;
+pub mod version;

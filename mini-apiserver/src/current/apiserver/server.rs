@@ -1,0 +1,108 @@
+//! The shared state of the server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::{Env, Lock, Rng, Tasks};
+use jiff::Timestamp;
+use tokio::sync::Mutex;
+
+use super::cache::{Cache, DEFINITIONS};
+use super::catalog::Catalog;
+use super::store::Store;
+use crate::common::server::config::Config;
+use crate::common::server::in_flight::InFlightLimit;
+use crate::common::storage::etcd::Etcd;
+
+/// An apiserver.
+pub struct Server {
+    /// The machine.
+    pub env: Env,
+    /// The objects in etcd.
+    pub store: Store,
+    /// The objects in memory.
+    pub cache: Arc<Cache>,
+    /// The creation of an object in a namespace with quotas.
+    pub quotas: Mutex<()>,
+    /// The limit on reads in flight.
+    pub reads: InFlightLimit,
+    /// The limit on writes in flight.
+    pub writes: InFlightLimit,
+    /// The served resources, and the revision of the definitions from which they come.
+    catalog: Lock<(Arc<Catalog>, i64)>,
+    config: Config,
+    rng: Lock<Rng>,
+}
+
+impl Server {
+    /// Starts a server: its cache follows etcd on `tasks`.
+    pub fn start(env: &Env, tasks: &Tasks, config: &Config, etcd: Arc<dyn Etcd>) -> Self {
+        let cache = Cache::new();
+        tasks.spawn(cache.clone().follow(etcd.clone()));
+        Server {
+            env: env.clone(),
+            store: Store::new(etcd, cache.clone(), tasks.executor()),
+            cache,
+            quotas: Mutex::default(),
+            catalog: Lock::new((Arc::new(Catalog::new([])), 0)),
+            config: config.clone(),
+            rng: Lock::new(env.rng("apiserver")),
+            reads: InFlightLimit::new(config.max_in_flight),
+            writes: InFlightLimit::new(config.max_mutating_in_flight),
+        }
+    }
+
+    /// Returns the served resources.
+    pub fn catalog(&self) -> Arc<Catalog> {
+        let mut catalog = self.catalog.lock();
+        let revision = self.cache.definitions_revision();
+        if revision != catalog.1 {
+            let (definitions, _) = self.cache.list(DEFINITIONS);
+            let definitions = definitions.iter().map(|(_, definition)| &definition.value);
+            if let Some(new) = catalog.0.with_definitions(definitions) {
+                catalog.0 = Arc::new(new);
+            }
+            catalog.1 = revision;
+        }
+        catalog.0.clone()
+    }
+
+    /// Returns the settings.
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Calls `draw` with the server's random generator.
+    pub fn random<T>(&self, draw: impl FnOnce(&mut Rng) -> T) -> T {
+        draw(&mut self.rng.lock())
+    }
+
+    /// Returns the five characters that complete a generated name (apimachinery `rand.String`).
+    pub fn random_suffix(&self) -> String {
+        self.random(crate::common::storage::names::random_suffix)
+    }
+
+    /// Returns a random uid (UUID version 4).
+    pub fn random_uid(&self) -> String {
+        let (high, low) = self.random(|rng| (rng.bits(), rng.bits()));
+        format!(
+            "{:08x}-{:04x}-4{:03x}-{:04x}-{:012x}",
+            high >> 32,
+            (high >> 16) & 0xffff,
+            high & 0xfff,
+            0x8000 | (low >> 48) & 0x3fff,
+            low & 0xffff_ffff_ffff
+        )
+    }
+
+    /// Returns the current time in whole seconds.
+    pub fn now(&self) -> Timestamp {
+        Timestamp::from_second(self.env.wall().unix()).unwrap_or_default()
+    }
+
+    /// Returns the lifetime of a watch without `timeoutSeconds`.
+    pub fn watch_lifetime(&self) -> Duration {
+        let least = self.config.min_request_timeout;
+        self.random(|rng| rng.duration(least..least * 2))
+    }
+}

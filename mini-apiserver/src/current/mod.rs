@@ -1,0 +1,5 @@
+//! Kubernetes 1.35: its apiserver and its controllers.
+
+pub mod apiserver;
+pub mod housekeeping;
+pub mod workloads;

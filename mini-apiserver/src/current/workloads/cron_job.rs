@@ -1,0 +1,175 @@
+//! CronJobs: a Job at each time of a schedule.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use apimachinery::cron::Schedule;
+use serde_json::{Value, json};
+
+use super::context::{Context, collection_path, enqueue, enqueue_owner, path};
+use super::events::Subject;
+use super::pods::seconds;
+use super::template;
+use crate::common::controller::queue::Queue;
+use crate::common::rest_client::{Error, accessors, ignore_not_found};
+
+/// `--concurrent-cron-job-syncs`.
+const WORKERS: usize = 5;
+/// After so many missed times, only the last one counts.
+const MISSED_MAX: usize = 100;
+
+/// Starts the controller.
+pub(super) fn start(context: &Arc<Context>) {
+    let queue = Arc::new(Queue::default());
+    enqueue(&context.cron_jobs, &queue);
+    enqueue_owner(&context.jobs, "CronJob", &queue);
+    context.work("cronjob", &queue, WORKERS, sync);
+}
+
+async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Error> {
+    let Some(object) = context.cron_jobs.store.get(&key) else { return Ok(None) };
+    let in_namespace = context.jobs.store.namespace(accessors::namespace(&object));
+    let uid = accessors::uid(&object);
+    let own = in_namespace.into_iter().filter(|job| accessors::controller_uid(job) == uid);
+    let own: Vec<Arc<Value>> = own.collect();
+    let spec = &object["spec"];
+    remove_finished(&context, &own, "Complete", spec["successfulJobsHistoryLimit"].as_i64(), 3)
+        .await?;
+    remove_finished(&context, &own, "Failed", spec["failedJobsHistoryLimit"].as_i64(), 1).await?;
+    let active: Vec<&Value> =
+        own.iter().map(|job| &**job).filter(|job| finished_as(job).is_none()).collect();
+    let mut status = object["status"].as_object().cloned().unwrap_or_default();
+    let mut references: Vec<Value> = active.iter().map(|job| reference(job)).collect();
+    let mut wait = None;
+    let schedule = Schedule::parse(accessors::text(&object, "/spec/schedule")).ok();
+    if let Some(schedule) = schedule
+        && spec["suspend"] != true
+        && !accessors::is_terminating(&object)
+    {
+        let zone = accessors::text(&object, "/spec/timeZone");
+        let now = context.now();
+        if let Some(due) = due(&object, &schedule, zone, now) {
+            let is_late =
+                spec["startingDeadlineSeconds"].as_i64().is_some_and(|limit| now > due + limit);
+            let policy = accessors::text(&object, "/spec/concurrencyPolicy");
+            if !is_late && (policy != "Forbid" || active.is_empty()) {
+                // The Job can be known before the status that the last call has written.
+                let name = job_name(&object, due);
+                let is_created = own.iter().any(|job| accessors::name(job) == name);
+                if policy == "Replace" && !is_created {
+                    for job in &active {
+                        let options = json!({ "propagationPolicy": "Background" });
+                        context.client.delete_with(&path("batch/v1/jobs", job), &options).await?;
+                    }
+                    references.clear();
+                }
+                let job = create_job(&context, &object, due).await?;
+                references.extend(job.as_ref().map(reference));
+                let time = jiff::Timestamp::from_second(due).unwrap_or_default().to_string();
+                status.insert("lastScheduleTime".to_string(), time.into());
+            }
+        }
+        let next = schedule.next(now, zone);
+        wait = next.map(|next| Duration::from_secs((next - now).max(1) as u64));
+    }
+    let ends = own.iter().filter_map(|job| job["status"]["completionTime"].as_str()).max();
+    if let Some(last) = ends {
+        status.insert("lastSuccessfulTime".to_string(), last.into());
+    }
+    status.remove("active");
+    if !references.is_empty() {
+        status.insert("active".to_string(), references.into());
+    }
+    context.set_status("batch/v1/cronjobs", &object, status.into()).await?;
+    Ok(wait)
+}
+
+/// Returns the last time of the schedule that has passed without a Job, in Unix seconds.
+fn due(object: &Value, schedule: &Schedule, zone: &str, now: i64) -> Option<i64> {
+    let last = seconds(&object["status"]["lastScheduleTime"]);
+    let mut since = last.or_else(|| seconds(&object["metadata"]["creationTimestamp"]))?;
+    let mut due = None;
+    for _ in 0..MISSED_MAX {
+        match schedule.next(since, zone).filter(|next| *next <= now) {
+            Some(next) => (since, due) = (next, Some(next)),
+            None => return due,
+        }
+    }
+    // Too many to go through: start from the last day.
+    let last = schedule.next(now - 86_400, zone).filter(|next| *next <= now);
+    last.or(due)
+}
+
+/// Returns the condition with which a Job has finished.
+fn finished_as(job: &Value) -> Option<&str> {
+    let conditions = accessors::items(job, "/status/conditions").iter();
+    let mut true_ones = conditions.filter(|condition| condition["status"] == "True");
+    let finished = true_ones
+        .find(|condition| matches!(accessors::text(condition, "/type"), "Complete" | "Failed"));
+    finished.map(|condition| accessors::text(condition, "/type"))
+}
+
+async fn remove_finished(
+    context: &Context,
+    own: &[Arc<Value>],
+    condition: &str,
+    limit: Option<i64>,
+    default: i64,
+) -> Result<(), Error> {
+    let mut finished: Vec<&Arc<Value>> =
+        own.iter().filter(|job| finished_as(job) == Some(condition)).collect();
+    finished.sort_by_key(|job| accessors::text(job, "/status/startTime").to_string());
+    let kept = limit.unwrap_or(default).max(0) as usize;
+    let surplus = finished.len().saturating_sub(kept);
+    for job in finished.into_iter().take(surplus) {
+        let options = json!({ "propagationPolicy": "Background" });
+        ignore_not_found(context.client.delete_with(&path("batch/v1/jobs", job), &options).await)?;
+    }
+    Ok(())
+}
+
+fn reference(job: &Value) -> Value {
+    json!({
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "namespace": accessors::namespace(job),
+        "name": accessors::name(job),
+        "uid": accessors::uid(job),
+        "resourceVersion": accessors::resource_version(job),
+    })
+}
+
+/// Returns the name of the Job of a time.
+fn job_name(object: &Value, due: i64) -> String {
+    format!("{}-{}", accessors::name(object), due / 60)
+}
+
+/// Creates the Job of a time. Returns `None` if it exists already.
+async fn create_job(context: &Context, object: &Value, due: i64) -> Result<Option<Value>, Error> {
+    let template = &object["spec"]["jobTemplate"];
+    let name = job_name(object, due);
+    let time = jiff::Timestamp::from_second(due).unwrap_or_default().to_string();
+    let mut job = json!({
+        "metadata": {
+            "name": name,
+            "namespace": accessors::namespace(object),
+            "annotations": template["metadata"]["annotations"].as_object().cloned().unwrap_or_default(),
+            "ownerReferences": [template::controller_reference("batch/v1", "CronJob", object)],
+        },
+        "spec": template["spec"],
+    });
+    job["metadata"]["annotations"]["batch.kubernetes.io/cronjob-scheduled-timestamp"] = time.into();
+    if let Some(labels) = template["metadata"].get("labels") {
+        job["metadata"]["labels"] = labels.clone();
+    }
+    match context.client.create(&collection_path("batch/v1/jobs", object), &job).await {
+        Ok(created) => {
+            let subject = Subject { api_version: "batch/v1", kind: "CronJob", object };
+            let message = format!("Created job {name}");
+            context.events.record("cronjob-controller", &subject, "SuccessfulCreate", message);
+            Ok(Some(created))
+        }
+        Err(error) if error.is_already_exists() => Ok(None),
+        Err(error) => Err(error),
+    }
+}

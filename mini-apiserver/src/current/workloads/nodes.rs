@@ -1,0 +1,287 @@
+//! Taints nodes that are not ready, and evicts their pods.
+//!
+//! A node without heartbeats becomes `Unknown` and its pods become not ready. A pod leaves a node with
+//! a `NoExecute` taint as soon as its tolerations end; the apiserver gives pods 300 s by default.
+//! [`Evictions`] limits how fast nodes get that taint. While no node is ready, none has it
+//! (`handleDisruption` in `pkg/controller/nodelifecycle`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::Lock;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::context::{Context, enqueue, path};
+use super::pods::seconds;
+use crate::Version;
+use crate::common::controller::evictions::Evictions;
+use crate::common::controller::queue::Queue;
+use crate::common::rest_client::{Error, accessors};
+use crate::common::scheduler::affinity;
+
+/// `--node-monitor-period` and `--node-monitor-grace-period`.
+const PERIOD: Duration = Duration::from_secs(5);
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(50);
+const NOT_READY: &str = "node.kubernetes.io/not-ready";
+const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
+const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
+
+/// The state of all nodes.
+struct Monitor {
+    nodes: BTreeMap<String, Health>,
+    evictions: Evictions,
+}
+
+/// The state of a node.
+#[derive(Clone)]
+struct Health {
+    heartbeat: Value,
+    /// When the heartbeat arrived.
+    at: Instant,
+    is_ready: bool,
+    /// Whether the node should have a `NoExecute` taint.
+    evicts: bool,
+}
+
+impl Monitor {
+    fn new() -> Self {
+        Monitor { nodes: BTreeMap::new(), evictions: Evictions::new(Version::V1_35) }
+    }
+
+    /// Updates and returns the state of `node`, which is one of `all`.
+    fn observe(&mut self, node: &Value, all: &[Arc<Value>]) -> Health {
+        let (name, is_ready) = (accessors::name(node), accessors::is_ready(node));
+        let (heartbeat, now) = (&ready_condition(node)["lastHeartbeatTime"], Instant::now());
+        let health = self.nodes.entry(name.to_owned()).or_insert_with(|| {
+            // A new leader keeps the taints of the previous one.
+            let mut taints = accessors::items(node, "/spec/taints").iter();
+            let evicts = taints.any(|taint| is_for_state(taint) && taint["effect"] == "NoExecute");
+            Health { heartbeat: heartbeat.clone(), at: now, is_ready, evicts }
+        });
+        if health.heartbeat != *heartbeat {
+            (health.heartbeat, health.at) = (heartbeat.clone(), now);
+        }
+        if is_ready && !health.is_ready {
+            tracing::info!(kind = "node.ready", node = name, "{name} sends heartbeats again");
+        }
+        health.is_ready = is_ready;
+        if is_ready {
+            health.evicts = false;
+            self.evictions.cancel(node);
+        } else if !health.evicts {
+            self.evictions.add(node);
+        }
+        let has_reconnected = self.evictions.observe(all.iter().map(|node| &**node));
+        let due: Vec<String> = std::iter::from_fn(|| self.evictions.next()).collect();
+        for (name, health) in &mut self.nodes {
+            health.evicts = (health.evicts || due.contains(name)) && !self.evictions.is_cut_off();
+            if has_reconnected {
+                health.at = now;
+            }
+        }
+        self.nodes[name].clone()
+    }
+}
+
+/// Starts the controller.
+pub(super) fn start(context: &Arc<Context>) {
+    let queue = Arc::new(Queue::default());
+    enqueue(&context.nodes, &queue);
+    let monitor = Arc::new(Lock::new(Monitor::new()));
+    context.work("node", &queue, 1, move |context, name| sync(context, name, monitor.clone()));
+}
+
+async fn sync(
+    context: Arc<Context>,
+    name: String,
+    monitor: Arc<Lock<Monitor>>,
+) -> Result<Option<Duration>, Error> {
+    let pods: Vec<Arc<Value>> = context.pods.store.all();
+    let pods = pods.iter().filter(|pod| accessors::text(pod, "/spec/nodeName") == name);
+    let pods: Vec<&Value> = pods.map(|pod| &**pod).collect();
+    let Some(node) = context.nodes.store.get(&name) else {
+        monitor.lock().nodes.remove(&name);
+        monitor.lock().evictions.forget(&name);
+        for pod in pods {
+            delete(&context, pod, &json!({ "gracePeriodSeconds": 0 })).await?;
+        }
+        return Ok(None);
+    };
+    let status = accessors::text(ready_condition(&node), "/status");
+    let health = monitor.lock().observe(&node, &context.nodes.store.all());
+    if health.at.elapsed() > HEARTBEAT_TIMEOUT && status != "Unknown" {
+        mark_lost(&context, &node, &pods).await?;
+        return Ok(Some(PERIOD));
+    }
+    let taints = taints(&node, status, health.evicts, &context.timestamp());
+    if accessors::items(&node, "/spec/taints") != taints {
+        let version = accessors::resource_version(&node);
+        let taints = if taints.is_empty() { Value::Null } else { json!(taints) };
+        let patch =
+            json!({ "metadata": { "resourceVersion": version }, "spec": { "taints": taints } });
+        context.client.patch_merge(&format!("/api/v1/nodes/{name}"), &patch).await?;
+        return Ok(Some(PERIOD));
+    }
+    let leaves =
+        |pod: &&Value| !accessors::is_terminating(pod) && must_leave(pod, &taints, context.now());
+    let leaving: Vec<&Value> = pods.into_iter().filter(leaves).collect();
+    for pod in &leaving {
+        delete(&context, pod, &json!({})).await?;
+        let pod = accessors::key(pod);
+        tracing::info!(
+            kind = "pod.evicted",
+            pod,
+            node = name,
+            "{pod} is deleted: its node has a taint"
+        );
+    }
+    if let pods @ 1.. = leaving.len() {
+        let (noun, verb) = if pods == 1 { ("pod", "is") } else { ("pods", "are") };
+        tracing::info!(
+            kind = "node.evicted",
+            node = name,
+            pods,
+            "{pods} {noun} of the tainted {name} {verb} deleted"
+        );
+    }
+    Ok(Some(PERIOD))
+}
+
+/// Returns the condition `Ready`; null if there is none.
+fn ready_condition(node: &Value) -> &Value {
+    let mut conditions = accessors::items(node, "/status/conditions").iter();
+    conditions.find(|condition| condition["type"] == "Ready").unwrap_or(&Value::Null)
+}
+
+/// Whether this controller sets and removes a taint.
+fn is_for_state(taint: &Value) -> bool {
+    matches!(accessors::text(taint, "/key"), NOT_READY | UNREACHABLE | UNSCHEDULABLE)
+}
+
+/// Returns the taints that a node should have: its own, and those for its state.
+fn taints(node: &Value, status: &str, evicts: bool, now: &Value) -> Vec<Value> {
+    let old = accessors::items(node, "/spec/taints");
+    let mut taints: Vec<Value> = old.iter().filter(|taint| !is_for_state(taint)).cloned().collect();
+    let mut add = |key: &str, effect: &str| {
+        let known = old.iter().find(|taint| taint["key"] == key && taint["effect"] == effect);
+        let new = || json!({ "key": key, "effect": effect, "timeAdded": now });
+        taints.push(known.cloned().unwrap_or_else(new));
+    };
+    let key = match status {
+        "True" => None,
+        "Unknown" => Some(UNREACHABLE),
+        _ => Some(NOT_READY),
+    };
+    if let Some(key) = key {
+        add(key, "NoSchedule");
+        if evicts {
+            add(key, "NoExecute");
+        }
+    }
+    if node["spec"]["unschedulable"] == true {
+        add(UNSCHEDULABLE, "NoSchedule");
+    }
+    taints
+}
+
+/// Whether a pod does not, or no longer, tolerate a taint that drives pods away.
+fn must_leave(pod: &Value, taints: &[Value], now: i64) -> bool {
+    taints.iter().filter(|taint| taint["effect"] == "NoExecute").any(|taint| {
+        let tolerations = accessors::items(pod, "/spec/tolerations").iter();
+        let mut tolerations = tolerations
+            .filter(|toleration| affinity::tolerates_taint(toleration, taint))
+            .peekable();
+        if tolerations.peek().is_none() {
+            return true;
+        }
+        let limit =
+            tolerations.filter_map(|toleration| toleration["tolerationSeconds"].as_i64()).min();
+        let since = seconds(&taint["timeAdded"]).unwrap_or(now);
+        limit.is_some_and(|limit| now >= since + limit)
+    })
+}
+
+async fn mark_lost(context: &Context, node: &Value, pods: &[&Value]) -> Result<(), Error> {
+    let name = accessors::name(node);
+    let mut lost = node.clone();
+    for condition in lost["status"]["conditions"].as_array_mut().into_iter().flatten() {
+        if condition["type"] == "Ready" {
+            condition["status"] = "Unknown".into();
+            condition["reason"] = "NodeStatusUnknown".into();
+            condition["message"] = "Kubelet stopped posting node status.".into();
+            condition["lastTransitionTime"] = context.timestamp();
+        }
+    }
+    context.client.update(&format!("/api/v1/nodes/{name}/status"), &lost).await?;
+    tracing::info!(kind = "node.lost", node = name, "{name} sends no heartbeats");
+    for pod in pods.iter().filter(|pod| accessors::is_ready(pod)) {
+        let mut unready = (*pod).clone();
+        for condition in unready["status"]["conditions"].as_array_mut().into_iter().flatten() {
+            if condition["type"] == "Ready" {
+                condition["status"] = "False".into();
+                condition["lastTransitionTime"] = context.timestamp();
+            }
+        }
+        let path = format!("{}/status", path("v1/pods", pod));
+        match context.client.update(&path, &unready).await {
+            Err(error) if !error.is_not_found() && !error.is_conflict() => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+async fn delete(context: &Context, pod: &Value, options: &Value) -> Result<(), Error> {
+    match context.client.delete_with(&path("v1/pods", pod), options).await {
+        Err(error) if !error.is_not_found() => Err(error),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn monitor_taints_one_node_in_ten_seconds_and_none_if_all_are_lost() {
+        let mut monitor = Monitor::new();
+        let mut evicts = |statuses: [&str; 3]| {
+            let all = [0, 1, 2].map(|n| {
+                let conditions = json!([{"type": "Ready", "status": statuses[n]}]);
+                Arc::new(json!({"metadata": {"name": n.to_string()}, "status": {"conditions": conditions}}))
+            });
+            all.each_ref().map(|node| monitor.observe(node, &all).evicts)
+        };
+        assert_eq!(evicts(["Unknown", "Unknown", "True"]), [true, false, false]);
+        tokio::time::sleep(2 * PERIOD).await;
+        assert_eq!(evicts(["Unknown", "Unknown", "True"]), [true, true, false]);
+        assert_eq!(evicts(["True", "Unknown", "True"]), [false, true, false]);
+        assert_eq!(evicts(["Unknown"; 3]), [false; 3]);
+    }
+
+    #[test]
+    fn pod_leaves_a_tainted_node_when_its_toleration_ends() {
+        let now = json!("1970-01-01T00:00:10Z");
+        let taints = taints(&json!({}), "Unknown", true, &now);
+        let pod = |seconds: Value| {
+            json!({"spec": {"tolerations": [
+                {"key": UNREACHABLE, "operator": "Exists", "tolerationSeconds": seconds}
+            ]}})
+        };
+        assert!(!must_leave(&pod(json!(300)), &taints, 309));
+        assert!(must_leave(&pod(json!(300)), &taints, 310));
+        assert!(!must_leave(&pod(Value::Null), &taints, 9999));
+        assert!(must_leave(&json!({}), &taints, 10));
+    }
+
+    #[test]
+    fn ready_node_keeps_only_its_own_taints() {
+        let node = json!({"spec": {"taints": [
+            {"key": NOT_READY, "effect": "NoSchedule"}, {"key": "own", "effect": "NoSchedule"}
+        ]}});
+        let kept = taints(&node, "True", false, &Value::Null);
+        assert_eq!(kept, [json!({"key": "own", "effect": "NoSchedule"})]);
+    }
+}

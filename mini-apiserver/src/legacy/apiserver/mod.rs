@@ -1,0 +1,62 @@
+//! The apiserver of Kubernetes 1.2 to 1.10: HTTP in front of the registry.
+//!
+//! A request passes these filters (kubernetes 1.7.8 pkg/server/config.go): the limit of requests in
+//! flight ([`in_flight`]), the timeout of 60 s ([`timeout`]), authentication ([`auth`]). A filter
+//! that gives up answers the client but does not cancel the work inside it.
+//!
+//! Left out: the bootstrap controller, admission plugins, authorization, the etcd compactor,
+//! allocation of Service addresses, protobuf responses.
+
+pub mod auth;
+pub mod body;
+pub mod connection;
+pub mod filters;
+pub mod nonresource;
+pub mod reads;
+pub mod request;
+pub mod respond;
+pub mod scale;
+pub mod server;
+pub mod timeout;
+pub mod watching;
+pub mod writes;
+
+#[cfg(test)]
+mod tests;
+
+pub use crate::common::server::config::{Config, Error};
+pub use crate::common::server::{config, in_flight};
+
+use std::sync::Arc;
+
+use harness_env::{Env, Listener};
+use mini_etcd::client;
+
+use crate::common::storage::etcd::Etcd;
+use crate::common::storage::etcd_client::EtcdClient;
+use crate::legacy::objects::Kind;
+use server::Server;
+
+/// Runs an apiserver on `listener`; `config.port` is ignored.
+pub(crate) async fn serve(
+    env: Env,
+    config: Config,
+    listener: Box<dyn Listener>,
+) -> Result<(), Error> {
+    let tasks = env.tasks();
+    let etcd = |kind: Kind| -> Arc<dyn Etcd> {
+        let endpoints = config.etcd.clone();
+        let config = client::Config { endpoints, generation: config.etcd_client };
+        Arc::new(EtcdClient(client::Client::new(&env, kind.resource(), config)))
+    };
+    let (version, address) = (config.version, listener.local_addr());
+    let server = Arc::new(Server::new(&env, &tasks, config.clone(), etcd));
+    tracing::info!(
+        kind = "apiserver.started",
+        %version,
+        %address,
+        "apiserver {version} serves on {address}"
+    );
+    connection::serve(server, &tasks, listener).await;
+    Ok(())
+}
