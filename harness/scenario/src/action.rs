@@ -17,6 +17,7 @@ use super::fault_action::FaultAction;
 use super::file;
 use super::inventory::Inventory;
 use super::target::Target;
+use super::values::Named;
 
 /// An operation of an operator, or a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -169,7 +170,7 @@ impl Action {
     /// Returns the action of a step. The system of the scenario must have it.
     pub(super) fn resolve(
         step: &file::Step,
-        factors: &[Factor],
+        factors: &Named<Factor>,
         inventory: &Inventory,
     ) -> Result<Self, Problem> {
         let written = step.action.get_ref().as_str();

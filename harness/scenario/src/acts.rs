@@ -1,17 +1,22 @@
 //! Checks the acts of a file and their steps.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use harness_env::WallTime;
 
-use super::calendar::{self, Calendar};
 use super::error::{Problem, not_among, problem};
 use super::factor::{Factor, Kind};
 use super::file::{self, File};
 use super::inventory::{Inventory, MEMBERS_MAX};
-use super::values::{distinct, duration, label, within};
-use super::{Act, Action, End, Repeat, Service, Step, Symptom, SystemKind, known_names, step_time};
+use super::limits::SERVICES_MAX;
+use super::values::{Named, distinct, duration, label, time_text, within};
+use super::{
+    Act, Action, Calendar, End, EtcdctlAction, FaultAction, Repeat, Service, Step, Symptom,
+    SystemKind, known_names, parse_duration, step_time,
+};
 
+const DAY: Duration = Duration::from_secs(86_400);
 /// The default of `max-duration`.
 const DURATION_MAX: Duration = Duration::from_secs(3600);
 
@@ -19,9 +24,9 @@ const DURATION_MAX: Duration = Duration::from_secs(3600);
 pub(super) fn resolve(
     file: &File,
     calendar: &Calendar,
-    factors: &[Factor],
+    factors: &Named<Factor>,
     services: &[Service],
-    system: SystemKind,
+    inventory: &Inventory,
 ) -> Result<Vec<Act>, Problem> {
     distinct("the act", file.act.iter().map(|act| &act.name))?;
     if file.act.is_empty() {
@@ -29,20 +34,22 @@ pub(super) fn resolve(
     }
     let mut acts: Vec<Act> = Vec::new();
     for written in &file.act {
-        let act = act(written)?;
+        let act = act(written, calendar)?;
         if acts.last().is_some_and(|before| act.starts < earliest_end(before)) {
             let message = "acts must not overlap: the previous act ends later than this one begins";
             return Err(problem(written.starts.span(), message));
         }
         acts.push(act);
     }
-    let inventory = Inventory::of(file, system);
-    let mut known: Vec<String> = services.iter().map(|service| service.name.clone()).collect();
-    for written in &file.step {
-        let step = step(written, &acts, calendar, factors, &inventory, &mut known)?;
-        check_scale(written, &step.action, services)?;
-        let act = acts.iter_mut().find(|act| act.name == *written.act.get_ref());
-        let act = act.expect("`step` found the act");
+    let names = Named::new("the act", &file.act, |act| act.name.get_ref());
+    let mut known: KnownServices =
+        services.iter().map(|one| (one.name.as_str(), one.replicas.is_some())).collect();
+    let members_min = members_min(file, inventory.system);
+    for (written, number) in file.step.iter().zip(1..) {
+        let act = &mut acts[names.index(written.act.get_ref(), written.act.span())?];
+        let step = step(written, number, act, calendar, factors, inventory)?;
+        check_service(written, &step.action, &mut known)?;
+        check_arguments(written, &step.action, members_min)?;
         if act.steps.last().is_some_and(|before| before.at > step.at) {
             return Err(problem(
                 written.at.span(),
@@ -54,20 +61,47 @@ pub(super) fn resolve(
     Ok(acts)
 }
 
-/// Rejects `scale` for a service that has one pod on every worker.
-fn check_scale(file: &file::Step, action: &Action, services: &[Service]) -> Result<(), Problem> {
-    let (Action::Scale { service, .. }, Some(written)) = (action, &file.service) else {
-        return Ok(());
-    };
-    match services.iter().find(|known| known.name == *service) {
-        Some(Service { replicas: None, .. }) => {
+/// The services so far, and whether each can be scaled.
+type KnownServices<'a> = BTreeMap<&'a str, bool>;
+
+/// Checks the service of a step, or adds it if the step deploys a new one.
+fn check_service<'a>(
+    file: &'a file::Step,
+    action: &Action,
+    known: &mut KnownServices<'a>,
+) -> Result<(), Problem> {
+    let Some(service) = &file.service else { return Ok(()) };
+    let name = service.get_ref().as_str();
+    match (action, known.get(name).copied()) {
+        (Action::Deploy { .. }, None) if known.len() >= SERVICES_MAX => {
+            Err(problem(service.span(), format!("too many services; the limit is {SERVICES_MAX}")))
+        }
+        (Action::Deploy { .. }, None) => {
+            known.insert(name, true);
+            label(service)
+        }
+        (_, None) => Err(not_among(service.span(), "the service", name, known.keys().copied())),
+        (Action::Scale { .. }, Some(false)) => {
             let message = format!(
-                "`{service}` has a pod on every worker: give it `replicas` to make it scalable"
+                "`{name}` has a pod on every worker: give it `replicas` to make it scalable"
             );
-            Err(problem(written.span(), message))
+            Err(problem(service.span(), message))
         }
         _ => Ok(()),
     }
+}
+
+/// Returns the fewest members that etcd has at any time of any run.
+fn members_min(file: &File, system: SystemKind) -> u32 {
+    if file.step.iter().any(|step| EtcdctlAction::may_remove_members(step.action.get_ref())) {
+        return 1;
+    }
+    let factor = file.factor.iter().find(|factor| factor.name.get_ref() == "members");
+    let factor = factor.filter(|_| system == SystemKind::Etcd);
+    let levels = factor.into_iter().flat_map(|factor| factor.levels.get_ref());
+    // The level `drawn` can be one member.
+    let sizes = levels.map(|level| level.get_ref().parse().unwrap_or(1));
+    sizes.min().unwrap_or(*file.cluster.etcd_members.get_ref())
 }
 
 fn earliest_end(act: &Act) -> WallTime {
@@ -77,18 +111,21 @@ fn earliest_end(act: &Act) -> WallTime {
     }
 }
 
-fn act(file: &file::Act) -> Result<Act, Problem> {
-    let moment = |written: &toml::Spanned<_>| {
-        calendar::parse_datetime(written.get_ref()).map_err(|wrong| problem(written.span(), wrong))
+fn act(file: &file::Act, calendar: &Calendar) -> Result<Act, Problem> {
+    let moment = |written: &toml::Spanned<_>, day| {
+        calendar.moment(&time_text(written), day).map_err(|wrong| problem(written.span(), wrong))
     };
-    let starts = moment(&file.starts)?;
+    let starts = moment(&file.starts, calendar.zero())?;
     let end = match (&file.ends, &file.settle_time) {
         (Some(ends), None) => {
-            let end = moment(ends)?;
+            let end = match time_text(ends).strip_prefix('+').and_then(parse_duration) {
+                Some(length) => starts.plus(length),
+                None => moment(ends, starts)?,
+            };
             if end <= starts {
                 return Err(problem(ends.span(), "`ends` must be later than `starts`"));
             }
-            if end.since(starts) > Duration::from_secs(86_400) {
+            if end.since(starts) > DAY {
                 return Err(problem(ends.span(), "an act can last at most a day"));
             }
             if let Some(max) = &file.max_duration {
@@ -113,27 +150,17 @@ fn act(file: &file::Act) -> Result<Act, Problem> {
 
 fn step(
     file: &file::Step,
-    acts: &[Act],
+    number: usize,
+    act: &Act,
     calendar: &Calendar,
-    factors: &[Factor],
+    factors: &Named<Factor>,
     inventory: &Inventory,
-    known: &mut Vec<String>,
 ) -> Result<Step, Problem> {
-    let Some(act) = acts.iter().find(|act| act.name == *file.act.get_ref()) else {
-        let names = acts.iter().map(|act| act.name.as_str());
-        return Err(not_among(file.act.span(), "the act", file.act.get_ref(), names));
-    };
     label(&file.actor)?;
     let at = at(file, act, calendar)?;
     let action = Action::resolve(file, factors, inventory)?;
-    check_arguments(file, &action, known)?;
     let repeat = repeat(file, &action, act, at)?;
-    let factor = file.factor.as_ref().map(|written| {
-        factors.iter().find(|factor| factor.name == *written.get_ref()).ok_or_else(|| {
-            let names = factors.iter().map(|factor| factor.name.as_str());
-            not_among(written.span(), "the factor", written.get_ref(), names)
-        })
-    });
+    let factor = file.factor.as_ref().map(|name| factors.find(name.get_ref(), name.span()));
     let factor = factor.transpose()?;
     let symptom = symptom(file, factor, inventory.system)?;
     if action == Action::Report && symptom.is_none() {
@@ -141,7 +168,6 @@ fn step(
     }
     let factor = factor.map(|factor| factor.name.clone());
     let (actor, doc) = (file.actor.get_ref().clone(), file.doc.clone());
-    let number = acts.iter().map(|act| act.steps.len()).sum::<usize>() + 1;
     Ok(Step { number, at, actor, action, repeat, factor, symptom, doc })
 }
 
@@ -176,7 +202,7 @@ fn repeat(
 
 fn at(file: &file::Step, act: &Act, calendar: &Calendar) -> Result<Duration, Problem> {
     let Some(at) = step_time::parse(calendar, act, file.at.get_ref()) else {
-        let message = "expected a clock time like \"14:10:00\" on the act's first day, not before its \
+        let message = "expected a clock time like \"14:10:00\" in the act, not before its \
                        beginning, or an offset like \"+2m\" from its beginning";
         return Err(problem(file.at.span(), message));
     };
@@ -191,28 +217,24 @@ fn at(file: &file::Step, act: &Act, calendar: &Calendar) -> Result<Duration, Pro
     }
 }
 
-fn check_arguments(
-    file: &file::Step,
-    action: &Action,
-    known: &mut Vec<String>,
-) -> Result<(), Problem> {
-    if let Some(service) = &file.service {
-        let name = service.get_ref();
-        let creates = matches!(action, Action::Deploy { .. });
-        if creates && !known.contains(name) {
-            label(service)?;
-            known.push(name.clone());
-        } else if !known.contains(name) {
-            let names = known.iter().map(String::as_str);
-            return Err(not_among(service.span(), "the service", name, names));
-        }
-    }
+fn check_arguments(file: &file::Step, action: &Action, members_min: u32) -> Result<(), Problem> {
     if let Some(replicas) = &file.replicas {
         let min = u32::from(!matches!(action, Action::Scale { .. }));
         within(replicas, "replicas", min..=100)?;
     }
     if let Some(members) = &file.members {
-        within(members, "members", 1..=MEMBERS_MAX)?;
+        let to = within(members, "members", 1..=MEMBERS_MAX)?;
+        if to < members_min {
+            let message = format!(
+                "`etcd-grow` only adds members: etcd cannot grow from {members_min} members to {to}"
+            );
+            return Err(problem(members.span(), message));
+        }
+    }
+    if let (Action::Fault(FaultAction::Chaos(length)), Some(written)) = (action, &file.within)
+        && *length > DAY
+    {
+        return Err(problem(written.span(), "`chaos` can last at most a day"));
     }
     if let (Action::EtcdUpgrade { version }, Some(written)) = (action, &file.version) {
         let versions = known_names::levels("etcd").unwrap_or_default();

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use toml::{Spanned, Value};
 
-use super::calendar::format_duration;
+use super::duration::format_duration;
 use super::error::{Problem, problem};
 use super::factor::Factor;
 use super::file;
 use super::inventory::Inventory;
 use super::target::{Reach, Target};
-use super::values::duration;
+use super::values::{Named, duration};
 
 /// Actions with an older name in events and results, where the run digest covers it. Files may use
 /// the older name too.
@@ -38,7 +38,7 @@ pub(super) type Parts = (&'static str, Vec<(&'static str, Option<Value>)>);
 /// The arguments of a step, and the names that they can refer to.
 pub(super) struct Arguments<'a> {
     pub step: &'a file::Step,
-    pub factors: &'a [Factor],
+    pub factors: &'a Named<'a, Factor>,
     pub inventory: &'a Inventory,
 }
 

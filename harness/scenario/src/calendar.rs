@@ -1,36 +1,42 @@
-//! The local clock of a scenario, and the notation of times in files.
+//! The local clock of a scenario.
 //!
 //! Offsets count from the scenario's time zero, which has a fixed offset from UTC. Output shows the
 //! local time at that offset. A time-zone database is not needed: no scenario contains a change to
 //! or from summer time.
 
-use std::time::Duration;
+use std::ops::RangeInclusive;
 
 use harness_env::WallTime;
-use jiff::civil::{DateTime, Time};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
 use jiff::tz::Offset;
-use jiff::{SignedDuration, Timestamp};
+
+use super::written_time::WrittenTime;
+
+/// The years of a scenario. The simulated clocks count nanoseconds since 1970 in 63 bits.
+const YEARS: RangeInclusive<i16> = 1970..=2200;
+const EXPECTED: &str = "expected a clock time like \"14:10\" or \"14:10:30\", or a date and time \
+                        like 2017-10-27T14:10:00+01:00";
 
 /// The time zero of a scenario and its local clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Calendar {
     zero: WallTime,
     offset: Offset,
+    is_offset_assumed: bool,
 }
 
 impl Calendar {
-    /// Returns the calendar with this time zero.
+    /// Returns the calendar with this time zero. Without an offset it is in UTC.
     ///
     /// # Errors
-    /// The value has no date, time or offset.
-    pub(crate) fn new(zero: &toml::value::Datetime) -> Result<Self, String> {
-        let minutes = match zero.offset {
-            Some(toml::value::Offset::Z) => 0,
-            Some(toml::value::Offset::Custom { minutes }) => i32::from(minutes),
-            None => return Err("expected a date and time with an offset from UTC".to_owned()),
+    /// The text is no date.
+    pub(crate) fn new(zero: &str) -> Result<Self, String> {
+        let Some(WrittenTime { date: Some(date), time, offset }) = WrittenTime::parse(zero) else {
+            return Err("expected a date and time like 2017-10-27T14:10:00+01:00".to_owned());
         };
-        let offset = Offset::from_seconds(minutes * 60).map_err(|error| error.to_string())?;
-        Ok(Calendar { zero: parse_datetime(zero)?, offset })
+        let (is_offset_assumed, offset) = (offset.is_none(), offset.unwrap_or(Offset::UTC));
+        Ok(Calendar { zero: wall_time(date.to_datetime(time), offset)?, offset, is_offset_assumed })
     }
 
     /// Returns time zero.
@@ -85,86 +91,24 @@ impl Calendar {
         Timestamp::from_nanosecond(i128::from(nanos)).unwrap_or(Timestamp::UNIX_EPOCH)
     }
 
-    /// Returns the clock time `time` on the date of `day`.
-    pub(super) fn on_day_of(&self, day: WallTime, time: Time) -> Option<WallTime> {
-        let date = self.civil(self.offset_of(day)).date();
-        let stamp = self.offset.to_timestamp(date.to_datetime(time)).ok()?;
-        i64::try_from(stamp.as_nanosecond()).ok().map(WallTime)
+    /// Returns the moment of a written time. Without a date it is on the date of `day`, and without
+    /// an offset it has the local one.
+    pub(super) fn moment(&self, written: &str, day: WallTime) -> Result<WallTime, String> {
+        let written = WrittenTime::parse(written).ok_or(EXPECTED)?;
+        if self.is_offset_assumed && written.offset.is_some_and(|offset| offset != Offset::UTC) {
+            return Err("this time has an offset from UTC, so `time-zero` needs one too".to_owned());
+        }
+        let offset = written.offset.unwrap_or(self.offset);
+        let day = offset.to_datetime(self.timestamp(self.offset_of(day))).date();
+        wall_time(written.date.unwrap_or(day).to_datetime(written.time), offset)
     }
 }
 
-/// Converts a date and time with an offset.
-pub(super) fn parse_datetime(written: &toml::value::Datetime) -> Result<WallTime, String> {
-    if written.offset.is_none() || written.date.is_none() || written.time.is_none() {
-        return Err("expected a date and time with an offset from UTC".to_owned());
-    }
-    let stamp: Timestamp = written.to_string().parse().map_err(|e: jiff::Error| e.to_string())?;
-    let nanos = i64::try_from(stamp.as_nanosecond());
-    nanos.map(WallTime).map_err(|_| "expected a year from 1678 to 2262".to_owned())
-}
-
-/// Parses a clock time: `14:10` or `14:10:30`.
-pub(super) fn parse_time(written: &str) -> Option<Time> {
-    let parts: Vec<&str> = written.split(':').collect();
-    if !(2..=3).contains(&parts.len()) || parts.iter().any(|part| !two_digits(part)) {
-        return None;
-    }
-    let number = |n: usize| parts.get(n).map_or(Some(0), |part| part.parse::<i8>().ok());
-    Time::new(number(0)?, number(1)?, number(2)?, 0).ok()
-}
-
-fn two_digits(part: &str) -> bool {
-    part.len() == 2 && part.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-/// Formats a duration for a file, in the largest unit without a remainder.
-pub fn format_duration(duration: Duration) -> String {
-    match duration.as_millis() {
-        millis if millis.is_multiple_of(60_000) => format!("{}m", millis / 60_000),
-        millis if millis.is_multiple_of(1000) => format!("{}s", millis / 1000),
-        millis => format!("{millis}ms"),
-    }
-}
-
-/// Describes a duration in seconds: `12 d 20 h`, `1 h 21 min`, `31 s`.
-pub fn describe_duration(seconds: f64) -> String {
-    let whole = seconds.round().max(0.0) as u64;
-    let (days, hours) = (whole / 86_400, whole / 3600 % 24);
-    let (minutes, seconds) = (whole / 60 % 60, whole % 60);
-    match (days, hours, minutes, seconds) {
-        (0, 0, 0, s) => format!("{s} s"),
-        (0, 0, m, 0) => format!("{m} min"),
-        (0, 0, m, s) => format!("{m} min {s} s"),
-        (0, h, 0, _) => format!("{h} h"),
-        (0, h, m, _) => format!("{h} h {m} min"),
-        (d, 0, _, _) => format!("{d} d"),
-        (d, h, _, _) => format!("{d} d {h} h"),
-    }
-}
-
-/// Parses a duration of at most 30 days: `250ms`, `90s`, `1h30m`.
-pub fn parse_duration(written: &str) -> Option<Duration> {
-    let mut rest = written;
-    let mut total = SignedDuration::ZERO;
-    if rest.is_empty() {
-        return None;
-    }
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit())?;
-        let number: u32 = rest[..digits].parse().ok()?;
-        rest = &rest[digits..];
-        let unit = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
-        let one = match &rest[..unit] {
-            "ms" => SignedDuration::from_millis(1),
-            "s" => SignedDuration::from_secs(1),
-            "m" => SignedDuration::from_mins(1),
-            "h" => SignedDuration::from_hours(1),
-            _ => return None,
-        };
-        total = total.checked_add(one.checked_mul(i32::try_from(number).ok()?)?)?;
-        rest = &rest[unit..];
-    }
-    Duration::try_from(total).ok().filter(|total| *total <= Duration::from_secs(30 * 86_400))
+fn wall_time(time: DateTime, offset: Offset) -> Result<WallTime, String> {
+    let stamp = offset.to_timestamp(time).ok().filter(|_| YEARS.contains(&time.year()));
+    let nanos = stamp.and_then(|stamp| i64::try_from(stamp.as_nanosecond()).ok());
+    let expected = || format!("expected a year from {} to {}", YEARS.start(), YEARS.end());
+    nanos.map(WallTime).ok_or_else(expected)
 }
 
 #[cfg(test)]
@@ -172,7 +116,7 @@ mod tests {
     use super::*;
 
     fn london() -> Calendar {
-        Calendar::new(&"2017-10-27T14:10:00+01:00".parse().expect("a date")).expect("a calendar")
+        Calendar::new("2017-10-27T14:10:00+01:00").expect("a calendar")
     }
 
     #[test]
@@ -187,30 +131,25 @@ mod tests {
     #[test]
     fn clock_time_is_resolved_on_the_date_of_a_moment() {
         let calendar = london();
-        let at = calendar.on_day_of(calendar.zero(), parse_time("15:31").expect("a time"));
-        assert_eq!(calendar.offset_of(at.expect("a moment")), 81.0 * 60.0);
-    }
-
-    #[test]
-    fn duration_without_number_and_unit_is_rejected() {
-        assert_eq!(parse_duration("1h30m"), Some(Duration::from_secs(5400)));
-        assert_eq!(parse_duration("250ms"), Some(Duration::from_millis(250)));
-        for wrong in ["", "5", "s", "5x", "-5s", "5 s", "99999999999s", "4000000000h", "é"] {
-            assert_eq!(parse_duration(wrong), None, "{wrong}");
+        for written in ["15:31", "3:31 pm", "14:31 UTC", "2017-10-27 15:31", "2017-10-27T14:31:00Z"]
+        {
+            let at = calendar.moment(written, calendar.zero()).expect(written);
+            assert_eq!(calendar.offset_of(at), 81.0 * 60.0, "{written}");
         }
     }
 
     #[test]
-    fn clock_time_without_two_digits_each_is_rejected() {
-        for wrong in ["", "14", "14:1", "25:00", "14:60", "14:10:00:00", "ab:cd", "+1:+1"] {
-            assert_eq!(parse_time(wrong), None, "{wrong}");
-        }
+    fn time_zero_without_an_offset_is_utc_and_excludes_other_offsets() {
+        let calendar = Calendar::new("2017-10-27T14:10:00").expect("a local time");
+        assert_eq!(calendar.stamp(0.0), "2017-10-27T14:10:00.000+00:00");
+        let error = calendar.moment("14:10+01:00", calendar.zero()).expect_err("two clocks");
+        assert!(error.contains("`time-zero` needs one too"), "{error}");
     }
 
     #[test]
-    fn time_zero_without_offset_is_rejected() {
-        for wrong in ["2017-10-27T14:10:00", "2017-10-27", "14:10:00"] {
-            assert!(Calendar::new(&wrong.parse().expect("a date")).is_err(), "{wrong}");
+    fn time_zero_needs_a_date_that_clocks_can_show() {
+        for wrong in ["14:10:00", "1969-12-31", "2201-01-01", "9999-12-31T23:59:59Z"] {
+            assert!(Calendar::new(wrong).is_err(), "{wrong}");
         }
     }
 }

@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::document::keyword;
 use super::error::{Problem, not_among, problem};
+use super::values::Named;
 use super::{Factor, Scenario, Settings, file, suggest};
 
 /// A combination of levels that no run may have.
@@ -29,7 +31,8 @@ impl Constraint {
             let Some((name, level)) = one.split_once('=') else {
                 return Err("expected FACTOR=LEVEL,OTHER=LEVEL".to_owned());
             };
-            let (name, level) = (name.trim(), level.trim());
+            let (name, level) = (keyword(name), keyword(level));
+            let (name, level) = (name.as_str(), level.as_str());
             let Some(factor) = scenario.factors.iter().find(|factor| factor.name == name) else {
                 let names = scenario.factors.iter().map(|factor| factor.name.as_str());
                 let help = suggest::allowed(name, names);
@@ -71,15 +74,12 @@ impl fmt::Display for Constraint {
 /// Checks the constraints of a file against its factors.
 pub(super) fn constraints(
     file: &[file::Constraint],
-    factors: &[Factor],
+    factors: &Named<Factor>,
 ) -> Result<Vec<Constraint>, Problem> {
     let constraint = |written: &file::Constraint| {
         let (mut forbid, mut defaults) = (BTreeMap::new(), true);
         for (name, level) in written.forbid.get_ref() {
-            let Some(factor) = factors.iter().find(|factor| factor.name == *name.get_ref()) else {
-                let names = factors.iter().map(|factor| factor.name.as_str());
-                return Err(not_among(name.span(), "the factor", name.get_ref(), names));
-            };
+            let factor = factors.find(name.get_ref(), name.span())?;
             if !factor.levels.contains(level.get_ref()) {
                 let what = format!("for the factor {} the level", factor.name);
                 let levels = factor.levels.iter().map(String::as_str);
@@ -124,7 +124,7 @@ mod tests {
             ("{ linkerd = \"1.0.0\" }", "needs at least two factors"),
             ("{}", "needs at least two factors"),
             ("{ linkerd = \"0.9.1\", kubernetes = \"1.7\" }", "only default levels"),
-            ("{ linkerd = 1, kubernetes = \"1.7\" }", "string"),
+            ("{ linkerd = 1, kubernetes = \"1.7\" }", "the level `1` is unknown"),
             ("\"linkerd\"", "map"),
         ];
         for (forbid, expected) in cases {

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Level, Renderer, Snippet};
 
-use super::suggest;
+use super::{escape, suggest};
 
 /// The longest line that is quoted whole, in bytes.
 const LINE_MAX: usize = 200;
@@ -114,12 +114,12 @@ impl Problem {
             message.push('…');
         }
         Error {
-            file: file.to_owned(),
+            file: escape::terminal(file),
             line: text[..start].matches('\n').count() + 1,
-            message,
+            message: escape::terminal(&message),
             text: text.to_owned(),
             span: start..end,
-            help: self.help,
+            help: self.help.as_deref().map(escape::terminal),
         }
     }
 }

@@ -26,6 +26,11 @@ impl EtcdctlAction {
         event_name(self.parts().0)
     }
 
+    /// Whether the action called `name` can leave etcd with fewer members.
+    pub(super) fn may_remove_members(name: &str) -> bool {
+        ["etcd-replace", "remove-silent-members", "replace-silent-members", "chaos"].contains(&name)
+    }
+
     pub(super) fn parts(&self) -> Parts {
         match self {
             EtcdctlAction::Replace(on) => ("etcd-replace", vec![("on", text(on.text()))]),

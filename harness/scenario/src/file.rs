@@ -7,20 +7,22 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use serde::Deserialize;
-use toml::Spanned;
-use toml::value::Datetime;
+use toml::{Spanned, Value};
 
 use super::factor::Kind;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct File {
+    /// `Document` has checked it.
+    #[serde(rename = "format")]
+    _format: Option<u32>,
     pub include: Option<Spanned<String>>,
     pub title: String,
     #[serde(default)]
     pub summary: String,
     #[serde(alias = "zero")]
-    pub time_zero: Spanned<Datetime>,
+    pub time_zero: Spanned<Value>,
     #[serde(default)]
     pub seed: u64,
     pub world: Option<Spanned<String>>,
@@ -64,6 +66,9 @@ pub struct Cluster {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Include {
+    /// `Document` has checked it.
+    #[serde(rename = "format")]
+    _format: Option<u32>,
     #[serde(default)]
     pub workload: Workload,
     #[serde(default)]
@@ -115,8 +120,8 @@ pub struct Act {
     pub name: Spanned<String>,
     #[serde(default)]
     pub doc: String,
-    pub starts: Spanned<Datetime>,
-    pub ends: Option<Spanned<Datetime>>,
+    pub starts: Spanned<Value>,
+    pub ends: Option<Spanned<Value>>,
     #[serde(alias = "quiet")]
     pub settle_time: Option<Spanned<String>>,
     #[serde(alias = "limit")]
@@ -209,7 +214,7 @@ pub struct Constraint {
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Number {
     pub name: Spanned<String>,
-    pub default: Spanned<toml::Value>,
+    pub default: Spanned<Value>,
     pub min: Spanned<f64>,
     pub max: Spanned<f64>,
     #[serde(default)]

@@ -5,6 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Outcome;
+
 /// A kind of stored data, and the latest version of its format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Format {
@@ -93,13 +95,29 @@ impl Format {
     }
 
     fn check(self, head: Option<Head>) -> Result<u32, FormatError> {
+        let value = head.and_then(|head| head.format);
+        value.map_or(Ok(1), |value| self.of_number(value.as_u64(), &value.to_string()))
+    }
+
+    /// Checks the value of `format`: its number, if it is one, and its text.
+    pub(crate) fn of_number(self, number: Option<u64>, text: &str) -> Result<u32, FormatError> {
         let Format { what, latest } = self;
-        let Some(value) = head.and_then(|head| head.format) else { return Ok(1) };
-        match value.as_u64().filter(|found| *found > 0) {
+        match number.filter(|found| *found > 0) {
             Some(found) if found <= u64::from(latest) => Ok(found as u32),
             Some(found) => Err(FormatError::Newer { what, found, latest }),
-            None => Err(FormatError::Invalid { what, found: value.to_string() }),
+            None => Err(FormatError::Invalid { what, found: text.to_owned() }),
         }
+    }
+}
+
+impl Outcome {
+    /// Reads an outcome that `anatomy run --json` of this or an earlier release wrote.
+    ///
+    /// # Errors
+    /// The text has a newer format, or it is no outcome.
+    pub fn from_json(text: &str) -> Result<Self, String> {
+        Format::OUTCOME.of_json(text).map_err(|error| error.to_string())?;
+        serde_json::from_str(text).map_err(|error| format!("expected an outcome: {error}"))
     }
 }
 

@@ -5,11 +5,13 @@
 
 use std::path::Path;
 
+use serde::de::DeserializeOwned;
 use toml::{Spanned, Table, Value};
 
+use super::document::Document;
 use super::error::{Error, Problem, problem};
 use super::file::{self, File};
-use super::suggest;
+use super::{library, suggest};
 
 /// The files that need no path.
 const BUILT_IN: &[(&str, &str)] = &[("bank", include_str!("../builtin/include/bank.toml"))];
@@ -38,25 +40,26 @@ impl Include {
 
     /// Adds the services and journeys before those of `file`.
     pub fn add_to(&self, file: &mut File) -> Result<(), Problem> {
-        let text = " ".repeat(self.start) + &self.text;
-        let included: file::Include = toml::from_str(&text).map_err(|error| {
-            let Problem { span, message, help } = Problem::from_toml(&error);
-            Problem { span: span.start.max(self.start)..span.end.max(self.start), message, help }
-        })?;
+        let included: file::Include = self.parse()?;
         file.service.splice(0..0, included.service);
         file.workload.journey.splice(0..0, included.workload.journey);
         file.workload.patience = file.workload.patience.take().or(included.workload.patience);
         Ok(())
     }
 
-    /// Returns the text of the including file with the tables of this one in place of the key
-    /// `include`. Both texts must be valid.
-    pub fn inline_in(&self, text: &str) -> String {
-        let parse = |text: &str| text.parse::<Table>().expect("valid TOML");
-        let mut all = parse(text);
-        all.remove("include");
-        insert(&mut all, parse(&self.text));
-        toml::to_string(&all).expect("a parsed table can be written")
+    /// Puts the tables of this file in place of the key `include` of the including one.
+    pub fn inline_in(&self, including: &mut Table) -> Result<(), Problem> {
+        including.remove("include");
+        insert(including, self.parse()?);
+        Ok(())
+    }
+
+    fn parse<T: DeserializeOwned>(&self) -> Result<T, Problem> {
+        let text = " ".repeat(self.start) + &self.text;
+        Document::parse(&text).and_then(|document| document.read()).map_err(|problem| {
+            let span = problem.span.start.max(self.start)..problem.span.end.max(self.start);
+            Problem { span, ..problem }
+        })
     }
 
     /// Adds the file and the line to a problem at a position in this file. Otherwise returns it.
@@ -71,14 +74,15 @@ impl Include {
 
 /// Returns the name and the text of an included file.
 fn find(name: &str, from: &str) -> Result<(String, String), String> {
-    if let Some((name, text)) = BUILT_IN.iter().find(|(known, _)| *known == name) {
+    let path = Path::new(from).with_file_name(name);
+    let built_in = library::former_name(&path, "include").unwrap_or(name);
+    if let Some((name, text)) = library::built_in(BUILT_IN, built_in) {
         return Ok((format!("{name}.toml"), (*text).to_owned()));
     }
-    if !name.ends_with(".toml") {
+    if !library::is_toml(name) {
         let help = suggest::allowed(name, BUILT_IN.iter().map(|(known, _)| *known));
         return Err(format!("cannot include `{name}`; {help}, or the path of a .toml file"));
     }
-    let path = Path::new(from).with_file_name(name);
     let text = super::read_text(&path)
         .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     Ok((path.to_string_lossy().into_owned(), text))
@@ -92,7 +96,8 @@ fn find(name: &str, from: &str) -> Result<(String, String), String> {
 pub fn inline_include(text: &mut Table, from: &str) -> Result<(), String> {
     let Some(name) = text.remove("include") else { return Ok(()) };
     let (file, included) = find(name.as_str().unwrap_or_default(), from)?;
-    insert(text, included.parse().map_err(|error| format!("{file}: {error}"))?);
+    let tables = Document::parse(&included).and_then(|document| document.read());
+    insert(text, tables.map_err(|problem| problem.into_error(&file, &included).to_string())?);
     Ok(())
 }
 

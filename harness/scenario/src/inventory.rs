@@ -1,7 +1,10 @@
 //! The machines that the steps of a file can name.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use super::file::File;
-use super::{SystemKind, known_names};
+use super::{Number, SystemKind, known_names};
 
 pub(super) const MEMBERS_MAX: u32 = 9;
 
@@ -12,20 +15,30 @@ pub(super) struct Inventory {
     /// The kinds of machines with their highest numbers; empty without a bank, where every machine
     /// belongs to a member.
     pub machines: Vec<(&'static str, u32)>,
+    /// The valid targets with a factor: the factor, the text, and whether it ends a network path.
+    pub checked: RefCell<BTreeSet<(String, String, bool)>>,
 }
 
 impl Inventory {
-    pub fn of(file: &File, system: SystemKind) -> Self {
+    pub fn of(file: &File, system: SystemKind, numbers: &[Number]) -> Self {
         let cluster = &file.cluster;
         let zones = cluster.zones.get_ref().iter().map(|zone| zone.get_ref().clone()).collect();
-        let workers = file.number.iter().find(|number| number.name.get_ref() == "workers");
-        let workers = workers.map(|number| *number.max.get_ref());
+        let workers = numbers.iter().find(|number| number.name == "workers");
+        let workers = workers.map(|number| number.max);
         let workers = workers.or(known_names::number("workers")).unwrap_or_default() as u32;
         let masters = cluster.apiservers.as_ref().map_or(0, |count| *count.get_ref());
         let machines = match system {
             SystemKind::Bank => vec![("etcd", MEMBERS_MAX), ("master", masters), ("node", workers)],
             SystemKind::Etcd => Vec::new(),
         };
-        Inventory { system, zones, machines }
+        Inventory { system, zones, machines, checked: RefCell::default() }
+    }
+
+    /// Returns the number of machines for members. Without a bank, each member has a spare one.
+    pub fn member_machines(&self) -> u32 {
+        match self.system {
+            SystemKind::Bank => MEMBERS_MAX,
+            SystemKind::Etcd => 2 * MEMBERS_MAX,
+        }
     }
 }

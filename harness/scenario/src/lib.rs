@@ -1,9 +1,10 @@
 //! Scenario files, requests for runs, and the outcomes of runs.
 //!
-//! A file is read in two passes, because serde checks each key by itself but not how keys depend on
-//! each other. `file` holds the parsed text with the position of every value; `resolve` checks
-//! names, times and levels against each other and returns a [`Scenario`]. Both passes report the
-//! first mistake as an [`Error`] with its line and the allowed values.
+//! `document` gives keys and keywords one spelling. Two passes follow, because serde checks each key
+//! by itself but not how keys depend on each other. `file` holds the parsed text with the position of
+//! every value; `resolve` checks names, times and levels against each other and returns a
+//! [`Scenario`]. Each pass reports the first mistake as an [`Error`] with its line and the allowed
+//! values.
 
 mod action;
 mod acts;
@@ -13,6 +14,8 @@ mod client;
 mod constraint;
 #[cfg(feature = "defects")]
 pub mod defect_factor;
+mod document;
+mod duration;
 mod error;
 pub mod escape;
 mod etcdctl_action;
@@ -20,10 +23,13 @@ mod factor;
 mod fault_action;
 mod file;
 mod format;
+mod former_names;
 mod include;
 mod inventory;
 pub mod known_names;
 mod library;
+mod limits;
+mod number;
 pub mod outcome;
 mod recorded_incident;
 mod request;
@@ -36,6 +42,7 @@ pub mod suggest;
 mod target;
 mod text_file;
 mod values;
+mod written_time;
 
 #[cfg(test)]
 mod tests;
@@ -44,9 +51,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use action::Action;
-pub use calendar::{Calendar, describe_duration, format_duration, parse_duration};
+pub use calendar::Calendar;
 pub use client::{Client, ClientKind};
 pub use constraint::Constraint;
+pub use duration::{describe_duration, format_duration, parse_duration};
 pub use error::Error;
 pub use escape::shell as quoted;
 pub use etcdctl_action::EtcdctlAction;
@@ -104,7 +112,8 @@ pub struct Scenario {
     pub references: Vec<Reference>,
     /// The random event that analyses can require before the main act.
     pub rare_event: Option<RareEvent>,
-    /// The text of its file, with the tables of an included file.
+    /// The text of its file, with the tables of an included file, and with keys and keywords in
+    /// their usual spelling.
     pub source: String,
     /// A hash of the file's text. Results of different texts are not comparable.
     pub hash: u64,
@@ -256,9 +265,10 @@ impl Scenario {
         (!all.is_empty()).then(|| format!("assumed versions: {all}; set others in [versions]"))
     }
 
-    /// Returns the act called `name`.
+    /// Returns the act called `name`, in any letter case or by its name in an earlier release.
     pub fn act(&self, name: &str) -> Option<&Act> {
-        self.acts.iter().find(|act| act.name == name)
+        let find = |name: &str| self.acts.iter().find(|act| act.name.eq_ignore_ascii_case(name));
+        find(name).or_else(|| find(library::renamed_act(&self.name, name)?))
     }
 
     /// Returns the hash of the file's text in hexadecimal, as results contain it.

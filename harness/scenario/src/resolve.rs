@@ -2,32 +2,31 @@
 //!
 //! Each check reports the position of the wrong value, not of its table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use toml::Spanned;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::acts;
-use super::calendar::{self, Calendar};
+use super::document::Document;
 use super::error::{Error, Problem, not_among, problem};
 use super::factor::Factor;
 use super::file::{self, File};
 use super::include::Include;
-use super::settings::Setting;
-use super::values::{between, distinct, duration, label, unique, within};
+use super::inventory::Inventory;
+use super::values::{Named, between, distinct, duration, label, time_text, unique, within};
 use super::{
-    Act, Action, Cluster, EntryPoint, Journey, Number, RareEvent, RecordedPhase, Reference,
-    Scenario, Service, SystemKind, Workload, client, constraint, known_names,
+    Act, Action, Calendar, Cluster, EntryPoint, Journey, RareEvent, RecordedPhase, Reference,
+    Scenario, Service, SystemKind, Workload, acts, client, constraint, known_names, limits, number,
+    text_file,
 };
 
 /// Parses and checks the text of a file.
 pub(super) fn resolve(name: &str, file: &str, text: &str) -> Result<Scenario, Box<Error>> {
+    let text = &text_file::normalize(text);
     let mut include = None;
-    let scenario = read(file, text, &mut include).and_then(|written| {
+    let scenario = read(file, text, &mut include).and_then(|(written, source)| {
         let included = include.as_ref().map_or("", Include::text);
         let hash = xxh3_64((text.to_owned() + included).as_bytes());
-        let source =
-            include.as_ref().map_or_else(|| text.to_owned(), |include| include.inline_in(text));
         scenario(name, &written, source, hash)
     });
     scenario.map_err(|problem| {
@@ -39,22 +38,34 @@ pub(super) fn resolve(name: &str, file: &str, text: &str) -> Result<Scenario, Bo
     })
 }
 
-/// Parses the text of a file and adds the file that it includes, if any.
-fn read(file: &str, text: &str, include: &mut Option<Include>) -> Result<File, Problem> {
-    let mut written: File = toml::from_str(text).map_err(|error| Problem::from_toml(&error))?;
+/// Parses the text of a file and adds the file that it includes, if any. Also returns one text with
+/// both in the usual spelling.
+fn read(file: &str, text: &str, include: &mut Option<Include>) -> Result<(File, String), Problem> {
+    let document = Document::parse(text)?;
+    let mut written: File = document.read()?;
     if let Some(name) = &written.include {
-        let included = include.insert(Include::read(name, file, text.len())?);
-        included.add_to(&mut written)?;
+        include.insert(Include::read(name, file, text.len())?).add_to(&mut written)?;
     }
-    Ok(written)
+    limits::check_lists(&written)?;
+    if include.is_none() && !document.is_respelled {
+        return Ok((written, text.to_owned()));
+    }
+    let mut all: toml::Table = document.read()?;
+    if let Some(include) = include {
+        include.inline_in(&mut all)?;
+    }
+    Ok((written, toml::to_string(&all).expect("a parsed table can be written")))
 }
 
 fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenario, Problem> {
-    let calendar = Calendar::new(file.time_zero.get_ref())
+    let calendar = Calendar::new(&time_text(&file.time_zero))
         .map_err(|wrong| problem(file.time_zero.span(), wrong))?;
     let services = services(&file.service, &file.workload)?;
     let (world, factors) = (world(file)?, factors(&file.factor)?);
-    let acts = acts::resolve(file, &calendar, &factors, &services, world)?;
+    let (cluster, numbers) =
+        (cluster(&file.cluster, world)?, number::numbers(&file.number, &services)?);
+    let (named, inventory) = (Factor::by_name(&factors), Inventory::of(file, world, &numbers));
+    let acts = acts::resolve(file, &calendar, &named, &services, &inventory)?;
     check_factors(file, world, &acts)?;
     #[cfg(feature = "defects")]
     let factors = [
@@ -70,11 +81,11 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
         calendar,
         seed: file.seed,
         world,
-        cluster: cluster(&file.cluster, world)?,
+        cluster,
         versions: versions(file)?,
         workload: workload(&file.workload, &services, world)?,
-        constraints: constraint::constraints(&file.constraint, &factors)?,
-        numbers: numbers(&file.number, &services)?,
+        constraints: constraint::constraints(&file.constraint, &Factor::by_name(&factors))?,
+        numbers,
         clients: client::clients(&file.client)?,
         services,
         acts,
@@ -89,6 +100,7 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
         source,
         hash,
     };
+    limits::check_totals(file, &scenario)?;
     Ok(scenario)
 }
 
@@ -162,16 +174,14 @@ fn versions(file: &File) -> Result<BTreeMap<String, String>, Problem> {
 
 fn services(file: &[file::Service], workload: &file::Workload) -> Result<Vec<Service>, Problem> {
     distinct("the service", file.iter().map(|service| &service.name))?;
-    let begins_a_journey = |name: &str| {
-        let paths = workload.journey.iter().filter_map(|journey| journey.path.as_ref());
-        let mut first = paths.filter_map(|path| path.get_ref().first());
-        first.any(|service| service.get_ref() == name)
-    };
+    let paths = workload.journey.iter().filter_map(|journey| journey.path.as_ref());
+    let entries: BTreeSet<&String> =
+        paths.filter_map(|path| path.get_ref().first()).map(Spanned::get_ref).collect();
     let service = |service: &file::Service| {
         let name = service.name.get_ref().clone();
         let replicas = match &service.replicas {
             Some(replicas) => Some(within(replicas, "replicas", 1..=100)?),
-            None if begins_a_journey(&name) => None,
+            None if entries.contains(&name) => None,
             None => return Err(problem(service.name.span(), "missing field `replicas`")),
         };
         Ok(Service { name, replicas })
@@ -193,7 +203,12 @@ fn workload(
         let message = "missing [[workload.journey]]: the workload needs at least one journey";
         return Err(problem(patience.span(), message));
     }
-    let journeys: Result<_, _> = file.journey.iter().map(|j| journey(j, services, world)).collect();
+    if duration(patience)? > limits::PATIENCE_MAX {
+        return Err(problem(patience.span(), "`patience` can be at most an hour"));
+    }
+    let services = Named::new("the service", services, |service| &service.name);
+    let journeys: Result<_, _> =
+        file.journey.iter().map(|j| journey(j, &services, world)).collect();
     Ok(Workload { patience: duration(patience)?, journeys: journeys? })
 }
 
@@ -210,7 +225,7 @@ const ETCD_ENTRIES: [(&str, EntryPoint); 3] = [
 
 fn journey(
     file: &file::Journey,
-    services: &[Service],
+    services: &Named<Service>,
     world: SystemKind,
 ) -> Result<Journey, Problem> {
     let (entries, needs, other) = match world {
@@ -243,10 +258,7 @@ fn journey(
         return Err(problem(written.span(), "`path` needs at least one service"));
     }
     for hop in path {
-        if !services.iter().any(|service| service.name == *hop.get_ref()) {
-            let names = services.iter().map(|service| service.name.as_str());
-            return Err(not_among(hop.span(), "the service", hop.get_ref(), names));
-        }
+        services.find(hop.get_ref(), hop.span())?;
     }
     Ok(Journey {
         name: file.name.get_ref().clone(),
@@ -284,22 +296,29 @@ fn check_factors(file: &File, world: SystemKind, acts: &[Act]) -> Result<(), Pro
     let mut actions: Vec<Action> =
         acts.iter().flat_map(|act| &act.steps).map(|step| step.action.clone()).collect();
     let targets = actions.iter_mut().flat_map(Action::targets_mut);
-    let selectors: Vec<&str> = targets.filter_map(|target| target.factor()).collect();
+    let selectors: BTreeSet<&str> = targets.filter_map(|target| target.factor()).collect();
+    // The factors that govern steps, and whether these only restart the mesh.
+    let mut governors: BTreeMap<&String, bool> = BTreeMap::new();
+    for step in &file.step {
+        if let Some(factor) = &step.factor {
+            *governors.entry(factor.get_ref()).or_insert(true) &=
+                step.action.get_ref() == "restart-mesh";
+        }
+    }
     for factor in &file.factor {
         let name = factor.name.get_ref();
-        if selectors.contains(&name.as_str()) {
+        if selectors.contains(name.as_str()) {
             // `Target::resolve` has checked its levels.
             continue;
         }
-        let governs = file
-            .step
-            .iter()
-            .any(|step| step.factor.as_ref().is_some_and(|factor| factor.get_ref() == name));
-        let allowed = match known_names::levels_in(world, name) {
-            _ if governs && factor.kind == super::Kind::Human => human_levels(file, name),
-            _ if governs => &["on", "off"][..],
-            Some(levels) => levels,
-            None => {
+        let is_human = factor.kind == super::Kind::Human;
+        let allowed: &[&str] = match (governors.get(name), known_names::levels_in(world, name)) {
+            // Only a restart of the mesh has a canary.
+            (Some(true), _) if is_human => &["off", "reactive", "forced", "canary"],
+            (Some(false), _) if is_human => &["off", "reactive", "forced"],
+            (Some(_), _) => &["on", "off"],
+            (None, Some(levels)) => levels,
+            (None, None) => {
                 let message = format!("the factor `{name}` decides nothing: no step uses it");
                 let names = known_names::COMPONENTS.iter().chain(known_names::switches(world));
                 let names: Vec<&str> = names.map(|(name, _)| *name).collect();
@@ -315,17 +334,6 @@ fn check_factors(file: &File, world: SystemKind, acts: &[Act]) -> Result<(), Pro
         }
     }
     Ok(())
-}
-
-/// Returns the levels of a factor of the kind `human`. Only a restart of the mesh has a canary.
-fn human_levels(file: &File, factor: &str) -> &'static [&'static str] {
-    let governed =
-        |step: &&file::Step| step.factor.as_ref().is_some_and(|name| name.get_ref() == factor);
-    let mut steps = file.step.iter().filter(governed);
-    if steps.all(|step| step.action.get_ref() == "restart-mesh") {
-        return &["off", "reactive", "forced", "canary"];
-    }
-    &["off", "reactive", "forced"]
 }
 
 fn rare_event(written: &file::RareEvent, file: &File) -> Result<RareEvent, Problem> {
@@ -347,35 +355,6 @@ fn rare_event(written: &file::RareEvent, file: &File) -> Result<RareEvent, Probl
             .collect(),
         doc: written.doc.clone(),
     })
-}
-
-fn numbers(file: &[file::Number], services: &[Service]) -> Result<Vec<Number>, Problem> {
-    unique("the number", file.iter().map(|number| &number.name))?;
-    let number = |number: &file::Number| {
-        let name = known_names::current(number.name.get_ref());
-        if known_names::number(name).is_none() {
-            let names = known_names::NUMBERS.iter().map(|(name, ..)| *name);
-            return Err(not_among(number.name.span(), "the number", name, names));
-        }
-        let default = match number.default.get_ref() {
-            toml::Value::Integer(n) => Setting::Whole(*n),
-            toml::Value::Float(x) => Setting::Real(*x),
-            _ => return Err(problem(number.default.span(), "expected a number")),
-        };
-        let max = between(&number.max, "max", 0.0, 1e6)?;
-        let min = between(&number.min, "min", 0.0, max)?;
-        if !(min..=max).contains(&default.value()) {
-            let message = format!("`default` must be from {min} to {max}");
-            return Err(problem(number.default.span(), message));
-        }
-        if name == "services" && min < services.len() as f64 {
-            let message =
-                format!("`min` must be at least {}, the number of [[service]]", services.len());
-            return Err(problem(number.min.span(), message));
-        }
-        Ok(Number { name: name.to_owned(), default, min, max, doc: number.doc.clone() })
-    };
-    file.iter().map(number).collect()
 }
 
 fn phases(file: &File, calendar: &Calendar) -> Result<Vec<RecordedPhase>, Problem> {
@@ -419,7 +398,6 @@ fn clock_time(
     written: &Spanned<String>,
     calendar: &Calendar,
 ) -> Result<harness_env::WallTime, Problem> {
-    let time = calendar::parse_time(written.get_ref());
-    let moment = time.and_then(|time| calendar.on_day_of(calendar.zero(), time));
-    moment.ok_or_else(|| problem(written.span(), "expected a clock time like \"14:10:00\""))
+    let moment = calendar.moment(written.get_ref(), calendar.zero());
+    moment.map_err(|wrong| problem(written.span(), wrong))
 }

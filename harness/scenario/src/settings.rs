@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::document::keyword;
 use super::{Scenario, escape, known_names, step_time, suggest};
 
 /// One setting.
@@ -124,7 +125,9 @@ impl Settings {
             let help = "for example --set linkerd=1.0.0".to_owned();
             return Err(wrong("expected NAME=VALUE".to_owned(), help));
         };
-        let (name, value) = (known_names::current(name.trim()), value.trim());
+        let value = value.split('@').map(keyword).collect::<Vec<_>>().join("@");
+        let name = keyword(name).replace('_', "-");
+        let (name, value) = (known_names::current(&name), value.as_str());
         if name.starts_with(super::step_switch::PREFIX) {
             let switch = super::step_switch::read(scenario, name, value);
             match switch.map_err(|(message, help)| wrong(message, help))? {

@@ -5,8 +5,7 @@
 
 use std::time::Duration;
 
-use super::calendar::{Calendar, parse_duration, parse_time};
-use super::{Act, Scenario, Settings, Step};
+use super::{Act, Calendar, Scenario, Settings, Step, parse_duration};
 
 /// Splits `LEVEL@TIME`.
 pub(super) fn split_level_time(level: &str) -> (&str, Option<&str>) {
@@ -22,13 +21,15 @@ fn first_step<'a>(act: &'a Act, factor: &str) -> Option<&'a Step> {
 
 /// Parses a clock time or an offset. Returns the duration from the beginning of the act.
 pub(super) fn parse(calendar: &Calendar, act: &Act, time: &str) -> Option<Duration> {
-    match time.strip_prefix('+') {
-        Some(offset) => parse_duration(offset),
-        None => parse_time(time)
-            .and_then(|time| calendar.on_day_of(act.starts, time))
-            .filter(|wall| *wall >= act.starts)
-            .map(|wall| wall.since(act.starts)),
+    if let Some(offset) = time.trim_start().strip_prefix('+') {
+        return parse_duration(offset);
     }
+    let on = |day| calendar.moment(time, day).ok().filter(|wall| *wall >= act.starts);
+    let after_midnight = || {
+        let wall = on(act.starts.plus(Duration::from_secs(86_400)));
+        wall.filter(|wall| wall.since(act.starts) <= act.lasts_at_most())
+    };
+    on(act.starts).or_else(after_midnight).map(|wall| wall.since(act.starts))
 }
 
 /// Checks a time for the steps of a factor. An error has a message and the allowed values.
@@ -90,7 +91,10 @@ mod tests {
     #[test]
     fn later_steps_of_a_factor_keep_their_distance_to_the_first() {
         assert_eq!(times("etcd-restart=on", "morning", "etcd-restart"), [60, 97, 97, 97]);
-        assert_eq!(times("etcd-restart=on@09:02", "morning", "etcd-restart"), [120, 157, 157, 157]);
+        for time in ["09:02", "9:02", " 9:02 AM", "+2 min", "8:02 UTC"] {
+            let times = times(&format!("Etcd-Restart=On@{time}"), "morning", "etcd-restart");
+            assert_eq!(times, [120, 157, 157, 157], "{time}");
+        }
     }
 
     #[test]

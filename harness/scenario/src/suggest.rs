@@ -1,12 +1,20 @@
 //! Help for unknown names: the allowed ones and the most similar one.
 
+/// The number of names in a message.
+const LISTED_MAX: usize = 50;
+/// The longest name that is compared, in bytes. The time is the product of both lengths.
+const COMPARED_MAX: usize = 100;
+
 /// Lists `allowed`, after a question with the one that is most similar to `found`.
 pub fn allowed<'a>(found: &str, allowed: impl IntoIterator<Item = &'a str>) -> String {
     let allowed: Vec<&str> = allowed.into_iter().collect();
     if allowed.is_empty() {
         return "allowed: none".to_owned();
     }
-    let list = format!("allowed: {}", allowed.join(", "));
+    let mut list = format!("allowed: {}", allowed[..allowed.len().min(LISTED_MAX)].join(", "));
+    if allowed.len() > LISTED_MAX {
+        list += &format!(" and {} more", allowed.len() - LISTED_MAX);
+    }
     match nearest(found, &allowed) {
         Some(near) => format!("did you mean `{near}`? {list}"),
         None => list,
@@ -15,7 +23,8 @@ pub fn allowed<'a>(found: &str, allowed: impl IntoIterator<Item = &'a str>) -> S
 
 /// Returns the one of `allowed` that is most similar to `found`, if the distance is small.
 pub fn nearest<'a>(found: &str, allowed: &[&'a str]) -> Option<&'a str> {
-    let near = allowed.iter().map(|name| (strsim::osa_distance(found, name), *name)).min()?;
+    let short = allowed.iter().filter(|name| name.len().max(found.len()) <= COMPARED_MAX);
+    let near = short.map(|name| (strsim::osa_distance(found, name), *name)).min()?;
     let limit = (found.chars().count().max(near.1.chars().count()) / 3).max(1);
     (near.0 <= limit && near.0 > 0).then_some(near.1)
 }

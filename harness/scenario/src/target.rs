@@ -5,10 +5,11 @@ use std::ops::Range;
 
 use toml::Spanned;
 
-use super::error::{Problem, not_among, problem};
+use super::error::{Problem, problem};
 use super::factor::Factor;
 use super::inventory::Inventory;
 use super::settings::Settings;
+use super::values::Named;
 
 /// The text that selects machines. It can contain a factor in braces, which stands for its level.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,22 +153,26 @@ impl Target {
     pub(super) fn resolve(
         written: &Spanned<String>,
         reach: Reach,
-        factors: &[Factor],
+        factors: &Named<Factor>,
         inventory: &Inventory,
     ) -> Result<Self, Problem> {
         let target = Target(written.get_ref().clone());
-        let texts = match target.factor() {
-            None => vec![target.0.clone()],
-            Some(name) => {
-                let Some(factor) = factors.iter().find(|factor| factor.name == name) else {
-                    let names = factors.iter().map(|factor| factor.name.as_str());
-                    return Err(not_among(written.span(), "the factor", name, names));
-                };
-                factor.levels.iter().map(|level| target.with_level(name, level)).collect()
+        let factor = target.factor().map(|name| factors.find(name, written.span())).transpose()?;
+        for part in target.0.split(',') {
+            let Some(factor) = factor.filter(|_| part.contains('{')) else {
+                check(part.trim(), reach, written.span(), inventory)?;
+                continue;
+            };
+            // Many steps can use a factor with many levels.
+            let key = (factor.name.clone(), part.trim().to_owned(), reach == Reach::Path);
+            if !inventory.checked.borrow_mut().insert(key) {
+                continue;
             }
-        };
-        for one in texts.iter().flat_map(|text| text.split(',')).map(str::trim) {
-            check(one, reach, written.span(), inventory)?;
+            for level in &factor.levels {
+                for one in with_level(part, &factor.name, level).split(',') {
+                    check(one.trim(), reach, written.span(), inventory)?;
+                }
+            }
         }
         Ok(target)
     }
@@ -176,7 +181,7 @@ impl Target {
     pub fn select(&self, settings: &Settings, zones: &[String]) -> ResolvedTarget {
         let text = match self.factor() {
             None => self.0.clone(),
-            Some(name) => self.with_level(name, settings.level(name)),
+            Some(name) => with_level(&self.0, name, settings.level(name)),
         };
         ResolvedTarget::parse(&text, zones).expect("every level was checked")
     }
@@ -190,10 +195,10 @@ impl Target {
     pub(super) fn text(&self) -> &str {
         &self.0
     }
+}
 
-    fn with_level(&self, factor: &str, level: &str) -> String {
-        self.0.replace(&format!("{{{factor}}}"), level)
-    }
+fn with_level(text: &str, factor: &str, level: &str) -> String {
+    text.replace(&format!("{{{factor}}}"), level)
 }
 
 /// Checks that one target without commas exists and that an action can affect it.
@@ -218,6 +223,7 @@ fn check(
             return Err(problem(span, message));
         }
         Some(ResolvedTarget::LoadBalancer) => has("master", 1),
+        Some(ResolvedTarget::Member(n)) => n <= inventory.member_machines(),
         other => other.is_some(),
     };
     if exists { Ok(()) } else { Err(unknown_target(text, span, inventory)) }

@@ -7,6 +7,9 @@ use proptest::prelude::*;
 
 use super::*;
 
+mod limits;
+mod spelling;
+
 fn monzo() -> Scenario {
     find("monzo-2017").expect("a valid built-in scenario")
 }
@@ -161,7 +164,7 @@ fn inconsistent_value_is_rejected_with_its_line_and_the_allowed_values() {
         ("at = \"14:12:00\"", "at = \"14:09:00\"", "steps must be in time order"),
         ("at = \"14:12:00\"", "at = \"16:12:00\"", "later than the end of its act"),
         ("at = \"14:12:00\"", "at = \"13:12:00\"", "not before its beginning"),
-        ("at = \"+1m\"", "at = \"+1 minute\"", "an offset like"),
+        ("at = \"+1m\"", "at = \"+1 moment\"", "an offset like"),
         ("action = \"rollback\"", "action = \"roll-back\"", "did you mean `rollback`?"),
         ("action = \"restart-mesh\"", "action = \"rollback\"", "`rollback` needs `service`"),
         ("action = \"rollback\"", "action = \"restart-mesh\"", "`restart-mesh` needs `within`"),
@@ -177,8 +180,8 @@ fn inconsistent_value_is_rejected_with_its_line_and_the_allowed_values() {
         ("starts = 2017-10-27T09:00:00", "starts = 2017-10-25T09:00:00", "acts must not overlap"),
         (
             "time-zero = 2017-10-27T14:10:00+01:00",
-            "time-zero = 2017-10-27T14:10:00",
-            "with an offset",
+            "time-zero = 14:10:00",
+            "expected a date and time",
         ),
         ("path = [\"edge\", \"feed\"", "path = [\"egde\", \"feed\"", "did you mean `edge`?"),
         ("entry = \"app\"", "entry = \"apps\"", "did you mean `app`?"),

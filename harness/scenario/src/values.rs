@@ -5,13 +5,49 @@ use std::ops::Range;
 
 use toml::Spanned;
 
-use super::calendar;
-use super::error::{Problem, problem};
+use super::error::{Problem, not_among, problem};
+use super::parse_duration;
+
+/// Items of a file by their names.
+pub(super) struct Named<'a, T> {
+    /// The kind of item in errors: `the factor`.
+    what: &'static str,
+    items: &'a [T],
+    name: fn(&T) -> &str,
+    indexes: BTreeMap<&'a str, usize>,
+}
+
+impl<'a, T> Named<'a, T> {
+    pub fn new(what: &'static str, items: &'a [T], name: fn(&T) -> &str) -> Self {
+        Named { what, items, name, indexes: items.iter().map(name).zip(0..).collect() }
+    }
+
+    /// Returns the place of the item that the text at `span` names.
+    pub fn index(&self, name: &str, span: Range<usize>) -> Result<usize, Problem> {
+        let unknown = || not_among(span, self.what, name, self.items.iter().map(self.name));
+        self.indexes.get(name).copied().ok_or_else(unknown)
+    }
+
+    /// Returns the item that the text at `span` names.
+    pub fn find(&self, name: &str, span: Range<usize>) -> Result<&'a T, Problem> {
+        Ok(&self.items[self.index(name, span)?])
+    }
+}
+
+/// Returns the text of a time, which TOML may have read as one.
+pub(super) fn time_text(written: &Spanned<toml::Value>) -> String {
+    match written.get_ref() {
+        toml::Value::String(text) => text.clone(),
+        toml::Value::Datetime(time) => time.to_string(),
+        other => other.to_string(),
+    }
+}
 
 /// Parses a duration.
 pub(super) fn duration(written: &Spanned<String>) -> Result<std::time::Duration, Problem> {
-    calendar::parse_duration(written.get_ref()).ok_or_else(|| {
-        let message = "expected a duration like \"90s\" or \"1h30m\", at most 30 days";
+    parse_duration(written.get_ref()).ok_or_else(|| {
+        let message =
+            "expected a duration like \"90s\", \"1.5 min\" or \"1 h 30 min\", at most 30 days";
         problem(written.span(), message)
     })
 }

@@ -205,8 +205,7 @@ mod tests {
         let journeys = journeys();
         let table = Table::of(&journeys, samples);
         let severities = severity_by_bucket(&table, &journeys);
-        let zero = "2017-10-27T14:10:00+01:00".parse().expect("a date");
-        let calendar = Calendar::new(&zero).expect("a calendar");
+        let calendar = Calendar::new("2017-10-27T14:10:00+01:00").expect("a calendar");
         judge(&table, &journeys, &severities, lost, SystemKind::Bank, &calendar)
     }
 

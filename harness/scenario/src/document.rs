@@ -1,0 +1,110 @@
+//! Parses TOML and gives its keys and keywords one spelling, before serde reads them.
+//!
+//! Keys and keywords become lower case, and values that TOML would read as numbers or times become
+//! the strings that they stand for. Every key and value keeps its position for errors.
+
+use serde::de::DeserializeOwned;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue, Deserializer};
+
+use super::error::{Problem, problem};
+use super::format::Format;
+
+/// The keys of text that keeps its letter case.
+const FREE_TEXT: [&str; 7] = ["title", "summary", "include", "doc", "text", "source", "version"];
+/// The keys of strings that people write without quotes: `kubernetes = 1.10`, `levels = [3, 5]`.
+const NUMERALS: [&str; 10] = [
+    "version", "levels", "zones", "at", "within", "amount", "duration", "every", "patience",
+    "pause",
+];
+/// The tables whose keys are names of components or factors, and whose values are levels.
+const LEVEL_TABLES: [&str; 2] = ["versions", "forbid"];
+
+/// A parsed scenario file or included file.
+pub(super) struct Document<'t> {
+    root: Spanned<DeTable<'t>>,
+    /// Whether it differs from its text.
+    pub is_respelled: bool,
+}
+
+impl<'t> Document<'t> {
+    /// Parses a text and checks the version of its format.
+    pub fn parse(text: &'t str) -> Result<Self, Problem> {
+        let mut root = DeTable::parse(text).map_err(|error| syntax(text, &error))?;
+        let is_respelled = respell_table(root.get_mut(), "")?;
+        if let Some(format) = root.get_ref().get("format") {
+            let written = &text[format.span()];
+            let checked = Format::SCENARIO.of_number(written.parse().ok(), written);
+            checked.map_err(|error| problem(format.span(), error.to_string()))?;
+        }
+        Ok(Document { root, is_respelled })
+    }
+
+    /// Returns the content as a `T`.
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, Problem> {
+        let read = T::deserialize(Deserializer::from(self.root.clone()));
+        read.map_err(|error| Problem::from_toml(&error))
+    }
+}
+
+/// Converts a syntax error, with help for the characters that word processors insert.
+fn syntax(text: &str, error: &toml::de::Error) -> Problem {
+    let mut problem = Problem::from_toml(error);
+    let (before, after) = text.split_at_checked(problem.span.start).unwrap_or_default();
+    let line = [before.rsplit('\n').next(), after.split('\n').next()];
+    let has = |wrong: &[char]| line.iter().flatten().any(|part| part.contains(wrong));
+    if has(&['“', '”', '„', '‘', '’']) {
+        problem.help = Some("the line has typographic quotes; TOML needs \"".to_owned());
+    } else if has(&['\u{a0}', '\u{202f}', '\u{200b}', '\u{feff}']) {
+        problem.help = Some("the line has a no-break or invisible space".to_owned());
+    }
+    problem
+}
+
+/// Returns a keyword or a name in lower case, with single spaces between its words.
+pub(super) fn keyword(written: &str) -> String {
+    written.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase()
+}
+
+/// Respells the table under the key `name`. Returns whether it changed.
+fn respell_table(table: &mut DeTable<'_>, name: &str) -> Result<bool, Problem> {
+    let mut is_changed = false;
+    for (written, mut value) in std::mem::take(table) {
+        let key = keyword(written.get_ref()).replace(['_', ' '], "-");
+        is_changed |= key != *written.get_ref();
+        let role = if LEVEL_TABLES.contains(&name) { "levels" } else { &key };
+        is_changed |= respell(value.get_mut(), name, role)?;
+        if table.contains_key(key.as_str()) {
+            return Err(problem(written.span(), format!("`{key}` is given in two spellings")));
+        }
+        table.insert(Spanned::new(written.span(), key.into()), value);
+    }
+    Ok(is_changed)
+}
+
+/// Respells the value of `key` in `table`. The parser has limited the depth.
+fn respell(value: &mut DeValue<'_>, table: &str, key: &str) -> Result<bool, Problem> {
+    let text = match value {
+        DeValue::Table(inner) => return respell_table(inner, key),
+        DeValue::Array(items) => {
+            let mut is_changed = false;
+            for item in items.iter_mut() {
+                is_changed |= respell(item.get_mut(), table, key)?;
+            }
+            return Ok(is_changed);
+        }
+        DeValue::String(text) if FREE_TEXT.contains(&key) || keyword(text) == *text => {
+            return Ok(false);
+        }
+        DeValue::String(text) => keyword(text),
+        DeValue::Integer(number) if NUMERALS.contains(&key) => number.to_string(),
+        DeValue::Float(number) if NUMERALS.contains(&key) => number.to_string(),
+        DeValue::Datetime(_) if table == "act" || ["time-zero", "zero"].contains(&key) => {
+            return Ok(false);
+        }
+        DeValue::Datetime(time) => time.to_string(),
+        _ => return Ok(false),
+    };
+    *value = DeValue::String(text.into());
+    Ok(true)
+}

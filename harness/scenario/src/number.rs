@@ -1,0 +1,56 @@
+//! Checks the `[[number]]` tables of a file against the values that a run can have.
+
+use super::error::{Problem, not_among, problem};
+use super::limits::SERVICES_MAX;
+use super::values::{between, unique};
+use super::{Number, Service, Setting, file, known_names};
+
+/// Returns the values of a number that the simulation supports, and whether it is a count.
+fn supported(name: &str) -> (f64, f64, bool) {
+    match name {
+        "services" => (0.0, SERVICES_MAX as f64, true),
+        "workers" => (1.0, 1000.0, true),
+        "snapshot-count" => (1.0, 1e6, true),
+        "preemption" => (0.0, 1.0, false),
+        _ => (0.0, 1e6, false),
+    }
+}
+
+/// Returns the numbers of a file.
+pub(super) fn numbers(file: &[file::Number], services: &[Service]) -> Result<Vec<Number>, Problem> {
+    unique("the number", file.iter().map(|number| &number.name))?;
+    file.iter().map(|written| number(written, services)).collect()
+}
+
+fn number(file: &file::Number, services: &[Service]) -> Result<Number, Problem> {
+    let name = known_names::current(file.name.get_ref());
+    if known_names::number(name).is_none() {
+        let names = known_names::NUMBERS.iter().map(|(name, ..)| *name);
+        return Err(not_among(file.name.span(), "the number", name, names));
+    }
+    let (lowest, highest, is_count) = supported(name);
+    let wrong_default = |message: String| Err(problem(file.default.span(), message));
+    let default = match file.default.get_ref() {
+        toml::Value::Integer(n) => Setting::Whole(*n),
+        toml::Value::Float(x) if !is_count => Setting::Real(*x),
+        toml::Value::Float(x) if x.fract() == 0.0 => Setting::Whole(*x as i64),
+        toml::Value::Float(_) => return wrong_default(format!("`{name}` must be an integer")),
+        _ => return wrong_default("expected a number".to_owned()),
+    };
+    if !(lowest..=highest).contains(&default.value()) {
+        return wrong_default(format!("`{name}` is {default}; allowed: {lowest} to {highest}"));
+    }
+    let max = between(&file.max, "max", 0.0, 1e6)?;
+    let min = between(&file.min, "min", 0.0, max)?;
+    if !(min..=max).contains(&default.value()) {
+        return wrong_default(format!("`default` must be from {min} to {max}"));
+    }
+    if name == "services" && min < services.len() as f64 {
+        let message =
+            format!("`min` must be at least {}, the number of [[service]]", services.len());
+        return Err(problem(file.min.span(), message));
+    }
+    // A file with a wider range stays valid, and `--set` refuses the values that cannot run.
+    let (min, max) = (min.max(lowest), max.min(highest));
+    Ok(Number { name: name.to_owned(), default, min, max, doc: file.doc.clone() })
+}
