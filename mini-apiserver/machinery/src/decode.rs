@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
+use crate::bounds::{NAME_BYTES_MAX, ObjectCount, abridge, warn};
 use crate::schema::{Field, Schema, Struct, Type};
 use crate::{Resource, quantity};
 
@@ -29,12 +30,13 @@ pub enum At<'a> {
 
 impl fmt::Display for At<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let short = |name| abridge(name, NAME_BYTES_MAX);
         match self {
             At::Root => Ok(()),
-            At::Field(At::Root, name) => f.write_str(name),
-            At::Field(parent, name) => write!(f, "{parent}.{name}"),
+            At::Field(At::Root, name) => f.write_str(&short(name)),
+            At::Field(parent, name) => write!(f, "{parent}.{}", short(name)),
             At::Index(parent, index) => write!(f, "{parent}[{index}]"),
-            At::Key(parent, key) => write!(f, "{parent}[{key}]"),
+            At::Key(parent, key) => write!(f, "{parent}[{}]", short(key)),
         }
     }
 }
@@ -57,10 +59,11 @@ impl At<'_> {
 /// `faults`.
 ///
 /// # Errors
-/// The text is not JSON.
+/// The text is not JSON, or it has more than 127 levels or 250,000 objects.
 pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, serde_json::Error> {
     let mut deserializer = serde_json::Deserializer::from_slice(text);
-    let value = Seed { at: &At::Root, faults }.deserialize(&mut deserializer)?;
+    let objects = &mut ObjectCount::default();
+    let value = Seed { at: &At::Root, faults, objects }.deserialize(&mut deserializer)?;
     deserializer.end()?;
     Ok(value)
 }
@@ -68,6 +71,7 @@ pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, serde_json:
 struct Seed<'a, 'b> {
     at: &'a At<'a>,
     faults: &'b mut Vec<String>,
+    objects: &'b mut ObjectCount,
 }
 
 impl<'de> DeserializeSeed<'de> for Seed<'_, '_> {
@@ -117,7 +121,11 @@ impl<'de> Visitor<'de> for Seed<'_, '_> {
         let mut list = Vec::new();
         loop {
             let at = At::Index(self.at, list.len());
-            match items.next_element_seed(Seed { at: &at, faults: self.faults })? {
+            match items.next_element_seed(Seed {
+                at: &at,
+                faults: self.faults,
+                objects: self.objects,
+            })? {
                 Some(item) => list.push(item),
                 None => return Ok(list.into()),
             }
@@ -125,12 +133,17 @@ impl<'de> Visitor<'de> for Seed<'_, '_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
+        self.objects.add().map_err(A::Error::custom)?;
         let mut map = Map::new();
         while let Some(name) = entries.next_key::<String>()? {
             let at = At::Field(self.at, &name);
-            let value = entries.next_value_seed(Seed { at: &at, faults: self.faults })?;
+            let value = entries.next_value_seed(Seed {
+                at: &at,
+                faults: self.faults,
+                objects: self.objects,
+            })?;
             if map.contains_key(&name) {
-                self.faults.push(format!("duplicate field \"{at}\""));
+                warn(self.faults, || format!("duplicate field \"{at}\""));
             }
             map.insert(name, value);
         }
@@ -250,7 +263,7 @@ impl Decoder<'_> {
                 }
                 None if ty.keeps_unknown => {}
                 None => {
-                    self.faults.push(format!("unknown field \"{at}\""));
+                    warn(self.faults, || format!("unknown field \"{at}\""));
                     gone.push(key.clone());
                 }
             }

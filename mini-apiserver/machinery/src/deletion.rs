@@ -6,6 +6,8 @@
 //! grace period. Follows `registry/generic/registry/store.go` and `registry/rest/delete.go` of
 //! apiserver 1.35.
 
+use std::collections::BTreeSet;
+
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
@@ -126,7 +128,7 @@ pub fn check_update(resource: &Resource, old: &Value, new: &Value) -> Result<(),
     if !before["deletionTimestamp"].is_string() || *after == before["finalizers"] {
         return Ok(());
     }
-    let (before, mut added) = (names(&before["finalizers"]), names(after));
+    let (before, mut added) = (BTreeSet::from_iter(names(&before["finalizers"])), names(after));
     added.retain(|name| !before.contains(name));
     if added.is_empty() {
         return Ok(());
@@ -277,7 +279,7 @@ fn mark(object: &Value, now: Timestamp, grace: i64, finalizers: Vec<String>) -> 
     let begun = match end {
         Some(end) => {
             let before = meta["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
-            end - SignedDuration::from_secs(before)
+            end.checked_sub(SignedDuration::from_secs(before)).unwrap_or(now)
         }
         None => {
             if let Some(generation) = meta["generation"].as_i64() {
@@ -286,7 +288,8 @@ fn mark(object: &Value, now: Timestamp, grace: i64, finalizers: Vec<String>) -> 
             now
         }
     };
-    meta["deletionTimestamp"] = (begun + SignedDuration::from_secs(grace)).to_string().into();
+    let end = begun.checked_add(SignedDuration::from_secs(grace)).unwrap_or(begun);
+    meta["deletionTimestamp"] = end.to_string().into();
     meta["deletionGracePeriodSeconds"] = grace.into();
     set_finalizers(&mut marked, finalizers);
     marked

@@ -54,8 +54,7 @@ pub fn json(schema: &Schema, ty: Option<&Type>, value: &Value, sorted: Option<&V
             };
             let mut names: Vec<&String> = fields.keys().collect();
             if let (Some(Type::Struct(index)), false) = (ty, sorted.is_some_and(Value::is_object)) {
-                let fields = &schema.get(*index).fields;
-                names.sort_by_key(|name| fields.iter().position(|field| field.name == **name));
+                names.sort_by_key(|name| schema.get(*index).position(name));
             }
             let entry = |name: &String| {
                 let sorted = sorted.and_then(|sorted| sorted.get(name));

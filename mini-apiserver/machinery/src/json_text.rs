@@ -1,14 +1,57 @@
 //! The JSON text of stored objects. These functions are not generic, so they are optimised with this crate.
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
-use serde_json::Value;
+use serde_json::{Map, Value};
+
+/// The deepest nesting that [`decode`] reads. Earlier releases stored objects beyond the 127 levels
+/// that `serde_json` reads.
+const DEPTH_MAX: usize = 1000;
 
 /// Parses a document.
 ///
 /// # Errors
-/// If it is no valid JSON.
+/// If it is no valid JSON, or has more than 1,000 levels.
 pub fn decode(text: &[u8]) -> serde_json::Result<Value> {
-    serde_json::from_slice(text)
+    serde_json::from_slice(text).or_else(|error| {
+        let mut rest = text;
+        let value = decode_deep(&mut rest, DEPTH_MAX);
+        value.filter(|_| rest.trim_ascii().is_empty()).ok_or(error)
+    })
+}
+
+/// Takes a value from the start of a text. It leaves only scalars to `serde_json`.
+fn decode_deep(rest: &mut &[u8], levels: usize) -> Option<Value> {
+    let (mut value, end) = if skip(rest, b'[') {
+        (Value::Array(Vec::new()), b']')
+    } else if skip(rest, b'{') {
+        (Value::Object(Map::new()), b'}')
+    } else {
+        return decode_scalar(rest);
+    };
+    let levels = levels.checked_sub(1)?;
+    let mut is_first = true;
+    while !skip(rest, end) {
+        (std::mem::take(&mut is_first) || skip(rest, b',')).then_some(())?;
+        if let Value::Array(items) = &mut value {
+            items.push(decode_deep(rest, levels)?);
+        } else {
+            let name = decode_scalar(rest).filter(|_| skip(rest, b':'))?;
+            value[name.as_str()?] = decode_deep(rest, levels)?;
+        }
+    }
+    Some(value)
+}
+
+fn decode_scalar(rest: &mut &[u8]) -> Option<Value> {
+    let mut values = serde_json::Deserializer::from_slice(rest).into_iter();
+    let value = values.next()?.ok()?;
+    *rest = &rest[values.byte_offset()..];
+    Some(value)
+}
+
+/// Takes a byte from the start of a text, and returns whether it was there.
+fn skip(rest: &mut &[u8], byte: u8) -> bool {
+    rest.trim_ascii_start().strip_prefix(&[byte]).map(|after| *rest = after).is_some()
 }
 
 /// Encodes an object without the field at `path`, which names a field of each nested object.
@@ -34,6 +77,20 @@ impl Serialize for Without<'_> {
             }
         }
         map.end()
+    }
+}
+
+#[test]
+fn object_that_an_earlier_release_nested_too_deeply_is_read() {
+    let nest = |pairs| {
+        format!("{}[1.5,\"]\",null,{{}},[]]{}", r#"{"a":["#.repeat(pairs), "]}".repeat(pairs))
+    };
+    let text = nest(200);
+    assert_eq!(decode(text.as_bytes()).expect("JSON").to_string(), text);
+    for wrong in
+        [nest(50_000), text.replace("null", "null,"), text.replace(",{}", "{}"), text + "]"]
+    {
+        assert!(decode(wrong.as_bytes()).is_err());
     }
 }
 

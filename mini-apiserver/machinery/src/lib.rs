@@ -5,6 +5,7 @@
 //! tables in `data/`; those of custom resources can come from their definitions.
 
 pub mod apply;
+mod bounds;
 pub mod conversion;
 pub mod cron;
 pub mod custom;
@@ -15,6 +16,7 @@ pub mod go;
 pub mod json_path;
 pub mod json_text;
 pub mod limits;
+pub mod nesting;
 pub mod openapi;
 pub mod patch;
 pub mod pod_security;
@@ -40,6 +42,11 @@ pub use status::{Cause, Status};
 /// The letters and digits of generated names: no vowels, so that no words result (apimachinery
 /// `pkg/util/rand`).
 const NAME_LETTERS: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
+
+/// Returns the text in a field of an object; an empty one for any other value.
+fn text_of<'a>(object: &'a serde_json::Value, name: &str) -> &'a str {
+    object[name].as_str().unwrap_or_default()
+}
 
 /// Returns the items of a list; none for any other value.
 fn items(list: &serde_json::Value) -> impl DoubleEndedIterator<Item = &serde_json::Value> {

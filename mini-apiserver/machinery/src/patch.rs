@@ -5,6 +5,9 @@
 
 use serde_json::{Map, Value};
 
+use crate::bounds::{ADDED_BYTES_MAX, text_bytes, warn};
+use crate::nesting::{self, is_deeper};
+
 /// The members that an operation of a JSON patch can have.
 const MEMBERS: [&str; 4] = ["op", "path", "from", "value"];
 
@@ -38,7 +41,7 @@ pub fn check_operations(patch: &Value, faults: &mut Vec<String>) -> Result<(), S
         };
         for (name, value) in members {
             if !MEMBERS.contains(&name.as_str()) {
-                faults.push(format!("json patch unknown field \"[{index}].{name}\""));
+                warn(faults, || format!("json patch unknown field \"[{index}].{name}\""));
             } else if name != "value" && !value.is_string() && !value.is_null() {
                 return mismatch(value, &format!("struct field jsonPatchOp.{name} of type string"));
             }
@@ -47,8 +50,9 @@ pub fn check_operations(patch: &Value, faults: &mut Vec<String>) -> Result<(), S
     Ok(())
 }
 
-/// The bytes that the `copy` operations of a patch may add together (`JSONPatchMaxCopyBytes`).
-const COPIED_MAX: usize = 3 << 20;
+/// The deepest nesting that operations may build. The limit of stored objects has the clearer
+/// message, so this one only protects the stack.
+const DEPTH_MAX: usize = 2 * nesting::DEPTH_MAX;
 
 /// Applies the operations of a JSON patch. Returns `None` if one of them fails; `target` is then
 /// changed in part.
@@ -56,30 +60,42 @@ pub fn apply_operations(target: &mut Value, patch: &Value) -> Option<()> {
     let mut copied_bytes = 0;
     for operation in patch.as_array()? {
         let path = operation["path"].as_str()?;
-        let value = || operation["value"].clone();
+        let level = |path: &str| path.matches('/').count();
+        let fit = |value: Value| {
+            (!is_deeper(&value, DEPTH_MAX.checked_sub(level(path))?)).then_some(value)
+        };
+        let mut count = |bytes: usize| {
+            copied_bytes += bytes;
+            (copied_bytes <= ADDED_BYTES_MAX).then_some(())
+        };
+        let value = || fit(operation["value"].clone());
         match operation["op"].as_str()? {
-            "add" => add(find(target, path)?, value())?,
+            "add" => add(find(target, path)?, value()?)?,
             "remove" => drop(remove(find(target, path)?)?),
             "replace" if path.is_empty() => {
-                *target = Some(value()).filter(|value| value.is_object() || value.is_array())?;
+                *target = value().filter(|value| value.is_object() || value.is_array())?;
             }
             "replace" => match find(target, path)? {
-                (Value::Object(fields), name) => drop(fields.insert(name, value())),
+                (Value::Object(fields), name) => drop(fields.insert(name, value()?)),
                 (list, index) => {
-                    *list.get_mut(position(list.as_array()?.len(), &index)?)? = value()
+                    *list.get_mut(position(list.as_array()?.len(), &index)?)? = value()?
                 }
             },
             "move" => {
                 let from = operation["from"].as_str()?;
-                let moved = remove(find(target, from)?)?;
+                let mut moved = remove(find(target, from)?)?;
+                // The check of its depth visits a value, as a copy does.
+                if level(path) > level(from) {
+                    count(text_bytes(&moved))?;
+                    moved = fit(moved)?;
+                }
                 add(find(target, path)?, moved)?;
             }
             "copy" => {
                 let from = operation["from"].as_str()?;
                 let copied = get(find(target, from)?)?.clone();
-                copied_bytes += copied.to_string().len();
-                (copied_bytes <= COPIED_MAX).then_some(())?;
-                add(find(target, path)?, copied)?;
+                count(copied.to_string().len())?;
+                add(find(target, path)?, fit(copied)?)?;
             }
             "test" if path.is_empty() => (*target == operation["value"]).then_some(())?,
             "test" => (*get(find(target, path)?)? == operation["value"]).then_some(())?,

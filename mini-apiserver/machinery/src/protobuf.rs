@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
+use crate::bounds::ObjectCount;
 use crate::schema::{Field, Schema, Struct, Type};
 
 /// The first bytes of every body.
@@ -63,8 +64,14 @@ pub fn open(body: &[u8]) -> Result<Envelope<'_>, String> {
 pub fn decode(schema: &Schema, ty: &Type, raw: &[u8]) -> Result<Value, String> {
     let Type::Struct(index) = ty else { return Err("proto: not a message".to_string()) };
     let mut object = Map::new();
-    message(schema, schema.get(*index), &mut Vec::new(), raw, &mut object, 0)?;
+    let decoder = &mut Decoder { schema, objects: ObjectCount::default() };
+    message(decoder, schema.get(*index), &mut Vec::new(), raw, &mut object, 0)?;
     Ok(object.into())
+}
+
+struct Decoder<'a> {
+    schema: &'a Schema,
+    objects: ObjectCount,
 }
 
 enum Wire<'a> {
@@ -134,7 +141,7 @@ impl<'a> Iterator for Fields<'a> {
 /// Decodes the fields of a message into `object`. Embedded structs are messages of their own, whose
 /// fields belong to the same object; `path` has the numbers that lead to the current one.
 fn message(
-    schema: &Schema,
+    decoder: &mut Decoder<'_>,
     ty: &Struct,
     path: &mut Vec<u32>,
     raw: &[u8],
@@ -149,11 +156,11 @@ fn message(
         path.push(number);
         let is_exact = |field: &&Field| field.numbers == *path;
         if let Some(field) = ty.fields.iter().find(is_exact) {
-            add(schema, field, wire, object, depth)?;
+            add(decoder, field, wire, object, depth)?;
         } else if ty.fields.iter().any(|field| field.numbers.starts_with(path))
             && let Wire::Bytes(embedded) = wire
         {
-            message(schema, ty, path, embedded, object, depth)?;
+            message(decoder, ty, path, embedded, object, depth)?;
         }
         path.pop();
     }
@@ -161,7 +168,7 @@ fn message(
 }
 
 fn add(
-    schema: &Schema,
+    decoder: &mut Decoder<'_>,
     field: &Field,
     wire: Wire<'_>,
     object: &mut Map<String, Value>,
@@ -171,7 +178,7 @@ fn add(
         (Type::List(list), wire) => {
             let items = object.entry(&field.name).or_insert_with(|| Value::Array(Vec::new()));
             if let Value::Array(items) = items {
-                items.push(value(schema, &list.item, wire, depth)?);
+                items.push(value(decoder, &list.item, wire, depth)?);
             }
         }
         (Type::Map(of), Wire::Bytes(entry)) => {
@@ -179,7 +186,7 @@ fn add(
             for part in Fields(entry) {
                 match part? {
                     (1, Wire::Bytes(text)) => key = utf8(text)?,
-                    (2, wire) => found = Some(value(schema, of, wire, depth)?),
+                    (2, wire) => found = Some(value(decoder, of, wire, depth)?),
                     _ => {}
                 }
             }
@@ -187,13 +194,18 @@ fn add(
             entries[key] = found.unwrap_or_else(|| of.zero());
         }
         (ty, wire) => {
-            object.insert(field.name.clone(), value(schema, ty, wire, depth)?);
+            object.insert(field.name.clone(), value(decoder, ty, wire, depth)?);
         }
     }
     Ok(())
 }
 
-fn value(schema: &Schema, ty: &Type, wire: Wire<'_>, depth: usize) -> Result<Value, String> {
+fn value(
+    decoder: &mut Decoder<'_>,
+    ty: &Type,
+    wire: Wire<'_>,
+    depth: usize,
+) -> Result<Value, String> {
     Ok(match (ty, wire) {
         (Type::String, Wire::Bytes(text)) => utf8(text)?.into(),
         (Type::Bytes, Wire::Bytes(bytes)) => STANDARD.encode(bytes).into(),
@@ -208,13 +220,14 @@ fn value(schema: &Schema, ty: &Type, wire: Wire<'_>, depth: usize) -> Result<Val
             json => serde_json::from_str(json).map_err(|error| error.to_string())?,
         },
         (Type::Struct(index), Wire::Bytes(bytes)) => {
-            let mut object = Map::new();
-            message(schema, schema.get(*index), &mut Vec::new(), bytes, &mut object, depth + 1)?;
+            decoder.objects.add()?;
+            let (ty, mut object) = (decoder.schema.get(*index), Map::new());
+            message(decoder, ty, &mut Vec::new(), bytes, &mut object, depth + 1)?;
             object.into()
         }
         // A list in a map is a message with one repeated field.
         (Type::List(list), Wire::Bytes(bytes)) => {
-            let items = Fields(bytes).map(|field| value(schema, &list.item, field?.1, depth));
+            let items = Fields(bytes).map(|field| value(decoder, &list.item, field?.1, depth));
             Value::Array(items.collect::<Result<_, _>>()?)
         }
         _ => return Err("proto: wrong wireType for field".to_string()),

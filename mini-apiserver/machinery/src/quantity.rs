@@ -67,6 +67,7 @@ fn parse(text: &str) -> Result<(i128, Format), String> {
         return Err(wrong());
     }
     let (format, exponent) = scale(suffix).ok_or_else(wrong)?;
+    let fraction = fraction.trim_end_matches('0');
     let mut value: i128 = 0;
     for digit in whole.bytes().chain(fraction.bytes()) {
         value = value.saturating_mul(10).saturating_add(i128::from(digit - b'0'));
@@ -144,6 +145,7 @@ mod tests {
             ("1e3", "1e3"),
             ("0.0000000001", "1n"),
             ("-2", "-2"),
+            ("1.500000000000000000000000000000000000000000000", "1500m"),
             ("0Gi", "0"),
         ] {
             assert_eq!(canonical(text).as_deref(), Ok(expected), "{text}");

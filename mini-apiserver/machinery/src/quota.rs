@@ -77,7 +77,8 @@ fn pod_amounts(spec: &Value, kind: &str) -> Usage {
         amounts.into_iter().map(|(name, quantity)| (name, amount(&quantity)))
     };
     for (name, amount) in items(&spec["containers"]).chain(sidecars).flat_map(amounts) {
-        *total.entry(name).or_default() += amount;
+        let total = total.entry(name).or_default();
+        *total = total.saturating_add(amount);
     }
     for (name, amount) in first.into_iter().flat_map(amounts) {
         let total = total.entry(name).or_default();
@@ -100,7 +101,7 @@ pub fn refusal(quota: &Value, resource: &str, object: &Value, used: &Usage) -> O
     let amount_of = |usage: &Usage, key: &str| usage.get(key).copied().unwrap_or(0);
     let exceeded = hard.iter().filter(|(key, limit)| {
         let requested = amount_of(&requested, key);
-        requested > 0 && amount_of(used, key) + requested > amount(limit)
+        requested > 0 && amount_of(used, key).saturating_add(requested) > amount(limit)
     });
     let exceeded: Vec<_> = exceeded.collect();
     let list = |text: &dyn Fn(&str, &str) -> String| {

@@ -156,6 +156,11 @@ impl Struct {
         self.by_name.get(name).map(|&at| &self.fields[at])
     }
 
+    /// Returns the index of a field in `fields`.
+    pub(crate) fn position(&self, name: &str) -> Option<usize> {
+        self.by_name.get(name).copied()
+    }
+
     /// Adds the defaults that depend on other fields.
     pub fn complete(&self, fields: &mut Map<String, Value>) {
         if let Some(defaults) = &self.dependent_defaults {

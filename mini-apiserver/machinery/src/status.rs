@@ -5,6 +5,7 @@
 use serde_json::{Map, Value, json};
 
 use crate::Resource;
+use crate::bounds::{FAULTS_MAX, MESSAGE_BYTES_MAX, abridge, is_full};
 use crate::resource::qualify;
 
 /// A failed request.
@@ -37,8 +38,9 @@ pub struct Cause {
 }
 
 impl Cause {
-    fn new(reason: &'static str, field: impl Into<String>, message: String) -> Self {
-        Cause { reason, message, field: field.into() }
+    pub(crate) fn new(reason: &'static str, field: impl Into<String>, message: String) -> Self {
+        let short = |text: &str| abridge(text, MESSAGE_BYTES_MAX).into_owned();
+        Cause { reason, message: short(&message), field: short(&field.into()) }
     }
 
     /// The field has an invalid value; strings are quoted, other values are written as JSON.
@@ -169,8 +171,10 @@ impl Status {
         Status::invalid_kind(&resource.group, &resource.kind, name, causes)
     }
 
-    /// 422: a document of a kind without a resource is invalid.
+    /// 422: a document of a kind without a resource is invalid. It lists the first 100 causes.
     pub fn invalid_kind(group: &str, kind: &str, name: &str, causes: &[Cause]) -> Self {
+        let more = is_full(causes).then(|| format!("and more than these {FAULTS_MAX} errors"));
+        let causes = &causes[..causes.len().min(FAULTS_MAX)];
         let mut list: Vec<String> = Vec::new();
         for cause in causes {
             let text = format!("{}: {}", cause.field, cause.message);
@@ -178,6 +182,7 @@ impl Status {
                 list.push(text);
             }
         }
+        list.extend(more);
         let list = if list.len() == 1 { list[0].clone() } else { format!("[{}]", list.join(", ")) };
         let message = format!("{} {name:?} is invalid: {list}", qualify(kind, group));
         let mut status = Status::new(422, "Invalid", message).about(name, group, kind);

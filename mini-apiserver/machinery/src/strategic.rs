@@ -2,6 +2,9 @@
 
 mod lists;
 
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value};
 
 use crate::go;
@@ -17,7 +20,8 @@ const DELETE_ITEMS: &str = "$deleteFromPrimitiveList";
 /// Merges `patch` into `target`, which has the type `ty`.
 ///
 /// # Errors
-/// 400, 422 or 500 for a malformed directive, as Kubernetes answers it.
+/// 400, 422 or 500 for a malformed directive, as Kubernetes answers it; 413 if the patch merges
+/// the same long lists too often.
 pub fn merge(
     schema: &Schema,
     ty: &Type,
@@ -25,12 +29,15 @@ pub fn merge(
     patch: &Map<String, Value>,
 ) -> Result<(), Status> {
     let Value::Object(fields) = target else { return Ok(()) };
-    *fields = Merger { schema }.merge_map(ty, std::mem::take(fields), patch)?;
+    *fields =
+        Merger { schema, steps: Cell::new(0) }.merge_map(ty, std::mem::take(fields), patch)?;
     Ok(())
 }
 
 struct Merger<'a> {
     schema: &'a Schema,
+    /// The number of list items that the merge has read.
+    steps: Cell<usize>,
 }
 
 fn failed(message: String) -> Status {
@@ -80,7 +87,8 @@ impl<'a> Merger<'a> {
                 if let (Some(Value::Array(items)), Value::Array(gone)) =
                     (target.get_mut(list), change)
                 {
-                    items.retain(|item| !gone.contains(item));
+                    let gone = self.positions(gone, "")?;
+                    self.remove(items, "", |identity| gone.contains_key(identity))?;
                 }
                 continue;
             }
@@ -155,7 +163,8 @@ fn retain_keys(
 ) -> Result<(), Status> {
     let malformed = || Status::bad_request("invalid patch format of retainKeys");
     let names = names.as_array().ok_or_else(malformed)?;
-    let is_named = |name: &str| names.iter().any(|known| known == name);
+    let names: BTreeSet<&str> = names.iter().filter_map(Value::as_str).collect();
+    let is_named = |name: &str| names.contains(name);
     let is_allowed = |(name, value): (&String, &Value)| {
         value.is_null() || name.starts_with('$') || is_named(name)
     };

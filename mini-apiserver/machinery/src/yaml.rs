@@ -8,20 +8,17 @@ use std::collections::BTreeMap;
 use saphyr_parser::{Event, Parser, ScalarStyle, Span, Tag};
 use serde_json::{Map, Number, Value};
 
+use crate::bounds::{ADDED_BYTES_MAX, ObjectCount, text_bytes, warn};
 use crate::decode;
+use crate::nesting::{DEPTH_MAX, is_deeper};
 
 pub use write::write;
-
-/// The deepest accepted nesting.
-const DEPTH_MAX: usize = 100;
-/// The number of values that aliases may repeat.
-const REPEATED_MAX: usize = 100_000;
 
 /// Parses the first document of a body in YAML or JSON. The last value of a repeated key counts,
 /// and each repetition adds a message to `faults`.
 ///
 /// # Errors
-/// The text is not YAML.
+/// The text is not YAML, or it exceeds a limit of nesting, objects or aliases.
 pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, String> {
     let mut repeated = Vec::new();
     if let Ok(value) = decode::parse(text, &mut repeated)
@@ -31,7 +28,14 @@ pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, String> {
     }
     let text = std::str::from_utf8(text).map_err(|_| "yaml: invalid Unicode".to_string())?;
     let parser = Parser::new_from_str(text);
-    let mut reader = Reader { parser, anchors: BTreeMap::new(), repeated: 0, faults };
+    let mut reader = Reader {
+        parser,
+        anchors: BTreeMap::new(),
+        anchored_bytes: 0,
+        repeated_bytes: 0,
+        objects: ObjectCount::default(),
+        faults,
+    };
     loop {
         match reader.next()? {
             (Event::StreamStart | Event::DocumentStart(_) | Event::Nothing, _) => {}
@@ -44,7 +48,11 @@ pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, String> {
 struct Reader<'a, 'b> {
     parser: Parser<'a, saphyr_parser::StrInput<'a>>,
     anchors: BTreeMap<usize, Value>,
-    repeated: usize,
+    /// The size of the values in `anchors`. An anchor inside of another one counts twice.
+    anchored_bytes: usize,
+    /// The size of the values that aliases have repeated.
+    repeated_bytes: usize,
+    objects: ObjectCount,
     faults: &'b mut Vec<String>,
 }
 
@@ -65,15 +73,12 @@ impl<'a> Reader<'a, '_> {
         }
         let (value, anchor) = match event {
             Event::Alias(anchor) => {
-                let value = self.anchors.get(&anchor).cloned().unwrap_or_default();
-                self.repeated += size(&value);
-                if self.repeated > REPEATED_MAX {
-                    return Err("yaml: document contains excessive aliasing".to_string());
-                }
-                if depth + height(&value) > DEPTH_MAX {
+                let value = self.anchors.get(&anchor).unwrap_or(&Value::Null);
+                count_copy(value, &mut self.repeated_bytes)?;
+                if is_deeper(value, DEPTH_MAX - depth) {
                     return Err(format!("yaml: line {}: exceeded max depth", span.start.line()));
                 }
-                return Ok(value);
+                return Ok(value.clone());
             }
             Event::Scalar(text, style, anchor, tag) => {
                 (scalar(&text, style, tag.as_deref()), anchor)
@@ -92,12 +97,14 @@ impl<'a> Reader<'a, '_> {
             _ => (Value::Null, 0),
         };
         if anchor != 0 {
+            count_copy(&value, &mut self.anchored_bytes)?;
             self.anchors.insert(anchor, value.clone());
         }
         Ok(value)
     }
 
     fn mapping(&mut self, depth: usize) -> Result<Value, String> {
+        self.objects.add()?;
         let (mut fields, mut merged) = (Map::new(), Vec::new());
         loop {
             let (event, span) = match self.next()? {
@@ -120,7 +127,7 @@ impl<'a> Reader<'a, '_> {
                 merged.push(value);
             } else if fields.insert(key.clone(), value).is_some() {
                 let line = span.start.line();
-                self.faults.push(format!("line {line}: key {key:?} already set in map"));
+                warn(self.faults, || format!("line {line}: key {key:?} already set in map"));
             }
         }
         for value in merged {
@@ -137,21 +144,16 @@ fn into_object(value: Value) -> Option<Map<String, Value>> {
     if let Value::Object(fields) = value { Some(fields) } else { None }
 }
 
-/// Returns the number of levels below a value.
-fn height(value: &Value) -> usize {
-    match value {
-        Value::Array(items) => 1 + items.iter().map(height).max().unwrap_or(0),
-        Value::Object(fields) => 1 + fields.values().map(height).max().unwrap_or(0),
-        _ => 0,
+/// Adds the size of a value to `bytes`, before the value is copied.
+fn count_copy(value: &Value, bytes: &mut usize) -> Result<(), String> {
+    *bytes += text_bytes(value);
+    if *bytes > ADDED_BYTES_MAX {
+        let limit = ADDED_BYTES_MAX >> 20;
+        return Err(format!(
+            "yaml: document contains excessive aliasing: the limit is {limit} MiB"
+        ));
     }
-}
-
-fn size(value: &Value) -> usize {
-    match value {
-        Value::Array(items) => 1 + items.iter().map(size).sum::<usize>(),
-        Value::Object(fields) => 1 + fields.values().map(size).sum::<usize>(),
-        _ => 1,
-    }
+    Ok(())
 }
 
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
@@ -252,10 +254,10 @@ mod tests {
             text += &format!("a{n}: &a{n} [{items}]\n");
         }
         let error = parse(text.as_bytes(), &mut Vec::new()).unwrap_err();
-        assert_eq!(error, "yaml: document contains excessive aliasing");
+        assert_eq!(error, "yaml: document contains excessive aliasing: the limit is 3 MiB");
         let chain: String = (1..200).map(|n| format!("a{n}: &a{n} [*a{}]\n", n - 1)).collect();
         let error = parse(("a0: &a0 [x]\n".to_string() + &chain).as_bytes(), &mut Vec::new());
-        assert_eq!(error.unwrap_err(), "yaml: line 100: exceeded max depth");
+        assert_eq!(error.unwrap_err(), "yaml: line 124: exceeded max depth");
         assert!(parse("[".repeat(5000).as_bytes(), &mut Vec::new()).is_err());
     }
 

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::fields::show;
 use super::shape::{Parts, Shape};
+use crate::bounds::{FAULTS_MAX, NAME_BYTES_MAX, abridge, is_full};
 use crate::go;
 use crate::schema::Type;
 
@@ -24,7 +25,7 @@ pub fn check(shape: Shape<'_>, object: &Value) -> Option<String> {
         [fault] => Some(text(fault)),
         faults => {
             let lines: Vec<String> =
-                faults.iter().map(|fault| format!("  {}", text(fault))).collect();
+                faults.iter().take(FAULTS_MAX).map(|fault| format!("  {}", text(fault))).collect();
             Some(format!("errors:\n{}", lines.join("\n")))
         }
     }
@@ -57,6 +58,9 @@ fn faults(shape: Shape<'_>, value: &Value) -> Vec<Fault> {
         (Type::Map(_) | Type::Struct(_), Value::Object(fields)) => {
             let mut faults = Vec::new();
             for (name, value) in fields {
+                if is_full(&faults) {
+                    break;
+                }
                 let Some(field) = shape.field(name) else {
                     // Kubernetes reports only one unknown field of each object.
                     faults.push((format!(".{name}"), "field not declared in schema".to_string()));
@@ -75,6 +79,9 @@ fn item_faults(shape: Shape<'_>, value: &Value, items: &[Value]) -> Vec<Fault> {
     let Some(Type::List(list)) = shape.ty() else { return faults };
     let has_keys = matches!(shape.parts(value), Parts::Items(_));
     for (index, item) in items.iter().enumerate() {
+        if is_full(&faults) {
+            break;
+        }
         let key = if has_keys {
             match shape.item_key(list, item) {
                 Ok(key) => key,
@@ -96,5 +103,6 @@ fn item_faults(shape: Shape<'_>, value: &Value, items: &[Value]) -> Vec<Fault> {
 }
 
 fn below(path: &str, faults: Vec<Fault>) -> impl Iterator<Item = Fault> {
+    let path = abridge(path, NAME_BYTES_MAX);
     faults.into_iter().map(move |(rest, why)| (format!("{path}{rest}"), why))
 }

@@ -6,6 +6,8 @@
 
 use serde_json::{Map, Value};
 
+use crate::bounds::{NAME_BYTES_MAX, abridge};
+
 /// The key with which a value that has parts in the set belongs to the set itself.
 const SELF: &str = ".";
 
@@ -101,9 +103,19 @@ impl FieldSet {
 
     /// Returns the paths of the members as messages show them, for example `.spec.ports[port=80]`.
     pub fn paths(&self) -> Vec<String> {
+        self.first_paths(usize::MAX)
+    }
+
+    /// Returns the first `max` of [`FieldSet::paths`].
+    pub(super) fn first_paths(&self, max: usize) -> Vec<String> {
         let mut paths = Vec::new();
-        add_paths("", &self.0, &mut paths);
+        add_paths("", &self.0, max, &mut paths);
         paths
+    }
+
+    /// Returns the number of members.
+    pub(super) fn count(&self) -> usize {
+        count(&self.0)
     }
 }
 
@@ -162,28 +174,39 @@ fn unite(ours: &mut Node, theirs: Node) {
     }
 }
 
-fn subtract(ours: &mut Node, theirs: &Node) {
-    for (key, theirs) in theirs.iter().filter(|(key, _)| *key != SELF) {
-        if let (Some(Value::Object(node)), Value::Object(theirs)) = (ours.get_mut(key), theirs) {
-            let is_member = is_member(node) && !is_member(theirs);
-            subtract(node, theirs);
-            if !set_member(node, is_member) {
-                ours.remove(key);
-            }
+/// Changes each part that both nodes have, and removes it if `change` returns `false`. The time follows
+/// the smaller node, since a write subtracts its fields from the sets of all writers.
+fn retain_shared(ours: &mut Node, theirs: &Node, change: impl Fn(&mut Node, &Node) -> bool) {
+    let keeps = |key: &str, ours: Option<&mut Value>, theirs: Option<&Value>| match (ours, theirs) {
+        (Some(Value::Object(ours)), Some(Value::Object(theirs))) if key != SELF => {
+            change(ours, theirs)
+        }
+        _ => true,
+    };
+    if ours.len() < theirs.len() {
+        return ours.retain(|key, ours| keeps(key, Some(ours), theirs.get(key)));
+    }
+    for (key, theirs) in theirs {
+        if !keeps(key, ours.get_mut(key), Some(theirs)) {
+            ours.remove(key);
         }
     }
 }
 
+fn subtract(ours: &mut Node, theirs: &Node) {
+    retain_shared(ours, theirs, |node, theirs| {
+        let is_member = is_member(node) && !is_member(theirs);
+        subtract(node, theirs);
+        set_member(node, is_member)
+    });
+}
+
 fn exclude(ours: &mut Node, theirs: &Node) {
-    for (key, theirs) in theirs.iter().filter(|(key, _)| *key != SELF) {
-        if let (Some(Value::Object(node)), Value::Object(theirs)) = (ours.get_mut(key), theirs) {
-            let was_member = is_member(node);
-            exclude(node, theirs);
-            if is_member(theirs) || !set_member(node, was_member) {
-                ours.remove(key);
-            }
-        }
-    }
+    retain_shared(ours, theirs, |node, theirs| {
+        let was_member = is_member(node);
+        exclude(node, theirs);
+        !is_member(theirs) && set_member(node, was_member)
+    });
 }
 
 fn intersect(ours: &Node, theirs: &Node) -> Node {
@@ -200,17 +223,24 @@ fn intersect(ours: &Node, theirs: &Node) -> Node {
 }
 
 /// Adds members before the parts of other members, as Kubernetes orders them in messages.
-fn add_paths(prefix: &str, node: &Node, paths: &mut Vec<String>) {
-    let parts = || node.iter().filter(|(key, _)| *key != SELF);
-    let is_member = |part: &Value| part.as_object().is_some_and(is_member);
-    paths.extend(
-        parts().filter(|(_, part)| is_member(part)).map(|(key, _)| prefix.to_string() + &show(key)),
-    );
-    for (key, part) in parts() {
-        if let Value::Object(part) = part {
-            add_paths(&(prefix.to_string() + &show(key)), part, paths);
+fn add_paths(prefix: &str, node: &Node, max: usize, paths: &mut Vec<String>) {
+    let path = |key| format!("{prefix}{}", abridge(&show(key), NAME_BYTES_MAX));
+    let members = parts(node).filter(|(_, part)| is_member(part));
+    paths.extend(members.take(max - paths.len()).map(|(key, _)| path(key)));
+    for (key, part) in parts(node) {
+        if paths.len() < max {
+            add_paths(&path(key), part, max, paths);
         }
     }
+}
+
+fn count(node: &Node) -> usize {
+    parts(node).map(|(_, part)| usize::from(is_member(part)) + count(part)).sum()
+}
+
+fn parts(node: &Node) -> impl Iterator<Item = (&str, &Node)> {
+    let parts = node.iter().filter(|(key, _)| *key != SELF);
+    parts.filter_map(|(key, part)| Some((key.as_str(), part.as_object()?)))
 }
 
 /// Returns a key as messages show it.

@@ -1,5 +1,6 @@
 //! `metadata.managedFields`: which client has set which fields.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde_json::{Map, Value, json};
@@ -277,13 +278,13 @@ fn merge_old_updates(entries: &mut Vec<Entry>) {
         return;
     }
     entries.sort_by(|a, b| order(a).cmp(&order(b)));
-    let mut merged: Vec<Entry> = Vec::new();
+    let mut merged: BTreeMap<String, Entry> = BTreeMap::new();
     for entry in std::mem::take(entries) {
         if !is_update(&entry) || count <= UPDATES_MAX {
             entries.push(entry);
             continue;
         }
-        match merged.iter_mut().find(|old| old.api_version == entry.api_version) {
+        match merged.get_mut(&entry.api_version) {
             Some(old) => {
                 old.manager = "ancient-changes".to_string();
                 old.subresource.clear();
@@ -291,10 +292,10 @@ fn merge_old_updates(entries: &mut Vec<Entry>) {
                 old.time = entry.time;
                 count -= 1;
             }
-            None => merged.push(entry),
+            None => drop(merged.insert(entry.api_version.clone(), entry)),
         }
     }
-    entries.append(&mut merged);
+    entries.extend(merged.into_values());
 }
 
 /// Whether two versions of an object are equal but for the times in `managedFields`: such a write

@@ -10,12 +10,15 @@ use super::fields::FieldSet;
 use super::managed::{self, Entry, Operation, Writer};
 use super::merge::{applied_fields, merge, prune};
 use super::shape::Shape;
+use crate::bounds::{NAME_BYTES_MAX, abridge};
 use crate::{Cause, Resource, Status};
 
 /// The annotation in which `kubectl apply` keeps the object that it applied last.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The client whose server-side apply continues that of the annotation.
 const KUBECTL: &str = "kubectl";
+/// The number of conflicts that an answer lists.
+const CONFLICTS_MAX: usize = 1000;
 
 /// Applies an object to the stored one, which is `None` if it does not exist. Returns the new object
 /// without defaults.
@@ -116,14 +119,15 @@ fn check_conflicts(
     allowed: &FieldSet,
 ) -> Result<(), Status> {
     let mut conflicts: Vec<(&Entry, Vec<String>)> = Vec::new();
+    let mut count = 0;
     for entry in entries {
         let mut fields = entry.fields.intersection(changed);
         fields.subtract(allowed);
-        if !fields.is_empty() {
-            conflicts.push((entry, fields.paths()));
+        if !fields.is_empty() && count < CONFLICTS_MAX {
+            conflicts.push((entry, fields.first_paths(CONFLICTS_MAX - count)));
         }
+        count += fields.count();
     }
-    let count: usize = conflicts.iter().map(|(_, paths)| paths.len()).sum();
     if count == 0 {
         return Ok(());
     }
@@ -161,7 +165,7 @@ fn name(entry: &Entry) -> String {
     if entry.operation == Operation::Update {
         name += &format!(" using {}", entry.api_version);
     }
-    name
+    abridge(&name, NAME_BYTES_MAX).into_owned()
 }
 
 /// Returns the fields that `kubectl apply` has set and no other client has changed since.

@@ -1,5 +1,6 @@
 //! Expressions of the Common Expression Language over objects, with a bounded cost.
 
+mod budget;
 mod cost;
 mod format;
 mod lists;
@@ -8,8 +9,10 @@ mod net;
 mod quantity;
 mod regex;
 mod semver;
+mod syntax;
 #[cfg(test)]
 mod tests;
+mod tree;
 mod url;
 mod value;
 
@@ -19,12 +22,20 @@ use cel::common::ast::{Expr, LiteralValue};
 use cel::common::types::CelOptional;
 use cel::common::value::Val;
 use cel::parser::Expression;
-use cel::{Context, DeclarationError, Env, ExecutionError, Program, Value as Cel, extensions};
+use cel::{Context, DeclarationError, Env, ExecutionError, Value as Cel, extensions};
 use serde_json::Value;
 
-use self::cost::{BUDGET, Budget, call, charge, node};
+pub use self::budget::Budget;
+use self::cost::{BUDGET, charge};
+use self::tree::{call, is_deeper, node};
 use self::value::Opaque;
 use crate::items;
+
+/// The depth up to which an expression is evaluated on the stack of the caller. The interpreter needs
+/// kilobytes for each level, and the thread of a test has 2 MiB.
+const SHALLOW_DEPTH_MAX: usize = 32;
+/// The operations that a thread for a deeper expression costs.
+const THREAD_OPERATIONS: usize = 200;
 
 /// Declares functions and macros.
 type Extension = fn(&mut Env) -> Result<(), DeclarationError>;
@@ -94,9 +105,28 @@ impl Rule {
 /// A compiled expression.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Compiled {
-    expression: Expression,
+    expression: Arc<Expression>,
+    /// The cost of an evaluation without its loops and large values.
+    operations: usize,
+    is_deep: bool,
     /// Whether it compares an object with its predecessor.
     pub uses_old: bool,
+}
+
+/// The value that expressions read as `self`, and their budget.
+pub struct Input {
+    context: Context<'static, 'static>,
+    budget: Budget,
+}
+
+impl Input {
+    /// Prepares a value for any number of expressions.
+    pub fn new(own: Cel, budget: &Budget) -> Self {
+        let mut context = Context::with_env(ENV.clone());
+        context.add_variable_as_val(BUDGET, Box::new(Opaque(budget.clone())));
+        context.add_variable_from_value("self", own);
+        Input { context, budget: budget.clone() }
+    }
 }
 
 /// The predecessor of an object (`oldSelf`).
@@ -125,48 +155,47 @@ impl Compiled {
     /// # Errors
     /// The text is no expression; the message has the position.
     pub fn new(text: &str) -> Result<Self, String> {
-        let program = parse_apart(text)?;
-        let uses_old = program.references().has_variable("oldSelf");
-        let mut expression = program.expression().clone();
-        charge(&mut expression);
-        Ok(Compiled { expression, uses_old })
+        let (mut expression, uses_old) =
+            syntax::parse(text).map_err(|why| format!("compilation failed: {why}"))?;
+        let operations = charge(&mut expression);
+        let is_deep = is_deeper(&mut expression, SHALLOW_DEPTH_MAX);
+        let operations = operations + if is_deep { THREAD_OPERATIONS } else { 0 };
+        Ok(Compiled { expression: Arc::new(expression), operations, is_deep, uses_old })
     }
 
-    /// Evaluates the expression. Loops reduce `budget` by their steps.
+    /// Evaluates the expression with at most `operations` of the input's budget.
     ///
     /// # Errors
-    /// The expression fails, or `budget` is used up.
-    pub fn evaluate(&self, own: Cel, old: Old, budget: &mut i64) -> Result<Cel, Failure> {
-        let mut context = Context::with_env(ENV.clone());
-        let left = Budget::new(*budget);
-        context.add_variable_as_val(BUDGET, Box::new(Opaque(left.clone())));
-        context.add_variable_from_value("self", own);
-        match old {
-            Old::Absent => {}
-            Old::Value(old) => context.add_variable_from_value("oldSelf", old),
-            Old::Optional(old) => {
-                let old = old.and_then(|old| Box::<dyn Val>::try_from(old).ok());
-                let old = old.map_or_else(CelOptional::none, CelOptional::of);
-                context.add_variable_as_val("oldSelf", Box::new(old));
-            }
-        }
-        let result = Cel::resolve(&self.expression, &context);
-        *budget = left.rest();
+    /// The expression fails, or it needs more operations.
+    pub fn evaluate(&self, input: &Input, old: Old, operations: i64) -> Result<Cel, Failure> {
+        let resolve = || self.resolve(input, old);
+        let result = input.budget.limit(operations, || match self.is_deep {
+            true => syntax::with_stack(0, resolve).unwrap_or_else(|why| Err(value::fail(why))),
+            false => resolve(),
+        });
         match result {
-            _ if *budget < 0 => Err(Failure::Budget),
+            _ if input.budget.is_exceeded() => Err(Failure::Budget),
             Ok(value) => Ok(value),
             Err(ExecutionError::FunctionError { message, .. }) => Err(Failure::Error(message)),
             Err(error) => Err(Failure::Error(error.to_string())),
         }
     }
-}
 
-/// Parses an expression on a thread of its own. The parser keeps caches for the whole process, so it
-/// creates fewer hash maps for later expressions, and every new map changes the keys of the next one on
-/// its thread. On the thread of a simulated run, the order of other maps would depend on earlier runs.
-fn parse_apart(text: &str) -> Result<Program, String> {
-    let parse = || ENV.compile(text).map_err(|error| format!("compilation failed: {error}"));
-    std::thread::scope(|scope| scope.spawn(parse).join()).expect("the parser does not panic")
+    fn resolve(&self, input: &Input, old: Old) -> Result<Cel, ExecutionError> {
+        input.budget.spend(self.operations, 1)?;
+        let boxed = |old: Cel| Box::<dyn Val>::try_from(old).ok();
+        let old: Option<Box<dyn Val>> = match old {
+            Old::Absent => None,
+            Old::Value(old) => boxed(old),
+            Old::Optional(old) => Some(Box::new(CelOptional::from(old.and_then(boxed)))),
+        };
+        let mut context = input.context.new_inner_scope();
+        if let Some(old) = old {
+            input.budget.weigh([&*old])?;
+            context.add_variable_as_val("oldSelf", old);
+        }
+        Cel::resolve(&self.expression, &context)
+    }
 }
 
 /// Converts a text with a function of the language, for example `timestamp`. An invalid text stays

@@ -6,16 +6,19 @@
 use serde_json::{Map, Value};
 
 use super::structural::Structural;
+use crate::bounds::{ADDED_BYTES_MAX, text_bytes, warn};
 use crate::decode::{self, At};
 use crate::schema::Schema;
 
 /// The fields that every object has.
 const META_FIELDS: [&str; 3] = ["apiVersion", "kind", "metadata"];
+/// The number of properties whose search for defaults counts as one added byte.
+const PROPERTIES_PER_BYTE: usize = 32;
 
 /// Changes a document to an object of this schema. Each unknown field adds a message to `faults`.
 ///
 /// # Errors
-/// The message of Go's decoder if the metadata have a wrong type.
+/// The message of Go's decoder if the metadata have a wrong type, or the defaults are too large.
 pub fn conform(
     schema: &Structural,
     object: &mut Value,
@@ -33,7 +36,9 @@ pub fn conform(
                 coerce_embedded(schema, value, &at, &mut unknown)?;
             }
         }
-        add_defaults(schema, fields);
+        add_defaults_within(schema, fields, &mut 0).ok_or_else(|| {
+            format!("the defaults of the schema add more than {} MiB", ADDED_BYTES_MAX >> 20)
+        })?;
     }
     faults.append(&mut unknown);
     Ok(())
@@ -51,30 +56,50 @@ pub fn prune_value(schema: &Structural, value: &mut Value) {
     prune_below(schema, value, &At::Root, &mut Vec::new());
 }
 
-/// Adds the defaults of absent fields, also in lists and maps.
+/// Adds the defaults of absent fields, also in lists and maps. It stops after 3 MiB of them: a stored
+/// object stays readable if its definition gets larger ones.
 pub fn add_defaults(schema: &Structural, fields: &mut Map<String, Value>) {
+    add_defaults_within(schema, fields, &mut 0);
+}
+
+/// Returns `None` if `added_bytes` passes its limit. Each item of a list gets the defaults, and the
+/// items of a default get their own.
+fn add_defaults_within(
+    schema: &Structural,
+    fields: &mut Map<String, Value>,
+    added_bytes: &mut usize,
+) -> Option<()> {
+    let mut count = |bytes: usize| {
+        *added_bytes += bytes;
+        (*added_bytes <= ADDED_BYTES_MAX).then_some(())
+    };
+    count(schema.properties.len() / PROPERTIES_PER_BYTE)?;
     for (name, schema) in &schema.properties {
         let Some(default) = &schema.default else { continue };
         if fields.get(name).is_none_or(|value| value.is_null() && !schema.is_nullable) {
+            count(name.len() + 4 + text_bytes(default))?;
             fields.insert(name.clone(), default.clone());
         }
     }
     for (name, value) in fields.iter_mut() {
         if let Some(schema) = schema.field(name) {
-            add_defaults_below(schema, value);
+            add_defaults_below(schema, value, added_bytes)?;
         }
     }
+    Some(())
 }
 
-fn add_defaults_below(schema: &Structural, value: &mut Value) {
+fn add_defaults_below(
+    schema: &Structural,
+    value: &mut Value,
+    added_bytes: &mut usize,
+) -> Option<()> {
     match (value, &schema.items) {
-        (Value::Object(fields), _) => add_defaults(schema, fields),
+        (Value::Object(fields), _) => add_defaults_within(schema, fields, added_bytes),
         (Value::Array(items), Some(schema)) => {
-            for item in items {
-                add_defaults_below(schema, item);
-            }
+            items.iter_mut().try_for_each(|item| add_defaults_below(schema, item, added_bytes))
         }
-        _ => {}
+        _ => Some(()),
     }
 }
 
@@ -96,7 +121,7 @@ fn prune_fields(
         match schema.field(name) {
             Some(schema) => prune_below(schema, value, &at, unknown),
             None if schema.keeps_unknown => {}
-            None => unknown.push(format!("unknown field \"{at}\"")),
+            None => warn(unknown, || format!("unknown field \"{at}\"")),
         }
         schema.keeps_unknown || schema.field(name).is_some()
     });
@@ -177,7 +202,10 @@ fn coerce_metadata(
     let ty = builtin.find("meta.v1.ObjectMeta").expect("a built-in type");
     let mut found = Vec::new();
     decode::conform(&builtin, &ty, metadata, &mut found)?;
-    let prefix = format!("field \"{}.", At::Field(at, "metadata"));
-    faults.extend(found.iter().map(|fault| fault.replacen("field \"", &prefix, 1)));
+    for fault in found {
+        warn(faults, || {
+            fault.replacen("field \"", &format!("field \"{}.", At::Field(at, "metadata")), 1)
+        });
+    }
     Ok(())
 }

@@ -7,7 +7,8 @@
 use serde_json::Value;
 
 use super::names::is_true;
-use super::schema;
+use super::{limits, schema};
+use crate::bounds::is_full;
 use crate::decode::At;
 use crate::validate::formats;
 use crate::{Cause, items};
@@ -30,6 +31,9 @@ pub fn check(definition: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
     let (spec, metadata) = (&definition["spec"], &definition["metadata"]);
     if old.is_some_and(|old| old["spec"] == *spec) {
         return;
+    }
+    if let Some(cause) = limits::check(spec) {
+        return causes.push(cause);
     }
     let name = format!("{}.{}", text(&spec["names"], "plural"), text(spec, "group"));
     if old.is_none() && metadata["name"] != name {
@@ -72,7 +76,7 @@ fn shared_part<'a>(spec: &'a Value, part: &str) -> Option<&'a Value> {
 
 fn check_label(text: &str, at: &At<'_>, prefix: &str, causes: &mut Vec<Cause>) {
     let faults = formats::service_name(text);
-    if !text.is_empty() && !faults.is_empty() {
+    if !text.is_empty() && !faults.is_empty() && !is_full(causes) {
         let why = format!("{prefix}{}", faults.join(","));
         causes.push(Cause::invalid(at.to_string(), &text.into(), &why));
     }
@@ -109,6 +113,7 @@ fn check_versions(spec: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
             causes.push(Cause::required(At::Field(&at, "openAPIV3Schema").to_string(), ""));
         }
     }
+    let own_parts = SHARED.map(|(part, ..)| shared_part(spec, part).is_none().then_some(part));
     for (index, version) in versions.iter().enumerate() {
         let at = At::Index(&at, index);
         check_label(text(version, "name"), &At::Field(&at, "name"), "", causes);
@@ -117,10 +122,8 @@ fn check_versions(spec: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
             let why = "can only be set for deprecated versions";
             causes.push(Cause::invalid(at, &version["deprecationWarning"], why));
         }
-        for (part, _, _) in SHARED {
-            if shared_part(spec, part).is_none() {
-                check_part(part, &version[part], &[*version], &At::Field(&at, part), causes);
-            }
+        for part in own_parts.into_iter().flatten() {
+            check_part(part, &version[part], &[*version], &At::Field(&at, part), causes);
         }
     }
     let names = |version: &&Value| text(version, "name").to_string();
@@ -135,15 +138,15 @@ fn check_versions(spec: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
         ),
     ];
     for (_, why) in faults.iter().filter(|(is_wrong, _)| *is_wrong) {
-        let shown: Vec<String> = versions.iter().map(|version| show(spec, version)).collect();
+        let shown: Vec<String> = versions.iter().map(|version| show(version, &own_parts)).collect();
         let mut cause = Cause::invalid(at.to_string(), &Value::Null, why);
         cause.message = format!("Invalid value: [{}]: {why}", shown.join(","));
         causes.push(cause);
     }
 }
 
-/// Returns a version as Go writes it.
-fn show(spec: &Value, version: &Value) -> String {
+/// Returns a version as Go writes it. `own_parts` are those that differ between versions.
+fn show(version: &Value, own_parts: &[Option<&str>]) -> String {
     let field = |name: &str| version.get(name).cloned().unwrap_or_default();
     let flag = |name: &str| version[name] == true;
     let mut shown = format!(
@@ -155,7 +158,7 @@ fn show(spec: &Value, version: &Value) -> String {
         field("deprecationWarning"),
     );
     for (part, _, name) in SHARED {
-        let own = if shared_part(spec, part).is_some() { Value::Null } else { field(part) };
+        let own = if own_parts.contains(&Some(part)) { field(part) } else { Value::Null };
         shown += &format!(",\"{name}\":{own}");
     }
     shown + "}"
@@ -212,11 +215,17 @@ fn check_part(
         "subresources" if value["scale"].is_object() => check_scale(&value["scale"], at, causes),
         "additionalPrinterColumns" => {
             for (index, column) in items(value).enumerate() {
+                if is_full(causes) {
+                    return;
+                }
                 check_column(column, &At::Index(at, index), causes);
             }
         }
         "selectableFields" => {
             for (index, field) in items(value).enumerate() {
+                if is_full(causes) {
+                    return;
+                }
                 let (path, at) = (&field["jsonPath"], At::Index(at, index));
                 let check = |version: &&Value| {
                     check_selectable(&version["schema"]["openAPIV3Schema"], path, &at)
@@ -318,11 +327,10 @@ fn check_changes(spec: &Value, old: &Value, causes: &mut Vec<Cause>) {
     for (path, is_always) in
         [("scope", false), ("names.kind", false), ("group", true), ("names.plural", true)]
     {
-        let find =
-            |spec: &Value| path.split('.').fold(spec.clone(), |value, name| value[name].clone());
+        let find = |spec| path.split('.').fold(spec, |value: &Value, name| &value[name]);
         let new = find(spec);
         if (is_always || is_established) && new != find(&old["spec"]) {
-            causes.push(Cause::invalid(format!("spec.{path}"), &new, "field is immutable"));
+            causes.push(Cause::invalid(format!("spec.{path}"), new, "field is immutable"));
         }
     }
 }
@@ -338,6 +346,9 @@ fn check_stored_versions(definition: &Value, causes: &mut Vec<Cause>) {
         }
     }
     for (index, name) in items(stored).enumerate() {
+        if is_full(causes) {
+            return;
+        }
         if !versions().any(|version| version["name"] == *name) {
             let version = name.as_str().unwrap_or_default();
             let why = format!(

@@ -6,11 +6,15 @@ use serde_json::Value;
 
 use super::structural::Structural;
 use crate::Cause;
+use crate::bounds::is_full;
 use crate::decode::At;
 use crate::validate::{formats, metadata};
 
 /// Adds a cause for each fault of the objects in a value.
 pub fn check(schema: &Structural, value: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
+    if is_full(causes) {
+        return;
+    }
     match value {
         Value::Object(fields) => {
             if schema.is_embedded {

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::cel::Rule;
+use crate::bounds::is_full;
 use crate::decode::At;
 use crate::{Cause, items};
 
@@ -14,6 +15,9 @@ const UNSUPPORTED: [&str; 6] =
 
 /// Adds a cause for each fault of a schema and of all schemas in it.
 pub fn check(schema: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
+    if is_full(causes) {
+        return;
+    }
     let text = |name: &str| schema[name].as_str().unwrap_or_default();
     let path = |name| At::Field(at, name).to_string();
     let ty = text("type");
@@ -109,6 +113,9 @@ fn check_list(schema: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
     }
     let at = At::Field(&at, "properties");
     for key in keys {
+        if is_full(causes) {
+            return;
+        }
         let Some(property) = of["properties"].get(key) else {
             let why = "entries must all be names of item properties";
             let keys = &schema["x-kubernetes-list-map-keys"];
@@ -128,6 +135,9 @@ fn check_rules(schema: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
     let at = At::Field(at, "x-kubernetes-validations");
     let definitions = items(&schema["x-kubernetes-validations"]);
     for (index, (rule, definition)) in Rule::read(schema).iter().zip(definitions).enumerate() {
+        if is_full(causes) {
+            return;
+        }
         let at = At::Index(&at, index);
         let at = At::Field(&at, "rule").to_string();
         if rule.text.is_empty() {

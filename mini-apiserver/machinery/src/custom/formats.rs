@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use super::pattern::Pattern;
+use super::pattern::{Pattern, Patterns};
 
 /// The formats that regular expressions define.
 const PATTERNS: [(&str, &str); 14] = [
@@ -64,13 +64,18 @@ impl PartialEq for Format {
 impl Format {
     /// Returns the format with a name; `None` if its strings are not checked.
     pub fn new(name: &str) -> Option<Self> {
+        Format::read(name, &mut Patterns::default())
+    }
+
+    /// Returns a format of the schema that has these expressions.
+    pub(super) fn read(name: &str, patterns: &mut Patterns) -> Option<Self> {
         let normal = name.replace('-', "");
         let function = FUNCTIONS.iter().find(|(known, _)| *known == normal);
         let check = match function {
             Some((_, function)) => Check::Function(*function),
             None => {
                 let (_, pattern) = PATTERNS.iter().find(|(known, _)| *known == normal)?;
-                Check::Pattern(Pattern::new(pattern).expect("an expression of this program"))
+                Check::Pattern(patterns.compile(pattern).expect("an expression of this program"))
             }
         };
         Some(Format { name: name.to_string(), check })

@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 
 use super::structural::Structural;
 use crate::Cause;
+use crate::bounds::is_full;
 use crate::decode::At;
 use crate::schema::ListKind;
 
@@ -15,6 +16,9 @@ pub fn check(schema: &Structural, value: &Value, at: &At<'_>, causes: &mut Vec<C
         Value::Array(items) => {
             let mut seen = BTreeSet::new();
             for (index, item) in items.iter().enumerate() {
+                if is_full(causes) {
+                    return;
+                }
                 let at = At::Index(at, index);
                 let key = match &schema.list_kind {
                     ListKind::Atomic => None,

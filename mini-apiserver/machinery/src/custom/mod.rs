@@ -10,6 +10,7 @@ pub mod definition;
 mod embedded;
 mod extensions;
 mod formats;
+mod limits;
 mod lists;
 pub mod names;
 mod pattern;

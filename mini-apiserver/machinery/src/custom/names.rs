@@ -94,7 +94,7 @@ fn accept_names<'a>(
         ("listKind", &kinds, "ListKindConflict"),
     ] {
         let faults: Vec<String> = if name == "shortNames" {
-            let own: Vec<&str> = items(&own[name]).filter_map(Value::as_str).collect();
+            let own: BTreeSet<&str> = items(&own[name]).filter_map(Value::as_str).collect();
             let wanted = items(&wanted[name]).filter_map(Value::as_str);
             let is_taken = |wanted: &&str| used.contains(wanted) && !own.contains(wanted);
             wanted.filter(is_taken).map(in_use).collect()

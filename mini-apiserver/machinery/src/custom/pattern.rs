@@ -1,16 +1,80 @@
 //! Regular expressions in the syntax of Go (RE2).
 
+use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::CharIndices;
+use std::sync::Arc;
 
-use regex::Regex;
+use regex::{Regex, RegexBuilder};
+
+/// The length of an expression in bytes. Its syntax tree can be a thousand times as large.
+const LENGTH_MAX: usize = 16 << 10;
+/// The size of a compiled expression.
+pub const COMPILED_BYTES_MAX: usize = 10 << 20;
+/// The size that each expression counts at least.
+const COMPILED_BYTES_MIN: usize = 10 << 10;
+
+/// Checks the length of an expression that a client has sent.
+///
+/// # Errors
+/// It is too long.
+pub fn check_length(text: &str) -> Result<(), String> {
+    match text.len() > LENGTH_MAX {
+        true => Err(format!("a regular expression must have at most {LENGTH_MAX} bytes")),
+        false => Ok(()),
+    }
+}
+
+/// The expressions of a schema. Generated schemas repeat a few of them thousands of times.
+#[derive(Default)]
+pub struct Patterns {
+    known: BTreeMap<String, Result<Pattern, String>>,
+    bytes: usize,
+}
+
+impl Patterns {
+    /// Compiles an expression unless it is known.
+    ///
+    /// # Errors
+    /// As for [`Pattern::new`].
+    pub fn compile(&mut self, text: &str) -> Result<Pattern, String> {
+        let known = self.known.entry(text.to_string()).or_insert_with(|| {
+            let (compiled, bytes) = compile(text);
+            self.bytes += bytes;
+            compiled
+        });
+        known.clone()
+    }
+
+    /// Returns an upper bound of the size of all compiled expressions, and of the failed attempts.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
+/// Compiles an expression with a growing limit of its size, since the crate does not report the size.
+fn compile(text: &str) -> (Result<Pattern, String>, usize) {
+    let mut builder = RegexBuilder::new(&translate(text));
+    let mut bytes = COMPILED_BYTES_MIN;
+    loop {
+        match builder.size_limit(bytes).build() {
+            Ok(regex) => {
+                return (Ok(Pattern { text: text.to_string(), regex: regex.into(), bytes }), bytes);
+            }
+            Err(regex::Error::CompiledTooBig(_)) if bytes < COMPILED_BYTES_MAX => bytes *= 4,
+            Err(error) => return (Err(error.to_string()), bytes),
+        }
+    }
+}
 
 /// A regular expression with the text from which it comes.
 #[derive(Clone, Debug)]
 pub struct Pattern {
     /// The text.
     pub text: String,
-    regex: Regex,
+    regex: Arc<Regex>,
+    #[cfg_attr(not(feature = "cel"), expect(dead_code))]
+    bytes: usize,
 }
 
 impl PartialEq for Pattern {
@@ -25,8 +89,13 @@ impl Pattern {
     /// # Errors
     /// The text is no regular expression.
     pub fn new(text: &str) -> Result<Self, String> {
-        let regex = Regex::new(&translate(text)).map_err(|error| error.to_string())?;
-        Ok(Pattern { text: text.to_string(), regex })
+        compile(text).0
+    }
+
+    /// Returns an upper bound of the size of the compiled expression.
+    #[cfg(feature = "cel")]
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Returns the parts of a text that match.
@@ -105,7 +174,11 @@ fn escape(chars: &mut Peekable<CharIndices<'_>>, is_in_class: bool, out: &mut St
 
 /// Whether a repetition such as `2}` or `1,3}` follows a brace.
 fn is_repetition(rest: &str) -> bool {
-    let Some((bounds, _)) = rest.split_once('}') else { return false };
+    let end = rest.find(|c: char| !c.is_ascii_digit() && c != ',');
+    let Some(bounds) = end.filter(|end| rest[*end..].starts_with('}')).map(|end| &rest[..end])
+    else {
+        return false;
+    };
     let (min, max) = bounds.split_once(',').unwrap_or((bounds, ""));
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     !min.is_empty() && is_number(min) && is_number(max)

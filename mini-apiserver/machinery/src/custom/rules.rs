@@ -3,14 +3,17 @@
 //!
 //! Follows `pkg/apiserver/schema/cel/validation.go` of apiextensions-apiserver 1.35.
 
+use std::cell::LazyCell;
+
 use cel::Value as Cel;
 use serde_json::Value;
 
-use super::cel::{Compiled, Failure, Old, Rule};
+use super::cel::{Budget, Compiled, Failure, Input, Old, Rule};
 use super::cel_input::convert;
-use super::check::{NO_FIELD, old_item};
+use super::check::{NO_FIELD, OldItems};
 use super::structural::Structural;
 use crate::Cause;
+use crate::bounds::is_full;
 use crate::decode::At;
 
 /// The cost of all rules for one object, in operations (`RuntimeCELCostBudget`).
@@ -36,21 +39,23 @@ pub fn check(
     schema: &Structural,
     checked: Checked<'_>,
     at: &At<'_>,
-    budget: &mut i64,
+    budget: &Budget,
     causes: &mut Vec<Cause>,
 ) {
     let Checked { value, old, .. } = checked;
-    if value.is_null() || !schema.has_rules || *budget < 0 {
+    if value.is_null() || !schema.has_rules || budget.is_exceeded() || is_full(causes) {
         return;
     }
     let old = old.filter(|old| !old.is_null());
     let is_unchanged = old.map_or(checked.is_unchanged, |old| old == value);
     let checked = Checked { old, is_unchanged, ..checked };
+    let input = LazyCell::new(|| Input::new(convert(schema, value, checked.is_resource), budget));
     for rule in &schema.rules {
-        if *budget >= 0 {
-            causes.extend(check_rule(schema, rule, checked, at, budget));
+        if !budget.is_exceeded() && !is_full(causes) {
+            causes.extend(check_rule(schema, rule, checked, &input, at));
         }
     }
+    drop(input);
     let child = |value, old, is_resource| Checked { value, old, is_unchanged, is_resource };
     match value {
         Value::Object(fields) => {
@@ -68,8 +73,9 @@ pub fn check(
         }
         Value::Array(items) => {
             let Some(of) = &schema.items else { return };
+            let old_items = OldItems::new(schema, old);
             for (index, item) in items.iter().enumerate() {
-                let old = old_item(schema, item, old);
+                let old = old_items.find(item);
                 let at = At::Index(at, index);
                 check(of, child(item, old, of.is_embedded), &at, budget, causes);
             }
@@ -82,14 +88,14 @@ fn check_rule(
     schema: &Structural,
     rule: &Rule,
     checked: Checked<'_>,
+    input: &LazyCell<Input, impl FnOnce() -> Input>,
     at: &At<'_>,
-    budget: &mut i64,
 ) -> Option<Cause> {
-    let field = match at.to_string() {
+    let field = || match at.to_string() {
         at if at.is_empty() => NO_FIELD.to_string(),
         at => at,
     };
-    let fault = |why: String| Cause::invalid(&field, &schema.ty.as_str().into(), &why);
+    let fault = |why: String| Cause::invalid(field(), &schema.ty.as_str().into(), &why);
     let compiled = match &rule.expression {
         Ok(compiled) => compiled,
         Err(why) => return Some(fault(format!("rule compile error: {why}"))),
@@ -97,24 +103,19 @@ fn check_rule(
     if compiled.uses_old && checked.old.is_none() && !rule.is_old_optional {
         return None;
     }
-    let mut evaluate = |expression: &Compiled| {
-        let of = |value: &Value| convert(schema, value, checked.is_resource);
-        let old = match checked.old.map(of) {
-            _ if !expression.uses_old => Old::Absent,
-            old if rule.is_old_optional => Old::Optional(old),
-            old => old.map_or(Old::Absent, Old::Value),
+    let evaluate = |expression: &Compiled| {
+        let old = || checked.old.map(|old| convert(schema, old, checked.is_resource));
+        let old = match (expression.uses_old, rule.is_old_optional) {
+            (false, _) => Old::Absent,
+            (true, true) => Old::Optional(old()),
+            (true, false) => old().map_or(Old::Absent, Old::Value),
         };
-        let limit = RULE_BUDGET.min(*budget);
-        let mut left = limit;
-        let result = expression.evaluate(of(checked.value), old, &mut left);
-        *budget -= limit - left;
-        result
+        expression.evaluate(input, old, RULE_BUDGET)
     };
     match evaluate(compiled) {
         Ok(Cel::Bool(true)) => return None,
         Ok(_) => {}
         Err(Failure::Budget) => {
-            *budget = -1;
             return Some(fault(format!(
                 "'operation cancelled: actual cost limit exceeded': no further validation rules will \
                  be run due to call cost exceeds limit for rule: {}",
@@ -133,6 +134,7 @@ fn check_rule(
         _ if rule.message.is_empty() => format!("failed rule: {}", rule.text),
         _ => rule.message.clone(),
     };
+    let field = field();
     let field = match rule.field.trim_start_matches('.') {
         "" => field,
         below if field == NO_FIELD => below.to_string(),
@@ -143,11 +145,9 @@ fn check_rule(
         "FieldValueRequired" => Cause::required(field, &message),
         "FieldValueDuplicate" => Cause::duplicate(field, checked.value),
         // Objects and lists are too long for a message.
-        _ if matches!(schema.ty.as_str(), "object" | "array") => Cause {
-            reason: "FieldValueInvalid",
-            message: format!("Invalid value: {message}"),
-            field,
-        },
+        _ if matches!(schema.ty.as_str(), "object" | "array") => {
+            Cause::new("FieldValueInvalid", field, format!("Invalid value: {message}"))
+        }
         _ => Cause::invalid(field, checked.value, &message),
     })
 }

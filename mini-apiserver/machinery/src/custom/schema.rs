@@ -6,8 +6,10 @@
 use serde_json::Value;
 
 use super::extensions;
+use super::pattern::Patterns;
 use super::structural::Structural;
 use super::{check, coerce};
+use crate::bounds::is_full;
 use crate::decode::At;
 use crate::{Cause, items};
 
@@ -48,11 +50,12 @@ pub fn check(schema: &Value, has_status: bool, at: &At<'_>, causes: &mut Vec<Cau
         causes.push(Cause::forbidden(At::Field(at, "nullable").to_string(), why));
     }
     let mut faults = Vec::new();
-    check_structure(schema, Level::Root, at, &mut faults);
+    let patterns = &mut Patterns::default();
+    check_structure(schema, Level::Root, at, patterns, &mut faults);
     check_complete(schema, Some(schema), at, at, &mut faults);
-    faults.sort_by_key(|cause| format!("{}: {}", cause.field, cause.message));
+    faults.sort_by_cached_key(|cause| format!("{}: {}", cause.field, cause.message));
     if faults.is_empty() {
-        check_defaults(schema, true, at, &mut faults);
+        check_defaults(schema, None, true, at, patterns, &mut faults);
     }
     causes.append(&mut faults);
     extensions::check(schema, at, causes);
@@ -66,7 +69,16 @@ fn properties(schema: &Value) -> impl Iterator<Item = (&String, &Value)> {
     schema["properties"].as_object().into_iter().flatten()
 }
 
-fn check_structure(schema: &Value, level: Level, at: &At<'_>, causes: &mut Vec<Cause>) {
+fn check_structure(
+    schema: &Value,
+    level: Level,
+    at: &At<'_>,
+    patterns: &mut Patterns,
+    causes: &mut Vec<Cause>,
+) {
+    if is_full(causes) {
+        return;
+    }
     let ty = text(schema, "type");
     let flag = |name: &str| schema[name] == true;
     let is_embedded = flag("x-kubernetes-embedded-resource");
@@ -78,11 +90,11 @@ fn check_structure(schema: &Value, level: Level, at: &At<'_>, causes: &mut Vec<C
             causes.push(Cause::required(field("items").to_string(), "must be specified"));
         }
         (Value::Null, _) => {}
-        (items, _) => check_structure(items, Level::Item, &field("items"), causes),
+        (items, _) => check_structure(items, Level::Item, &field("items"), patterns, causes),
     }
     for (name, property) in properties(schema) {
         let at = field("properties");
-        check_structure(property, Level::Field, &At::Key(&at, name), causes);
+        check_structure(property, Level::Field, &At::Key(&at, name), patterns, causes);
     }
     if !additional.is_null() {
         let at = field("additionalProperties");
@@ -94,7 +106,7 @@ fn check_structure(schema: &Value, level: Level, at: &At<'_>, causes: &mut Vec<C
             causes.push(Cause::forbidden(at.to_string(), why));
         }
         if additional.is_object() {
-            check_structure(additional, Level::Field, &at, causes);
+            check_structure(additional, Level::Field, &at, patterns, causes);
         }
     }
     if flag("x-kubernetes-int-or-string") {
@@ -105,7 +117,7 @@ fn check_structure(schema: &Value, level: Level, at: &At<'_>, causes: &mut Vec<C
             }
         }
     }
-    check_alternatives(schema, at, causes);
+    check_alternatives(schema, at, patterns, causes);
     let at_type = field("type").to_string();
     if is_embedded && ty != "object" {
         let why = "must be object if x-kubernetes-embedded-resource is true";
@@ -176,23 +188,30 @@ fn alternatives<'a>(schema: &'a Value, at: &At<'_>, mut visit: impl FnMut(&'a Va
     }
 }
 
-fn check_alternatives(schema: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
+fn check_alternatives(
+    schema: &Value,
+    at: &At<'_>,
+    patterns: &mut Patterns,
+    causes: &mut Vec<Cause>,
+) {
     let is_known = is_int_or_string(schema);
-    let any_of = At::Field(at, "anyOf").to_string();
     alternatives(schema, at, |nested, at| {
-        if !(is_known && at.to_string().starts_with(&any_of)) {
-            check_nested(nested, at, causes);
+        if !(is_known && matches!(at, At::Index(At::Field(_, "anyOf"), _))) {
+            check_nested(nested, at, patterns, causes);
         }
     });
     if let Some(pattern) = schema["pattern"].as_str().filter(|pattern| !pattern.is_empty())
-        && let Err(error) = super::pattern::Pattern::new(pattern)
+        && let Err(error) = patterns.compile(pattern)
     {
         let why = format!("must be a valid regular expression, but isn't: {error}");
         causes.push(Cause::invalid(At::Field(at, "pattern").to_string(), &pattern.into(), &why));
     }
 }
 
-fn check_nested(schema: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
+fn check_nested(schema: &Value, at: &At<'_>, patterns: &mut Patterns, causes: &mut Vec<Cause>) {
+    if is_full(causes) {
+        return;
+    }
     for (name, why) in STRUCTURE {
         let is_set = !matches!(&schema[name], Value::Null | Value::Bool(false));
         if is_set {
@@ -204,9 +223,9 @@ fn check_nested(schema: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
         causes.push(Cause::forbidden(at, "must be empty to be structural"));
     }
     // The first `allOf` can say that a value is an integer or a string.
-    check_alternatives(schema, at, causes);
+    check_alternatives(schema, at, patterns, causes);
     if schema["items"].is_object() {
-        check_nested(&schema["items"], &At::Field(at, "items"), causes);
+        check_nested(&schema["items"], &At::Field(at, "items"), patterns, causes);
     }
     let at = At::Field(at, "properties");
     for (name, property) in properties(schema) {
@@ -215,7 +234,7 @@ fn check_nested(schema: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
             let why = "must not be specified in a nested context";
             causes.push(Cause::forbidden(at.to_string(), why));
         }
-        check_nested(property, &at, causes);
+        check_nested(property, &at, patterns, causes);
     }
 }
 
@@ -228,6 +247,9 @@ fn check_complete(
     place: &At<'_>,
     causes: &mut Vec<Cause>,
 ) {
+    if is_full(causes) {
+        return;
+    }
     let Some(structure) = structure else {
         return causes
             .push(Cause::required(at.to_string(), &format!("because it is defined in {place}")));
@@ -249,25 +271,41 @@ fn check_complete(
     }
 }
 
-/// Checks that defaults are valid and have no unknown fields.
-fn check_defaults(schema: &Value, is_root: bool, at: &At<'_>, causes: &mut Vec<Cause>) {
-    if let Some(default) = schema.get("default").filter(|default| !default.is_null()) {
-        let structural = Structural::read(schema);
+/// Checks that defaults are valid and have no unknown fields. `read` is the schema as a tree, if the
+/// default of a schema above it has needed that.
+fn check_defaults(
+    schema: &Value,
+    read: Option<&Structural>,
+    is_root: bool,
+    at: &At<'_>,
+    patterns: &mut Patterns,
+    causes: &mut Vec<Cause>,
+) {
+    if is_full(causes) {
+        return;
+    }
+    let default = schema.get("default").filter(|default| !default.is_null());
+    let own =
+        (default.is_some() && read.is_none()).then(|| Structural::read_with(schema, patterns));
+    let read = read.or(own.as_ref());
+    if let (Some(default), Some(structural)) = (default, read) {
         let at = At::Field(at, "default").to_string();
         let mut pruned = default.clone();
-        coerce::prune_value(&structural, &mut pruned);
+        coerce::prune_value(structural, &mut pruned);
         if pruned != *default {
             causes.push(Cause::invalid(at.clone(), default, "must not have unknown fields"));
         }
-        causes.extend(check::check(&structural, &at, default, None));
+        causes.extend(check::check(structural, &at, default, None));
     }
     if schema["items"].is_object() {
-        check_defaults(&schema["items"], false, &At::Field(at, "items"), causes);
+        let read = read.and_then(|read| read.items.as_deref());
+        check_defaults(&schema["items"], read, false, &At::Field(at, "items"), patterns, causes);
     }
     let at = At::Field(at, "properties");
     for (name, property) in properties(schema) {
         if !(is_root && matches!(name.as_str(), "apiVersion" | "kind" | "metadata")) {
-            check_defaults(property, false, &At::Key(&at, name), causes);
+            let read = read.and_then(|read| read.properties.get(name));
+            check_defaults(property, read, false, &At::Key(&at, name), patterns, causes);
         }
     }
 }

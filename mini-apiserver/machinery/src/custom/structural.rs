@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::cel::Rule;
 use super::formats::Format;
-use super::pattern::Pattern;
+use super::pattern::{Pattern, Patterns};
 use crate::items;
 use crate::schema::ListKind;
 
@@ -46,6 +46,10 @@ pub struct Structural {
 impl Structural {
     /// Reads a schema, which the server validated when its definition was written.
     pub fn read(schema: &Value) -> Self {
+        Structural::read_with(schema, &mut Patterns::default())
+    }
+
+    pub(super) fn read_with(schema: &Value, patterns: &mut Patterns) -> Self {
         let text = |name: &str| schema[name].as_str().unwrap_or_default();
         let flag = |name: &str| schema[name] == true;
         let properties = schema["properties"].as_object().into_iter().flatten();
@@ -55,21 +59,19 @@ impl Structural {
             "map" => ListKind::Map(keys.map(str::to_string).collect()),
             _ => ListKind::Atomic,
         };
-        let below = |schema: &Value| Box::new(Structural::read(schema));
+        let mut read = |schema: &Value| Structural::read_with(schema, patterns);
         let additional = match &schema["additionalProperties"] {
             Value::Null | Value::Bool(false) => None,
-            schema => Some(below(schema)),
+            schema => Some(Box::new(read(schema))),
         };
         let rules = Rule::read(schema);
         let mut structural = Structural {
             has_rules: !rules.is_empty(),
             rules,
             ty: text("type").to_string(),
-            properties: properties
-                .map(|(name, schema)| (name.clone(), Structural::read(schema)))
-                .collect(),
+            properties: properties.map(|(name, schema)| (name.clone(), read(schema))).collect(),
             additional,
-            items: schema["items"].is_object().then(|| below(&schema["items"])),
+            items: schema["items"].is_object().then(|| Box::new(read(&schema["items"]))),
             default: schema.get("default").filter(|default| !default.is_null()).cloned(),
             is_nullable: flag("nullable"),
             is_int_or_string: flag("x-kubernetes-int-or-string"),
@@ -77,7 +79,7 @@ impl Structural {
             keeps_unknown: flag("x-kubernetes-preserve-unknown-fields"),
             list_kind,
             is_atomic: text("x-kubernetes-map-type") == "atomic",
-            constraints: Constraints::read(schema),
+            constraints: Constraints::read_with(schema, patterns),
         };
         let below = structural.properties.values().chain(structural.additional.as_deref());
         structural.has_rules |=
@@ -132,16 +134,23 @@ pub type Bounds = (Option<i64>, Option<i64>);
 impl Constraints {
     /// Reads the constraints of a schema.
     pub fn read(schema: &Value) -> Self {
+        Constraints::read_with(schema, &mut Patterns::default())
+    }
+
+    fn read_with(schema: &Value, patterns: &mut Patterns) -> Self {
         let flag = |name: &str| schema[name] == true;
         let size = |name: &str| schema[name].as_i64();
         let number = |name: &str| schema[name].as_f64();
-        let all = |name: &str| items(&schema[name]).map(Structural::read).collect();
+        let mut read = |schema: &Value| Structural::read_with(schema, patterns);
+        let [all_of, any_of, one_of] =
+            ["allOf", "anyOf", "oneOf"].map(|name| items(&schema[name]).map(&mut read).collect());
+        let not = schema["not"].is_object().then(|| Box::new(read(&schema["not"])));
         let pattern = schema["pattern"].as_str().filter(|pattern| !pattern.is_empty());
         let required = items(&schema["required"]).filter_map(Value::as_str);
         Constraints {
             allowed: items(&schema["enum"]).cloned().collect(),
-            format: schema["format"].as_str().and_then(Format::new),
-            pattern: pattern.and_then(|pattern| Pattern::new(pattern).ok()),
+            format: schema["format"].as_str().and_then(|name| Format::read(name, patterns)),
+            pattern: pattern.and_then(|pattern| patterns.compile(pattern).ok()),
             length: (size("minLength"), size("maxLength")),
             items: (size("minItems"), size("maxItems")),
             is_unique: flag("uniqueItems"),
@@ -150,10 +159,10 @@ impl Constraints {
             minimum: number("minimum").map(|limit| (limit, flag("exclusiveMinimum"))),
             maximum: number("maximum").map(|limit| (limit, flag("exclusiveMaximum"))),
             multiple_of: number("multipleOf"),
-            all_of: all("allOf"),
-            any_of: all("anyOf"),
-            one_of: all("oneOf"),
-            not: schema["not"].is_object().then(|| Box::new(Structural::read(&schema["not"]))),
+            all_of,
+            any_of,
+            one_of,
+            not,
         }
     }
 }

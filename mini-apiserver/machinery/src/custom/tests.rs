@@ -1,5 +1,7 @@
 //! Tests of custom resources and their definitions.
 
+mod large;
+
 use serde_json::{Value, json};
 
 use super::{coerce, definition, names, resources, version_order};

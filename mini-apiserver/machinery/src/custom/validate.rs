@@ -77,10 +77,10 @@ impl Custom {
         } else {
             #[cfg(feature = "cel")]
             {
-                let mut budget = rules::BUDGET;
+                let budget = super::cel::Budget::new(rules::BUDGET);
                 let checked =
                     Checked { value: object, old, is_unchanged: false, is_resource: true };
-                rules::check(&self.schema, checked, &At::Root, &mut budget, causes);
+                rules::check(&self.schema, checked, &At::Root, &budget, causes);
             }
         }
     }

@@ -169,3 +169,12 @@ proptest! {
         prop_assert!(is_finalized(resource, &object) || !finalizers.is_empty(), "{}", object);
     }
 }
+
+#[test]
+fn grace_period_beyond_all_times_is_shortened() {
+    let mut pod = pod();
+    pod["metadata"]["deletionTimestamp"] = NOW.to_string().into();
+    pod["metadata"]["deletionGracePeriodSeconds"] = i64::MAX.into();
+    let marked = marked("pods", &pod, &options(json!({ "gracePeriodSeconds": i64::MAX - 1 })));
+    assert_eq!(marked["metadata"]["deletionTimestamp"], NOW.to_string());
+}

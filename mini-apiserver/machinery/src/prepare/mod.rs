@@ -119,14 +119,15 @@ pub fn update(resource: &Resource, old: &Value, new: &mut Value, part: Part) {
             ("", "services") => service::update(old, new),
             ("apiextensions.k8s.io", _) => add_stored_version(new),
             ("apps", "daemonsets") if old["spec"]["template"] != new["spec"]["template"] => {
-                let generation = old["metadata"]["generation"].as_i64().unwrap_or(0) + 1;
+                let generation =
+                    old["metadata"]["generation"].as_i64().unwrap_or(0).saturating_add(1);
                 set_template_generation(new, generation);
             }
             _ => {}
         }
     }
     if resource.writes.counts_generation && part != Part::Status && is_changed(resource, old, new) {
-        let generation = old["metadata"]["generation"].as_i64().unwrap_or(0) + 1;
+        let generation = old["metadata"]["generation"].as_i64().unwrap_or(0).saturating_add(1);
         new["metadata"]["generation"] = generation.into();
     }
 }

@@ -1,11 +1,12 @@
 //! Services: sets address families, keeps allocated values that a client leaves out, and drops
 //! those that the new type does not use.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
 use super::{copy, set};
+use crate::text_of;
 
 /// Whether a Service has the field `clusterIP`, with an address or with `None`.
 pub fn needs_cluster_ip(service: &Value) -> bool {
@@ -95,11 +96,13 @@ fn used_node_ports(service: &Value) -> BTreeSet<i64> {
 fn keep_node_ports(old: &Value, new: &mut Value) {
     let mut used: BTreeSet<i64> =
         used_node_ports(old).intersection(&used_node_ports(new)).copied().collect();
+    let by_name: BTreeMap<&str, &Value> =
+        ports(old).map(|old| (text_of(old, "name"), old)).collect();
     for port in new["spec"]["ports"].as_array_mut().into_iter().flatten() {
         if port.get("nodePort").is_some() {
             continue;
         }
-        let same_name = ports(old).find(|old| old.get("name") == port.get("name"));
+        let same_name = by_name.get(text_of(port, "name"));
         if let Some(kept) = same_name.and_then(|old| old["nodePort"].as_i64())
             && used.insert(kept)
         {

@@ -1,5 +1,7 @@
 //! The row of a pod, whose status is computed from its containers.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::age;
@@ -23,16 +25,20 @@ fn has_condition(pod: &Value, name: &str) -> bool {
         .any(|condition| condition["type"] == name && condition["status"] == "True")
 }
 
-/// Whether an init container runs beside the other containers, as a sidecar.
-fn is_sidecar(pod: &Value, name: &Value) -> bool {
-    let mut containers = items(&pod["spec"]["initContainers"]);
-    containers.any(|container| container["name"] == *name && container["restartPolicy"] == "Always")
+/// Returns whether a status is that of a sidecar: an init container that runs beside the others.
+fn sidecar_test(pod: &Value) -> impl Fn(&Value) -> bool {
+    let containers = items(&pod["spec"]["initContainers"]);
+    let sidecars = containers.filter(|container| container["restartPolicy"] == "Always");
+    let names: BTreeSet<&str> =
+        sidecars.map(|container| crate::text_of(container, "name")).collect();
+    move |status| names.contains(crate::text_of(status, "name"))
 }
 
 /// Returns the number of ready containers and of all.
 pub fn ready(pod: &Value, _: i64) -> Value {
+    let is_sidecar = sidecar_test(pod);
     let sidecars = items(&pod["status"]["initContainerStatuses"])
-        .filter(|status| is_sidecar(pod, &status["name"]) && status["started"] == true);
+        .filter(|status| is_sidecar(status) && status["started"] == true);
     let containers = items(&pod["status"]["containerStatuses"])
         .filter(|status| status["state"]["running"].is_object());
     let ready = sidecars.chain(containers).filter(|status| status["ready"] == true).count();
@@ -103,11 +109,12 @@ fn terminated(state: &Value) -> String {
 /// Returns the status of a pod whose init containers have not finished.
 fn initializing(pod: &Value) -> Option<String> {
     let total = count(&pod["spec"]["initContainers"]);
+    let is_sidecar = sidecar_test(pod);
     for (index, container) in items(&pod["status"]["initContainerStatuses"]).enumerate() {
         let state = &container["state"];
         let end = &state["terminated"];
         if end.is_object() && end["exitCode"].as_i64().unwrap_or(0) == 0
-            || is_sidecar(pod, &container["name"]) && container["started"] == true
+            || is_sidecar(container) && container["started"] == true
         {
             continue;
         }
@@ -124,8 +131,9 @@ fn initializing(pod: &Value) -> Option<String> {
 
 /// Returns the number of restarts, with the age of the last one.
 pub fn restarts(pod: &Value, now: i64) -> Value {
-    let sidecars = items(&pod["status"]["initContainerStatuses"])
-        .filter(|status| is_sidecar(pod, &status["name"]));
+    let is_sidecar = sidecar_test(pod);
+    let sidecars =
+        items(&pod["status"]["initContainerStatuses"]).filter(|status| is_sidecar(status));
     let statuses = sidecars.chain(items(&pod["status"]["containerStatuses"]));
     let (mut restarts, mut last) = (0, None);
     for status in statuses {

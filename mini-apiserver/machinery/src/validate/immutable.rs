@@ -1,5 +1,7 @@
 //! Fields that cannot change once an object exists.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value};
 
 use super::{Errors, items};
@@ -159,14 +161,12 @@ fn pod(old: &Value, new: &Value, errors: &mut Errors) {
             return;
         }
     }
+    let texts = |list| items(list).map(Value::to_string).collect::<BTreeSet<_>>();
     let is_containers = |name: &str| name == "containers" || name == "initContainers";
     let is_equal = |name: &str| match name {
         "activeDeadlineSeconds" => true,
-        "tolerations" => items(&before[name])
-            .all(|known| items(&after[name]).any(|toleration| toleration == known)),
-        "schedulingGates" => {
-            items(&after[name]).all(|gate| items(&before[name]).any(|known| known == gate))
-        }
+        "tolerations" => texts(&before[name]).is_subset(&texts(&after[name])),
+        "schedulingGates" => texts(&after[name]).is_subset(&texts(&before[name])),
         "nodeSelector" | "affinity" => {
             !before["schedulingGates"].is_null() || before[name] == after[name]
         }

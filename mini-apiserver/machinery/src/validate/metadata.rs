@@ -1,9 +1,10 @@
 //! The metadata of all objects.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::formats::{self, Check};
 use super::{Errors, check_text, items};
+use crate::bounds::is_full;
 use crate::decode::At;
 use crate::{Cause, Resource};
 
@@ -84,6 +85,9 @@ pub fn labels(labels: &Value, at: &At<'_>, errors: &mut Errors) {
 pub fn annotations(annotations: &Value, at: &At<'_>, errors: &mut Errors) {
     let mut size = 0;
     for (key, value) in entries(annotations) {
+        if is_full(errors) {
+            return;
+        }
         size += key.len() + value.len();
         let faults = formats::qualified_name(&key.to_lowercase());
         errors
@@ -97,6 +101,9 @@ pub fn annotations(annotations: &Value, at: &At<'_>, errors: &mut Errors) {
 fn owners(owners: &Value, at: &At<'_>, errors: &mut Errors) {
     let mut controller: Option<String> = None;
     for owner in items(owners) {
+        if is_full(errors) {
+            return;
+        }
         let text = |field: &str| owner[field].as_str().unwrap_or_default();
         for field in ["apiVersion", "kind", "name", "uid"] {
             if text(field).is_empty() {
@@ -126,13 +133,12 @@ fn two_controllers(owners: &Value, at: &At<'_>, first: &str, second: &str) -> Ca
         format!("{{{}}}", fields.iter().filter_map(field).collect::<Vec<_>>().join(","))
     };
     let list: Vec<String> = items(owners).map(write).collect();
-    let mut cause = Cause::invalid(at.to_string(), &json!(0), "");
-    cause.message = format!(
+    let message = format!(
         "Invalid value: [{}]: Only one reference can have Controller set to true. Found \"true\" in \
          references for {first} and {second}",
         list.join(",")
     );
-    cause
+    Cause::new("FieldValueInvalid", at.to_string(), message)
 }
 
 fn finalizers(resource: &Resource, finalizers: &Value, at: &At<'_>, errors: &mut Errors) {
@@ -141,6 +147,9 @@ fn finalizers(resource: &Resource, finalizers: &Value, at: &At<'_>, errors: &mut
     let is_free = resource.is_custom() || extensions.contains(&resource.group.as_str());
     let has = |name: &str| items(finalizers).any(|finalizer| finalizer == name);
     for (index, finalizer) in items(finalizers).enumerate() {
+        if is_full(errors) {
+            return;
+        }
         let name = finalizer.as_str().unwrap_or_default();
         let at = At::Index(at, index);
         check_text(name, formats::qualified_name, &at, errors);

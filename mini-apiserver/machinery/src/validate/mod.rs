@@ -19,6 +19,7 @@ mod workload;
 pub use rules::allowed_values;
 use serde_json::Value;
 
+use crate::bounds::is_full;
 use crate::custom::definition;
 use crate::decode::At;
 use crate::prepare::Part;
@@ -70,6 +71,9 @@ pub fn update(resource: &Resource, old: &Value, new: &Value, part: Part) -> Erro
 
 /// Adds an error for each fault that a format finds in a text.
 fn check_text(text: &str, format: formats::Check, at: &At<'_>, errors: &mut Errors) {
+    if is_full(errors) {
+        return;
+    }
     let faults = format(text);
     errors.extend(faults.iter().map(|why| Cause::invalid(at.to_string(), &text.into(), why)));
 }

@@ -1,12 +1,15 @@
 //! Checks of services and ingresses.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::scope::{Function, Scope};
 use super::{Errors, check_text, formats, items};
-use crate::Cause;
+use crate::bounds::is_full;
 use crate::decode::At;
 use crate::prepare::needs_node_ports;
+use crate::{Cause, text_of};
 
 pub const FUNCTIONS: &[(&str, Function)] = &[
     ("backend_port", backend_port),
@@ -25,16 +28,19 @@ fn service_ports(scope: &Scope<'_>, errors: &mut Errors) {
         errors.push(Cause::required(scope.at.to_string(), ""));
     }
     let has_node_ports = needs_node_ports(spec);
+    let (mut names, mut numbers) = (BTreeSet::new(), BTreeSet::new());
     for (index, port) in ports.iter().enumerate() {
+        if is_full(errors) {
+            return;
+        }
         let at = At::Index(scope.at, index);
         let name_at = At::Field(&at, "name");
-        let earlier = &ports[..index];
         match port["name"].as_str().unwrap_or_default() {
             "" if ports.len() > 1 => errors.push(Cause::required(name_at.to_string(), "")),
             "" => {}
             name => {
                 check_text(name, formats::label, &name_at, errors);
-                if earlier.iter().any(|other| other["name"] == name) {
+                if !names.insert(name) {
                     errors.push(Cause::duplicate(name_at.to_string(), &port["name"]));
                 }
             }
@@ -44,9 +50,7 @@ fn service_ports(scope: &Scope<'_>, errors: &mut Errors) {
             let why = format!("may not be used when `type` is '{kind}'");
             errors.push(Cause::forbidden(At::Field(&at, "nodePort").to_string(), &why));
         }
-        let is_same =
-            |other: &&Value| other["port"] == port["port"] && other["protocol"] == port["protocol"];
-        if earlier.iter().any(is_same) {
+        if !numbers.insert((port["port"].as_i64(), text_of(port, "protocol"))) {
             // Clients see the fields of Go's internal type.
             let mut cause = Cause::duplicate(at.to_string(), &Value::Null);
             cause.message = format!(

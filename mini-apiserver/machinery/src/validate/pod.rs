@@ -6,8 +6,9 @@ use serde_json::Value;
 
 use super::scope::{Function, Scope};
 use super::{Errors, check_text, formats, items, metadata};
+use crate::bounds::is_full;
 use crate::decode::At;
-use crate::{Cause, quantity};
+use crate::{Cause, quantity, text_of};
 
 pub const FUNCTIONS: &[(&str, Function)] = &[
     ("labels", |scope, errors| metadata::labels(scope.value, scope.at, errors)),
@@ -22,11 +23,16 @@ pub const FUNCTIONS: &[(&str, Function)] = &[
 /// A container can only mount volumes of its pod, each path once.
 fn mounts(scope: &Scope<'_>, errors: &mut Errors) {
     let at = At::Field(scope.at, "volumeMounts");
+    let volumes = scope.names.get_or_init(|| {
+        items(&scope.parent["volumes"]).map(|volume| text_of(volume, "name").to_string()).collect()
+    });
     let mut paths = BTreeSet::new();
     for (index, mount) in items(&scope.value["volumeMounts"]).enumerate() {
         let at = At::Index(&at, index);
-        let mut volumes = items(&scope.parent["volumes"]);
-        if mount["name"] != "" && !volumes.any(|volume| volume["name"] == mount["name"]) {
+        if is_full(errors) {
+            return;
+        }
+        if mount["name"] != "" && !volumes.contains(text_of(mount, "name")) {
             errors.push(Cause::not_found(At::Field(&at, "name").to_string(), &mount["name"]));
         }
         if !paths.insert(mount["mountPath"].as_str().unwrap_or_default()) {

@@ -1,5 +1,7 @@
 //! Applies the rules of `data/rules.txt`.
 
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use serde_json::Value;
@@ -7,6 +9,7 @@ use serde_json::Value;
 use super::formats::{self, Check};
 use super::scope::{Function, Scope};
 use super::{Errors, check_text, core, network, other, pod, workload};
+use crate::bounds::is_full;
 use crate::decode::At;
 use crate::schema::{Schema, Type};
 use crate::{Cause, Resource};
@@ -137,20 +140,23 @@ fn check_type(
             }
         }
         (Type::List(list), Value::Array(items)) => {
+            let (names, mut seen) = (&OnceCell::new(), BTreeSet::new());
             for (index, item) in items.iter().enumerate() {
+                if is_full(errors) {
+                    return;
+                }
                 let at = At::Index(at, index);
                 check_type(&list.item, item, &at, None, errors);
                 let Some((parent, rules)) = of else { continue };
                 for rule in rules {
                     match rule {
                         Rule::Each(function) => {
-                            function(&Scope { parent, value: item, at: &at }, errors);
+                            function(&Scope { parent, value: item, at: &at, names }, errors);
                         }
                         Rule::Unique(field)
-                            if !item[*field].is_null()
-                                && items[..index]
-                                    .iter()
-                                    .any(|other| other[*field] == item[*field]) =>
+                            if item[*field]
+                                .as_str()
+                                .is_some_and(|name| !seen.insert((field, name))) =>
                         {
                             let at = At::Field(&at, field).to_string();
                             errors.push(Cause::duplicate(at, &item[*field]));
@@ -166,7 +172,7 @@ fn check_type(
 
 fn check_field(field: &FieldRules, parent: &Value, parent_at: &At<'_>, errors: &mut Errors) {
     let Some(ty) = &field.ty else {
-        let scope = Scope { parent, value: parent, at: parent_at };
+        let scope = Scope { parent, value: parent, at: parent_at, names: &OnceCell::new() };
         for rule in &field.rules {
             if let Rule::Function(function) = rule {
                 function(&scope, errors);
@@ -200,7 +206,9 @@ fn check_rule(
 ) {
     let mut invalid = |why: String| errors.push(Cause::invalid(at.to_string(), value, &why));
     match rule {
-        Rule::Function(function) => function(&Scope { parent, value, at }, errors),
+        Rule::Function(function) => {
+            function(&Scope { parent, value, at, names: &OnceCell::new() }, errors)
+        }
         Rule::Min(min) if value.as_i64().is_some_and(|number| number < *min) => match min {
             1 => invalid("must be greater than 0".to_string()),
             min => invalid(format!("must be greater than or equal to {min}")),

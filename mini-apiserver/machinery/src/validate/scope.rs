@@ -1,5 +1,8 @@
 //! The interface of the rules that are written as functions.
 
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::Errors;
@@ -13,6 +16,8 @@ pub struct Scope<'a> {
     pub value: &'a Value,
     /// The path of the value.
     pub at: &'a At<'a>,
+    /// Names in the parent, which a function collects once for all items of a list.
+    pub names: &'a OnceCell<BTreeSet<String>>,
 }
 
 pub type Function = fn(&Scope<'_>, &mut Errors);

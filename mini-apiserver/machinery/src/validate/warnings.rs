@@ -1,9 +1,12 @@
 //! Warnings about valid objects that probably do not do what their author wants.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::items;
-use crate::Resource;
+use crate::bounds::{FAULTS_MAX, warn};
+use crate::{Resource, text_of};
 
 /// Labels of nodes that have a successor, with the release that deprecated them.
 const NODE_LABELS: [(&str, &str, &str); 5] = [
@@ -45,7 +48,7 @@ pub fn create(resource: &Resource, object: &Value) -> Vec<String> {
     }
     if resource.is_custom() {
         let names = items(&object["metadata"]["finalizers"]).filter_map(Value::as_str);
-        warnings.extend(names.filter_map(finalizer));
+        warnings.extend(names.filter_map(finalizer).take(FAULTS_MAX));
     }
     warnings
 }
@@ -72,14 +75,16 @@ fn pod(path: &str, spec: &Value, warnings: &mut Vec<String>) {
     }
     for list in ["initContainers", "containers"] {
         for (at, container) in items(&spec[list]).enumerate() {
-            let variables: Vec<&Value> = items(&container["env"]).collect();
-            for (index, variable) in variables.iter().enumerate() {
-                if variables[..index].iter().any(|earlier| earlier["name"] == variable["name"]) {
-                    warnings.push(format!(
-                        "{path}.{list}[{at}].env[{index}]: hides previous definition of {}, which may \
+            let mut names = BTreeSet::new();
+            for (index, variable) in items(&container["env"]).enumerate() {
+                if !names.insert(text_of(variable, "name")) {
+                    warn(warnings, || {
+                        format!(
+                            "{path}.{list}[{at}].env[{index}]: hides previous definition of {}, which may \
                          be dropped when using apply",
-                        variable["name"]
-                    ));
+                            variable["name"]
+                        )
+                    });
                 }
             }
         }

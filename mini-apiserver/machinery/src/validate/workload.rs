@@ -1,5 +1,7 @@
 //! Checks of the kinds that create or scale pods.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::formats;
@@ -7,6 +9,7 @@ use super::metadata;
 use super::scope::{Function, Scope};
 use super::{Errors, check_text, items};
 use crate::Cause;
+use crate::bounds::is_full;
 use crate::cron::Schedule;
 use crate::decode::At;
 use crate::selector::Selector;
@@ -31,8 +34,10 @@ pub fn with_claimed_volumes(mut set: Value) -> Value {
     let claims = items(&set["spec"]["volumeClaimTemplates"]);
     let names: Vec<Value> = claims.map(|claim| claim["metadata"]["name"].clone()).collect();
     let pod = &mut set["spec"]["template"]["spec"];
+    let mut known: BTreeSet<String> =
+        items(&pod["volumes"]).map(|volume| volume["name"].to_string()).collect();
     for name in names {
-        if !items(&pod["volumes"]).any(|volume| volume["name"] == name) {
+        if known.insert(name.to_string()) {
             let volume = json!({ "name": name, "persistentVolumeClaim": { "claimName": name } });
             match pod["volumes"].as_array_mut() {
                 Some(volumes) => volumes.push(volume),
@@ -60,6 +65,9 @@ fn selector_form(scope: &Scope<'_>, errors: &mut Errors) {
     let at = At::Field(scope.at, "matchExpressions");
     for (index, expression) in items(&scope.value["matchExpressions"]).enumerate() {
         let at = At::Index(&at, index);
+        if is_full(errors) {
+            return;
+        }
         let has_values = items(&expression["values"]).next().is_some();
         let values = At::Field(&at, "values").to_string();
         match expression["operator"].as_str().unwrap_or_default() {

@@ -1,155 +1,247 @@
-//! The cost of expressions: steps of loops, and elements that functions visit.
+//! The cost of expressions: steps of loops, and the size of the values that operations read or copy.
+//!
+//! The interpreter counts nothing, so [`charge`] adds calls to an expression that reduce its budget.
+//! Each of them runs before the work that it pays for.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
-
-use cel::common::ast::{CallExpr, EntryExpr, Expr, LiteralValue, MapExpr, StructExpr};
-use cel::common::types::{CelInt, DYN_TYPE, INT_TYPE, Type};
-use cel::common::value::CowVal;
+use cel::common::ast::{CallExpr, Expr, LiteralValue, operators};
+use cel::common::types::{CelInt, CelList, CelMap, CelString, DYN_TYPE, INT_TYPE, STRING_TYPE};
+use cel::common::value::{CowVal, Val};
 use cel::parser::Expression;
-use cel::{DeclarationError, Env, ExecutionError};
+use cel::{Context, DeclarationError, Env, ExecutionError, Value as Cel};
 
+use super::ENV;
+use super::budget::{BYTES_PER_OPERATION, Budget, VALUE_BYTES, weight};
+use super::lists::elements;
 use super::regex::MATCHES;
+use super::tree::{call, node, parts};
 use super::value::{Named, Opaque, fail};
 
 /// The variable with the budget.
 pub const BUDGET: &str = "@budget";
-/// The function that charges an expression for visiting a collection.
+/// The function that charges for a loop over a collection.
 const SPEND: &str = "@spend";
+/// The function that charges for the size of a value.
+const WEIGH: &str = "@weigh";
+/// The function that charges for a search in a collection.
+const SEARCH: &str = "@search";
+/// The function that charges for a method of [`PRICED`], and calls it.
+const CALL: &str = "@call";
+/// The variable in which macros collect their result.
+const RESULT: &str = "@result";
+
 /// Methods that visit each element of their list once.
-const LINEAR: [&str; 11] = [
-    "flatten",
-    "indexOf",
-    "isSorted",
-    "join",
-    "lastIndexOf",
-    "max",
-    "min",
-    "reverse",
-    "slice",
-    "sort",
-    "sum",
+const LINEAR: [&str; 8] = ["flatten", "isSorted", "max", "min", "reverse", "slice", "sort", "sum"];
+/// Methods whose work or result can be much larger than their operands.
+const PRICED: [&str; 8] =
+    ["distinct", "format", "getQuery", "indexOf", "join", "lastIndexOf", "replace", "split"];
+/// Functions that look like methods of a variable.
+const QUALIFIED: [(&str, &[&str]); 6] = [
+    ("format", &["named"]),
+    ("ip", &["isCanonical"]),
+    ("lists", &["range"]),
+    ("optional", &["none", "of", "ofNonZeroValue"]),
+    ("sets", &["contains", "equivalent", "intersects"]),
+    ("strings", &["quote"]),
 ];
 
-/// The number of operations that an evaluation may still need.
-#[derive(Clone, Debug, Default)]
-pub struct Budget(Arc<AtomicI64>);
+type Charged<'b, 'v> = Result<CowVal<'b, 'v>, ExecutionError>;
 
-impl PartialEq for Budget {
-    fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
-    }
-}
-
-impl Named for Budget {
-    const TYPE: &'static Type = &Type::new_unspecified_type("@budget");
-}
-
-impl Budget {
-    /// Creates a budget.
-    pub fn new(operations: i64) -> Self {
-        Budget(Arc::new(AtomicI64::new(operations)))
-    }
-
-    /// Returns the rest; it is negative if the evaluation was stopped.
-    pub fn rest(&self) -> i64 {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    /// Charges for `count` steps that need `cost` operations each.
-    ///
-    /// # Errors
-    /// The budget is used up.
-    pub fn spend(&self, count: usize, cost: i64) -> Result<(), ExecutionError> {
-        let cost = cost.saturating_mul(count as i64);
-        match self.0.fetch_sub(cost, Ordering::Relaxed) < cost {
-            true => Err(fail("actual cost limit exceeded")),
-            false => Ok(()),
-        }
-    }
-}
-
-/// Declares the function that expressions are charged with.
+/// Declares the functions that expressions are charged with.
 pub fn extension(env: &mut Env) -> Result<(), DeclarationError> {
-    let types = || vec![Budget::TYPE.to_owned(), DYN_TYPE, INT_TYPE];
-    env.add_overload(SPEND, SPEND, types(), spend)
+    let budget = || Budget::TYPE.to_owned();
+    env.add_overload(SPEND, SPEND, vec![budget(), DYN_TYPE, INT_TYPE], spend)?;
+    env.add_overload(WEIGH, WEIGH, vec![budget(), DYN_TYPE], weigh)?;
+    env.add_overload(SEARCH, SEARCH, vec![budget(), DYN_TYPE], search)?;
+    for operands in 1..=4 {
+        let types = [budget(), STRING_TYPE].into_iter().chain((0..operands).map(|_| DYN_TYPE));
+        env.add_overload(CALL, &format!("{CALL}{operands}"), types.collect(), call_priced)?;
+    }
+    Ok(())
 }
 
-/// Charges for a collection and returns it. A cost of 0 stands for the size of the collection.
-fn spend<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Result<CowVal<'b, 'v>, ExecutionError> {
-    let size = args[1].as_sizer().map_or(0, |range| *range.size().inner());
-    let cost = args[2].downcast_ref::<CelInt>().map_or(0, |cost| *cost.inner());
-    if let Some(budget) = args[0].downcast_ref::<Opaque<Budget>>() {
-        budget.0.spend(size as usize, if cost == 0 { size } else { cost })?;
-    }
+/// Returns the first argument of a function of this module.
+fn budget_of(args: &[CowVal<'_, '_>]) -> Result<Budget, ExecutionError> {
+    let budget = args[0].downcast_ref::<Opaque<Budget>>();
+    budget.map(|budget| budget.0.clone()).ok_or_else(|| fail("no such overload"))
+}
+
+/// Charges for a loop, which copies each element or key, and returns its collection or length.
+fn spend<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Charged<'b, 'v> {
+    let budget = budget_of(&args)?;
+    let number = |index: usize| {
+        let number = args[index].downcast_ref::<CelInt>().map_or(0, |number| *number.inner());
+        usize::try_from(number).unwrap_or(0)
+    };
+    let size = args[1].as_sizer().map_or_else(|| number(1), |range| *range.size().inner() as usize);
+    budget.spend(size, number(2))?;
+    budget.weigh(elements(args[1].as_ref()).unwrap_or_default())?;
     Ok(args.swap_remove(1))
 }
 
-/// Charges all loops of an expression: each costs the size of its range, times that of its body.
+fn weigh<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Charged<'b, 'v> {
+    budget_of(&args)?.weigh([args[1].as_ref()])?;
+    Ok(args.swap_remove(1))
+}
+
+/// A map finds a key without visiting the others.
+fn search<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Charged<'b, 'v> {
+    if args[1].downcast_ref::<CelMap>().is_some() { Ok(args.swap_remove(1)) } else { weigh(args) }
+}
+
+/// Calls a method. The arguments are the budget, the name, the target and the method's own.
+fn call_priced<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Charged<'b, 'v> {
+    const NAMES: [&str; 4] = ["@0", "@1", "@2", "@3"];
+    let budget = budget_of(&args)?;
+    let operands = args.split_off(2);
+    let name = text_of(args[1].as_ref());
+    budget.weigh(operands.iter().map(AsRef::as_ref))?;
+    budget.spend(price(name, &operands) / BYTES_PER_OPERATION, 1)?;
+    let mut context = Context::with_env(ENV.clone());
+    let mut variables = Vec::new();
+    for (name, operand) in NAMES.into_iter().zip(operands) {
+        context.add_variable_as_val(name, operand.into_owned());
+        variables.push(node(Expr::Ident(name.to_string())));
+    }
+    let target = Some(Box::new(variables.remove(0)));
+    let call = node(Expr::Call(CallExpr { func_name: name.to_string(), target, args: variables }));
+    let result = Cel::resolve_val(&call, &context)?.into_owned();
+    Ok(CowVal::Owned(result))
+}
+
+fn text_of<'a>(value: &'a (dyn Val + '_)) -> &'a str {
+    value.downcast_ref::<CelString>().map_or("", |text| text.inner())
+}
+
+/// Returns an upper bound of the bytes that a method of [`PRICED`] compares or creates.
+fn price(name: &str, operands: &[CowVal<'_, '_>]) -> usize {
+    let text = |index: usize| operands.get(index).map_or("", |value| text_of(value.as_ref()));
+    let count = operands[0].downcast_ref::<CelList>().map_or(0, |list| list.len());
+    let parts = || text(0).matches(text(1)).count() + 1;
+    let (times, bytes) = match name {
+        "distinct" => (count, weight(operands[0].as_ref()).max(count * BYTES_PER_OPERATION)),
+        // The longest clause is a number of 309 digits with 100 decimals.
+        "format" => (text(0).matches('%').count(), 512),
+        "getQuery" => (weight(operands[0].as_ref()), VALUE_BYTES),
+        "join" => (count, text(1).len().max(BYTES_PER_OPERATION)),
+        "replace" => (parts(), text(2).len()),
+        "split" => (parts(), 2 * VALUE_BYTES),
+        _ if count > 0 => (count, BYTES_PER_OPERATION),
+        // The search for a text compares it at each position.
+        _ => (text(0).len(), text(1).len()),
+    };
+    times.saturating_mul(bytes)
+}
+
+/// Adds the charges to an expression. A loop costs the size of its range, times that of its body.
 /// Returns the number of operations of one evaluation without loops.
-pub fn charge(expression: &mut Expression) -> i64 {
+pub fn charge(expression: &mut Expression) -> usize {
     if let Expr::Comprehension(over) = &mut expression.expr {
         let body = charge(&mut over.loop_cond) + charge(&mut over.loop_step);
         // Macros such as `optMap` and `sortBy` have their loops in the other parts.
         let once = charge(&mut over.accu_init) + charge(&mut over.result);
         let once = once + charge(&mut over.iter_range);
         charge_range(&mut over.iter_range, body);
+        charge_size(&mut over.accu_init);
+        charge_size(&mut over.result);
         return once + 1;
     }
-    let below: i64 = parts(expression).into_iter().map(charge).sum();
-    if let Expr::Call(call) = &mut expression.expr
-        && let Some(target) = call.target.as_deref_mut()
-    {
-        let name = call.func_name.as_str();
-        if LINEAR.contains(&name) {
-            charge_range(target, 1);
-        } else if name == "distinct" {
-            charge_range(target, 0);
-        } else if name == "matches" {
-            call.func_name = MATCHES.to_string();
-        } else if matches!(&target.expr, Expr::Ident(name) if name == "sets") {
-            call.args.push(node(Expr::Ident(BUDGET.to_string())));
+    let below: usize = parts(expression).into_iter().map(charge).sum();
+    match &mut expression.expr {
+        Expr::Call(call) => {
+            // An optional value is a copy. Its key goes through the budget too, so that no further
+            // copy follows once the budget is used up: `||` and `exists` go on after an error.
+            if let (operators::OPT_INDEX | operators::OPT_SELECT, [_, key]) =
+                (call.func_name.as_str(), &mut call.args[..])
+            {
+                wrap(WEIGH, key, None);
+                charge_size(expression);
+            } else {
+                charge_call(call);
+            }
         }
+        Expr::List(_) | Expr::Map(_) => parts(expression).into_iter().for_each(charge_size),
+        Expr::Literal(literal) => {
+            return 1 + weight(literal.to_val().as_ref()) / BYTES_PER_OPERATION;
+        }
+        _ => {}
     }
     below + 1
 }
 
-fn charge_range(range: &mut Expression, cost: i64) {
-    let cost = node(Expr::Literal(LiteralValue::Int(cost.into())));
-    let budget = node(Expr::Ident(BUDGET.to_string()));
-    *range = call(SPEND, vec![budget, std::mem::take(range), cost]);
-}
-
-/// Returns the expressions of which an expression consists.
-pub fn parts(expression: &mut Expression) -> Vec<&mut Expression> {
-    match &mut expression.expr {
-        Expr::Call(call) => call.target.as_deref_mut().into_iter().chain(&mut call.args).collect(),
-        Expr::Select(select) => vec![&mut select.operand],
-        Expr::List(list) => list.elements.iter_mut().collect(),
-        Expr::Map(MapExpr { entries }) | Expr::Struct(StructExpr { entries, .. }) => {
-            let parts = entries.iter_mut().flat_map(|entry| match &mut entry.expr {
-                EntryExpr::StructField(field) => vec![&mut field.value],
-                EntryExpr::MapEntry(entry) => vec![&mut entry.key, &mut entry.value],
-            });
-            parts.collect()
+fn charge_call(call: &mut CallExpr) {
+    let is_literal = |operand: &Expression| matches!(operand.expr, Expr::Literal(_));
+    if call.func_name == "matches" {
+        call.func_name = MATCHES.to_string();
+        if call.target.is_none() && !call.args.is_empty() {
+            call.target = Some(Box::new(call.args.remove(0)));
         }
-        Expr::Comprehension(over) => vec![
-            &mut over.iter_range,
-            &mut over.accu_init,
-            &mut over.loop_cond,
-            &mut over.loop_step,
-            &mut over.result,
-        ],
-        Expr::Ident(_) | Expr::Literal(_) | Expr::Unspecified => Vec::new(),
+    }
+    let namespace = namespace(call);
+    let name = call.func_name.as_str();
+    match (name, &mut call.args[..]) {
+        // These read booleans or lengths, or hand an operand on.
+        (operators::CONDITIONAL | operators::LOGICAL_AND | operators::LOGICAL_OR, _)
+        | (operators::LOGICAL_NOT | operators::NOT_STRICTLY_FALSE | "size", _) => {}
+        (operators::EQUALS | operators::NOT_EQUALS, [left, _]) if is_literal(left) => {}
+        (operators::EQUALS | operators::NOT_EQUALS, [_, right])
+        | (operators::INDEX, [_, right]) => {
+            charge_size(right);
+        }
+        ("range", [length]) if namespace.is_some() => charge_range(length, 1),
+        (operators::IN, [wanted, collection]) => {
+            charge_size(wanted);
+            wrap(SEARCH, collection, None);
+        }
+        (_, args) if PRICED.contains(&name) && call.target.is_some() && args.len() < 4 => {
+            let name = node(Expr::Literal(LiteralValue::String(name.to_string().into())));
+            let target = call.target.take().map(|target| *target);
+            call.args.splice(..0, [budget(), name].into_iter().chain(target));
+            call.func_name = CALL.to_string();
+        }
+        (_, args) => {
+            args.iter_mut().for_each(charge_size);
+            match call.target.as_deref_mut().filter(|_| namespace.is_none()) {
+                Some(target) if LINEAR.contains(&name) => charge_range(target, 1),
+                Some(target) => charge_size(target),
+                None => {}
+            }
+            if namespace == Some("sets") || [MATCHES, "find", "findAll"].contains(&name) {
+                call.args.push(budget());
+            }
+        }
     }
 }
 
-/// Returns an expression that is not in the source text.
-pub fn node(expr: Expr) -> Expression {
-    Expression { id: 0, expr }
+/// Returns the first part of the name of a function such as `sets.contains`.
+fn namespace(call: &CallExpr) -> Option<&'static str> {
+    let Expr::Ident(target) = &call.target.as_ref()?.expr else { return None };
+    let is_called = |(namespace, names): &(&str, &[&str])| {
+        *namespace == target.trim_start_matches('.') && names.contains(&call.func_name.as_str())
+    };
+    QUALIFIED.into_iter().find(is_called).map(|(namespace, _)| namespace)
 }
 
-/// Returns a call of a function.
-pub fn call(name: &str, args: Vec<Expression>) -> Expression {
-    node(Expr::Call(CallExpr { func_name: name.to_string(), target: None, args }))
+/// Charges for the size of an operand, unless it has paid for its parts.
+fn charge_size(operand: &mut Expression) {
+    match &operand.expr {
+        Expr::Literal(_) | Expr::List(_) | Expr::Map(_) => {}
+        // The interpreter appends in place only if it recognises the step of a macro.
+        Expr::Ident(name) if name == RESULT => {}
+        Expr::Call(call) if call.func_name == WEIGH => {}
+        _ => wrap(WEIGH, operand, None),
+    }
+}
+
+fn charge_range(range: &mut Expression, cost: usize) {
+    wrap(SPEND, range, Some(node(Expr::Literal(LiteralValue::Int((cost as i64).into())))));
+}
+
+/// Passes an operand through a function that charges for it.
+fn wrap(function: &str, operand: &mut Expression, more: Option<Expression>) {
+    *operand =
+        call(function, [budget(), std::mem::take(operand)].into_iter().chain(more).collect());
+}
+
+fn budget() -> Expression {
+    node(Expr::Ident(BUDGET.to_string()))
 }

@@ -6,8 +6,8 @@ use cel::parser::{Expression, Macro};
 use cel::{DeclarationError, Env, add_member_overload, add_overload};
 
 use super::super::formats::Format;
-use super::cost::node;
 use super::regex::strings;
+use super::tree::node;
 use super::url;
 use super::value::{Named, Opaque};
 use crate::validate::formats::{self, Check};

@@ -7,7 +7,7 @@ use cel::common::types::{CelBool, CelInt, CelList, DYN_TYPE, LIST_TYPE};
 use cel::common::value::{CowVal, Val};
 use cel::{DeclarationError, Env, ExecutionError, add_overload};
 
-use super::cost::Budget;
+use super::budget::{BYTES_PER_OPERATION, Budget, weight};
 use super::value::{Opaque, fail};
 
 /// Declares the functions.
@@ -59,6 +59,10 @@ fn sum<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Result<CowVal<'b, 'v>, ExecutionErr
     let Some((first, rest)) = items.split_first() else {
         return Ok(CowVal::owned(CelInt::from(0)));
     };
+    // Kubernetes adds only numbers and durations. Texts and lists would be copied for each element.
+    if first.as_sizer().is_some() {
+        return Err(fail("no such overload"));
+    }
     let mut sum = first.clone_as_boxed();
     for item in rest {
         let adder = sum.as_adder().ok_or_else(|| fail("no such overload"))?;
@@ -109,13 +113,22 @@ fn has(list: &CelList<'_>, wanted: &dyn Val) -> bool {
     list.iter().any(|item| item.equals(wanted))
 }
 
+/// Charges for a comparison of each element with each element of the other list.
+fn charge_pairs(
+    list: &CelList<'_>,
+    other: &CelList<'_>,
+    budget: &Budget,
+) -> Result<(), ExecutionError> {
+    budget.spend(list.len(), other.len().max(weight(other) / BYTES_PER_OPERATION))
+}
+
 /// Whether the first list has all elements of the second.
 fn contains(
     list: &CelList<'_>,
     other: &CelList<'_>,
     budget: &Opaque<Budget>,
 ) -> Result<CelBool, ExecutionError> {
-    budget.0.spend(list.len(), other.len() as i64)?;
+    charge_pairs(list, other, &budget.0)?;
     Ok(CelBool::from(other.iter().all(|wanted| has(list, wanted.as_ref()))))
 }
 
@@ -133,6 +146,6 @@ fn intersects(
     other: &CelList<'_>,
     budget: &Opaque<Budget>,
 ) -> Result<CelBool, ExecutionError> {
-    budget.0.spend(list.len(), other.len() as i64)?;
+    charge_pairs(list, other, &budget.0)?;
     Ok(CelBool::from(list.iter().any(|item| has(other, item.as_ref()))))
 }

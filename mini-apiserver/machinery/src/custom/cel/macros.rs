@@ -11,8 +11,8 @@ use cel::common::value::{CowVal, Val};
 use cel::parser::{Expression, Macro, Parser};
 use cel::{DeclarationError, Env, ExecutionError};
 
-use super::cost::{call, node, parts};
 use super::lists::elements;
+use super::tree::{call, node, parts};
 use super::value::fail;
 
 /// The function that returns the entries of a list or a map, as lists of two values.
@@ -57,13 +57,13 @@ pub fn extension(env: &mut Env) -> Result<(), DeclarationError> {
             let range = call(ENTRIES, target.take().into_iter().collect());
             let mut expression = template.clone();
             let entry = node(Expr::Ident(ENTRY.to_string()));
-            let values = BTreeMap::from([
+            let mut values = BTreeMap::from([
                 ("entries", range),
                 ("entry", entry),
                 ("filter", filter),
                 ("body", body),
             ]);
-            fill(&mut expression, &values);
+            fill(&mut expression, &mut values);
             let is_map = name.starts_with("transformMap");
             Ok(Some(if is_map { call(TO_MAP, vec![expression]) } else { expression }))
         }))?;
@@ -71,12 +71,13 @@ pub fn extension(env: &mut Env) -> Result<(), DeclarationError> {
     Ok(())
 }
 
-/// Replaces the variables of a template.
-fn fill(expression: &mut Expression, values: &BTreeMap<&str, Expression>) {
+/// Replaces the variables of a template. Only the entry occurs twice; the others are moved, since a
+/// chain of macros would copy its beginning for each link.
+fn fill(expression: &mut Expression, values: &mut BTreeMap<&str, Expression>) {
     if let Expr::Ident(name) = &expression.expr
-        && let Some(value) = values.get(name.as_str())
+        && let Some(value) = values.get_mut(name.as_str())
     {
-        *expression = value.clone();
+        *expression = if name == "entry" { value.clone() } else { std::mem::take(value) };
         return;
     }
     if let Expr::Comprehension(over) = &mut expression.expr {

@@ -111,7 +111,7 @@ fn add_integer(a: &Opaque<Quantity>, b: &CelInt) -> Opaque<Quantity> {
 }
 
 fn sub(a: &Opaque<Quantity>, b: &Opaque<Quantity>) -> Opaque<Quantity> {
-    a.0.add(-b.0.nanos, b.0.is_whole)
+    a.0.add(b.0.nanos.saturating_neg(), b.0.is_whole)
 }
 
 fn sub_integer(a: &Opaque<Quantity>, b: &CelInt) -> Opaque<Quantity> {

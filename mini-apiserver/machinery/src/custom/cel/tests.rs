@@ -1,9 +1,14 @@
 //! Evaluates the documented examples of the libraries (apiserver 1.35 `pkg/cel/library`).
 
-use super::{Cel, Compiled, Failure, Old};
+use super::{Budget, Cel, Compiled, Failure, Input, Old};
 
 fn evaluate(text: &str) -> Result<Cel, Failure> {
-    Compiled::new(text).expect(text).evaluate(Cel::Null, Old::Absent, &mut 1_000_000)
+    evaluate_within(text, 1_000_000)
+}
+
+fn evaluate_within(text: &str, operations: i64) -> Result<Cel, Failure> {
+    let input = Input::new(Cel::Null, &Budget::new(10_000_000));
+    Compiled::new(text).expect(text).evaluate(&input, Old::Absent, operations)
 }
 
 #[test]
@@ -95,5 +100,75 @@ fn invalid_arguments_have_the_errors_of_kubernetes() {
         ("['a', 'a'].transformMapEntry(i, v, {v: i})", "insert failed: key already exists"),
     ] {
         assert_eq!(evaluate(text), Err(Failure::Error(error.to_string())), "{text}");
+    }
+}
+
+#[test]
+fn expression_beyond_a_limit_of_the_parser_is_refused() {
+    let chain = |link: &str, count| format!("self{}", link.repeat(count));
+    for (text, error) in [
+        (chain("+1", 8000), "max recursion depth exceeded"),
+        (chain(".a", 9999), "max recursion depth exceeded"),
+        (chain("[0]", 2000), "max recursion depth exceeded"),
+        (chain(" in x", 2000), "max recursion depth exceeded"),
+        (chain(".all(i,v,v)", 2000), "max recursion depth exceeded"),
+        (chain("+1", 40_000), "more than 10000 operators"),
+        (chain("+1", 500_000), "code point size exceeds limit"),
+        (format!("{}1{}", "(".repeat(5000), ")".repeat(5000)), "Recursion limit"),
+        (chain("?1:x", 5000), "Recursion limit"),
+        (format!("{}#", " ".repeat(70_000)), "token recognition error"),
+        ("#".repeat(4000), "token recognition error"),
+    ] {
+        let found = Compiled::new(&text).expect_err(error);
+        assert!(found.contains(error) && found.len() < 1 << 18, "{:.20}: {found:.300}", text);
+    }
+}
+
+#[test]
+fn longest_chains_are_evaluated_on_a_small_stack() {
+    let evaluate_all = || {
+        for count in [14, 245] {
+            assert_eq!(evaluate(&format!("0{}", "+1".repeat(count))), Ok(Cel::Int(count as i64)));
+            assert_eq!(evaluate(&format!("'a'{}", ".trim()".repeat(count))), Ok(Cel::from("a")));
+        }
+        assert_eq!(evaluate(&format!("true{}", " && 1 < 2".repeat(1000))), Ok(Cel::Bool(true)));
+    };
+    let thread = std::thread::Builder::new().stack_size(512 << 10);
+    std::thread::scope(|scope| drop(thread.spawn_scoped(scope, evaluate_all).expect("a thread")));
+}
+
+#[test]
+fn value_that_grows_without_a_loop_exceeds_the_budget() {
+    let long = format!("'{}'", "a".repeat(20_000));
+    let nest = format!(".map(x, {}x{})", "[".repeat(50), "]".repeat(50));
+    for text in [
+        format!("['a']{}", ".map(x, x + x)".repeat(60)),
+        format!("[{long}]{}", ".map(x, [x, x])".repeat(60)),
+        format!("[{long}]{}", ".map(x, {1: x, 2: x})".repeat(60)),
+        format!("[url('/' + {long})]{}", ".map(lists, [lists, lists])".repeat(60)),
+        format!("[{long}].map(x, x.replace('', x))"),
+        format!("[{long}].map(x, x.split('').join(x))"),
+        format!("[{long}].map(x, (x + x).indexOf(x + 'b'))"),
+        format!("[1]{}", nest.repeat(10)),
+        "lists.range(2000).all(i, lists.range(1000000).size() > 0)".to_string(),
+        "[{1: lists.range(5000)}].all(m, m[1].all(i, m[?1].hasValue()))".to_string(),
+    ] {
+        assert_eq!(
+            evaluate_within(&text, 100_000),
+            Err(Failure::Budget),
+            "{:.60}",
+            &text[text.len() - 50..]
+        );
+    }
+}
+
+#[test]
+fn loop_pays_once_for_a_regular_expression_and_not_for_the_size_of_a_map() {
+    for text in [
+        "lists.range(20000).all(i, string(i).matches('^.{1,63}$') && matches('a', 'a'))",
+        "[lists.range(10000).transformMap(i, v, v)].all(m, m.all(k, k in m && m[k] < m.size()))",
+        "['a'].all(ip, ip.startsWith('a')) && ['a'].all(sets, sets.endsWith('a'))",
+    ] {
+        assert_eq!(evaluate(text), Ok(Cel::Bool(true)), "{text}");
     }
 }
