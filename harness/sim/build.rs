@@ -10,6 +10,10 @@ fn main() {
             "cargo::error=the simulator needs a compiler flag. Create the file `.cargo/config.toml` beside your \
              `Cargo.toml` with the lines `[build]` and `rustflags = [\"--cfg\", \"tokio_unstable\"]`"
         );
+        println!(
+            "cargo::error=`cargo install` ignores that file. Use `cargo install --locked --git URL anatomy-lab \
+             --config 'build.rustflags=[\"--cfg\",\"tokio_unstable\"]'` with the URL of the repository"
+        );
         if var("CARGO_ENCODED_RUSTFLAGS").is_ok_and(|flags| !flags.is_empty()) {
             println!(
                 "cargo::error=if the file exists, the flags come from another place that has priority, for \

@@ -1,7 +1,7 @@
 //! Starts and ends faults, and counts their effects.
 //!
-//! A fault of a machine changes a field of the machine. A fault of a network path is an entry of a
-//! list, because several faults can affect one path.
+//! A fault of a machine changes a field of the machine; of several faults of one kind, the latest counts. A fault
+//! of a network path is an entry of a list, because several faults can affect one path.
 
 use tokio::time::Instant;
 
@@ -28,8 +28,24 @@ impl State {
         active.report.wall.1 = Some(wall);
         let fault = std::mem::replace(&mut active.fault, Fault::Point(String::new()));
         self.apply(id, &fault, false);
-        if matches!(fault, Fault::Hold { .. }) {
-            self.fabric.release(Instant::now(), id);
+        match fault {
+            Fault::Hold { .. } => self.fabric.release(Instant::now(), id),
+            Fault::Loss { .. } | Fault::Degrade { .. } => {
+                let (fabric, topology) = self.fabric_and_topology();
+                fabric.end_losses(Instant::now(), &topology);
+            }
+            Fault::SlowCores { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailingDisk { .. } => {
+                let is_alike = |other: &&ActiveFault| {
+                    other.fault.kind() == fault.kind() && other.fault.targets() == fault.targets()
+                };
+                if let Some(other) = self.faults.values().rfind(is_alike) {
+                    self.apply(other.report.id, &other.fault.clone(), true);
+                }
+            }
+            Fault::Partition { .. } | Fault::Skew { .. } | Fault::Point(_) => {}
         }
         self.retry_unblocked();
     }

@@ -10,10 +10,11 @@
 //! ends. Its sender gives up after the same time.
 
 mod acknowledgement;
+mod sides;
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::{IpAddr, SocketAddr};
+use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use harness_env::rng;
@@ -22,9 +23,10 @@ use tokio::time::Instant;
 use turmoil_net::{Packet, TcpSegment, Transport};
 
 pub(crate) use self::acknowledgement::Response;
+use crate::ends::Ends;
 use crate::fault::FaultId;
 use crate::flow::{
-    Flow, FlowKey, Probe, Waiting, answers_syn, flow_stream, is_rst_for_syn, key_of, rst_for_syn,
+    Flow, FlowKey, Waiting, answers_syn, flow_stream, is_rst_for_syn, key_of, rst_for_syn,
 };
 use crate::queue::{Due, Queue};
 use crate::retransmission::{SYN_GIVE_UP, data_give_up, next_retransmission};
@@ -39,10 +41,21 @@ pub(crate) enum NetworkEvent {
     Retry(FlowKey, u64),
     /// The sender of a waiting flow gives up.
     GiveUp(FlowKey, u64),
+    /// A timer of the kernels fires.
+    Timer(Timer),
+}
+
+/// A timer of Linux that `turmoil-net` lacks.
+#[derive(Debug)]
+pub(crate) enum Timer {
     /// An idle connection checks its other end.
-    Probe(Probe),
-    /// The kernels remove connections that programs closed long ago.
-    Expire,
+    Keepalive { ends: Box<Ends>, interval: Duration, unanswered: u32 },
+    /// A side retransmits to a peer that no longer has the connection.
+    Retransmission { ends: Box<Ends>, since: Instant },
+    /// A listener gives up a handshake.
+    Handshake(Box<Ends>),
+    /// The kernels look for sockets that no process holds.
+    Expiry,
 }
 
 /// The result for a packet, and the faults that affected it.
@@ -61,8 +74,6 @@ pub(crate) struct Fabric {
     sweep_at: usize,
     /// The instant at which each link with limited bandwidth becomes free.
     busy: BTreeMap<(usize, usize), Instant>,
-    /// The connections (local, peer) that ended by a timeout.
-    timed_out: BTreeSet<(SocketAddr, SocketAddr)>,
     /// Both directions of the connections that lose all packets.
     dropped: BTreeMap<FlowKey, FaultId>,
 }
@@ -75,28 +86,18 @@ impl Fabric {
             flows: FxHashMap::default(),
             sweep_at: 1024,
             busy: BTreeMap::new(),
-            timed_out: BTreeSet::new(),
             dropped: BTreeMap::new(),
         }
     }
 
-    /// Loses all further packets of these connections (local, peer), until a new connection has the
-    /// same addresses.
-    pub fn drop_connections(&mut self, ends: &[(SocketAddr, SocketAddr)], fault: FaultId) {
-        for (local, peer) in ends {
-            let key = FlowKey::new(*local, *peer);
-            self.dropped.extend([(key, fault), (key.reversed(), fault)]);
-        }
+    /// Starts a timer.
+    pub fn schedule(&mut self, at: Instant, timer: Timer) {
+        self.queue.push(at, Due::Later, NetworkEvent::Timer(timer));
     }
 
-    /// Returns the fault that loses all packets of a connection, if there is one.
-    pub fn dropped_by(&self, local: SocketAddr, peer: SocketAddr) -> Option<FaultId> {
-        self.dropped.get(&FlowKey::new(local, peer)).copied()
-    }
-
-    /// Adds an event that no packet causes.
-    pub fn schedule(&mut self, (at, event): (Instant, NetworkEvent)) {
-        self.queue.push(at, Due::Later, event);
+    /// Lets a packet that the kernel of `machine` has dropped arrive again.
+    pub fn repeat(&mut self, at: Instant, packet: Packet, machine: usize) {
+        self.queue.push(at, Due::Later, NetworkEvent::Deliver(packet, machine));
     }
 
     /// Returns the instant of the next event.
@@ -120,7 +121,7 @@ impl Fabric {
         let Transport::Tcp(segment) = &packet.payload else { return None };
         let key = key_of(&packet, segment);
         if segment.flags.rst {
-            self.mark_gone(key.dst(), key.src());
+            self.mark_gone(Ends::new(key.dst(), key.src()));
         }
         if segment.flags.syn && !segment.flags.ack && self.dropped.remove(&key).is_some() {
             self.dropped.remove(&key.reversed());
@@ -143,21 +144,7 @@ impl Fabric {
                 if matches!(path, Path::SourceOff) {
                     return None;
                 }
-                let stream = flow_stream(self.seed, key);
-                let flow = Flow {
-                    from,
-                    to,
-                    stream,
-                    sent: 0,
-                    end: 0,
-                    edge: None,
-                    acknowledged: None,
-                    is_gone: false,
-                    has_sent_fin: false,
-                    last_arrival: now,
-                    waiting: None,
-                };
-                (entry.insert(flow), path)
+                (entry.insert(Flow::new(from, to, flow_stream(self.seed, key), now)), path)
             }
         };
         let path = match (self.dropped.get(&key), path) {
@@ -241,6 +228,29 @@ impl Fabric {
         }
     }
 
+    /// Lets lost packets arrive with their next retransmission where no fault loses packets any more. Their delay
+    /// was drawn as if the fault never ended.
+    pub fn end_losses(&mut self, now: Instant, topology: &impl Topology) {
+        let mut latest = FxHashMap::default();
+        for (key, flow) in self.flows.iter_mut().filter(|(_, flow)| flow.last_arrival > now) {
+            let latency = match topology.path(flow.from, flow.to, key.dst().ip()) {
+                Path::Open(link, faults) if link.loss > 0.0 && !faults.is_empty() => continue,
+                Path::Open(link, _) => link.latency,
+                Path::Blocked(_) | Path::Held(_) | Path::SourceOff => Duration::ZERO,
+            };
+            if let Some(lost) = flow.lost.take() {
+                let at = next_retransmission(lost.sent, now, lost.handshake) + latency;
+                flow.last_arrival = flow.last_arrival.min(at);
+                latest.insert(*key, at);
+            }
+        }
+        self.queue.hasten(|event| {
+            let NetworkEvent::Deliver(packet, _) = event else { return None };
+            let Transport::Tcp(segment) = &packet.payload else { return None };
+            latest.get(&key_of(packet, segment)).copied()
+        });
+    }
+
     /// Lets the packets of a hold continue, because the hold has ended.
     pub fn release(&mut self, now: Instant, hold: FaultId) {
         for (key, _, waiting) in waiting_flows(&self.flows) {
@@ -252,9 +262,6 @@ impl Fabric {
 
     /// Sends the waiting packets of a flow if its path is open.
     pub fn retry(&mut self, now: Instant, key: FlowKey, generation: u64, topology: &impl Topology) {
-        if self.dropped.contains_key(&key) {
-            return;
-        }
         let Some(flow) = self.flows.get_mut(&key) else { return };
         let Some(mut waiting) = flow.waiting.take_if(|waiting| waiting.generation == generation)
         else {
@@ -262,6 +269,7 @@ impl Fabric {
         };
         let dst = key.dst().ip();
         let path = match waiting.held_by {
+            _ if self.dropped.contains_key(&key) => Path::Blocked(None),
             None => topology.path(flow.from, flow.to, dst),
             Some(_) => topology.path_from_link(flow.from, flow.to, dst),
         };
@@ -279,10 +287,12 @@ impl Fabric {
         }
     }
 
-    /// Returns whether the waiting packets of a flow are on the link.
-    pub fn is_on_link(&self, key: FlowKey) -> bool {
-        let waiting = self.flows.get(&key).and_then(|flow| flow.waiting.as_deref());
-        waiting.is_some_and(Waiting::is_on_link)
+    /// Returns whether the waiting packets of a flow are sent even if its kernel no longer has the connection:
+    /// they are on the link, or are those of an orphan.
+    pub fn outlives_sender(&self, key: FlowKey) -> bool {
+        self.flows.get(&key).is_some_and(|flow| {
+            flow.is_orphan || flow.waiting.as_ref().is_some_and(|waiting| waiting.held_by.is_some())
+        })
     }
 
     /// Drops the waiting packets of a flow whose sender no longer has the connection. If they
@@ -299,12 +309,11 @@ impl Fabric {
         false
     }
 
-    /// Ends the wait of a flow after the last retransmission. Returns the (peer, local) addresses
-    /// of the connections that time out.
+    /// Ends the wait of a flow after the last retransmission. Returns the sides that time out.
     ///
     /// The sender retransmits data, SYN and FIN. If an acknowledgement waits, the other side
     /// retransmits, and its connection times out.
-    pub fn give_up(&mut self, key: FlowKey, generation: u64) -> Vec<(SocketAddr, SocketAddr)> {
+    pub fn give_up(&mut self, key: FlowKey, generation: u64) -> Vec<Ends> {
         let Some(flow) = self.flows.get_mut(&key) else { return Vec::new() };
         let Some(mut waiting) = flow.waiting.take_if(|waiting| waiting.generation == generation)
         else {
@@ -316,50 +325,20 @@ impl Fabric {
             }
             Transport::Udp(_) => false,
         };
-        let mut resets = Vec::new();
+        let mut timed_out = Vec::new();
         for (local, peer, has_retransmitted) in [
             (key.src(), key.dst(), waiting.packets.iter().any(retransmits)),
             (key.dst(), key.src(), !waiting.packets.iter().all(retransmits)),
         ] {
             if has_retransmitted {
-                self.timed_out.insert((local, peer));
-                resets.push((peer, local));
+                timed_out.push(Ends::new(local, peer));
             }
         }
         if waiting.held_by.is_some() && !waiting.handshake {
             waiting.has_timeout = false;
             flow.waiting = Some(waiting);
         }
-        resets
-    }
-
-    /// Records that a kernel may no longer have its side of a connection.
-    pub fn mark_gone(&mut self, local: SocketAddr, peer: SocketAddr) {
-        if let Some(flow) = self.flows.get_mut(&FlowKey::new(local, peer)) {
-            flow.is_gone = true;
-        }
-    }
-
-    /// Returns whether a packet of one side waits for an acknowledgement.
-    pub fn has_unacknowledged_data(&self, local: SocketAddr, peer: SocketAddr) -> bool {
-        let flow = self.flows.get(&FlowKey::new(local, peer));
-        flow.is_some_and(|flow| flow.waiting.is_some())
-    }
-
-    /// Returns whether one side has passed its FIN to the fabric, and therefore all its data. False
-    /// after [`Fabric::sweep`] has removed the flow.
-    pub fn has_sent_fin(&self, local: SocketAddr, peer: SocketAddr) -> bool {
-        self.flows.get(&FlowKey::new(local, peer)).is_some_and(|flow| flow.has_sent_fin)
-    }
-
-    /// Records that this connection ends by a timeout.
-    pub fn mark_timed_out(&mut self, local: SocketAddr, peer: SocketAddr) {
-        self.timed_out.insert((local, peer));
-    }
-
-    /// Returns whether this connection ended by a timeout.
-    pub fn has_timed_out(&self, local: SocketAddr, peer: SocketAddr) -> bool {
-        self.timed_out.contains(&(local, peer))
+        timed_out
     }
 
     /// Drops the packets that senders without power still had to retransmit. Packets on the link

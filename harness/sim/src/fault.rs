@@ -61,7 +61,7 @@ pub enum Fault {
     /// affect a path, the partition wins.
     ///
     /// Packets on the link arrive even if their sender has timed out, closed the connection or lost
-    /// power. Only the SYN of an abandoned connection attempt is dropped.
+    /// power. Only the handshake of a connection attempt that has timed out is dropped.
     Hold {
         /// The sending side.
         from: Side,

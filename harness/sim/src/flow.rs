@@ -65,13 +65,42 @@ pub(crate) struct Flow {
     pub acknowledged: Option<u32>,
     /// Whether the kernel of the sender may have removed the connection.
     pub is_gone: bool,
+    /// Whether waiting packets are still sent although the kernel has removed the connection.
+    pub is_orphan: bool,
     pub has_sent_fin: bool,
     pub last_arrival: Instant,
     /// Boxed, because it is rare and each packet reads two flows.
     pub waiting: Option<Box<Waiting>>,
+    /// The last lost packet that had no other lost packet before it.
+    pub lost: Option<Box<Lost>>,
+}
+
+/// A packet that arrives late, because a lossy link made its sender retransmit it.
+pub(crate) struct Lost {
+    pub sent: Instant,
+    pub arrives: Instant,
+    pub handshake: bool,
 }
 
 impl Flow {
+    pub fn new(from: usize, to: Option<usize>, stream: u64, now: Instant) -> Self {
+        Flow {
+            from,
+            to,
+            stream,
+            sent: 0,
+            end: 0,
+            edge: None,
+            acknowledged: None,
+            is_gone: false,
+            is_orphan: false,
+            has_sent_fin: false,
+            last_arrival: now,
+            waiting: None,
+            lost: None,
+        }
+    }
+
     /// Updates the sequence numbers for a segment that is sent.
     pub fn record_sent(&mut self, segment: &TcpSegment) {
         let flags = segment.flags;
@@ -81,6 +110,7 @@ impl Flow {
             // The real edge is not known yet. This one says that no data waits for the window.
             let edge = Some(self.end.wrapping_add(1));
             (self.is_gone, self.edge, self.acknowledged) = (false, edge, None);
+            self.is_orphan = false;
         }
         self.has_sent_fin = flags.fin || (self.has_sent_fin && !flags.syn);
         self.is_gone |= flags.rst;
@@ -102,7 +132,12 @@ impl Flow {
             at += draws.duration(Duration::ZERO..link.jitter);
             // The next packet replaces a lost acknowledgement, and does not wait for it.
             if link.loss > 0.0 && !is_bare_acknowledgement(packet) {
-                at += retransmissions(&mut draws, link.loss, is_handshake(packet));
+                let handshake = is_handshake(packet);
+                let delay = retransmissions(&mut draws, link.loss, handshake);
+                at += delay;
+                if !delay.is_zero() && self.lost.as_ref().is_none_or(|lost| lost.arrives <= now) {
+                    self.lost = Some(Box::new(Lost { sent: now, arrives: at, handshake }));
+                }
             }
         }
         if let (Some(bandwidth), Some(to)) = (link.bandwidth, self.to) {
@@ -126,18 +161,6 @@ pub(crate) struct Waiting {
     /// Whether a side still waits for a response and will time out.
     pub has_timeout: bool,
     pub packets: VecDeque<Packet>,
-}
-
-impl Waiting {
-    /// Returns whether the packets stay on the link when their sender goes away. A SYN does not:
-    /// the kernels of `turmoil-net` never remove a half-open connection that was reset.
-    pub fn is_on_link(&self) -> bool {
-        let is_syn = |packet: &Packet| match &packet.payload {
-            Transport::Tcp(segment) => segment.flags.syn && !segment.flags.ack,
-            Transport::Udp(_) => false,
-        };
-        self.held_by.is_some() && !self.packets.front().is_some_and(is_syn)
-    }
 }
 
 /// Returns the key of the random stream of a flow.
@@ -181,13 +204,4 @@ pub(crate) fn is_bare_acknowledgement(packet: &Packet) -> bool {
 
 pub(crate) fn is_handshake(packet: &Packet) -> bool {
     matches!(&packet.payload, Transport::Tcp(segment) if segment.flags.syn)
-}
-
-/// The next keepalive probe of a connection.
-#[derive(Debug)]
-pub(crate) struct Probe {
-    pub local: SocketAddr,
-    pub peer: SocketAddr,
-    pub interval: Duration,
-    pub unanswered: u32,
 }

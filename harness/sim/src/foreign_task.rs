@@ -20,10 +20,10 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::{Id, coop};
 
+use crate::current;
 use crate::process_state::{ProcessId, RunState};
 use crate::process_task::{self, Turn};
 use crate::state::{State, with_state};
-use crate::{current, own_task};
 
 thread_local! {
     static TASKS: RefCell<BTreeMap<Id, ForeignTask>> = const { RefCell::new(BTreeMap::new()) };
@@ -82,7 +82,7 @@ pub(crate) fn install(builder: &mut Builder) -> &mut Builder {
 /// Adds a hook that panics when a program or the director calls `tokio::spawn`.
 pub(crate) fn refuse(builder: &mut Builder) -> &mut Builder {
     builder.on_task_spawn(|task| {
-        // At the end of a run, `own_task::spawn` has no queue and calls `tokio::spawn` for destructors.
+        // At the end of a run, the simulator has no queue of its own and calls `tokio::spawn` for destructors.
         assert!(
             IS_OWN.get(),
             "this run refuses the `tokio::spawn` at {}: use `Env::tasks` or `World::spawn`",
@@ -164,12 +164,7 @@ pub(crate) fn block_on<F: Future>(runtime: &Runtime, future: F) -> F::Output {
     let mut future = pin!(future);
     let mut counted = std::future::poll_fn(|context| {
         begin_active_poll();
-        let polled = future.as_mut().poll(context);
-        if polled.is_pending() {
-            // The runtime skips `on_thread_park` after a yield of the director, so the tasks would starve.
-            own_task::poll_due();
-        }
-        polled
+        future.as_mut().poll(context)
     });
     loop {
         match catch_unwind(AssertUnwindSafe(|| runtime.block_on(&mut counted))) {

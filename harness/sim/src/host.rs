@@ -12,7 +12,8 @@ use tokio::task::AbortHandle;
 use crate::process_state::ProcessId;
 use crate::process_task::ProcessTask;
 use crate::state::with_state;
-use crate::{cpu, disk, own_task, socket};
+use crate::tcp::socket;
+use crate::{cpu, disk, own_task};
 
 /// The machine as one process sees it. The state is in the thread-local of the run.
 pub(crate) struct SimHost {

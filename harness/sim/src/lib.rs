@@ -10,6 +10,7 @@ mod config;
 mod cpu;
 mod current;
 mod disk;
+mod ends;
 pub mod entropy;
 mod events;
 mod fabric;
@@ -17,12 +18,10 @@ pub mod fault;
 mod flow;
 mod foreign_task;
 mod host;
-mod keepalive;
 pub mod link;
 mod machine;
 mod net;
 mod network_driver;
-mod orphan;
 mod own_task;
 mod packet_digest;
 mod process;
@@ -33,8 +32,8 @@ pub mod record;
 mod refused_call;
 mod retransmission;
 pub mod run;
-mod socket;
 mod state;
+mod tcp;
 mod topology;
 pub mod world;
 
@@ -48,4 +47,5 @@ pub use record::{
     ComponentState, Digest, Event, EventSink, ProgressSink, StateChange, Step, StepDescription,
 };
 pub use run::{Report, run};
+pub use tcp::leftover::LeftoverSocket;
 pub use world::World;

@@ -1,28 +1,27 @@
-//! Access to the simulated kernels of `turmoil-net` and their connections.
+//! Access to the simulated kernels of `turmoil-net`.
 //!
 //! The network is a thread-local of its own, apart from the state of the run: a call into a kernel
 //! can wake tasks and drop sockets, and these borrow the state.
 
 use std::cell::{Cell, RefCell};
-use std::net::{IpAddr, SocketAddr};
 use std::task::Waker;
 
-use turmoil_net::{
-    EnterGuard, Net, NetstatEntry, NetstatState, Packet, TcpFlags, TcpSegment, Transport,
-};
-
-use crate::state::with_state;
+use turmoil_net::{EnterGuard, HostId, Net, Packet};
 
 thread_local! {
     static NET: RefCell<Option<EnterGuard>> = const { RefCell::new(None) };
     /// Whether a kernel may have packets to send.
     static DIRTY: Cell<bool> = const { Cell::new(false) };
+    /// The number of times that the driver has collected the packets of all kernels.
+    static COLLECTIONS: Cell<u64> = const { Cell::new(0) };
+    static IS_RUNNING: Cell<bool> = const { Cell::new(false) };
     static DRIVER: RefCell<Option<Waker>> = const { RefCell::new(None) };
 }
 
 /// Sets the network of this thread.
 pub(crate) fn install(net: Net) {
     NET.with(|slot| *slot.borrow_mut() = Some(net.enter()));
+    IS_RUNNING.set(true);
 }
 
 /// Drops the network. All sockets must be dropped before.
@@ -30,7 +29,7 @@ pub(crate) fn forget_net() {
     NET.with(|slot| *slot.borrow_mut() = None);
 }
 
-pub(crate) fn with_net<R>(f: impl FnOnce(&EnterGuard) -> R) -> Option<R> {
+fn with_net<R>(f: impl FnOnce(&EnterGuard) -> R) -> Option<R> {
     NET.with(|net| net.borrow().as_ref().map(f))
 }
 
@@ -45,8 +44,21 @@ pub(crate) fn wake_driver() {
     }
 }
 
-pub(crate) fn clear_dirty() {
+/// Passes a packet to the kernel of its destination.
+pub(crate) fn deliver(packet: Packet) {
+    with_net(|net| net.deliver(packet));
+}
+
+/// Appends the packets that the kernels send to other machines. Packets within a machine arrive at once.
+pub(crate) fn collect(packets: &mut Vec<Packet>) {
     DIRTY.set(false);
+    COLLECTIONS.set(COLLECTIONS.get() + 1);
+    with_net(|net| net.egress_all(packets));
+}
+
+/// Returns the number of calls of [`collect`].
+pub(crate) fn collections() -> u64 {
+    COLLECTIONS.get()
 }
 
 pub(crate) fn is_dirty() -> bool {
@@ -70,86 +82,39 @@ pub(crate) fn set_driver(waker: &Waker) {
     });
 }
 
-/// Removes the waker of the driver at the end of the run.
-pub(crate) fn forget_driver() {
+/// Stops the network at the end of the run: sockets that are dropped from now on send nothing.
+pub(crate) fn stop() {
+    IS_RUNNING.set(false);
     DRIVER.with(|driver| *driver.borrow_mut() = None);
 }
 
-/// Returns whether the kernel at `local` still has this connection.
-pub(crate) fn socket_exists(local: SocketAddr, peer: SocketAddr) -> bool {
-    find_socket(local, peer).is_some()
+/// A socket of `turmoil-net`, which reads the calling host from a thread-local. This sets the host before each
+/// call and before the drop.
+pub(crate) struct OnHost<T> {
+    pub host: HostId,
+    socket: Option<T>,
 }
 
-/// Returns whether the kernel at `local` has data of this connection that its program has not read.
-pub(crate) fn has_unread_data(local: SocketAddr, peer: SocketAddr) -> bool {
-    find_socket(local, peer).is_some_and(|entry| entry.recv_q > 0)
+impl<T> OnHost<T> {
+    pub fn new(host: HostId, socket: T) -> Self {
+        OnHost { host, socket: Some(socket) }
+    }
+
+    #[inline(always)]
+    pub fn get(&mut self) -> &mut T {
+        turmoil_net::set_current(self.host);
+        self.socket.as_mut().expect("only the drop takes the socket")
+    }
 }
 
-/// Returns whether the kernel at `local` has data of this connection that its peer has not acknowledged.
-pub(crate) fn has_queued_data(local: SocketAddr, peer: SocketAddr) -> bool {
-    find_socket(local, peer).is_some_and(|entry| entry.send_q > 0)
-}
-
-fn find_socket(local: SocketAddr, peer: SocketAddr) -> Option<NetstatEntry> {
-    let mut entries = turmoil_net::netstat(local.ip()).entries.into_iter();
-    entries.find(|entry| entry.local == local && entry.peer == Some(peer))
-}
-
-/// Removes all connections of a host on one of `ips`, without sending a packet.
-///
-/// Half-open connections stay: the kernel removes them when their listener closes. If they were
-/// reset before, it would keep them and their port forever.
-pub(crate) fn purge_connections(ips: &[IpAddr]) {
-    let Some(first) = ips.first() else { return };
-    for entry in turmoil_net::netstat(*first).entries {
-        if let Some(peer) = entry.peer
-            && entry.state != Some(NetstatState::SynReceived)
-            && ips.contains(&entry.local.ip())
-        {
-            reset_connection(peer, entry.local);
+impl<T> Drop for OnHost<T> {
+    fn drop(&mut self) {
+        if IS_RUNNING.get() {
+            turmoil_net::set_current(self.host);
+            self.socket = None;
+            wake_driver();
+        } else {
+            std::mem::forget(self.socket.take());
         }
-    }
-}
-
-/// Delivers a reset from `peer` to the kernel at `local`. Packets that this kernel has sent still arrive.
-pub(crate) fn reset_connection(peer: SocketAddr, local: SocketAddr) {
-    with_state(|state| state.fabric.mark_gone(local, peer));
-    with_net(|net| net.deliver(reset(peer, local)));
-    // The kernel removes a closed socket when its packets are collected.
-    wake_driver();
-}
-
-/// Returns whether a packet is delivered to the kernel.
-///
-/// A reset for a half-open connection is not. Linux would remove the connection, but `turmoil-net`
-/// would keep it and its port forever. Without the reset, it goes away when its listener closes.
-pub(crate) fn is_delivered(packet: &Packet) -> bool {
-    let Transport::Tcp(segment) = &packet.payload else { return true };
-    if !segment.flags.rst {
-        return true;
-    }
-    let local = SocketAddr::new(packet.dst, segment.dst_port);
-    let peer = SocketAddr::new(packet.src, segment.src_port);
-    !turmoil_net::netstat(packet.dst).entries.iter().any(|entry| {
-        entry.state == Some(NetstatState::SynReceived)
-            && (entry.local, entry.peer) == (local, Some(peer))
-    })
-}
-
-/// Builds a reset from `from` to `to`.
-fn reset(from: SocketAddr, to: SocketAddr) -> Packet {
-    Packet {
-        src: from.ip(),
-        dst: to.ip(),
-        ttl: 64,
-        payload: Transport::Tcp(TcpSegment {
-            src_port: from.port(),
-            dst_port: to.port(),
-            seq: 0,
-            ack: 0,
-            flags: TcpFlags { rst: true, ..TcpFlags::default() },
-            window: 0,
-            payload: bytes::Bytes::new(),
-        }),
     }
 }

@@ -9,17 +9,17 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::time::{Instant, Sleep};
-use turmoil_net::Packet;
+use turmoil_net::{Packet, Transport};
 
-use crate::fabric::{Delivery, NetworkEvent, Response};
-use crate::net::{
-    clear_dirty, is_delivered, is_dirty, reset_connection, set_driver, socket_exists, wake_driver,
-    with_net,
-};
+use crate::ends::Ends;
+use crate::fabric::{Delivery, NetworkEvent, Response, Timer};
+use crate::net::{self, is_dirty, set_driver, wake_driver};
 use crate::packet_digest::PacketDigest;
+use crate::process_task;
 use crate::record::{StepDescription, StepTime};
 use crate::state::{State, with_state};
-use crate::{orphan, process_task};
+use crate::tcp::removal::{Cause, remove_silently};
+use crate::tcp::{close, expiry, probe, segment};
 
 /// The number of times that the driver waits for busy tasks before it collects packets anyway.
 /// Otherwise a program that never sleeps could stop the network.
@@ -83,17 +83,23 @@ impl Driver {
     }
 
     fn deliver(&mut self) {
-        // is_delivered() depends on the packets before, so filter and deliver one at a time.
-        with_net(|net| self.inbound.drain(..).filter(is_delivered).for_each(|it| net.deliver(it)));
+        self.inbound.drain(..).for_each(segment::receive);
     }
 
     /// Passes the outbound packets of all kernels to the fabric.
     fn collect(&mut self, now: Instant) {
-        clear_dirty();
-        with_net(|net| net.egress_all(&mut self.outbound));
+        net::collect(&mut self.outbound);
+        self.route_outbound(now);
+        if close::finish_closes(&mut self.outbound) {
+            self.route_outbound(now);
+        }
+    }
+
+    fn route_outbound(&mut self, now: Instant) {
         with_state(|state| {
             let elapsed = state.elapsed(now);
             for packet in self.outbound.drain(..) {
+                segment::record_sent(state, now, &packet);
                 if !state.fabric.is_redundant(&packet) {
                     route(state, now, elapsed, packet);
                 }
@@ -151,34 +157,48 @@ fn handle_due(now: Instant, event: NetworkEvent) {
     match event {
         NetworkEvent::Deliver(..) => unreachable!("take_deliveries() handles these"),
         NetworkEvent::Retry(flow, generation) => {
-            // A client that gave up connecting sends no more SYNs. An orphan is gone from the
-            // kernel's socket table, but its FIN must still reach the peer.
-            let ends = (flow.src(), flow.dst());
-            let is_orphan = with_state(|state| state.orphans.contains(&ends)).unwrap_or(false);
-            let exists = is_orphan || socket_exists(flow.src(), flow.dst());
+            // For example, a client that gave up connecting sends no more SYNs.
+            let sender = Ends::new(flow.src(), flow.dst());
             with_state(|state| {
                 let (fabric, topology) = state.fabric_and_topology();
-                if exists || fabric.is_on_link(flow) || fabric.forget(flow) {
+                if fabric.outlives_sender(flow) || sender.exists() || fabric.forget(flow) {
                     fabric.retry(now, flow, generation, &topology);
+                } else {
+                    probe::start_retransmission(state, sender.reversed());
                 }
             });
         }
-        NetworkEvent::Probe(probe) => probe.send(now),
-        NetworkEvent::Expire => orphan::expire(),
         NetworkEvent::GiveUp(flow, generation) => {
-            let resets = with_state(|state| state.fabric.give_up(flow, generation));
-            for (peer, local) in resets.unwrap_or_default() {
-                reset_connection(peer, local);
+            let timed_out = with_state(|state| state.fabric.give_up(flow, generation));
+            for ends in timed_out.unwrap_or_default() {
+                remove_silently(ends, Cause::Timeout);
             }
         }
+        NetworkEvent::Timer(Timer::Keepalive { ends, interval, unanswered }) => {
+            probe::keep_alive(now, *ends, interval, unanswered);
+        }
+        NetworkEvent::Timer(Timer::Retransmission { ends, since }) => {
+            probe::retransmit(now, *ends, since);
+        }
+        NetworkEvent::Timer(Timer::Handshake(ends)) => expiry::expire_handshake(now, *ends),
+        NetworkEvent::Timer(Timer::Expiry) => expiry::expire(now),
     }
 }
 
 /// Passes a packet to the fabric and records it. `elapsed` is `now` as the time since the start of the run.
 fn route(state: &mut State, now: Instant, elapsed: Duration, packet: Packet) {
     let mut digest = PacketDigest::of(&packet);
+    let reset = match &packet.payload {
+        Transport::Tcp(segment) if segment.flags.rst => Some(Ends::sender(&packet, segment)),
+        _ => None,
+    };
     let (fabric, topology) = state.fabric_and_topology();
-    let Some((machine, delivery)) = fabric.route(now, packet, &topology) else { return };
+    let Some((machine, delivery)) = fabric.route(now, packet, &topology) else {
+        if let Some(sender) = reset {
+            probe::start_retransmission(state, sender.reversed());
+        }
+        return;
+    };
     let (at, faults) = match delivery {
         Delivery::Arrives(at, faults) => (at, faults),
         Delivery::Waits(fault) => (now, fault.into_iter().collect()),

@@ -5,12 +5,14 @@
 //! that refuses `tokio::spawn` therefore keeps its tasks in a [`LocalSet`] and polls them before the runtime parks.
 //! Other runs cannot do so: their tasks must share one queue with those of [`crate::foreign_task`].
 
+use std::any::Any;
 use std::cell::RefCell;
-use std::future::pending;
-use std::pin::pin;
+use std::future::{pending, poll_fn};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Wake, Waker};
+use std::task::{Context, Poll, Wake, Waker};
 
 use tokio::runtime::Builder;
 use tokio::task::{AbortHandle, LocalSet};
@@ -20,6 +22,10 @@ use crate::state::{State, with_state};
 
 thread_local! {
     static QUEUE: RefCell<Option<Queue>> = const { RefCell::new(None) };
+    /// The first panic of a task.
+    static PANIC: RefCell<Option<Box<dyn Any + Send>>> = const { RefCell::new(None) };
+    /// Wakes the future of [`supervise`].
+    static SUPERVISOR: RefCell<Option<Waker>> = const { RefCell::new(None) };
 }
 
 struct Queue {
@@ -46,8 +52,17 @@ pub(crate) fn install(builder: &mut Builder) -> &mut Builder {
     builder.on_thread_park(poll_due)
 }
 
-/// Starts a task.
-pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+/// Starts a task. If it panics, so does [`supervise`].
+pub(crate) fn spawn(mut task: impl Future<Output = ()> + Send + Unpin + 'static) -> AbortHandle {
+    let task = poll_fn(move |context| {
+        catch_unwind(AssertUnwindSafe(|| Pin::new(&mut task).poll(context))).unwrap_or_else(
+            |panic| {
+                PANIC.with_borrow_mut(|first| _ = first.get_or_insert(panic));
+                SUPERVISOR.take().into_iter().for_each(Waker::wake);
+                Poll::Ready(())
+            },
+        )
+    });
     let handle = QUEUE.with_borrow(|queue| match queue {
         Some(queue) => queue.tasks.spawn_local(task),
         #[expect(clippy::disallowed_methods, reason = "the task ends with its process or the run")]
@@ -56,8 +71,28 @@ pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortHan
     handle.abort_handle()
 }
 
+/// Runs the main future of a run, and continues the panic of a task in it.
+pub(crate) async fn supervise(main: impl Future<Output = ()>) {
+    let mut main = pin!(main);
+    poll_fn(|context| {
+        if let Some(panic) = PANIC.take() {
+            resume_unwind(panic);
+        }
+        SUPERVISOR.with_borrow_mut(|waker| {
+            waker.get_or_insert_with(|| context.waker().clone()).clone_from(context.waker());
+        });
+        let polled = main.as_mut().poll(context);
+        if polled.is_pending() {
+            // The runtime skips `on_thread_park` after a yield of the director, so the tasks would starve.
+            poll_due();
+        }
+        polled
+    })
+    .await;
+}
+
 /// Polls the tasks of the queue until none is due. Tasks that have yielded continue in a later call.
-pub(crate) fn poll_due() {
+fn poll_due() {
     QUEUE.with_borrow(|queue| {
         let Some(Queue { tasks, is_due, waker }) = queue else { return };
         while is_due.0.load(Ordering::Acquire) {
@@ -70,5 +105,5 @@ pub(crate) fn poll_due() {
 
 /// Drops the queue with its tasks.
 pub(crate) fn drop_queue() {
-    drop(QUEUE.take());
+    drop((SUPERVISOR.take(), QUEUE.take()));
 }

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::current;
 use crate::process_state::{Exit, ProcessId, RunState};
 use crate::state::with_state;
-use crate::{current, orphan};
+use crate::tcp::close::close;
 
 /// A handle of a process. It stays valid after the end of the process.
 #[derive(Clone)]
@@ -63,7 +64,7 @@ pub(crate) fn end_process(id: ProcessId, exit: Exit) {
     let Some(Some((exit, sockets, tasks, machine, ip, name, exit_sender))) = taken else { return };
     for slot in sockets.into_values() {
         if let Some(slot) = slot.upgrade() {
-            orphan::close(&slot);
+            close(&slot);
         }
     }
     for task in tasks.into_values() {

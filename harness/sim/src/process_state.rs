@@ -2,19 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::Duration;
 
-use harness_env::Lock;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-use turmoil_net::HostId;
-use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
 
 use crate::entropy;
 use crate::record::ComponentState;
+use crate::tcp::slot::Slot;
 
 pub(crate) type ProcessId = usize;
 
@@ -52,6 +49,13 @@ pub(crate) enum RunState {
     Running,
     Paused,
     Dead,
+}
+
+/// The processes of one name whose incarnations are counted together.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Series {
+    Main,
+    Aside,
 }
 
 pub(crate) struct ProcessState {
@@ -96,18 +100,4 @@ impl ProcessState {
         self.sockets.insert(id, Arc::downgrade(slot));
         id
     }
-}
-
-/// An open socket. It is removed when its handle is dropped or its process ends.
-pub(crate) struct Slot {
-    pub host: HostId,
-    pub socket: Lock<Option<Socket>>,
-    /// Whether a read is known to return `Pending`. Such a read needs no call into the kernel: hyper polls a
-    /// connection for reading whenever it writes.
-    pub is_read_pending: AtomicBool,
-}
-
-pub(crate) enum Socket {
-    Stream(TcpStream),
-    Listener(TcpListener),
 }

@@ -69,6 +69,22 @@ impl<T> Queue<T> {
         self.slots[slot].take().map(|(_, event)| event)
     }
 
+    /// Moves each event of [`Due::Soon`] forward to the instant that `latest` returns, if it is later. Moved events
+    /// keep their order.
+    pub fn hasten(&mut self, latest: impl Fn(&T) -> Option<Instant>) {
+        let mut heap = std::mem::take(&mut self.heaps[Due::Soon as usize]);
+        while let Some(key @ Reverse((_, slot))) = heap.pop() {
+            let (at, event) = self.slots[slot].take().expect("each key has an event");
+            if let Some(latest) = latest(&event).filter(|latest| *latest < at) {
+                self.free.push(slot);
+                self.push(latest, Due::Soon, event);
+            } else {
+                self.slots[slot] = Some((at, event));
+                self.heaps[Due::Soon as usize].push(key);
+            }
+        }
+    }
+
     /// Returns the index of the heap with the first event.
     fn first_heap(&self) -> usize {
         // With `Reverse`, the earlier event is the greater one. An empty heap is less than any other.

@@ -1,7 +1,8 @@
 //! The retransmission timeouts of Linux.
 //!
 //! For data: 200 ms, doubled up to 120 s, 15 retries (`tcp_retries2`), in total 924.6 s. For a
-//! handshake: 1 s, doubled, 6 retries (`tcp_syn_retries`), in total 127 s.
+//! handshake: 1 s, doubled, 6 retries (`tcp_syn_retries`), in total 127 s. For its answer: 5 retries
+//! (`tcp_synack_retries`), in total 63 s.
 
 use std::time::Duration;
 
@@ -10,7 +11,9 @@ use tokio::time::Instant;
 
 /// The timeout of a connection attempt without a response.
 pub(crate) const SYN_GIVE_UP: Duration = Duration::from_secs(127);
-const SYN_RTO: Duration = Duration::from_secs(1);
+/// The time for which a listener keeps a handshake that the client does not complete.
+pub(crate) const SYN_ACK_GIVE_UP: Duration = Duration::from_secs(63);
+pub(crate) const SYN_RTO: Duration = Duration::from_secs(1);
 const SYN_RETRIES: u32 = 6;
 const DATA_RTO: Duration = Duration::from_millis(200);
 const DATA_RETRIES: u32 = 15;
@@ -36,6 +39,11 @@ pub(crate) fn next_retransmission(since: Instant, now: Instant, handshake: bool)
         at += rto;
     }
     at
+}
+
+/// Returns the first instant after `now` at which a timer started at `since` fires.
+pub(crate) fn retransmission_after(since: Instant, now: Instant, handshake: bool) -> Instant {
+    next_retransmission(since, now + Duration::from_nanos(1), handshake)
 }
 
 /// Returns the delay that losses cause for a packet: each loss costs one retransmission timeout.

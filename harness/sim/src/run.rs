@@ -69,7 +69,8 @@ pub struct Report<T> {
 /// ```
 ///
 /// # Panics
-/// If the director panics, or if the entropy and the clocks of the thread cannot be overridden.
+/// If the director or a task of [`World::spawn`] panics, or if the entropy and the clocks of the thread cannot be
+/// overridden.
 #[expect(clippy::disallowed_methods, reason = "a run has a thread of its own")]
 pub fn run<T, F>(config: Config, director: impl FnOnce(World) -> F + Send + 'static) -> Report<T>
 where
@@ -119,7 +120,6 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
         .expect("a runtime without I/O always builds");
     let body = async {
         net::install(state::build(&config));
-        net::clear_dirty();
         let driver = own_task::spawn(Driver::new());
         tokio::select! {
             biased;
@@ -130,6 +130,7 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
         }
         driver.abort();
     };
+    let body = own_task::supervise(body);
     let result = catch_unwind(AssertUnwindSafe(|| foreign_task::block_on(&runtime, body)));
     // Keep this order also after a panic of the director: the network must outlive the tasks,
     // because it contains their sockets.
@@ -137,7 +138,7 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
         // The length of the run comes from the clock of the runtime.
         let _entered = runtime.enter();
         let ended = state::tear_down();
-        net::forget_driver();
+        net::stop();
         own_task::drop_queue();
         ended
     };

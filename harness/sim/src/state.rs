@@ -5,8 +5,8 @@
 //! an event, must not run while the state is borrowed.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use harness_env::{WallTime, rng};
@@ -17,12 +17,14 @@ use turmoil_fs::{Fs, FsConfig};
 use turmoil_net::{KernelConfig, Net};
 
 use crate::config::Config;
+use crate::ends::Ends;
 use crate::entropy;
 use crate::fabric::Fabric;
 use crate::fault::{ActiveFault, Fault, FaultId};
 use crate::machine::{Machine, MachineSpec};
-use crate::process_state::{ProcessId, ProcessState};
+use crate::process_state::{ProcessId, ProcessState, Series};
 use crate::record::{ComponentState, Digest, Record, StateChange};
+use crate::tcp::table::SocketTable;
 use crate::topology::{Links, NetworkView};
 
 /// Ethernet jumbo frames, as in the network of a cloud provider.
@@ -56,17 +58,14 @@ pub(crate) struct State {
     /// The process of each pod address that is in use.
     pub holders: FxHashMap<IpAddr, ProcessId>,
     pub processes: Vec<ProcessState>,
-    pub incarnations: BTreeMap<(usize, String), u64>,
+    pub incarnations: BTreeMap<(usize, String, Series), u64>,
     pub fabric: Fabric,
     pub links: Links,
     pub faults: BTreeMap<FaultId, ActiveFault>,
     /// The active faults of network paths. They are checked for each packet.
     pub path_faults: Vec<(FaultId, Fault)>,
     pub record: Record,
-    /// Connections (local, peer) that were removed from a kernel before their end.
-    pub orphans: BTreeSet<(SocketAddr, SocketAddr)>,
-    /// The closed connections that the next expiry removes. `None` if none is scheduled.
-    pub expiring: Option<Vec<(SocketAddr, SocketAddr)>>,
+    pub sockets: SocketTable,
     /// The digest of the director's events.
     pub world_digest: Digest,
 }
@@ -122,6 +121,11 @@ impl State {
         machine.powered && (machine.ip == ip || self.holders.contains_key(&ip))
     }
 
+    /// Returns whether both sides of a connection are on one machine. The driver sees none of its packets.
+    pub fn is_local(&self, ends: Ends) -> bool {
+        self.by_ip.get(&ends.host) == self.by_ip.get(&ends.reversed().host)
+    }
+
     /// Borrows the fabric and the part of the state that it reads.
     pub fn fabric_and_topology(&mut self) -> (&mut Fabric, NetworkView<'_>) {
         let view = NetworkView {
@@ -171,7 +175,9 @@ pub(crate) fn empty_disk(key: u64) -> Fs {
 /// Creates the state of this thread, and returns the network of its machines.
 pub(crate) fn build(config: &Config) -> Net {
     // The fabric delays packets instead of dropping them, so the kernels must never retransmit.
-    let mut net = Net::with_config(KernelConfig::default().mtu(MTU).retx_threshold(u32::MAX));
+    // They must not drop a SYN either, so `connect` applies the limit of the backlog.
+    let kernel = KernelConfig::default().mtu(MTU).retx_threshold(u32::MAX);
+    let mut net = Net::with_config(kernel.default_backlog(usize::MAX));
     let start = Instant::now();
     let mut machines = Vec::new();
     let (mut by_name, mut by_ip) = (BTreeMap::new(), BTreeMap::new());
@@ -228,8 +234,7 @@ pub(crate) fn build(config: &Config) -> Net {
                 on_progress: config.on_progress.clone(),
                 ..Record::default()
             },
-            orphans: BTreeSet::new(),
-            expiring: None,
+            sockets: SocketTable::default(),
             world_digest: Digest::default(),
         });
     });

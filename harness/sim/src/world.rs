@@ -14,16 +14,19 @@ use harness_env::{Env, WallTime, rng};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::ends::{Ends, connections_of};
 use crate::entropy::Source;
 use crate::fault::{Fault, FaultId, FaultReport, Side};
 use crate::host::{SimHost, spawn_in};
 use crate::link::Link;
-use crate::net::{purge_connections, wake_driver};
+use crate::net::wake_driver;
 use crate::own_task;
 use crate::process::{Process, end_process};
-use crate::process_state::{Exit, ProcessId, ProcessState, RunState};
+use crate::process_state::{Exit, ProcessId, ProcessState, RunState, Series};
 use crate::record::ComponentState;
 use crate::state::{State, disk_key, empty_disk, with_state};
+use crate::tcp::leftover::{self, LeftoverSocket};
+use crate::tcp::removal::purge_connections;
 
 type Program = Box<dyn FnOnce(Env) -> BoxFuture<'static, Result<(), String>> + Send>;
 
@@ -46,7 +49,8 @@ impl World {
         with_run(|state| state.seed)
     }
 
-    /// Starts a task of the director. It belongs to no process and ends with the run.
+    /// Starts a task of the director. It belongs to no process and ends with the run. If it panics, the run
+    /// ends with that panic, as if it were the director's.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         // Boxed, so that each caller does not compile a task of tokio.
         own_task::spawn(Box::pin(task) as BoxFuture<'static, ()>);
@@ -144,21 +148,50 @@ impl World {
     where
         F: Future<Output = Result<(), String>> + Send + 'static,
     {
-        self.start_boxed(machine, name, ip, Box::new(|env| Box::pin(program(env))))
+        self.start_boxed(machine, name, ip, Series::Main, Box::new(|env| Box::pin(program(env))))
     }
 
-    fn start_boxed(&self, machine: &str, name: &str, ip: IpAddr, program: Program) -> Process {
+    /// As [`World::start`], but counts the incarnations of `name` apart from those of other starts. The process
+    /// therefore changes no random number of a later one with the same name.
+    ///
+    /// # Panics
+    /// If there is no such machine.
+    pub fn start_aside<F>(
+        &self,
+        machine: &str,
+        name: &str,
+        program: impl FnOnce(Env) -> F + Send + 'static,
+    ) -> Process
+    where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        let ip = self.ip(machine);
+        self.start_boxed(machine, name, ip, Series::Aside, Box::new(|env| Box::pin(program(env))))
+    }
+
+    fn start_boxed(
+        &self,
+        machine: &str,
+        name: &str,
+        ip: IpAddr,
+        series: Series,
+        program: Program,
+    ) -> Process {
         let (exit, watcher) = watch::channel(None);
         let (id, host, is_powered, has_own_ip) = with_run(|state| {
             let index = state.machine(machine);
             assert_eq!(state.by_ip.get(&ip), Some(&index), "{ip} is not an address of {machine}");
             let id = state.processes.len();
-            let incarnation = state.incarnations.entry((index, name.to_owned())).or_default();
+            let incarnation =
+                state.incarnations.entry((index, name.to_owned(), series)).or_default();
             let nth = *incarnation;
             *incarnation += 1;
             let machine = &state.machines[index];
             let mut key = rng::derive(rng::derive(state.seed, "process"), &machine.name);
             key = rng::derive_n(rng::derive(key, name), nth);
+            if series == Series::Aside {
+                key = rng::derive(key, "aside");
+            }
             let identity = Identity {
                 machine: machine.name.clone(),
                 zone: machine.zone.clone(),
@@ -229,6 +262,13 @@ impl World {
                 state.record_state(machine, &name, ComponentState::Paused);
             }
         });
+    }
+
+    /// Returns whether a process is paused.
+    pub fn is_paused(&self, process: &Process) -> bool {
+        with_run(|state| {
+            state.process(process.id).is_some_and(|it| it.run_state == RunState::Paused)
+        })
     }
 
     /// Resumes a paused process (`SIGCONT`).
@@ -372,16 +412,42 @@ impl World {
     /// # Panics
     /// If there is no such machine.
     pub fn drop_connections(&self, a: &str, b: &str) {
-        let ends = self.connections(a);
+        let all = connections_of(self.ip(a)).map(|(ends, _)| ends);
         with_run(|state| {
             let b = state.machine(b);
-            let to_b =
-                |(_, peer): &(SocketAddr, SocketAddr)| state.by_ip.get(&peer.ip()) == Some(&b);
-            let ends: Vec<_> = ends.into_iter().filter(to_b).collect();
+            let ends: Vec<_> =
+                all.filter(|it| state.by_ip.get(&it.peer.ip()) == Some(&b)).collect();
             let kind = Fault::Point("dropped connections".into());
             let fault = state.record_fault(kind, ends.len() as u64);
             state.fabric.drop_connections(&ends, fault);
         });
+    }
+
+    /// Ends every [`World::drop_connections`] so far. The packets arrive from their next retransmission on, as after
+    /// a partition. Returns the number of connections that were still affected.
+    pub fn restore_connections(&self) -> usize {
+        let restored = self.dropped_connections();
+        with_run(|state| {
+            state.fabric.restore_connections();
+            state.retry_unblocked();
+        });
+        wake_driver();
+        restored
+    }
+
+    /// Returns whether a connection that still exists loses its packets by [`World::drop_connections`].
+    pub fn has_dropped_connections(&self) -> bool {
+        self.dropped_connections() > 0
+    }
+
+    fn dropped_connections(&self) -> usize {
+        let exists = |ends: &Ends| ends.exists() || ends.reversed().exists();
+        with_run(|state| state.fabric.dropped_connections().filter(exists).count())
+    }
+
+    /// Returns the sockets that no process holds or will accept, ordered by machine and addresses.
+    pub fn leftover_sockets(&self) -> Vec<LeftoverSocket> {
+        with_run(|state| leftover::list(state))
     }
 
     /// Returns the reports of all faults so far.
@@ -424,10 +490,6 @@ impl World {
     /// # Panics
     /// If there is no such machine.
     pub fn connections(&self, machine: &str) -> Vec<(SocketAddr, SocketAddr)> {
-        turmoil_net::netstat(self.ip(machine))
-            .entries
-            .into_iter()
-            .filter_map(|entry| Some((entry.local, entry.peer?)))
-            .collect()
+        connections_of(self.ip(machine)).map(|(ends, _)| (ends.local, ends.peer)).collect()
     }
 }

@@ -97,6 +97,6 @@ impl Fabric {
 }
 
 /// Returns the bytes from one sequence number to another; negative if the second is earlier.
-fn distance(from: u32, to: u32) -> i32 {
+pub(super) fn distance(from: u32, to: u32) -> i32 {
     to.wrapping_sub(from) as i32
 }

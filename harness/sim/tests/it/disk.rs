@@ -179,6 +179,22 @@ fn full_failing_and_slow_disks_affect_every_write() {
 }
 
 #[test]
+fn disk_is_full_until_the_last_of_two_faults_ends() {
+    run(machines(1, &["a"]), |world| async move {
+        let fails = || {
+            on(world, "a", |env| async move { write(&env, "file", 0, b"x", true).await.is_err() })
+        };
+        for order in [[0, 1], [1, 0]] {
+            let faults = [(); 2].map(|()| world.begin(Fault::FullDisk { machine: "a".into() }));
+            world.end(faults[order[0]]);
+            assert!(fails().await);
+            world.end(faults[order[1]]);
+            assert!(!fails().await);
+        }
+    });
+}
+
+#[test]
 fn each_process_has_its_own_directory() {
     run(machines(1, &["a"]), |world| async move {
         world

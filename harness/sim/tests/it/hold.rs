@@ -75,6 +75,22 @@ fn dropped_connection_times_out_and_new_connections_work() {
 }
 
 #[test]
+fn restored_connection_continues_with_its_next_retransmission() {
+    run(machines(1, &["a", "b"]), |world| async move {
+        let pinger = start_pinger(world, seconds(10));
+        sleep(seconds(1)).await;
+        world.drop_connections("a", "b");
+        sleep(seconds(19)).await;
+        assert!(world.has_dropped_connections());
+        assert_eq!(world.restore_connections(), 1);
+        assert!(!world.has_dropped_connections());
+        assert_eq!(pinger.exited().await, Exit::Returned(Ok(())));
+        // The ping is lost at 10 s; the timer fires at 16.2 s and at 22.6 s.
+        assert_eq!(world.now().as_secs(), 22);
+    });
+}
+
+#[test]
 fn idle_connection_survives_a_hold_of_20_minutes() {
     run(machines(1, &["a", "b"]), |world| async move {
         let pinger = start_pinger(world, seconds(1500));
@@ -169,7 +185,7 @@ fn held_refusal_arrives_on_release_or_the_client_times_out() {
 }
 
 #[test]
-fn abandoned_connection_attempt_is_dropped_when_the_link_is_released() {
+fn abandoned_connection_attempt_leaves_no_socket_when_the_link_is_released() {
     run(machines(1, &["a", "b"]), |world| async move {
         let server = world.start("b", "echo", echo);
         let held = world.hold(side("a"), side("b"));
@@ -231,7 +247,8 @@ fn read_after_client_ended(
 
 #[test]
 fn held_reset_of_a_killed_process_arrives_on_release() {
-    let (_, ended) = read_after_client_ended(|world, client| world.kill(client));
+    let (read, ended) = read_after_client_ended(|world, client| world.kill(client));
+    assert_eq!(read, b"last words");
     assert_eq!(ended, Some(ErrorKind::ConnectionReset));
 }
 

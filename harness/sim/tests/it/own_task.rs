@@ -1,5 +1,6 @@
 //! Tests of the tasks of a run that refuses `tokio::spawn`.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -99,4 +100,33 @@ fn tasks_with_open_sockets_are_dropped_at_the_end_of_the_run() {
 #[expect(clippy::disallowed_methods, reason = "the call is refused")]
 fn tokio_spawn_of_the_director_panics() {
     run(config(), |_| async { drop(tokio::spawn(async {})) });
+}
+
+#[test]
+fn panic_in_a_task_of_the_director_ends_the_run_with_that_panic() {
+    for config in [config(), machines(1, &["a"])] {
+        let ran = catch_unwind(AssertUnwindSafe(|| {
+            run(config, |world| async move {
+                let (sender, receiver) = oneshot::channel::<()>();
+                world.spawn(async move {
+                    let _sender = sender;
+                    sleep(SECOND).await;
+                    panic!("the task failed");
+                });
+                // The director would return at the instant of the panic.
+                receiver.await.ok();
+            })
+        }));
+        let panic = ran.expect_err("the run fails");
+        assert_eq!(panic.downcast_ref(), Some(&"the task failed"));
+    }
+}
+
+#[test]
+#[should_panic(expected = "the task failed")]
+fn panic_in_a_task_of_the_director_wakes_a_director_that_waits() {
+    run(config(), |world| async move {
+        world.spawn(async { panic!("the task failed") });
+        std::future::pending::<()>().await;
+    });
 }

@@ -181,3 +181,38 @@ fn clock_skew_affects_only_its_machine() {
         assert_eq!(b.unix(), 2_000_000_000);
     });
 }
+
+#[test]
+fn process_started_aside_changes_no_random_number_of_the_next_one() {
+    let draws = |has_aside: bool| {
+        let report = run(machines(1, &["a"]), move |world| async move {
+            let draw = |env: harness_env::Env| async move {
+                Err(format!(
+                    "{:?}",
+                    env.rng("test").duration(Duration::ZERO..Duration::from_secs(1000))
+                ))
+            };
+            let aside = if has_aside {
+                Some(world.start_aside("a", "actor", draw).exited().await)
+            } else {
+                None
+            };
+            (aside, world.start("a", "actor", draw).exited().await)
+        });
+        report.result
+    };
+    let (aside, next) = draws(true);
+    assert_eq!(next, draws(false).1);
+    assert_ne!(aside, Some(next));
+}
+
+#[test]
+fn process_is_paused_until_it_resumes() {
+    run(machines(1, &["a"]), |world| async move {
+        let process = world.start("a", "echo", echo);
+        world.pause(&process);
+        assert!(world.is_paused(&process));
+        world.resume(&process);
+        assert!(!world.is_paused(&process));
+    });
+}

@@ -136,7 +136,7 @@ fn closed_connection_expires_although_its_peer_never_closes() {
 }
 
 #[test]
-fn closed_connection_expires_although_a_restarted_server_ignored_its_fin() {
+fn closed_connection_ends_although_a_restarted_server_ignored_its_fin() {
     run(machines(1, &["a", "b"]), |world| async move {
         one_millisecond(world);
         let server = world.start("b", "echo", echo);
@@ -146,14 +146,10 @@ fn closed_connection_expires_although_a_restarted_server_ignored_its_fin() {
         // The FIN arrives at the instant at which the new server takes the port.
         sleep(Duration::from_millis(1)).await;
         world.start("b", "echo", echo);
-        sleep(Duration::from_secs(1)).await;
-        // So many connections make the fabric remove the finished flows.
-        for _ in 0..600 {
-            assert_eq!(connect_error(world, "a", address(world, "b")).await.0, None);
-        }
-        sleep(Duration::from_secs(1)).await;
+        sleep(Duration::from_millis(100)).await;
         assert!(world.netstat("a").contains("LAST_ACK"), "{}", world.netstat("a"));
-        sleep(Duration::from_secs(120)).await;
+        // The retransmitted FIN gets a reset.
+        sleep(Duration::from_millis(200)).await;
         assert_eq!(turmoil_net::netstat(world.ip("a")).entries, []);
     });
 }

@@ -171,3 +171,13 @@ pub fn stream_under(fault: Fault, length: Duration) -> Streamed {
     })
     .result
 }
+
+/// Starts a process on `machine` that does nothing, so that the director can use its sockets.
+pub async fn env_on(world: World, machine: &str) -> Env {
+    let (send, receive) = tokio::sync::oneshot::channel();
+    world.start(machine, "idle", |env| async move {
+        let _ = send.send(env);
+        std::future::pending().await
+    });
+    receive.await.expect("the process has started")
+}

@@ -1,0 +1,132 @@
+//! Lets a side find out that its peer is gone: by keepalive, or by retransmitting what the peer never acknowledged.
+//!
+//! While the peer answers, such a packet has no effect, so the fabric does not carry it.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+use turmoil_net::NetstatState::{Closing, FinWait1, LastAck, SynReceived};
+
+use super::removal::{Cause, remove, remove_silently};
+use crate::ends::Ends;
+use crate::fabric::Timer;
+use crate::fault::FaultId;
+use crate::net::wake_driver;
+use crate::process_state::ProcessId;
+use crate::retransmission::{data_give_up, retransmission_after};
+use crate::state::{State, with_state};
+use crate::topology::{Path, Topology};
+
+/// The number of unanswered probes that end a connection (Linux, `tcp_keepalive_probes`).
+const KEEPALIVE_PROBES: u32 = 9;
+
+/// Begins to probe a new connection, if [`Process::keepalive`](crate::Process::keepalive) says so.
+pub(super) fn start_keepalive(process: ProcessId, ends: Ends) {
+    with_state(|state| {
+        // A side within a machine ends with its peer.
+        let interval = state.process(process)?.keepalive.get(&ends.peer).copied();
+        let interval = interval.filter(|_| !state.is_local(ends))?;
+        let timer = Timer::Keepalive { ends: Box::new(ends), interval, unanswered: 0 };
+        state.fabric.schedule(Instant::now() + interval, timer);
+        wake_driver();
+        Some(())
+    });
+}
+
+/// Sends a keepalive probe, and schedules the next one unless the connection has ended.
+pub(crate) fn keep_alive(now: Instant, ends: Ends, interval: Duration, mut unanswered: u32) {
+    if !ends.exists() {
+        return;
+    }
+    match path(ends) {
+        PathState::Busy => {}
+        PathState::Blocked => unanswered += 1,
+        PathState::Open if ends.reversed().exists() || has_packets(ends, now) => unanswered = 0,
+        PathState::Open => {
+            remove(ends, Cause::Reset);
+            return;
+        }
+    }
+    if unanswered > KEEPALIVE_PROBES {
+        return remove_silently(ends, Cause::Timeout);
+    }
+    let timer = Timer::Keepalive { ends: Box::new(ends), interval, unanswered };
+    with_state(|state| state.fabric.schedule(now + interval, timer));
+}
+
+/// Starts the retransmissions of a side whose peer is gone, if it waits for an answer. The fabric itself repeats only
+/// packets that have not arrived.
+pub(crate) fn start_retransmission(state: &mut State, ends: Ends) {
+    if state.by_ip.contains_key(&ends.host) && awaits_answer(state, ends) {
+        schedule_retransmission(state, Instant::now(), ends, Instant::now());
+    }
+}
+
+fn schedule_retransmission(state: &mut State, now: Instant, ends: Ends, since: Instant) {
+    let timer = Timer::Retransmission { ends: Box::new(ends), since };
+    state.fabric.schedule(retransmission_after(since, now, false), timer);
+}
+
+/// Returns whether a side waits for an acknowledgement, or for the window of its peer to open.
+fn awaits_answer(state: &State, ends: Ends) -> bool {
+    ends.entry().is_some_and(|entry| {
+        entry.send_q > 0
+            || matches!(entry.state, Some(SynReceived | FinWait1 | LastAck | Closing))
+            || state.fabric.has_filled_window(ends)
+    })
+}
+
+/// Retransmits, and schedules the next time unless the connection has ended.
+pub(crate) fn retransmit(now: Instant, ends: Ends, since: Instant) {
+    if with_state(|state| awaits_answer(state, ends)) != Some(true) || ends.reversed().exists() {
+        return;
+    }
+    match path(ends) {
+        PathState::Busy => {}
+        PathState::Open if !has_packets(ends, now) => _ = remove(ends, Cause::Reset),
+        PathState::Blocked if now >= since + data_give_up() => _ = remove(ends, Cause::Timeout),
+        _ => _ = with_state(|state| schedule_retransmission(state, now, ends, since)),
+    }
+}
+
+/// Returns whether packets of a connection are still to arrive. A reset must not overtake them.
+fn has_packets(ends: Ends, now: Instant) -> bool {
+    let has_packets = |ends| with_state(|state| state.fabric.has_packets(ends, now)) == Some(true);
+    has_packets(ends) || has_packets(ends.reversed())
+}
+
+/// The path of a probe and of its answer.
+enum PathState {
+    Open,
+    Blocked,
+    /// Packets of this side wait in the fabric, so their retransmissions decide.
+    Busy,
+}
+
+fn path(ends: Ends) -> PathState {
+    with_state(|state| path_in(state, ends)).expect("the driver runs in a run")
+}
+
+fn path_in(state: &mut State, ends: Ends) -> PathState {
+    if state.fabric.has_waiting_packets(ends) {
+        return PathState::Busy;
+    }
+    let dropped = state.fabric.dropped_by(ends).map(Some);
+    let (_, topology) = state.fabric_and_topology();
+    let blocked = |ends: Ends| -> Option<Option<FaultId>> {
+        let to = ends.peer.ip();
+        match topology.path(topology.machine(ends.host)?, topology.machine(to), to) {
+            Path::Open(..) => None,
+            Path::Blocked(fault) => Some(fault),
+            Path::Held(fault) => Some(Some(fault)),
+            Path::SourceOff => Some(None),
+        }
+    };
+    let Some(fault) = dropped.or_else(|| blocked(ends)).or_else(|| blocked(ends.reversed())) else {
+        return PathState::Open;
+    };
+    if let Some(fault) = fault {
+        state.count_effects(fault, 1);
+    }
+    PathState::Blocked
+}
