@@ -2,6 +2,7 @@
 
 pub mod controller;
 pub mod election;
+pub(crate) mod footprint;
 pub mod kubelet;
 pub mod rest_client;
 pub mod scheduler;

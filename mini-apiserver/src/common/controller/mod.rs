@@ -2,6 +2,7 @@
 
 pub(crate) mod evictions;
 pub(crate) mod expectations;
+pub(crate) mod pod_limits;
 pub mod queue;
 pub(crate) mod tokens;
 

@@ -17,6 +17,9 @@ use tokio::time::Instant;
 const BACKOFF: Duration = Duration::from_millis(5);
 const BACKOFF_MAX: Duration = Duration::from_secs(1000);
 
+/// The longest delay. Those of objects go up to 2⁶³ s, which no clock can add.
+const DELAY_MAX: Duration = Duration::from_secs(365 * 86_400);
+
 /// A queue of keys.
 #[derive(Debug, Default)]
 pub struct Queue {
@@ -46,7 +49,7 @@ impl Queue {
     pub fn add_after(&self, key: &str, delay: Duration) {
         let mut state = self.lock();
         state.sequence += 1;
-        let entry = (Instant::now() + delay, state.sequence, key.to_string());
+        let entry = (Instant::now() + delay.min(DELAY_MAX), state.sequence, key.to_string());
         state.delayed.insert(entry);
         drop(state);
         self.changed.notify_one();
@@ -54,7 +57,7 @@ impl Queue {
 
     /// Adds a key after `delay`, unless it returns by then anyway.
     pub fn add_within(&self, key: &str, delay: Duration) {
-        let at = Instant::now() + delay;
+        let at = Instant::now() + delay.min(DELAY_MAX);
         if !self.lock().delayed.iter().any(|(due, _, known)| *due <= at && known == key) {
             self.add_after(key, delay);
         }

@@ -190,7 +190,10 @@ impl Worker {
             .unwrap_or(GRACE_SECONDS);
         let ran = self.node.pleg.is_running(uid);
         if ran {
-            self.node.runtime.stop(uid, Duration::from_secs(grace.max(0) as u64)).await;
+            self.node
+                .runtime
+                .stop(uid, Duration::from_secs(grace.clamp(0, u32::MAX.into()) as u64))
+                .await;
             let (node, key) = (&self.node.name, accessors::key(pod));
             tracing::info!(kind = "pod.stopped", %node, pod = %key, "{key} on {node} was stopped");
         }

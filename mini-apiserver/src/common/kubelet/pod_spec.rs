@@ -34,6 +34,7 @@ pub(super) struct Mount {
 /// Returns the mounts of a pod. With `has_token_secrets` they include the token of its service
 /// account: in Kubernetes an admission plugin of the apiserver adds that volume.
 pub(super) fn mounts(pod: &Value, has_token_secrets: bool) -> Vec<Mount> {
+    let mut paths = paths(pod);
     let mut mounts: Vec<Mount> = accessors::items(pod, "/spec/volumes")
         .iter()
         .filter_map(|volume| {
@@ -45,7 +46,7 @@ pub(super) fn mounts(pod: &Value, has_token_secrets: bool) -> Vec<Mount> {
                 (config, _) => (Source::ConfigMap, config),
             };
             let volume = accessors::text(volume, "/name");
-            let paths = paths(pod, volume);
+            let paths = paths.remove(volume).unwrap_or_default();
             let (object, volume) = (object.to_string(), volume.to_string());
             Some(Mount { source, object, volume, paths })
         })
@@ -65,12 +66,24 @@ pub(super) fn mounts(pod: &Value, has_token_secrets: bool) -> Vec<Mount> {
     mounts
 }
 
-fn paths(pod: &Value, volume: &str) -> Vec<String> {
-    containers(pod)
-        .flat_map(|container| accessors::items(container, "/volumeMounts"))
-        .filter(|mount| accessors::text(mount, "/name") == volume)
-        .map(|mount| accessors::text(mount, "/mountPath").trim_end_matches('/').to_string())
-        .collect()
+/// Returns the directories of each volume.
+fn paths(pod: &Value) -> BTreeMap<&str, Vec<String>> {
+    let mut paths: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for mount in containers(pod).flat_map(|container| accessors::items(container, "/volumeMounts"))
+    {
+        let path = accessors::text(mount, "/mountPath").trim_end_matches('/');
+        paths.entry(accessors::text(mount, "/name")).or_default().push(path.to_string());
+    }
+    paths
+}
+
+impl Mount {
+    /// Returns the memory of its files in bytes, if its object has this content.
+    pub(super) fn bytes(&self, content: &BTreeMap<String, String>) -> usize {
+        const ENTRY: usize = 2 * size_of::<String>();
+        let once: usize = content.iter().map(|(key, text)| ENTRY + key.len() + text.len()).sum();
+        self.paths.iter().map(|path| once + path.len() * content.len()).sum()
+    }
 }
 
 fn containers(pod: &Value) -> impl Iterator<Item = &Value> {

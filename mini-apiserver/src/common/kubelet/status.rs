@@ -5,7 +5,7 @@
 //! retried in the next batch, within 10 s. The loop also removes the object of a deleted pod after
 //! its containers have stopped.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use harness_env::Lock;
@@ -181,8 +181,9 @@ async fn write(client: &Client, report: &Report) -> Result<(), Error> {
 /// Keeps the conditions that other programs have set.
 fn keep_conditions(pod: &Value, status: &mut Value) {
     let Some(own) = status["conditions"].as_array_mut() else { return };
+    let mut types: BTreeSet<String> = own.iter().map(|own| own["type"].to_string()).collect();
     for condition in accessors::items(pod, "/status/conditions") {
-        if own.iter().all(|own| own["type"] != condition["type"]) {
+        if types.insert(condition["type"].to_string()) {
             own.push(condition.clone());
         }
     }

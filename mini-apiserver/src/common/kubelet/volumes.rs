@@ -5,7 +5,7 @@
 //! again; until then it stays `ContainerCreating`. A ConfigMap is read with a plain GET, which the
 //! apiserver answers from etcd: the kubelet's cache of ConfigMaps came later (kubernetes#46470).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,13 +27,17 @@ const MOUNT_PAUSE: Duration = Duration::from_secs(10);
 /// 0.5).
 const REFRESH_PERIOD: std::ops::Range<Duration> = Duration::from_secs(60)..Duration::from_secs(90);
 
+/// The most bytes in the files of a pod. One ConfigMap can be mounted thousands of times.
+const FILES_MAX: usize = 64 << 20;
+
 /// Fetches all volumes of a pod, however long it takes, and returns its files.
 pub(super) async fn mount_all(node: &Node, pod: &Value) -> BTreeMap<String, String> {
     let mounts = pod_spec::mounts(pod, node.has_token_secrets);
     for mount in mounts.iter().filter(|mount| mount.source == Source::Secret) {
         node.secrets.invalidate(accessors::namespace(pod), &mount.object);
     }
-    let fetched = join_all(mounts.iter().map(|mount| fetch_with_retries(node, pod, mount)));
+    let objects = distinct(&mounts);
+    let fetched = join_all(objects.iter().map(|mount| fetch_with_retries(node, pod, mount)));
     let timeouts = async {
         loop {
             tokio::time::sleep(MOUNT_TIMEOUT).await;
@@ -46,7 +50,24 @@ pub(super) async fn mount_all(node: &Node, pod: &Value) -> BTreeMap<String, Stri
         contents = fetched => contents,
         () = timeouts => Vec::new(),
     };
-    pod_spec::files(mounts.iter().zip(contents.iter().map(|content| &**content)))
+    let contents: BTreeMap<_, _> =
+        objects.iter().map(|mount| (mount.source, &mount.object)).zip(&contents).collect();
+    let filled = mounts.iter().map(|mount| (mount, &**contents[&(mount.source, &mount.object)]));
+    let mut bytes = 0;
+    if filled.clone().any(|(mount, content)| {
+        bytes += mount.bytes(content);
+        bytes > FILES_MAX
+    }) {
+        log_failure(node, pod, &format!("its volumes have more than {} MiB", FILES_MAX >> 20));
+        return std::future::pending().await;
+    }
+    pod_spec::files(filled)
+}
+
+/// Returns the first mount of each object.
+fn distinct(mounts: &[Mount]) -> Vec<&Mount> {
+    let mut known = BTreeSet::new();
+    mounts.iter().filter(|mount| known.insert((mount.source, &mount.object))).collect()
 }
 
 /// Fetches one volume and retries until it succeeds.
@@ -88,7 +109,9 @@ pub(super) async fn refresh(node: &Node, pod: &Value) {
     let mut rng = node.env.rng(&format!("refresh {}", accessors::key(pod)));
     loop {
         tokio::time::sleep(rng.duration(REFRESH_PERIOD)).await;
-        let fetches = mounts.iter().map(|mount| fetch(node, accessors::namespace(pod), mount));
+        let fetches = distinct(&mounts)
+            .into_iter()
+            .map(|mount| fetch(node, accessors::namespace(pod), mount));
         for error in join_all(fetches).await.into_iter().filter_map(Result::err) {
             if let Some(times) = node.throttle.admit("refresh") {
                 tracing::info!(

@@ -114,6 +114,15 @@ pub fn controller_uid(object: &Value) -> &str {
     controller(object).map(|owner| text(owner, "/uid")).unwrap_or_default()
 }
 
+/// Returns the numbers of the named ports of a pod; the first port with a name counts.
+pub(crate) fn named_ports(pod: &Value) -> BTreeMap<&str, i64> {
+    let containers = items(pod, "/spec/containers").iter();
+    let ports = containers.flat_map(|container| items(container, "/ports")).rev();
+    ports
+        .filter_map(|port| Some((port["name"].as_str()?, port["containerPort"].as_i64()?)))
+        .collect()
+}
+
 /// Whether the pod has finished (`Succeeded` or `Failed`).
 pub fn is_finished(pod: &Value) -> bool {
     matches!(text(pod, "/status/phase"), "Succeeded" | "Failed")
@@ -125,6 +134,9 @@ pub fn is_ready(object: &Value) -> bool {
         text(condition, "/type") == "Ready" && text(condition, "/status") == "True"
     })
 }
+
+// The names of the first release.
+pub use self::has_labels as selected;
 
 #[cfg(test)]
 mod tests {

@@ -58,6 +58,11 @@ impl Store {
         self.objects.lock().by_key.get(key).cloned()
     }
 
+    /// Returns the number of objects.
+    pub(crate) fn count(&self) -> usize {
+        self.objects.lock().by_key.len()
+    }
+
     /// Returns all objects, ordered by key.
     pub fn all(&self) -> Vec<Arc<Value>> {
         self.objects.lock().by_key.values().cloned().collect()

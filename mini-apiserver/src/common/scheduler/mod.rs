@@ -8,6 +8,7 @@
 
 pub(crate) mod affinity;
 mod select_node;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,6 +25,7 @@ use crate::common::election::{Elector, LeaderLock};
 use crate::common::rest_client::informer::{Change, Informer};
 use crate::common::rest_client::throttle::Throttle;
 use crate::common::rest_client::{Client, Identity, accessors};
+use usage::Usage;
 
 /// `--kube-api-qps` and `--kube-api-burst` of the scheduler of 1.7.
 const QPS: f64 = 50.0;
@@ -31,6 +33,9 @@ const BURST: u32 = 100;
 /// First and longest pause before a retry (`util.CreateDefaultPodBackoff`).
 const BACKOFF: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
+
+/// The number of pods without a node after which the loop lets the other tasks of its thread run.
+const FAILURES_PER_TURN: u64 = 256;
 
 /// Settings of a scheduler.
 #[derive(Clone, Debug)]
@@ -42,9 +47,6 @@ pub struct Config {
     /// The unique name of this instance in the election, for example `master-a`.
     pub identity: String,
 }
-
-/// Nodes of pods whose binding the informer does not show yet, by key of the pod.
-type AssumedPods = Arc<Lock<BTreeMap<String, String>>>;
 
 /// Runs a scheduler.
 ///
@@ -78,21 +80,25 @@ pub async fn run_alone(env: Env, client: Client) {
 async fn schedule(env: Env, client: Client) {
     let tasks = env.tasks();
     let queue = Arc::new(Queue::default());
-    let assumed = AssumedPods::default();
+    let usage: Arc<Lock<Usage>> = Arc::default();
     let tries: Arc<Lock<BTreeMap<String, u32>>> = Arc::default();
     let pods = Informer::start(&env, &tasks, &client, "/api/v1/pods");
     pods.subscribe({
-        let (queue, assumed, tries) = (queue.clone(), assumed.clone(), tries.clone());
+        let (queue, usage, tries) = (queue.clone(), usage.clone(), tries.clone());
         move |change: &Change| {
             let pod = change.object();
             let gone = matches!(change, Change::Deleted(_));
+            if gone {
+                usage.lock().remove(&accessors::key(pod));
+            } else {
+                usage.lock().update(pod);
+            }
             if !gone && accessors::text(pod, "/spec/nodeName").is_empty() {
                 // A waiting pod is retried after a failure, not after a change.
                 if matches!(change, Change::Added(_)) {
                     queue.add(&accessors::key(pod));
                 }
             } else {
-                assumed.lock().remove(&accessors::key(pod));
                 tries.lock().remove(&accessors::key(pod));
             }
         }
@@ -102,13 +108,14 @@ async fn schedule(env: Env, client: Client) {
     nodes.synced().await;
     let mut rng = env.rng("place");
     let throttle = Arc::new(Throttle::default());
+    let mut failures = 0;
     loop {
         let key = queue.next().await;
         queue.done(&key);
         let Some(pod) = pods.store.get(&key) else { continue };
         let waiting = accessors::text(&pod, "/spec/nodeName").is_empty()
             && !accessors::is_terminating(&pod)
-            && !assumed.lock().contains_key(&key);
+            && !usage.lock().is_assumed(&key);
         if !waiting {
             continue;
         }
@@ -118,28 +125,23 @@ async fn schedule(env: Env, client: Client) {
             *tries += 1;
             BACKOFF.saturating_mul(1 << (*tries - 1).min(10)).min(BACKOFF_MAX)
         };
-        let chosen = {
-            let assumed = assumed.lock();
-            select_node::select_node(
-                &pod,
-                &pods.store.all(),
-                &assumed,
-                &nodes.store.all(),
-                &mut rng,
-            )
-        };
+        let chosen = select_node::select_node(&pod, &usage.lock(), &nodes.store.all(), &mut rng);
         let Some(node) = chosen else {
             log_failure(&throttle, &key, "no node fits");
             queue.add_after(&key, pause);
+            failures += 1;
+            if failures % FAILURES_PER_TURN == 0 {
+                tokio::task::yield_now().await;
+            }
             continue;
         };
-        assumed.lock().insert(key.clone(), node.clone());
-        let (client, queue, assumed) = (client.clone(), queue.clone(), assumed.clone());
+        usage.lock().assume(&pod, &node);
+        let (client, queue, usage) = (client.clone(), queue.clone(), usage.clone());
         let throttle = throttle.clone();
         tasks.spawn(async move {
             let (path, binding) = binding(&pod, &node);
             if let Err(error) = client.create(&path, &binding).await {
-                assumed.lock().remove(&key);
+                usage.lock().unassume(&key);
                 if !error.is_not_found() {
                     log_failure(&throttle, &key, &error.to_string());
                     queue.add_after(&key, pause);

@@ -1,64 +1,53 @@
 //! Selects the node of a pod.
 //!
 //! Implements the predicates of 1.7 that can fail here: the node is ready and schedulable, has the
-//! labels that the pod requires, and has the pod's host ports free. Of the priorities it implements
+//! labels that the pod requires, room for a pod and its host ports free. Of the priorities it implements
 //! spreading: pods of one owner spread over zones first (`SelectorSpread` gives the zone two thirds
 //! of the weight), then over nodes, then to the node with the fewest pods. A random choice decides
 //! between equal nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use harness_env::Rng;
 use serde_json::Value;
 
 use super::affinity;
+use super::usage::{Usage, host_ports};
 use crate::common::rest_client::accessors;
 
-/// Returns the node for `pod`; `assumed` maps pods to nodes whose binding `pods` does not show yet.
+/// Returns the node for `pod`.
 pub(super) fn select_node(
     pod: &Value,
-    pods: &[Arc<Value>],
-    assumed: &BTreeMap<String, String>,
+    usage: &Usage,
     nodes: &[Arc<Value>],
     rng: &mut Rng,
 ) -> Option<String> {
     let owner = accessors::controller_uid(pod);
     let ports = host_ports(pod);
-    let mut on_node: BTreeMap<&str, NodeUsage> = BTreeMap::new();
-    for other in pods.iter().filter(|other| !accessors::is_finished(other)) {
-        let node = match accessors::text(other, "/spec/nodeName") {
-            "" => assumed.get(&accessors::key(other)).map_or("", String::as_str),
-            node => node,
-        };
-        if node.is_empty() {
-            continue;
-        }
-        let usage = on_node.entry(node).or_default();
-        usage.pods += 1;
-        let same_owner = !owner.is_empty() && accessors::controller_uid(other) == owner;
-        usage.siblings += usize::from(same_owner && !accessors::is_terminating(other));
-        usage.port_taken |= !ports.is_disjoint(&host_ports(other));
-    }
+    let siblings =
+        |node: &Value| usage.of(accessors::name(node)).owners.get(owner).copied().unwrap_or(0);
     let zone = |node: &Value| accessors::zone(node).to_owned();
     let mut in_zone: BTreeMap<String, usize> = BTreeMap::new();
     for node in nodes {
-        let siblings = on_node.get(accessors::name(node)).map_or(0, |usage| usage.siblings);
-        *in_zone.entry(zone(node)).or_default() += siblings;
+        *in_zone.entry(zone(node)).or_default() += siblings(node);
     }
     let mut best: Option<(Score, Vec<&str>)> = None;
     for node in nodes {
-        let usage = on_node.get(accessors::name(node)).copied().unwrap_or_default();
+        let usage = usage.of(accessors::name(node));
+        let capacity =
+            accessors::text(node, "/status/allocatable/pods").parse().unwrap_or(usize::MAX);
         let takes_pods = node.pointer("/spec/unschedulable").and_then(Value::as_bool) != Some(true);
         let fits = accessors::is_ready(node)
             && takes_pods
-            && !usage.port_taken
+            && usage.pods < capacity
+            && !ports.iter().any(|port| usage.ports.contains_key(port))
             && affinity::matches(pod, node)
             && affinity::tolerates(pod, node);
         if !fits {
             continue;
         }
-        let score = (in_zone[&zone(node)], usage.siblings, usage.pods);
+        let score = (in_zone[&zone(node)], siblings(node), usage.pods);
         match &mut best {
             Some((least, names)) if *least == score => names.push(accessors::name(node)),
             Some((least, _)) if *least < score => {}
@@ -72,28 +61,6 @@ pub(super) fn select_node(
 /// The number of pods of the same owner in the zone, of the same owner on the node, and of all pods
 /// on the node. The lowest score wins.
 type Score = (usize, usize, usize);
-
-/// The pods and ports of a node.
-#[derive(Clone, Copy, Debug, Default)]
-struct NodeUsage {
-    pods: usize,
-    siblings: usize,
-    port_taken: bool,
-}
-
-/// Returns the ports that a pod uses on its node; with `hostNetwork`, all its ports.
-fn host_ports(pod: &Value) -> BTreeSet<i64> {
-    let host_network = pod.pointer("/spec/hostNetwork").and_then(Value::as_bool) == Some(true);
-    let ports = accessors::items(pod, "/spec/containers")
-        .iter()
-        .flat_map(|container| accessors::items(container, "/ports"));
-    ports
-        .filter_map(|port| {
-            let host = accessors::number(port, "/hostPort").filter(|port| *port != 0);
-            host.or_else(|| accessors::number(port, "/containerPort").filter(|_| host_network))
-        })
-        .collect()
-}
 
 #[cfg(test)]
 mod tests {
@@ -120,8 +87,9 @@ mod tests {
     }
 
     fn choose(pod: &Value, pods: &[Value], nodes: &[Arc<Value>]) -> Option<String> {
-        let pods: Vec<_> = pods.iter().cloned().map(Arc::new).collect();
-        select_node(pod, &pods, &BTreeMap::new(), nodes, &mut Rng::from_key(1))
+        let mut usage = Usage::default();
+        pods.iter().for_each(|pod| usage.update(pod));
+        select_node(pod, &usage, nodes, &mut Rng::from_key(1))
     }
 
     #[test]
@@ -141,11 +109,12 @@ mod tests {
     #[test]
     fn assumed_pod_counts_like_a_bound_pod() {
         let nodes = [node("a", ""), node("b", "")];
-        let pods = [Arc::new(pod("p1", "o", ""))];
-        let assumed = BTreeMap::from([("n/p1".to_string(), "a".to_string())]);
-        let chosen =
-            select_node(&pod("p2", "o", ""), &pods, &assumed, &nodes, &mut Rng::from_key(1));
+        let mut usage = Usage::default();
+        usage.assume(&pod("p1", "o", ""), "a");
+        let chosen = select_node(&pod("p2", "o", ""), &usage, &nodes, &mut Rng::from_key(1));
         assert_eq!(chosen.as_deref(), Some("b"));
+        usage.unassume("n/p1");
+        assert_eq!(usage.of("a").pods, 0);
     }
 
     #[test]
@@ -163,5 +132,16 @@ mod tests {
         assert_eq!(choose(&picky, &[], &nodes), None);
         let lost = Arc::new(json!({"metadata": {"name": "a"}}));
         assert_eq!(choose(&pod("p", "o", ""), &[], &[lost]), None);
+    }
+
+    #[test]
+    fn full_node_takes_a_pod_only_after_another_has_finished() {
+        let mut full = (*node("a", "")).clone();
+        full["status"]["allocatable"] = json!({"pods": "1"});
+        let (nodes, mut first) = ([Arc::new(full)], pod("p1", "o", "a"));
+        assert_eq!(choose(&pod("p2", "o", ""), &[first.clone()], &nodes), None);
+        let running = first.clone();
+        first["status"] = json!({"phase": "Succeeded"});
+        assert!(choose(&pod("p2", "o", ""), &[running, first], &nodes).is_some());
     }
 }

@@ -102,7 +102,8 @@ impl Controller {
         let mut total = Usage::new();
         let mut add = |usage: Usage| {
             for (key, amount) in usage {
-                *total.entry(key).or_default() += amount;
+                let sum = total.entry(key).or_default();
+                *sum = sum.saturating_add(amount);
             }
         };
         for (plural, objects) in &self.measured {

@@ -142,6 +142,9 @@ impl Context {
                         queue.add_within(&key, *delay);
                     }
                     queue.finish(&key, &result.map(drop), u32::MAX);
+                    // A step without a request never waits, and the apiserver can share this thread.
+                    drop(context);
+                    tokio::task::yield_now().await;
                 }
             });
         }

@@ -15,8 +15,6 @@ use crate::common::rest_client::{Error, accessors, ignore_not_found};
 
 /// `--concurrent-cron-job-syncs`.
 const WORKERS: usize = 5;
-/// After so many missed times, only the last one counts.
-const MISSED_MAX: usize = 100;
 
 /// Starts the controller.
 pub(super) fn start(context: &Arc<Context>) {
@@ -49,8 +47,9 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
         let zone = accessors::text(&object, "/spec/timeZone");
         let now = context.now();
         if let Some(due) = due(&object, &schedule, zone, now) {
-            let is_late =
-                spec["startingDeadlineSeconds"].as_i64().is_some_and(|limit| now > due + limit);
+            let is_late = spec["startingDeadlineSeconds"]
+                .as_i64()
+                .is_some_and(|limit| now > due.saturating_add(limit));
             let policy = accessors::text(&object, "/spec/concurrencyPolicy");
             if !is_late && (policy != "Forbid" || active.is_empty()) {
                 // The Job can be known before the status that the last call has written.
@@ -87,17 +86,18 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
 /// Returns the last time of the schedule that has passed without a Job, in Unix seconds.
 fn due(object: &Value, schedule: &Schedule, zone: &str, now: i64) -> Option<i64> {
     let last = seconds(&object["status"]["lastScheduleTime"]);
-    let mut since = last.or_else(|| seconds(&object["metadata"]["creationTimestamp"]))?;
-    let mut due = None;
-    for _ in 0..MISSED_MAX {
-        match schedule.next(since, zone).filter(|next| *next <= now) {
-            Some(next) => (since, due) = (next, Some(next)),
-            None => return due,
+    let since = last.or_else(|| seconds(&object["metadata"]["creationTimestamp"]))?;
+    let passed_after = |time: i64| schedule.next(time, zone).filter(|next| *next <= now);
+    // A bisection, because any number of times can have passed.
+    let (mut due, mut none_after) = (passed_after(since)?, now);
+    while due < none_after {
+        let middle = due + (none_after - due) / 2;
+        match passed_after(middle) {
+            Some(later) => due = later,
+            None => none_after = middle,
         }
     }
-    // Too many to go through: start from the last day.
-    let last = schedule.next(now - 86_400, zone).filter(|next| *next <= now);
-    last.or(due)
+    Some(due)
 }
 
 /// Returns the condition with which a Job has finished.
@@ -171,5 +171,20 @@ async fn create_job(context: &Context, object: &Value, due: i64) -> Result<Optio
         }
         Err(error) if error.is_already_exists() => Ok(None),
         Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cron_job_that_is_years_behind_runs_only_its_last_time() {
+        let object = json!({ "status": { "lastScheduleTime": "1971-01-01T00:00:00Z" } });
+        let now = 1_800_000_000 + 90;
+        let due = |schedule: &str| due(&object, &Schedule::parse(schedule).unwrap(), "", now);
+        assert_eq!(due("* * * * *"), Some(1_800_000_060));
+        assert_eq!(due("0 0 * * *"), Some(now - now % 86_400));
+        assert_eq!(due("0 0 30 2 *"), None);
     }
 }

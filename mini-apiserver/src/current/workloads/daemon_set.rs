@@ -65,7 +65,7 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
     for pod in &claimed {
         on_node.entry(node_of(pod)).or_default().push(pod);
     }
-    let now = context.now();
+    let (now, mut admitted) = (context.now(), Ok(0));
     if context.expectations.is_satisfied(accessors::uid(&object))
         && !accessors::is_terminating(&object)
     {
@@ -77,26 +77,27 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
             let (mut surplus, mut live) = (finished.collect::<Vec<_>>(), own.to_vec());
             live.retain(|pod| pods::is_active(pod));
             match may_stay(&pod, node) {
-                true if own.is_empty() && accepts(node) => {
-                    create.push(bound_to(&pod, &context, &object, name))
-                }
+                true if own.is_empty() && accepts(node) => create.push(name),
                 true => surplus.extend(live.iter().skip(1)),
                 false => surplus.extend(live),
             }
             delete.extend(surplus.into_iter().filter(|pod| !accessors::is_terminating(pod)));
         }
         // Pods of nodes that are gone.
-        let is_known = |name: &str| nodes.iter().any(|node| accessors::name(node) == name);
+        let is_known = |name: &str| context.nodes.store.get(name).is_some();
         let lost = on_node.iter().filter(|(name, _)| !is_known(name)).flat_map(|(_, pods)| pods);
         delete.extend(lost.copied().filter(|pod| !accessors::is_terminating(pod)));
         if create.is_empty() && delete.is_empty() {
             delete = outdated(&object, &claimed, hash, now);
         }
+        admitted = owner.admit(&context, create.len(), claimed.len());
+        create.truncate(*admitted.as_ref().unwrap_or(&0));
+        let create = create.iter().map(|node| bound_to(&pod, &context, &object, node)).collect();
         owner.execute(&context, create, delete).await?;
     }
     let status = status(&object, &nodes, &on_node, hash, now, &accepts);
     context.set_status("apps/v1/daemonsets", &object, status).await?;
-    Ok(None)
+    admitted.map(|_| None)
 }
 
 /// Whether a pod that runs on a node may continue: `NoSchedule` only keeps new pods away

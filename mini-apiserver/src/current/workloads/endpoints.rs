@@ -72,11 +72,19 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
         !accessors::is_finished(pod) && !accessors::text(pod, "/status/podIP").is_empty()
     });
     // Pods can resolve named ports differently: group them by their ports.
-    let mut groups: BTreeMap<String, (Vec<Value>, Vec<&Value>)> = BTreeMap::new();
+    let mut groups = Groups::new();
+    // Pods with the same named ports are in the same group.
+    let mut keys = BTreeMap::new();
     for pod in &pods {
-        let ports = ports(&service, pod);
-        let group = groups.entry(json!(ports).to_string()).or_insert((ports, Vec::new()));
-        group.1.push(pod);
+        let key = keys.entry(accessors::named_ports(pod)).or_insert_with_key(|named| {
+            let ports = ports(&service, named);
+            let key = json!(ports).to_string();
+            groups.entry(key.clone()).or_insert((ports, Vec::new()));
+            key
+        });
+        if let Some((_, pods)) = groups.get_mut(key) {
+            pods.push(pod);
+        }
     }
     write_endpoints(&context, &service, &groups).await?;
     // The informer lags behind: without this check, the controller could create a slice twice.
@@ -88,17 +96,12 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
 
 type Groups<'a> = BTreeMap<String, (Vec<Value>, Vec<&'a Value>)>;
 
-/// Returns the ports of a service as a pod offers them.
-fn ports(service: &Value, pod: &Value) -> Vec<Value> {
+/// Returns the ports of a service as a pod with these named ports offers them.
+fn ports(service: &Value, named: &BTreeMap<&str, i64>) -> Vec<Value> {
     let mut ports = Vec::new();
     for port in accessors::items(service, "/spec/ports") {
         let target = match &port["targetPort"] {
-            Value::String(name) => {
-                let containers = accessors::items(pod, "/spec/containers").iter();
-                let all = containers.flat_map(|container| accessors::items(container, "/ports"));
-                let found = all.into_iter().find(|declared| declared["name"] == **name);
-                found.and_then(|declared| declared["containerPort"].as_i64())
-            }
+            Value::String(name) => named.get(name.as_str()).copied(),
             Value::Null => port["port"].as_i64(),
             number => number.as_i64(),
         };

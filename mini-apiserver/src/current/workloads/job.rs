@@ -8,6 +8,7 @@
 mod indexes;
 mod plan;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,10 +16,11 @@ use serde_json::{Value, json};
 
 use super::context::{Context, enqueue_owner_within, path};
 use super::events::Subject;
-use super::pods::Owner;
+use super::pods::{self, Owner};
+use crate::common::controller::pod_limits;
 use crate::common::controller::queue::Queue;
 use crate::common::rest_client::informer::Change;
-use crate::common::rest_client::{Error, accessors};
+use crate::common::rest_client::{Error, accessors, ignore_not_found};
 
 /// `--concurrent-job-syncs`.
 const WORKERS: usize = 5;
@@ -58,7 +60,11 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
     let mut pods = owner.claim(&context.client, "v1/pods", in_namespace).await?;
     let is_settled = context.expectations.is_satisfied(accessors::uid(&job));
     let all: Vec<&Value> = pods.iter().map(|pod| &**pod).collect();
-    let plan = plan::plan(&job, &all, context.now());
+    let mut plan = plan::plan(&job, &all, context.now());
+    let active = all.iter().filter(|pod| pods::is_active(pod)).count();
+    let admitted = owner.admit(&context, plan.create.len(), active);
+    plan.limit(*admitted.as_ref().unwrap_or(&0));
+    collect_finished(&context, &job, &all).await?;
     if is_settled && !accessors::is_terminating(&job) {
         let create = plan.create.iter().map(|index| new_pod(&owner, &context, *index)).collect();
         for pod in &plan.discard {
@@ -68,22 +74,37 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
         owner.execute(&context, create, delete).await?;
     }
     let updated = write_status(&context, &job, plan.status).await?;
-    let mut released = Vec::new();
+    let mut released = BTreeMap::new();
     for pod in plan.release {
-        released.push((accessors::uid(pod).to_string(), release(&context, pod).await?));
+        released.insert(accessors::uid(pod).to_string(), release(&context, pod).await?);
     }
     if released.is_empty() {
-        return Ok(plan.wait);
+        return admitted.map(|_| plan.wait);
     }
     // The released pods can be counted now.
-    for (uid, pod) in released {
-        pods.retain(|known| accessors::uid(known) != uid);
-        pods.extend(pod.map(Arc::new));
-    }
+    pods.retain(|known| !released.contains_key(accessors::uid(known)));
+    pods.extend(released.into_values().flatten().map(Arc::new));
     let all: Vec<&Value> = pods.iter().map(|pod| &**pod).collect();
     let plan = plan::plan(&updated, &all, context.now());
     write_status(&context, &updated, plan.status).await?;
     Ok(plan.wait)
+}
+
+/// Deletes the oldest counted pods of a Job that has more of them than half of its limit. In Kubernetes the
+/// pod garbage collector does so for the whole cluster (`--terminated-pod-gc-threshold`).
+async fn collect_finished(context: &Context, job: &Value, all: &[&Value]) -> Result<(), Error> {
+    let is_counted = |pod: &&Value| {
+        accessors::is_finished(pod) && !plan::has_finalizer(pod) && !accessors::is_terminating(pod)
+    };
+    let mut counted: Vec<&Value> = all.iter().copied().filter(is_counted).collect();
+    let surplus = counted.len().saturating_sub(pod_limits::pods_max(job).div_ceil(2));
+    if surplus > 0 {
+        counted.sort_by_cached_key(|pod| accessors::text(pod, "/metadata/creationTimestamp"));
+    }
+    for pod in &counted[..surplus] {
+        ignore_not_found(context.client.delete(&path("v1/pods", pod)).await)?;
+    }
+    Ok(())
 }
 
 /// Replaces the status of a Job if it differs, and reports new conditions. Returns the stored Job.

@@ -199,7 +199,7 @@ fn must_leave(pod: &Value, taints: &[Value], now: i64) -> bool {
         let limit =
             tolerations.filter_map(|toleration| toleration["tolerationSeconds"].as_i64()).min();
         let since = seconds(&taint["timeAdded"]).unwrap_or(now);
-        limit.is_some_and(|limit| now >= since + limit)
+        limit.is_some_and(|limit| now >= since.saturating_add(limit))
     })
 }
 

@@ -5,8 +5,14 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use super::context::Context;
+use super::events::Subject;
 use super::template;
+use crate::common::controller::pod_limits;
 use crate::common::rest_client::{Client, Error, accessors, ignore_not_found};
+
+/// The most creations, and the most deletions, that an owner has in flight. The apiserver takes 200
+/// writes at a time, and other clients need some.
+const IN_FLIGHT_MAX: usize = 16;
 
 /// An owner of pods.
 pub(super) struct Owner<'a> {
@@ -33,6 +39,9 @@ impl Owner<'_> {
         let (mut claimed, mut patches) = (Vec::new(), Vec::new());
         for object in objects {
             let controller = accessors::controller_uid(&object);
+            if !controller.is_empty() && controller != uid {
+                continue;
+            }
             let matches = selector.matches_labels(&object["metadata"]["labels"]);
             let can_adopt = controller.is_empty()
                 && matches
@@ -63,6 +72,28 @@ impl Owner<'_> {
             )?;
         }
         Ok(claimed)
+    }
+
+    /// Returns how many of the `missing` pods the owner creates now; it has `own` pods.
+    ///
+    /// # Errors
+    /// A limit allows none. An Event says so too.
+    pub(super) fn admit(
+        &self,
+        context: &Context,
+        missing: usize,
+        own: usize,
+    ) -> Result<usize, Error> {
+        pod_limits::admit(self.object, missing, own, context.pods.store.count()).inspect_err(
+            |error| {
+                context.events.warn(
+                    &self.source(),
+                    &self.subject(),
+                    "FailedCreate",
+                    error.message(),
+                );
+            },
+        )
     }
 
     /// Returns a new pod of the owner with a random name.
@@ -123,20 +154,33 @@ impl Owner<'_> {
                 }
             }
         });
-        let (creations, deletions) = tokio::join!(biased; join_all(creations), join_all(deletions));
-        creations.into_iter().chain(deletions).collect()
+        let (creations, deletions) = (creations.collect(), deletions.collect());
+        let (created, deleted) = tokio::join!(biased; in_batches(creations), in_batches(deletions));
+        created.and(deleted)
     }
 
     fn record(&self, context: &Context, reason: &str, verb: &str, pod: &Value) {
-        let source = format!("{}-controller", self.kind.to_lowercase());
-        let subject = super::events::Subject {
-            api_version: self.api_version,
-            kind: self.kind,
-            object: self.object,
-        };
         let message = format!("{verb} pod: {}", accessors::name(pod));
-        context.events.record(&source, &subject, reason, message);
+        context.events.record(&self.source(), &self.subject(), reason, message);
     }
+
+    fn source(&self) -> String {
+        format!("{}-controller", self.kind.to_lowercase())
+    }
+
+    fn subject(&self) -> Subject<'_> {
+        Subject { api_version: self.api_version, kind: self.kind, object: self.object }
+    }
+}
+
+/// Sends all requests, some at a time, and returns the first failure.
+async fn in_batches(requests: Vec<impl Future<Output = Result<(), Error>>>) -> Result<(), Error> {
+    let (mut requests, mut result) = (requests.into_iter(), Ok(()));
+    while requests.len() > 0 {
+        let results = join_all(requests.by_ref().take(IN_FLIGHT_MAX)).await;
+        result = result.and(results.into_iter().collect());
+    }
+    result
 }
 
 /// Whether a pod counts towards the replicas of its owner.
@@ -149,7 +193,7 @@ pub(super) fn is_available(pod: &Value, least: i64, now: i64) -> bool {
     if !accessors::is_ready(pod) {
         return false;
     }
-    ready_since(pod).is_none_or(|since| since + least <= now) || least == 0
+    least == 0 || ready_since(pod).is_none_or(|since| since + least <= now)
 }
 
 /// Returns the time in Unix seconds since which a pod is ready.
@@ -164,10 +208,15 @@ pub(super) fn seconds(time: &Value) -> Option<i64> {
     time.as_str()?.parse::<jiff::Timestamp>().ok().map(jiff::Timestamp::as_second)
 }
 
-/// Sorts pods so that those to delete first come first (`ActivePods` of
-/// pkg/controller/controller_utils.go): without a node, not running, not ready, new.
-pub(super) fn sort_for_deletion(pods: &mut [&Value]) {
-    pods.sort_by_key(|pod| {
+/// Returns the first `count` pods in the order of deletion (`ActivePods` of
+/// pkg/controller/controller_utils.go): without a node, not running, not ready, new. They are at most
+/// those of one step.
+pub(super) fn surplus<'a>(pods: &[&'a Value], count: usize) -> Vec<&'a Value> {
+    if count == 0 {
+        return Vec::new();
+    }
+    let mut pods = pods.to_vec();
+    pods.sort_by_cached_key(|pod| {
         let phase = match accessors::text(pod, "/status/phase") {
             "Pending" => 0,
             "Running" => 2,
@@ -186,6 +235,8 @@ pub(super) fn sort_for_deletion(pods: &mut [&Value]) {
             accessors::name(pod).to_string(),
         )
     });
+    pods.truncate(count.min(pod_limits::BURST));
+    pods
 }
 
 #[cfg(test)]
@@ -207,8 +258,8 @@ mod tests {
             pod("pending", "n", "Pending", "False"),
             pod("unbound", "", "Pending", "False"),
         ];
-        let mut sorted: Vec<&Value> = pods.iter().collect();
-        sort_for_deletion(&mut sorted);
+        let sorted: Vec<&Value> = pods.iter().collect();
+        let sorted = surplus(&sorted, sorted.len());
         let names: Vec<&str> = sorted.iter().map(|pod| accessors::name(pod)).collect();
         assert_eq!(names, ["unbound", "pending", "unready", "ready"]);
     }

@@ -12,8 +12,6 @@ use crate::common::rest_client::{Error, accessors};
 
 /// `--concurrent-replicaset-syncs`.
 const WORKERS: usize = 5;
-/// The most pods that one step creates or deletes (`BurstReplicas`).
-const BURST: usize = 500;
 /// The condition of a ReplicaSet, and of its Deployment, whose pods cannot be created or deleted.
 pub(super) const FAILURE: &str = "ReplicaFailure";
 
@@ -37,13 +35,11 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
     if context.expectations.is_satisfied(accessors::uid(&object))
         && !accessors::is_terminating(&object)
     {
-        let missing = wanted.saturating_sub(active.len()).min(BURST);
+        let admitted = owner.admit(&context, wanted.saturating_sub(active.len()), active.len());
         let template = &object["spec"]["template"];
-        let create = (0..missing).map(|_| owner.pod(&context, template)).collect();
-        let mut delete = active.clone();
-        pods::sort_for_deletion(&mut delete);
-        delete.truncate(active.len().saturating_sub(wanted).min(BURST));
-        done = owner.execute(&context, create, delete).await;
+        let create = (0..*admitted.as_ref().unwrap_or(&0)).map(|_| owner.pod(&context, template));
+        let delete = pods::surplus(&active, active.len().saturating_sub(wanted));
+        done = owner.execute(&context, create.collect(), delete).await.and(admitted.map(drop));
     }
     let mut status = status(&object, &all, &active, context.now());
     if let Err(error) = &done {

@@ -105,5 +105,6 @@ impl Revisions {
 }
 
 fn number(revision: &Value) -> i64 {
-    revision["revision"].as_i64().unwrap_or(0)
+    // The next revision must be a number too.
+    revision["revision"].as_i64().unwrap_or(0).min(i64::MAX - 1)
 }

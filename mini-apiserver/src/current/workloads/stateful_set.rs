@@ -1,5 +1,6 @@
 //! StatefulSets: numbered pods, each with its own volume claims.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use serde_json::{Value, json};
 use super::context::{Context, collection_path, enqueue, enqueue_owner};
 use super::pods::{self, Owner};
 use super::revisions::Revisions;
+use crate::common::controller::pod_limits::BURST;
 use crate::common::controller::queue::Queue;
 use crate::common::rest_client::{Error, accessors};
 
@@ -40,12 +42,14 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
     let claimed = owner.claim(&context.client, "v1/pods", in_namespace).await?;
     let all: Vec<&Value> = claimed.iter().map(|pod| &**pod).collect();
     let newest = accessors::name(revisions.newest());
+    let mut admitted = Ok(0);
     if context.expectations.is_satisfied(accessors::uid(&object))
         && !accessors::is_terminating(&object)
     {
         let plan = plan(&object, &all, newest, context.now());
         let mut create = Vec::new();
-        for number in plan.create {
+        admitted = owner.admit(&context, plan.create.len(), all.len());
+        for number in plan.create.into_iter().take(*admitted.as_ref().unwrap_or(&0)) {
             create_claims(&context, &object, number).await?;
             create.push(new_pod(&owner, &revisions, number));
         }
@@ -54,6 +58,7 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
     let status = status(&object, &all, newest, context.now());
     let is_waiting = status["readyReplicas"] != status["availableReplicas"];
     context.set_status("apps/v1/statefulsets", &object, status).await?;
+    admitted?;
     Ok(is_waiting.then(|| Duration::from_secs(1)))
 }
 
@@ -85,11 +90,14 @@ fn plan<'a>(set: &Value, all: &[&'a Value], newest: &str, now: i64) -> Plan<'a> 
     let least = set["spec"]["minReadySeconds"].as_i64().unwrap_or(0);
     let is_ordered = set["spec"]["podManagementPolicy"] != "Parallel";
     let wanted = first(set)..first(set) + wanted(set);
-    let find = |wanted: i64| all.iter().copied().find(|pod| number(set, pod) == Some(wanted));
+    let numbered = all.iter().rev().filter_map(|pod| Some((number(set, pod)?, *pod)));
+    let numbered: BTreeMap<i64, &Value> = numbered.collect();
+    let find = |number: i64| numbered.get(&number).copied();
     let is_healthy = |pod: &Value| pods::is_active(pod) && pods::is_available(pod, least, now);
     let mut plan = Plan::default();
     for number in wanted.clone() {
         match find(number) {
+            None if plan.create.len() == BURST => break,
             None => plan.create.push(number),
             // A finished pod is replaced.
             Some(pod) if accessors::is_finished(pod) && !accessors::is_terminating(pod) => {
@@ -152,9 +160,8 @@ fn new_pod(owner: &Owner<'_>, revisions: &Revisions, number: i64) -> Value {
     }
     let claims = accessors::items(set, "/spec/volumeClaimTemplates");
     if !claims.is_empty() {
-        let named = |volume: &&Value| {
-            !claims.iter().any(|claim| accessors::name(claim) == accessors::text(volume, "/name"))
-        };
+        let names: BTreeSet<&str> = claims.iter().map(accessors::name).collect();
+        let named = |volume: &&Value| !names.contains(accessors::text(volume, "/name"));
         let kept = accessors::items(spec, "/volumes").iter().filter(named).cloned();
         let volumes = claims.iter().map(|claim| {
             let source = json!({ "claimName": claim_name(set, claim, number) });

@@ -32,7 +32,7 @@ pub(crate) fn share(value: &Value, total: i64, round_up: bool) -> i64 {
         Value::String(text) => {
             let percent: i64 = text.trim_end_matches('%').parse().unwrap_or(0);
             let round = if round_up { 99 } else { 0 };
-            (total * percent + round) / 100
+            total.saturating_mul(percent).saturating_add(round) / 100
         }
         _ => 0,
     }

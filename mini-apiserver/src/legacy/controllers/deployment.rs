@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::plan::{NewPod, Plan};
 use super::template::{self, HASH_LABEL};
+use crate::common::controller::pod_limits::BURST;
 use crate::common::rest_client::accessors;
 
 /// Returns the plan for the Deployment and the pods that it owns.
@@ -38,11 +39,12 @@ pub(super) fn plan(deployment: &Value, pods: &[&Value]) -> Plan {
     } else {
         let (surge, unavailable) = limits(deployment, desired);
         plan.delete.extend(old_to_delete(&new, &old, desired.saturating_sub(unavailable)));
-        let room = (desired + surge).saturating_sub(new.len() + old.len());
+        let room = desired.saturating_add(surge).saturating_sub(new.len() + old.len());
         desired.saturating_sub(new.len()).min(room)
     };
     let prefix = format!("{}-{hash}", accessors::name(deployment));
-    plan.create = (0..wanted).map(|_| NewPod { prefix: prefix.clone(), node: None }).collect();
+    plan.create =
+        (0..wanted.min(BURST)).map(|_| NewPod { prefix: prefix.clone(), node: None }).collect();
     plan
 }
 
@@ -66,7 +68,7 @@ fn old_to_delete(new: &[&Value], old: &[&Value], min_available: usize) -> Vec<St
 /// (`controller.ActivePods`).
 fn deletion_order<'a>(pods: &[&'a Value]) -> impl Iterator<Item = &'a str> {
     let mut pods: Vec<&Value> = pods.to_vec();
-    pods.sort_by_key(|pod| {
+    pods.sort_by_cached_key(|pod| {
         let created = accessors::text(pod, "/metadata/creationTimestamp");
         (
             !accessors::text(pod, "/spec/nodeName").is_empty(),
@@ -95,7 +97,7 @@ pub(super) fn share(
     total: usize,
     divide: impl Fn(usize, usize) -> usize,
 ) -> usize {
-    let percent = |percent: usize| divide(total * percent, 100);
+    let percent = |percent: usize| divide(total.saturating_mul(percent), 100);
     match value {
         Some(Value::Number(number)) => number.as_u64().unwrap_or_default() as usize,
         Some(Value::String(text)) => match text.strip_suffix('%') {
@@ -249,5 +251,10 @@ mod tests {
             assert_eq!(share(Some(&percent), total, std::ops::Div::div), down);
         }
         assert_eq!(share(Some(&json!(2)), 10, usize::div_ceil), 2);
+    }
+
+    #[test]
+    fn two_billion_replicas_are_created_in_steps() {
+        assert_eq!(World::new(2_000_000_000, "a").plan().create.len(), BURST);
     }
 }

@@ -85,9 +85,9 @@ pub(super) fn compute<'a>(
         if ip.is_empty() || accessors::is_terminating(pod) || accessors::is_finished(pod) {
             continue;
         }
-        let address = address(pod, ip);
+        let (address, named) = (address(pod, ip), accessors::named_ports(pod));
         for wanted in accessors::items(service, "/spec/ports") {
-            if let Some(port) = port(wanted, pod) {
+            if let Some(port) = port(wanted, &named) {
                 by_port.entry(port).or_default().insert(address.clone(), accessors::is_ready(pod));
             }
         }
@@ -129,17 +129,10 @@ fn address(pod: &Value, ip: &str) -> Address {
 
 /// Returns the pod's port for a port of a Service (`podutil.FindPort`): `targetPort`, by number or
 /// by the name of a container port, or else the Service's own port.
-fn port(wanted: &Value, pod: &Value) -> Option<Port> {
+fn port(wanted: &Value, named: &BTreeMap<&str, i64>) -> Option<Port> {
     let own = accessors::number(wanted, "/port");
     let number = match wanted.get("targetPort") {
-        Some(Value::String(name)) => {
-            let mut ports = accessors::items(pod, "/spec/containers")
-                .iter()
-                .flat_map(|container| accessors::items(container, "/ports"));
-            ports
-                .find(|port| accessors::text(port, "/name") == name)
-                .and_then(|port| accessors::number(port, "/containerPort"))
-        }
+        Some(Value::String(name)) => named.get(name.as_str()).copied(),
         Some(Value::Number(number)) => number.as_i64().filter(|number| *number != 0).or(own),
         _ => own,
     };

@@ -15,6 +15,7 @@ use super::plan::NewPod;
 use super::template;
 use super::{daemonset, deployment};
 use crate::common::controller::expectations::Expectations;
+use crate::common::controller::pod_limits;
 use crate::common::controller::queue::Queue;
 use crate::common::rest_client::informer::{Change, DEFAULT_RESYNC, Store};
 use crate::common::rest_client::throttle::Throttle;
@@ -161,7 +162,7 @@ impl Workload {
             return if settled { self.execute(key, Vec::new(), delete).await } else { Ok(()) };
         };
         let nodes = self.nodes.all();
-        let plan = match self.kind {
+        let mut plan = match self.kind {
             Kind::Deployment => deployment::plan(&owner, &own),
             Kind::DaemonSet => {
                 daemonset::plan(&owner, &own, &nodes.iter().map(|node| &**node).collect::<Vec<_>>())
@@ -170,7 +171,11 @@ impl Workload {
         let mut done = Ok(());
         if settled && !accessors::is_terminating(&owner) {
             delete.extend(plan.delete);
-            done = self.execute(key, self.build_pods(&owner, plan.create), delete).await;
+            let admitted =
+                pod_limits::admit(&owner, plan.create.len(), own.len(), self.pods.count());
+            plan.create.truncate(*admitted.as_ref().unwrap_or(&0));
+            let executed = self.execute(key, self.build_pods(&owner, plan.create), delete).await;
+            done = executed.and(admitted.map(drop));
         }
         if owner.get("status").is_none_or(|status| differs(status, &plan.status)) {
             let plural = self.kind.plural();

@@ -1,5 +1,6 @@
 //! Computes the status of a PodDisruptionBudget.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -75,10 +76,11 @@ fn still_disrupted(
     pods: &[Arc<Value>],
     now: Timestamp,
 ) -> (Map<String, Value>, Option<Duration>) {
+    let live = pods.iter().filter(|pod| !accessors::is_terminating(pod));
+    let live: BTreeSet<&str> = live.map(|pod| accessors::name(pod)).collect();
     let (mut rest, mut wait) = (Map::new(), None::<Duration>);
     for (name, time) in before.as_object().into_iter().flatten() {
-        let exists =
-            pods.iter().any(|pod| accessors::name(pod) == name && !accessors::is_terminating(pod));
+        let exists = live.contains(name.as_str());
         let evicted = time.as_str().and_then(|text| text.parse::<Timestamp>().ok());
         let left = evicted.map_or(0, |at| at.as_second() + DELETION_TIMEOUT - now.as_second());
         if exists && left > 0 {

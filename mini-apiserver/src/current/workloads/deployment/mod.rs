@@ -115,8 +115,9 @@ fn has_template(set: &Value, deployment: &Value) -> bool {
 fn revision(object: &Value) -> i64 {
     object["metadata"]["annotations"][REVISION]
         .as_str()
-        .and_then(|text| text.parse().ok())
-        .unwrap_or(0)
+        .and_then(|text| text.parse::<i64>().ok())
+        // The next revision must be a number too.
+        .map_or(0, |revision| revision.min(i64::MAX - 1))
 }
 
 fn has_running_pods(context: &Context, sets: &[&Value]) -> bool {

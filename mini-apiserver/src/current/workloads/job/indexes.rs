@@ -1,31 +1,62 @@
-//! Sets of completion indexes as text, for example `0-2,5`.
+//! Sets of completion indexes, written as text such as `0-2,5`.
+//!
+//! A set is kept as ranges, because a Job can have two billion indexes.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::fmt;
 
-/// Parses a set; invalid parts are skipped.
-pub(super) fn parse(text: &str) -> BTreeSet<i64> {
-    let parts = text.split(',').filter_map(|part| {
-        let (first, last) = part.split_once('-').unwrap_or((part, part));
-        Some(first.parse().ok()?..=last.parse().ok()?)
-    });
-    parts.flatten().collect()
+/// The first and last indexes of ranges that neither overlap nor touch.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Indexes(BTreeMap<i64, i64>);
+
+impl Indexes {
+    /// Parses a set; invalid parts are skipped.
+    pub(super) fn parse(text: &str) -> Self {
+        let mut indexes = Indexes::default();
+        for part in text.split(',') {
+            let (first, last) = part.split_once('-').unwrap_or((part, part));
+            if let (Ok(first), Ok(last)) = (first.parse(), last.parse()) {
+                indexes.insert(first, last);
+            }
+        }
+        indexes
+    }
+
+    /// Adds the indexes from `first` to `last`, unless no Job can have them.
+    pub(super) fn insert(&mut self, mut first: i64, mut last: i64) {
+        if first < 0 || first > last || last > i32::MAX.into() {
+            return;
+        }
+        while let Some((&start, &end)) = self.0.range(..=last + 1).next_back()
+            && end + 1 >= first
+        {
+            self.0.remove(&start);
+            (first, last) = (first.min(start), last.max(end));
+        }
+        self.0.insert(first, last);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the indexes below `count` that the set lacks, in order.
+    pub(super) fn missing(&self, count: i64) -> impl Iterator<Item = i64> {
+        let starts = [0].into_iter().chain(self.0.values().map(|last| last + 1));
+        let ends = self.0.keys().copied().chain([count]);
+        starts.zip(ends).flat_map(move |(start, end)| start..end.min(count))
+    }
 }
 
-/// Writes a set.
-pub(super) fn format(indexes: &BTreeSet<i64>) -> String {
-    let mut ranges: Vec<(i64, i64)> = Vec::new();
-    for index in indexes {
-        match ranges.last_mut() {
-            Some((_, last)) if *last + 1 == *index => *last = *index,
-            _ => ranges.push((*index, *index)),
-        }
+impl fmt::Display for Indexes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let write = |(first, last): (&i64, &i64)| match last - first {
+            0 => first.to_string(),
+            1 => format!("{first},{last}"),
+            _ => format!("{first}-{last}"),
+        };
+        f.write_str(&self.0.iter().map(write).collect::<Vec<_>>().join(","))
     }
-    let write = |(first, last): (i64, i64)| match last - first {
-        0 => first.to_string(),
-        1 => format!("{first},{last}"),
-        _ => format!("{first}-{last}"),
-    };
-    ranges.into_iter().map(write).collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]
@@ -36,13 +67,22 @@ mod tests {
 
     #[test]
     fn three_successive_indexes_become_a_range() {
-        assert_eq!(format(&[0, 1, 2, 5, 7, 8].into()), "0-2,5,7,8");
+        assert_eq!(Indexes::parse("8,0,2,1,5,7").to_string(), "0-2,5,7,8");
+    }
+
+    #[test]
+    fn two_billion_indexes_stay_one_range() {
+        let indexes = Indexes::parse("0-1999999997");
+        assert_eq!(Vec::from_iter(indexes.missing(2_000_000_000)), [1_999_999_998, 1_999_999_999]);
     }
 
     proptest! {
         #[test]
-        fn set_survives_its_text(indexes in prop::collection::btree_set(0..40i64, 0..20)) {
-            prop_assert_eq!(parse(&format(&indexes)), indexes);
+        fn set_survives_its_text(members in prop::collection::vec(0..40i64, 0..20)) {
+            let mut indexes = Indexes::default();
+            members.iter().for_each(|index| indexes.insert(*index, *index));
+            prop_assert!(indexes.missing(30).eq((0..30).filter(|index| !members.contains(index))));
+            prop_assert_eq!(Indexes::parse(&indexes.to_string()), indexes);
         }
     }
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-use super::{FINALIZER, INDEX, indexes};
+use super::indexes::Indexes;
+use super::{FINALIZER, INDEX};
+use crate::common::controller::pod_limits::BURST;
 use crate::common::rest_client::accessors;
 use crate::current::workloads::pods::{self, seconds};
 
@@ -30,13 +32,25 @@ pub(super) struct Plan<'a> {
     pub(super) wait: Option<Duration>,
 }
 
+impl Plan<'_> {
+    /// Creates only the first `count` pods.
+    pub(super) fn limit(&mut self, count: usize) {
+        let omitted = self.create.drain(count..).len() as u64;
+        let Some(status) = self.status.as_object_mut() else { return };
+        let planned = status.remove("active").and_then(|active| active.as_u64()).unwrap_or(0);
+        if planned > omitted {
+            status.insert("active".to_string(), (planned - omitted).into());
+        }
+    }
+}
+
 /// The progress of a Job, which its status stores.
 struct Progress {
     succeeded: i64,
     failed: i64,
     /// Uids of pods that are not counted yet.
     uncounted: [Vec<String>; 2],
-    completed: BTreeSet<i64>,
+    completed: Indexes,
     conditions: Vec<Value>,
     now: i64,
 }
@@ -61,7 +75,7 @@ impl Progress {
             succeeded: status["succeeded"].as_i64().unwrap_or(0),
             failed: status["failed"].as_i64().unwrap_or(0),
             uncounted: [uids("succeeded"), uids("failed")],
-            completed: indexes::parse(status["completedIndexes"].as_str().unwrap_or_default()),
+            completed: Indexes::parse(status["completedIndexes"].as_str().unwrap_or_default()),
             conditions: status["conditions"].as_array().cloned().unwrap_or_default(),
             now,
         }
@@ -69,15 +83,17 @@ impl Progress {
 
     /// Counts finished pods, and returns those that lose their finalizer.
     fn count<'a>(&mut self, all: &[&'a Value]) -> Vec<&'a Value> {
+        let tracked = all.iter().filter(|pod| has_finalizer(pod));
+        let tracked: BTreeSet<&str> = tracked.map(|pod| accessors::uid(pod)).collect();
         let counts = [&mut self.succeeded, &mut self.failed];
         for (uids, count) in self.uncounted.iter_mut().zip(counts) {
             uids.retain(|uid| {
-                let pod = all.iter().find(|pod| accessors::uid(pod) == uid);
-                let is_released = pod.is_none_or(|pod| !has_finalizer(pod));
+                let is_released = !tracked.contains(uid.as_str());
                 *count += i64::from(is_released);
                 !is_released
             });
         }
+        let listed = self.uncounted.clone().map(BTreeSet::from_iter);
         let mut released = Vec::new();
         for pod in all.iter().filter(|pod| has_finalizer(pod)) {
             let has_succeeded = accessors::text(pod, "/status/phase") == "Succeeded";
@@ -85,13 +101,13 @@ impl Progress {
                 continue;
             }
             let uid = accessors::uid(pod).to_string();
-            let uids = &mut self.uncounted[usize::from(!has_succeeded)];
-            if !uids.contains(&uid) {
-                uids.push(uid);
+            let list = usize::from(!has_succeeded);
+            if !listed[list].contains(&uid) {
+                self.uncounted[list].push(uid);
             }
             released.push(*pod);
             if let (true, Some(index)) = (has_succeeded, index(pod)) {
-                self.completed.insert(index);
+                self.completed.insert(index, index);
             }
         }
         released
@@ -151,7 +167,9 @@ pub(super) fn plan<'a>(job: &Value, all: &[&'a Value], now: i64) -> Plan<'a> {
     let terminating = all.iter().copied().filter(is_terminating).count();
     let is_counted =
         progress.uncounted.iter().all(Vec::is_empty) && terminating == 0 && active.is_empty();
-    let deadline = number("activeDeadlineSeconds").zip(start).map(|(limit, start)| start + limit);
+    let deadline = number("activeDeadlineSeconds")
+        .zip(start)
+        .map(|(limit, start)| start.saturating_add(limit));
     let failure = if failed > number("backoffLimit").unwrap_or(6) {
         Some(("BackoffLimitExceeded", "Job has reached the specified backoff limit"))
     } else if deadline.is_some_and(|deadline| now >= deadline) && !is_suspended {
@@ -230,19 +248,16 @@ fn add_pods<'a>(spec: &Value, progress: &Progress, active: &[&'a Value], plan: &
         None if progress.total(0) > 0 => active.len() as i64,
         _ => parallel.min(left),
     };
-    let missing = (wanted - active.len() as i64).max(0) as usize;
+    let missing = ((wanted - active.len() as i64).max(0) as usize).min(BURST);
     plan.create = if spec["completionMode"] == "Indexed" {
         let taken: BTreeSet<i64> = active.iter().filter_map(|pod| index(pod)).collect();
-        let free = (0..completions.unwrap_or(0))
-            .filter(|index| !taken.contains(index) && !progress.completed.contains(index));
+        let free = progress.completed.missing(completions.unwrap_or(0));
+        let free = free.filter(|index| !taken.contains(index));
         free.take(missing).map(Some).collect()
     } else {
         vec![None; missing]
     };
-    let mut surplus = active.to_vec();
-    pods::sort_for_deletion(&mut surplus);
-    surplus.truncate((active.len() as i64 - wanted).max(0) as usize);
-    plan.discard = surplus;
+    plan.discard = pods::surplus(active, (active.len() as i64 - wanted).max(0) as usize);
 }
 
 /// Returns the status. Counts of 0 are absent, as Go omits them, except for two pointers.
@@ -253,11 +268,10 @@ fn status(
     all: &[&Value],
     active: usize,
 ) -> Value {
+    let deleted = plan.fail.iter().chain(&plan.discard);
+    let deleted: BTreeSet<&str> = deleted.map(|pod| accessors::uid(pod)).collect();
     let is_ready = |pod: &&&Value| {
-        let mut deleted = plan.fail.iter().chain(&plan.discard);
-        pods::is_active(pod)
-            && accessors::is_ready(pod)
-            && !deleted.any(|deleted| std::ptr::eq(*deleted, **pod))
+        pods::is_active(pod) && accessors::is_ready(pod) && !deleted.contains(accessors::uid(pod))
     };
     let mut uncounted = Map::new();
     for (name, uids) in ["succeeded", "failed"].into_iter().zip(&progress.uncounted) {
@@ -286,7 +300,7 @@ fn status(
         }
     }
     if job["spec"]["completionMode"] == "Indexed" && !progress.completed.is_empty() {
-        status["completedIndexes"] = indexes::format(&progress.completed).into();
+        status["completedIndexes"] = progress.completed.to_string().into();
     }
     if !progress.conditions.is_empty() {
         status["conditions"] = progress.conditions.clone().into();
