@@ -4,20 +4,13 @@
 //! `--check` exits with 1 if it takes more than [`CPU_MAX`]. `--runs N` simulates fewer minutes, for a
 //! profiler.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use harness_env::host::BoxFuture;
 use harness_sim::{Config, Exit, MachineSpec, World};
-use mini_apiserver::kubelet::{self, Runtime, Sandbox};
+use mini_apiserver::cluster::Description;
 use mini_apiserver::rest_client::{Client, Identity};
-use mini_apiserver::{Version, apiserver, housekeeping, scheduler, workloads};
-use mini_etcd::client::Generation;
-use mini_etcd::{Profile, server};
-use serde_json::Value;
 
 const CPU_MAX: Duration = Duration::from_millis(25);
 const RUNS: u64 = 20;
@@ -34,26 +27,6 @@ struct Cost {
     total: Duration,
 }
 
-/// A runtime whose programs start at once.
-#[derive(Default)]
-struct Containers(Mutex<BTreeSet<String>>);
-
-impl Runtime for Containers {
-    fn start(&self, sandbox: Sandbox) -> BoxFuture<'static, Result<(), String>> {
-        self.0.lock().expect("no panic").insert(sandbox.uid);
-        Box::pin(std::future::ready(Ok(())))
-    }
-
-    fn stop(&self, uid: &str, _: Duration) -> BoxFuture<'static, ()> {
-        self.0.lock().expect("no panic").remove(uid);
-        Box::pin(std::future::ready(()))
-    }
-
-    fn running(&self) -> Vec<String> {
-        self.0.lock().expect("no panic").iter().cloned().collect()
-    }
-}
-
 /// Returns the CPU time of this thread.
 fn cpu() -> Duration {
     let times = std::fs::read_to_string("/proc/thread-self/schedstat").expect("Linux");
@@ -62,45 +35,10 @@ fn cpu() -> Duration {
 }
 
 fn start(world: &World) {
-    let at = |port| SocketAddr::new(world.ip("master"), port);
-    let (etcd, server) = (at(2379), at(443));
-    world.start("master", "etcd", move |env| async move {
-        let peer = SocketAddr::new(env.ip(), 2380);
-        let config = server::Config::new("default", etcd, peer, Profile::V3_4);
-        server::run(env, config, std::future::pending()).await.map_err(|error| error.to_string())
-    });
-    world.start("master", "apiserver", move |env| async move {
-        let config = apiserver::Config::new(443, vec![etcd], Generation::Grpc105, Version::V1_35);
-        apiserver::run(env, config).await.map_err(|error| error.to_string())
-    });
-    world.start("master", "controllers", move |env| async move {
-        let user = Identity::User("system:kube-controller-manager".to_string());
-        let client = Client::new(&env, "kube-controller-manager", server, user);
-        let workloads = workloads::run(env.clone(), client);
-        tokio::select! {
-            never = housekeeping::run(env, housekeeping::Config::new(server)) => match never {},
-            never = workloads => match never {},
-        }
-    });
-    world.start("master", "scheduler", move |env| async move {
-        let user = Identity::User("system:kube-scheduler".to_string());
-        let client = Client::new(&env, "kube-scheduler", server, user);
-        scheduler::run_alone(env, client).await;
-        Ok(())
-    });
-    world.start("node", "kubelet", move |env| async move {
-        let config = kubelet::Config {
-            node: "node".to_string(),
-            zone: String::new(),
-            labels: BTreeMap::new(),
-            status: Value::Null,
-            has_token_secrets: false,
-            server,
-            pod_ips: (2..250).map(|last| IpAddr::from([10, 244, 0, last])).collect(),
-            runtime: Arc::new(Containers::default()),
-        };
-        kubelet::run(env, config).await.map_err(|error| error.to_string())
-    });
+    for program in Description::new(SocketAddr::new(world.ip("master"), 443)).nodes(1).programs() {
+        let machine = if program.node.is_some() { "node" } else { "master" };
+        world.start(machine, program.name, move |env| program.run(env));
+    }
 }
 
 fn simulate(seed: u64) -> Cost {
@@ -123,7 +61,7 @@ async fn check(world: &World) {
     let server = SocketAddr::new(world.ip("master"), 443);
     let user = world.start("node", "user", move |env| async move {
         let client = Client::new(&env, "user", server, Identity::User("user".to_string()));
-        let node = client.get("/api/v1/nodes/node").await.map_err(|error| error.to_string())?;
+        let node = client.get("/api/v1/nodes/node-1").await.map_err(|error| error.to_string())?;
         assert_eq!(node["status"]["conditions"][0]["status"], "True", "{node}");
         let account = "/api/v1/namespaces/default/serviceaccounts/default";
         client.get(account).await.map(drop).map_err(|error| error.to_string())

@@ -3,7 +3,7 @@
 //! The server runs on one thread and its clients on another. `--check` exits with 1 if 1.35 is slower.
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures this machine")]
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,15 +12,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use harness_env::Env;
-use harness_env::local::LocalNet;
 use harness_env::real::Machine;
 use harness_http::Pool;
 use http::request::Builder;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Full};
-use mini_apiserver::{Version, apiserver};
-use mini_etcd::client::Generation;
-use mini_etcd::{Profile, server};
+use mini_apiserver::Version;
+use mini_apiserver::cluster::Local;
 use serde_json::{Value, json};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
@@ -53,15 +51,11 @@ fn start(version: Version) -> SocketAddr {
     let (sender, address) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         runtime().block_on(async {
-            let (net, ip) = (LocalNet::default(), IpAddr::from([10, 0, 0, 1]));
-            let at = |port| SocketAddr::new(ip, port);
-            let config = server::Config::new("default", at(2379), at(2380), Profile::V3_4);
-            let etcd = server::run(net.env("etcd", ip, None), config, std::future::pending());
             let listener = machine("apiserver").listen_port(0).await.expect("a free port");
             sender.send(listener.local_addr()).expect("the main thread waits");
-            let config = apiserver::Config::new(0, vec![at(2379)], Generation::Grpc105, version);
-            let apiserver = apiserver::serve(net.env("apiserver", ip, None), config, listener);
-            let _ = tokio::join!(etcd, apiserver);
+            let mut local = Local::new();
+            local.cluster = local.cluster.release(version).apiserver_alone();
+            local.run(listener, std::future::pending()).await.expect("it runs");
         });
     });
     address.recv().expect("the server listens")

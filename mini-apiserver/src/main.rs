@@ -1,13 +1,17 @@
 //! Runs a control plane, or an apiserver of a historical release, on a real machine.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use clap::Parser;
 use harness_env::real::Machine;
 use harness_env::{Env, Listener};
-use mini_apiserver::{Version, apiserver, control_plane};
+use mini_apiserver::cluster::stored::Choice;
+use mini_apiserver::cluster::{Description, Local};
+use mini_apiserver::{Version, control_plane};
 use mini_etcd::client::Generation;
 
 /// A Kubernetes control plane for tests: etcd, apiserver, controllers, scheduler and simulated nodes
@@ -44,10 +48,10 @@ struct Arguments {
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
 
-    /// The Kubernetes release: 1.35, or 1.5, 1.7, 1.8 and 1.10, which are apiservers alone and need
-    /// --etcd-servers
-    #[arg(long, default_value = "1.35", value_name = "VERSION")]
-    version_profile: Version,
+    /// The Kubernetes release: 1.35, or 1.2, 1.5, 1.7, 1.8 and 1.10, which are apiservers alone
+    /// [default: the release of the stored data; 1.35 for an empty etcd]
+    #[arg(long, value_name = "VERSION")]
+    version_profile: Option<Version>,
 
     /// The etcd client generation of a historical release: grpc-1.0.4 or grpc-1.0.5
     #[arg(long, default_value = "grpc-1.0.4", value_name = "GENERATION")]
@@ -87,7 +91,15 @@ fn connections_max() -> usize {
     /// For the connections and files of etcd.
     const RESERVED: u64 = 100;
     let files = rlimit::increase_nofile_limit(u64::MAX).unwrap_or(1024);
-    usize::try_from(files.saturating_sub(RESERVED)).unwrap_or(usize::MAX)
+    usize::try_from(files - RESERVED.min(files / 2)).unwrap_or(usize::MAX)
+}
+
+/// Writes the kubeconfig, and prints the command that makes clients use it.
+fn publish(file: &Path, address: SocketAddr) -> Result<(), String> {
+    let written = std::fs::write(file, control_plane::kubeconfig(address));
+    written.map_err(|error| format!("{}: {error}", file.display()))?;
+    println!("export KUBECONFIG={}", file.display());
+    Ok(())
 }
 
 async fn run(arguments: Arguments) -> Result<(), String> {
@@ -95,27 +107,46 @@ async fn run(arguments: Arguments) -> Result<(), String> {
     let listener = listen(&env, arguments.port).await?;
     let listener = Box::new(control_plane::Limited::new(listener, connections_max()));
     let address = listener.local_addr();
-    if arguments.version_profile != Version::V1_35 {
-        let (etcd, version) = (arguments.etcd_servers, arguments.version_profile);
-        if etcd.is_empty() {
-            return Err(format!("version {version} needs --etcd-servers"));
-        }
-        let config = apiserver::Config::new(address.port(), etcd, arguments.etcd_client, version);
-        eprintln!("apiserver {version} on {address}");
-        return apiserver::serve(env, config, listener).await.map_err(|error| error.to_string());
-    }
     let file = arguments.kubeconfig.unwrap_or_else(|| {
         std::env::temp_dir().join(format!("mini-apiserver-{}.kubeconfig", address.port()))
     });
-    let written = std::fs::write(&file, control_plane::kubeconfig(address));
-    written.map_err(|error| format!("{}: {error}", file.display()))?;
-    println!("export KUBECONFIG={}", file.display());
-    let config = control_plane::Config {
-        etcd: arguments.etcd_servers,
-        data_dir: arguments.data_dir,
-        nodes: if arguments.no_nodes { 0 } else { arguments.nodes },
+    let mut local = Local::new();
+    local.data_dir = arguments.data_dir;
+    local.cluster.nodes = if arguments.no_nodes { 0 } else { arguments.nodes };
+    match arguments.version_profile {
+        Some(release) => local.cluster = local.cluster.release(release),
+        None => local.follows_data = true,
+    }
+    let is_embedded = arguments.etcd_servers.is_empty();
+    if !is_embedded {
+        local.cluster = local.cluster.etcd_servers(arguments.etcd_servers.clone());
+        // A script may wait for this line before it starts etcd.
+        publish(&file, address)?;
+    }
+    let has_started = AtomicBool::new(false);
+    let prepare = |choice: Choice, cluster: &mut Description| {
+        has_started.store(true, Ordering::Relaxed);
+        eprintln!("apiserver {} on {address}: serving {choice}", choice.release);
+        if choice.release < Version::V1_35 {
+            *cluster = cluster.clone().apiserver_alone();
+            cluster.apiserver.etcd_client = arguments.etcd_client;
+        }
+        // Only now: a program that is refused must not replace the kubeconfig of one that runs.
+        if is_embedded { publish(&file, address) } else { Ok(()) }
     };
-    control_plane::run(config, listener, stopped()).await.map_err(|error| error.to_string())
+    let report_wait = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if !is_embedded && !has_started.load(Ordering::Relaxed) {
+            let members: Vec<String> =
+                arguments.etcd_servers.iter().map(ToString::to_string).collect();
+            eprintln!("waiting for etcd at {}", members.join(", "));
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+    result = local.run_with(listener, prepare, stopped()) => result.map_err(|error| error.to_string()),
+    result = report_wait => result,
+    }
 }
 
 fn main() -> ExitCode {

@@ -11,8 +11,7 @@ use crate::{Version, current, legacy};
 /// # Errors
 /// The port is in use.
 pub async fn run(env: Env, config: Config) -> Result<(), Error> {
-    let port = config.port;
-    let listener = env.listen_port(port).await.map_err(|source| Error::Listen { port, source })?;
+    let listener = listen(&env, config.port).await?;
     serve(env, config, listener).await
 }
 
@@ -27,6 +26,22 @@ pub fn serve(
 ) -> BoxFuture<'static, Result<(), Error>> {
     match config.version {
         Version::V1_35 => Box::pin(current::apiserver::serve(env, config, listener)),
-        _ => Box::pin(legacy::apiserver::serve(env, config, listener)),
+        _ => Box::pin(legacy::apiserver::serve(env, config, listener, false)),
+    }
+}
+
+pub(super) async fn listen(env: &Env, port: u16) -> Result<Box<dyn Listener>, Error> {
+    env.listen_port(port).await.map_err(|source| Error::Listen { port, source })
+}
+
+/// As [`serve`], where only 1.35 compacts etcd. Here every release does.
+pub(super) fn serve_and_compact(
+    env: Env,
+    config: Config,
+    listener: Box<dyn Listener>,
+) -> BoxFuture<'static, Result<(), Error>> {
+    match config.version {
+        Version::V1_35 => serve(env, config, listener),
+        _ => Box::pin(legacy::apiserver::serve(env, config, listener, true)),
     }
 }

@@ -38,10 +38,27 @@ pub struct Config {
 /// # Errors
 /// [`Error::LeaseLost`] when it loses its lease.
 pub fn run(env: Env, config: Config) -> BoxFuture<'static, Result<(), Error>> {
-    Box::pin(run_controllers(env, config))
+    let housekeeping = housekeeping::Config::new(config.server);
+    run_with(env, config, housekeeping)
 }
 
-async fn run_controllers(env: Env, config: Config) -> Result<(), Error> {
+/// As [`run`], with settings for the housekeeping controllers of 1.35.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with(
+    env: Env,
+    config: Config,
+    housekeeping: housekeeping::Config,
+) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(run_controllers(env, config, housekeeping))
+}
+
+async fn run_controllers(
+    env: Env,
+    config: Config,
+    housekeeping: housekeeping::Config,
+) -> Result<(), Error> {
     let client = |name: &str| {
         let user = Identity::User("system:kube-controller-manager".to_string());
         let name = format!("kube-controller-manager/{name}");
@@ -59,7 +76,6 @@ async fn run_controllers(env: Env, config: Config) -> Result<(), Error> {
             // These controllers share one client, which has the sum of their limits.
             let count = workloads::CONTROLLERS;
             let client = client("workloads").with_rate_limit(QPS * f64::from(count), BURST * count);
-            let housekeeping = housekeeping::Config::new(config.server);
             tokio::join!(
                 workloads::run(env.clone(), client),
                 housekeeping::run(env.clone(), housekeeping)

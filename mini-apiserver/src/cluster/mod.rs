@@ -1,5 +1,16 @@
 //! Chooses the programs of a release, and starts them.
+//!
+//! A [`Description`] says what a cluster consists of and yields its [`Program`]s. [`Local`] starts
+//! them in one process, and a test starts them in the simulator with `World::start`.
 
 pub mod apiserver;
+mod containers;
 pub mod control_plane;
 pub mod controllers;
+mod description;
+pub mod local;
+mod node;
+pub mod stored;
+
+pub use description::{Description, Program};
+pub use local::Local;

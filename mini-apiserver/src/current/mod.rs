@@ -2,4 +2,5 @@
 
 pub mod apiserver;
 pub mod housekeeping;
+mod unreadable;
 pub mod workloads;

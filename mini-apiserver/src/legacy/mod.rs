@@ -3,6 +3,7 @@
 pub mod apiserver;
 pub mod cacher;
 pub(crate) mod controllers;
+mod former_names;
 pub mod objects;
 pub mod registry;
 pub mod status;

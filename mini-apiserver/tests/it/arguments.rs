@@ -4,11 +4,13 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use harness_env::real::Machine;
+use mini_apiserver::cluster::Description;
 use mini_apiserver::rest_client::Client;
 use mini_etcd::{Profile, server};
 use serde_json::{Value, json};
 
-use crate::program::Program;
+use crate::launch::spawn;
+use crate::program::{Program, refusal};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const MAP: &str = "/api/v1/namespaces/default/configmaps/kept";
@@ -64,21 +66,54 @@ async fn programs_with_the_same_etcd_servers_share_their_objects() {
     let env = Machine::new("etcd", &dir).with_ip(Ipv4Addr::LOCALHOST.into()).env();
     let free_port = async || env.listen_port(0).await.expect("a free port").local_addr();
     let (address, peer): (SocketAddr, SocketAddr) = (free_port().await, free_port().await);
-    let tasks = env.tasks();
-    let machine = env.clone();
-    tasks.spawn(async move {
-        let config = server::Config::new("default", address, peer, Profile::V3_4);
-        server::run(machine, config, std::future::pending()).await.expect("etcd runs");
-    });
+
+    let member = server::Config::new("default", address, peer, Profile::V3_4);
+    let cluster = Description::new(address).etcd_member(member);
     let address = address.to_string();
     let arguments = ["--etcd-servers", &address, "--no-nodes"];
     let [first, second] = ["one", "two"].map(|name| Program::start(name, &arguments));
+    // The programs wait for an etcd that is not up yet.
+    let tasks = env.tasks();
+    let member = spawn(&tasks, env.clone(), cluster.etcd_program().expect("a member"));
     let (_env, client) = first.client().await;
     create_map(&client).await;
     let (_env, client) = second.client().await;
     client.get(MAP).await.expect("both use one etcd");
     let nodes = client.list("/api/v1/nodes").await.expect("it is served");
     assert_eq!(nodes["items"], json!([]));
-    drop(tasks);
+    drop((member, tasks));
+    std::fs::remove_dir_all(&dir).expect("the data is there");
+}
+
+#[tokio::test]
+async fn second_program_on_a_data_directory_is_refused() {
+    let dir = std::env::temp_dir().join(format!("mini-apiserver-twice-{}", std::process::id()));
+    let arguments = ["--no-nodes", "--data-dir", dir.to_str().expect("UTF-8")];
+    let program = Program::start("first", &arguments);
+    let (_env, client) = program.client().await;
+    let message = refusal(&arguments);
+    assert!(message.contains("another process uses the data directory"), "{message}");
+    create_map(&client).await;
+    drop(program);
+    std::fs::remove_dir_all(&dir).expect("the data is there");
+}
+
+#[tokio::test]
+async fn data_directory_keeps_its_release_and_refuses_another() {
+    let dir = std::env::temp_dir().join(format!("mini-apiserver-release-{}", std::process::id()));
+    let data = ["--data-dir", dir.to_str().expect("UTF-8")];
+    let with = |release| [&data[..], &["--version-profile", release]].concat();
+    let program = Program::start("old", &with("1.8"));
+    create_map(&program.client().await.1).await;
+    drop(program);
+
+    let message = refusal(&with("1.35"));
+    assert!(message.contains("holds the data of Kubernetes 1.8"), "{message}");
+
+    let program = Program::start("again", &data);
+    let (_env, client) = program.client().await;
+    assert_eq!(client.get("/version").await.expect("it is served")["minor"], "8");
+    client.get(MAP).await.expect("it is kept");
+    drop(program);
     std::fs::remove_dir_all(&dir).expect("the data is there");
 }

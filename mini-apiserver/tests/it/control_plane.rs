@@ -9,9 +9,10 @@ use std::time::Duration;
 use harness_env::host::BoxFuture;
 use harness_env::real::Machine;
 use harness_env::{Env, Task, Tasks};
+use mini_apiserver::cluster::Description;
 use mini_apiserver::kubelet::{Runtime, Sandbox};
 use mini_apiserver::rest_client::{Client, Identity};
-use mini_apiserver::{Version, apiserver, controllers, kubelet, scheduler};
+use mini_apiserver::{Version, controllers, kubelet, scheduler};
 use mini_etcd::client::Generation;
 use mini_etcd::{Profile, server};
 use serde_json::{Value, json};
@@ -73,16 +74,13 @@ impl Cluster {
         let address = free_port(&here).await;
         let tasks = here.tasks();
         let etcd = server::Config::new("etcd", client, peer, Profile::V3_2_9);
-        tasks.spawn({
-            let env = env("etcd");
-            async move { server::run(env, etcd, std::future::pending()).await.expect("etcd runs") }
-        });
-        let generation = Generation::Grpc104;
-        let config = apiserver::Config::new(address.port(), vec![client], generation, version);
-        tasks.spawn({
-            let env = env("apiserver");
-            async move { apiserver::run(env, config).await.expect("the apiserver runs") }
-        });
+        let mut cluster =
+            Description::new(address).release(version).etcd_member(etcd).apiserver_alone();
+        cluster.apiserver.etcd_client = Generation::Grpc104;
+        for program in cluster.programs() {
+            let env = env(program.name);
+            tasks.spawn(async move { program.run(env).await.expect("it runs") });
+        }
         let (leader_lock, identity) = (controllers::LeaderLock::Endpoints, "a".to_string());
         let config = controllers::Config {
             server: address,

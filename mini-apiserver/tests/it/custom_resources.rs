@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use harness_sim::{Config, Exit, MachineSpec};
 use mini_apiserver::rest_client::{Client, Error, EventType, Identity};
-use mini_apiserver::{Version, apiserver};
-use mini_etcd::client::Generation;
-use mini_etcd::{Profile, server};
 use serde_json::{Value, json};
+
+use crate::launch::{bare, start, start_member};
 
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const DEFINITION: &str =
@@ -25,19 +24,10 @@ where
     let machines = ["first", "second", "client"].map(MachineSpec::new);
     let config = machines.into_iter().fold(Config::new(1), Config::machine);
     harness_sim::run(config, |world| async move {
-        world.start("first", "etcd", |env| async move {
-            let at = |port| SocketAddr::new(env.ip(), port);
-            let config = server::Config::new("e1", at(2379), at(2380), Profile::V3_4);
-            let stop = std::future::pending();
-            server::run(env.clone(), config, stop).await.map_err(|error| error.to_string())
-        });
-        let etcd = SocketAddr::new(world.ip("first"), 2379);
+        let cluster = bare(&world, "first");
+        start_member(&world, "first", &cluster);
         for machine in ["first", "second"] {
-            world.start(machine, "apiserver", move |env| async move {
-                let config =
-                    apiserver::Config::new(8080, vec![etcd], Generation::Grpc105, Version::V1_35);
-                apiserver::run(env, config).await.map_err(|error| error.to_string())
-            });
+            start(&world, machine, cluster.apiserver_program());
         }
         let servers = ["first", "second"].map(|name| SocketAddr::new(world.ip(name), 8080));
         let client = world.start("client", "client", move |env| async move {

@@ -6,37 +6,28 @@ use std::time::Duration;
 
 use harness_env::Env;
 use harness_sim::{Config, Exit, MachineSpec, Process, World};
+use mini_apiserver::cluster::Description;
 use mini_apiserver::election::{Elector, LeaderLock};
+use mini_apiserver::housekeeping;
 use mini_apiserver::rest_client::{Client, Error, Identity, accessors};
-use mini_apiserver::{Version, apiserver, housekeeping};
-use mini_etcd::client::Generation;
-use mini_etcd::{Profile, server};
 use serde_json::{Value, json};
+
+use crate::launch::{bare, start, start_member};
 
 const SPACE: &str = "/api/v1/namespaces/default";
 
 fn start_control_plane(world: &World) {
-    let etcd = SocketAddr::new(world.ip("master"), 2379);
-    world.start("master", "etcd", |env| async move {
-        let at = |port| SocketAddr::new(env.ip(), port);
-        let config = server::Config::new("e1", at(2379), at(2380), Profile::V3_4);
-        server::run(env.clone(), config, std::future::pending()).await.map_err(|e| e.to_string())
-    });
-    world.start("master", "apiserver", move |env| async move {
-        let config = apiserver::Config::new(8080, vec![etcd], Generation::Grpc105, Version::V1_35);
-        apiserver::run(env, config).await.map_err(|error| error.to_string())
-    });
+    let cluster = bare(world, "master");
+    start_member(world, "master", &cluster);
+    start(world, "master", cluster.apiserver_program());
 }
 
+/// Starts the housekeeping controllers alone, so that the tests own their pods.
 fn start_controllers(world: &World) -> Process {
-    let server = SocketAddr::new(world.ip("master"), 8080);
+    let mut cluster = Description::new(bare(world, "master").address);
+    cluster.root_certificate = Some("a certificate".into());
     world.start("master", "controllers", move |env| async move {
-        let config = housekeeping::Config {
-            root_certificate: Some("a certificate".into()),
-            has_default_storage_class: true,
-            ..housekeeping::Config::new(server)
-        };
-        match housekeeping::run(env, config).await {}
+        match housekeeping::run(env, cluster.housekeeping()).await {}
     })
 }
 

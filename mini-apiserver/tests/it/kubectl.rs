@@ -3,7 +3,7 @@
 //! Without both clients the test prints that it was skipped; with `ANATOMY_KUBECTL=required`, as in
 //! `.ci/run`, it fails.
 
-use std::io::{BufRead, BufReader, Lines};
+use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
@@ -78,7 +78,9 @@ fn contains(output: &str, expected: &str) -> bool {
 #[test]
 fn kubectl_and_helm_work_as_with_a_real_cluster() {
     if !is_installed("kubectl") || !is_installed("helm") {
-        eprintln!("skipped: kubectl and helm are not installed");
+        // A passing test hides what `eprintln!` prints.
+        let message = "\nSKIPPED kubectl_and_helm_work_as_with_a_real_cluster: kubectl or helm is not installed\n";
+        drop(std::io::stderr().write_all(message.as_bytes()));
         return;
     }
     let cluster = Program::start("kubectl-test", &[]);

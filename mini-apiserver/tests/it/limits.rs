@@ -9,11 +9,9 @@ use harness_env::{Env, Listener, Stream, Tasks};
 use harness_http::Pool;
 use http::Request;
 use http_body_util::{BodyExt, Full};
+use mini_apiserver::cluster::Local;
 use mini_apiserver::control_plane::Limited;
 use mini_apiserver::rest_client::{Client, Identity};
-use mini_apiserver::{Version, apiserver};
-use mini_etcd::client::Generation;
-use mini_etcd::{Profile, server};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -35,26 +33,22 @@ impl Server {
         let (net, ip) = (LocalNet::default(), IpAddr::from([10, 0, 0, 1]));
         let env = net.env("client", IpAddr::from([10, 0, 0, 2]), None);
         let tasks = env.tasks();
-        let at = |port| SocketAddr::new(ip, port);
-        let etcd = server::Config::new("default", at(2379), at(2380), Profile::V3_4);
-        let machine = net.env("etcd", ip, None);
-        tasks.spawn(async move {
-            server::run(machine, etcd, std::future::pending()).await.expect("etcd runs");
-        });
-        let machine = net.env("apiserver", ip, None);
+
+        let (machine, address) = (net.env("apiserver", ip, None), SocketAddr::new(ip, 80));
         let listener = machine.listen_port(80).await.expect("a free port");
         let listener = Box::new(Limited::new(listener, 100));
-        let mut config =
-            apiserver::Config::new(80, vec![at(2379)], Generation::Grpc105, Version::V1_35);
+        let mut local = Local::new();
+        local.cluster = local.cluster.apiserver_alone();
+        let config = &mut local.cluster.apiserver;
         (config.max_in_flight, config.max_mutating_in_flight) = (2, 2);
-        tasks.spawn(async move {
-            apiserver::serve(machine, config, listener).await.expect("the apiserver runs");
-        });
-        let client = Client::new(&env, "test", at(80), Identity::User("admin".into()));
+        tasks.spawn(
+            async move { local.run(listener, std::future::pending()).await.expect("it runs") },
+        );
+        let client = Client::new(&env, "test", address, Identity::User("admin".into()));
         while client.get(NAMESPACE).await.is_err() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        Server { env, address: at(80), client, _tasks: tasks }
+        Server { env, address, client, _tasks: tasks }
     }
 
     /// Sends the text of a request on a new connection.
@@ -208,4 +202,43 @@ async fn unread_responses_need_little_memory() {
     let growth = program.memory().saturating_sub(before);
     println!("{growth} bytes for {READERS} readers");
     assert!(growth < READERS * OBJECTS * 1_000_000 / 2, "{growth} bytes");
+}
+
+#[tokio::test]
+async fn updates_of_one_object_leave_little_in_memory() {
+    const UPDATES: usize = 3_000;
+    const BYTES: usize = 100_000;
+    let program = Program::start("updates", &["--no-nodes"]);
+    let (_env, client) = program.client().await;
+    client.create(MAPS, &json!({ "metadata": { "name": "busy" } })).await.expect("it is valid");
+    let (before, text) = (program.memory(), "x".repeat(BYTES));
+    for number in 0..UPDATES {
+        let map = json!({ "metadata": { "name": "busy" }, "data": { "text": text, "n": number.to_string() } });
+        client.update(&format!("{MAPS}/busy"), &map).await.expect("it exists");
+    }
+    let growth = program.memory().saturating_sub(before);
+    println!("{growth} bytes for {UPDATES} updates");
+    assert!(growth < UPDATES * BYTES * 2 / 3, "{growth} bytes");
+}
+
+#[tokio::test]
+async fn idle_connections_leave_descriptors_for_the_storage() {
+    let dir = std::env::temp_dir().join(format!("mini-apiserver-idle-{}", std::process::id()));
+    let arguments = ["--no-nodes", "--data-dir", dir.to_str().expect("UTF-8")];
+    let program = Program::start_with_files("idle", &arguments, Some(300));
+    let (env, client) = program.client().await;
+    let mut idle = Vec::new();
+    for _ in 0..400 {
+        idle.push(env.connect(program.address()).await.expect("the kernel accepts it"));
+    }
+    // The last connection is above the limit.
+    let mut text = Vec::new();
+    let _ = idle[399].read_to_end(&mut text).await;
+    // More writes than lie between two snapshots, on the connection that the client has already.
+    for number in 0..2_200 {
+        let map = json!({ "metadata": { "name": format!("map-{number}") } });
+        client.create(MAPS, &map).await.expect("the storage works");
+    }
+    drop(program);
+    std::fs::remove_dir_all(&dir).expect("the data is there");
 }

@@ -11,6 +11,23 @@ use harness_env::real::Machine;
 use mini_apiserver::rest_client::{Client, Identity};
 use serde_json::Value;
 
+const PATH: &str = env!("CARGO_BIN_EXE_mini-apiserver");
+
+/// Runs the program with arguments that it must refuse, and returns its message.
+pub fn refusal(arguments: &[&str]) -> String {
+    let mut command = Command::new(PATH);
+    command.args(["--port", "0"]).args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("the program starts");
+    let mut line = String::new();
+    BufReader::new(child.stdout.take().expect("a pipe")).read_line(&mut line).expect("its output");
+    if !line.is_empty() {
+        let _ = child.kill();
+    }
+    let output = child.wait_with_output().expect("the program ends");
+    assert_eq!(output.status.code(), Some(1), "{line}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
 /// A running control plane, and a folder for its clients. Dropping it stops the program.
 pub struct Program {
     child: Child,
@@ -21,9 +38,16 @@ pub struct Program {
 impl Program {
     /// Starts the program on a free port. `name` is that of its folder.
     pub fn start(name: &str, arguments: &[&str]) -> Self {
+        Program::start_with_files(name, arguments, None)
+    }
+
+    /// As [`Program::start`], with a limit on its open files.
+    pub fn start_with_files(name: &str, arguments: &[&str], files: Option<u32>) -> Self {
         let dir = std::env::temp_dir().join(format!("{name}-{}", std::process::id()));
         std::fs::create_dir_all(&dir).expect("a folder for the clients");
-        let mut child = Command::new(env!("CARGO_BIN_EXE_mini-apiserver"))
+        let limit = files.map_or(String::new(), |files| format!("ulimit -n {files} && "));
+        let mut child = Command::new("sh")
+            .args(["-c", &format!(r#"{limit}exec "$@""#), "sh", PATH])
             .args(["--port", "0", "--kubeconfig"])
             .arg(dir.join("kubeconfig"))
             .args(arguments)
@@ -56,10 +80,20 @@ impl Program {
         let machine = Machine::new("test", &self.dir).with_ip(Ipv4Addr::LOCALHOST.into());
         let env = machine.env();
         let client = Client::new(&env, "test", self.address(), Identity::User("admin".into()));
-        while client.get("/api/v1/namespaces/default").await.is_err() {
+        while client.get("/api/v1/namespaces").await.is_err() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         (env, client)
+    }
+
+    /// Returns the CPU time of the program's main thread.
+    #[allow(dead_code, reason = "only the benchmark `growth` uses it")]
+    pub fn cpu(&self) -> Duration {
+        let times = std::fs::read_to_string(format!("/proc/{}/schedstat", self.child.id()));
+        let times = times.expect("the program runs");
+        Duration::from_nanos(
+            times.split(' ').next().and_then(|it| it.parse().ok()).expect("a number"),
+        )
     }
 
     /// Returns the memory of the program in bytes.

@@ -5,30 +5,19 @@ use std::time::Duration;
 
 use harness_env::Env;
 use harness_sim::{Config, MachineSpec, Process, Report, World};
-use mini_apiserver::Version;
-use mini_apiserver::apiserver;
 use mini_apiserver::rest_client::{Client, EventType, Identity, WatchStream};
-use mini_etcd::client::Generation;
-use mini_etcd::{Profile, server};
 use serde_json::json;
+
+use crate::launch::{of_2017, start, start_member};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
 fn start_etcd(world: &World) -> Process {
-    world.start("etcd", "etcd", |env| async move {
-        let at = |port| SocketAddr::new(env.ip(), port);
-        let config = server::Config::new("e1", at(2379), at(2380), Profile::V3_2_9);
-        server::run(env.clone(), config, std::future::pending()).await.map_err(|e| e.to_string())
-    })
+    start_member(world, "etcd", &of_2017(world, "master"))
 }
 
 fn start_apiserver(world: &World) -> Process {
-    let etcd = SocketAddr::new(world.ip("etcd"), 2379);
-    world.start("master", "apiserver", move |env| async move {
-        let generation: Generation = "grpc-1.0.5".parse().map_err(|_| "no such generation")?;
-        let config = apiserver::Config::new(8080, vec![etcd], generation, Version::V1_7);
-        apiserver::run(env, config).await.map_err(|error| error.to_string())
-    })
+    start(world, "master", of_2017(world, "master").apiserver_program())
 }
 
 async fn create(client: &Client, name: &str) {

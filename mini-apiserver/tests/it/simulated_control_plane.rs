@@ -11,11 +11,11 @@ use harness_env::host::BoxFuture;
 use harness_sim::{Config, MachineSpec, Process, Report, World};
 use mini_apiserver::kubelet::{Runtime, Sandbox};
 use mini_apiserver::rest_client::{Client, Identity};
-use mini_apiserver::{Version, apiserver, controllers, kubelet, scheduler};
-use mini_etcd::client::Generation;
-use mini_etcd::{Profile, server};
+use mini_apiserver::{Version, controllers, kubelet, scheduler};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use crate::launch::{of_2017, start, start_member};
 
 const DEPLOYMENTS: &str = "/apis/extensions/v1beta1/namespaces/default/deployments";
 const SERVICES: &str = "/api/v1/namespaces/default/services";
@@ -48,19 +48,11 @@ impl Runtime for Containers {
 }
 
 fn start_etcd(world: &World) -> Process {
-    world.start("etcd", "etcd", |env| async move {
-        let at = |port| SocketAddr::new(env.ip(), port);
-        let config = server::Config::new("e1", at(2379), at(2380), Profile::V3_2_9);
-        server::run(env.clone(), config, std::future::pending()).await.map_err(|e| e.to_string())
-    })
+    start_member(world, "etcd", &of_2017(world, "api"))
 }
 
 fn start_apiserver(world: &World) -> Process {
-    let etcd = SocketAddr::new(world.ip("etcd"), 2379);
-    world.start("api", "apiserver", move |env| async move {
-        let config = apiserver::Config::new(8080, vec![etcd], Generation::Grpc105, Version::V1_7);
-        apiserver::run(env, config).await.map_err(|error| error.to_string())
-    })
+    start(world, "api", of_2017(world, "api").apiserver_program())
 }
 
 fn start_controllers(world: &World, machine: &'static str) -> Process {

@@ -6,16 +6,19 @@ use std::path::PathBuf;
 use harness_env::real::Machine;
 use harness_env::{Env, Task, Tasks};
 use mini_apiserver::Version;
-use mini_apiserver::apiserver::{self, Config};
+use mini_apiserver::apiserver;
+use mini_apiserver::cluster::Description;
 use mini_apiserver::rest_client::{Client, EventType, Identity};
-use mini_etcd::client::Generation;
 use mini_etcd::{Profile, server};
 use serde_json::{Value, json};
 
+use crate::launch::spawn;
+
 struct World {
     env: Env,
-    etcd: SocketAddr,
+    cluster: Description,
     tasks: Tasks,
+    _member: Task,
 }
 
 fn free_address() -> SocketAddr {
@@ -32,19 +35,16 @@ impl World {
         let env = Machine::new(test, root).with_ip(Ipv4Addr::LOCALHOST.into()).env();
         let (etcd, tasks) = (free_address(), env.tasks());
         let config = server::Config::new("e1", etcd, free_address(), Profile::V3_2_9);
-        let member = server::run(env.clone(), config, std::future::pending());
-        tasks.spawn(async move {
-            panic!("etcd ended: {:?}", member.await);
-        });
-        World { env, etcd, tasks }
+        let cluster = Description::new(free_address()).etcd_member(config);
+        let member = spawn(&tasks, env.clone(), cluster.etcd_program().expect("a member"));
+        World { env, cluster, tasks, _member: member }
     }
 
     /// Starts an apiserver of the given release, and returns a client of it.
     async fn apiserver(&self, version: Version) -> (Task, Client) {
         let listener = self.env.listen_port(0).await.expect("a free port");
         let address = listener.local_addr();
-        let generation: Generation = "grpc-1.0.5".parse().expect("a generation");
-        let config = Config::new(address.port(), vec![self.etcd], generation, version);
+        let config = self.cluster.clone().release(version).apiserver;
         let serve = apiserver::serve(self.env.clone(), config, listener);
         let task = self.tasks.spawn_owned(async move {
             let _ = serve.await;

@@ -261,3 +261,6 @@ pub(crate) fn format_time(wall: harness_env::WallTime) -> String {
     let time = jiff::Timestamp::from_second(wall.unix()).unwrap_or(jiff::Timestamp::UNIX_EPOCH);
     time.to_string()
 }
+
+// The names of the first release.
+pub use self::{LEASE_DURATION as LEASE, LeaseLost as Lost};

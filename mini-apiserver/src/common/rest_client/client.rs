@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use apimachinery::json_text;
 use bytes::Bytes;
 use harness_env::Env;
 use harness_env::host::BoxFuture;
@@ -129,7 +130,11 @@ impl Client {
     /// # Errors
     /// As [`Client::get`], and [`Error::Decode`] if the response has no `items`.
     pub async fn list(&self, path: &str) -> Result<Value, Error> {
-        let list = self.get(path).await?;
+        // One object that is nested too deeply for `serde_json` must not hide the others.
+        let list =
+            json_text::decode(&self.send(Method::GET, path, None).await?).map_err(|error| {
+                Error::Decode { path: path.to_string(), detail: format!("expected JSON: {error}") }
+            })?;
         match list.get("items") {
             Some(Value::Array(_) | Value::Null) => Ok(list),
             _ => Err(Error::Decode {

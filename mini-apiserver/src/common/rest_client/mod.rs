@@ -26,3 +26,6 @@ pub use client::{Client, Identity};
 pub use error::Error;
 pub use error::ignore_not_found;
 pub use watch::{EventType, WatchStream};
+
+// The names of the first release.
+pub use self::accessors as view;

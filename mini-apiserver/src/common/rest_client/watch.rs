@@ -1,5 +1,6 @@
 //! The events of a watch.
 
+use apimachinery::json_text;
 use bytes::Bytes;
 use harness_http::Connection;
 use http_body_util::BodyExt;
@@ -96,8 +97,8 @@ impl WatchStream {
 
 /// Parses one line of a watch.
 fn decode(line: &[u8]) -> Result<(EventType, Value), String> {
-    let mut event: Value = serde_json::from_slice(line)
-        .map_err(|error| format!("expected an event as JSON: {error}"))?;
+    let mut event =
+        json_text::decode(line).map_err(|error| format!("expected an event as JSON: {error}"))?;
     let kind = match event.get("type").and_then(Value::as_str) {
         Some("ADDED") => EventType::Added,
         Some("MODIFIED") => EventType::Modified,

@@ -45,3 +45,6 @@ impl Drop for InFlightPermit {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
+
+// The names of the first release.
+pub use self::{InFlightLimit as Places, InFlightPermit as Place};

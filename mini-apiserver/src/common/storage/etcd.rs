@@ -5,10 +5,14 @@
 //! deadline, because the server passes contexts without one. One resource can therefore hang while
 //! the others work.
 
+use std::time::Duration;
+
 use anatomy_proto::etcdserverpb as pb;
 use async_trait::async_trait;
 use mini_etcd::client::Code;
 use serde_json::Value;
+
+use super::transaction;
 
 /// A failed call to etcd.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -46,4 +50,12 @@ pub trait Etcd: Send + Sync + 'static {
 pub trait EtcdWatch: Send + 'static {
     /// Returns the next events; `None` after the end of the watch.
     async fn next(&mut self) -> Option<Result<pb::WatchResponse, EtcdError>>;
+}
+
+/// The time in which etcd has to answer a health check (`--etcd-healthcheck-timeout`).
+pub(crate) const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Whether etcd accepts writes now. The check changes nothing.
+pub(crate) async fn is_writable(etcd: &dyn Etcd) -> bool {
+    matches!(tokio::time::timeout(HEALTH_TIMEOUT, etcd.txn(transaction::probe())).await, Ok(Ok(_)))
 }

@@ -1,8 +1,10 @@
 //! The access of both apiservers to etcd.
 
+pub(crate) mod compactor;
 pub mod etcd;
 pub mod etcd_client;
 pub mod names;
+pub(crate) mod transaction;
 
 use bytes::Bytes;
 

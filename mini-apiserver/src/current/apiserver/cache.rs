@@ -1,11 +1,10 @@
 //! All objects in memory, and the changes that watches deliver.
 //!
-//! One etcd watch of `/registry/` keeps the cache current. A watcher whose client does not keep up
-//! is closed, so that it cannot hold memory; its client watches again from the last version it saw.
+//! One etcd watch keeps the cache current. It covers all keys, so that the cache reaches every
+//! revision that a list can return. An unreadable value is no object, but its key is remembered.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb as pb;
@@ -13,9 +12,11 @@ use anatomy_proto::mvccpb::Event;
 use anatomy_proto::mvccpb::event::EventType as EtcdEventType;
 use apimachinery::Status;
 use harness_env::Lock;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
-use super::stored::Stored;
+use super::history::History;
+pub use super::history::{Change, Watcher};
+use super::stored::{Creation, Stored};
 pub use crate::common::storage::EventType;
 use crate::common::storage::etcd::Etcd;
 use crate::common::storage::prefix_end;
@@ -23,26 +24,10 @@ use crate::common::storage::prefix_end;
 const PREFIX: &str = "/registry/";
 /// The prefix of the CustomResourceDefinitions in etcd.
 pub const DEFINITIONS: &str = "/registry/apiextensions.k8s.io/customresourcedefinitions/";
-/// The number of changes that a watch can go back.
-const HISTORY: usize = 10_000;
-/// The number of changes that a watcher can lag behind.
-const BACKLOG: usize = 4_096;
+/// The number of creations that can wait for their change.
+const EXPECTED_MAX: usize = 1024;
 /// The pause before the cache reads everything again.
 const PAUSE: Duration = Duration::from_millis(100);
-
-/// One change of one object.
-#[derive(Debug)]
-pub struct Change {
-    /// The type.
-    pub event_type: EventType,
-    /// The object's key.
-    pub key: String,
-    /// The object after the change. A deleted object has its last content and the revision of the
-    /// deletion.
-    pub object: Arc<Stored>,
-    /// The object before the change.
-    pub previous: Option<Arc<Stored>>,
-}
 
 /// The objects and their latest changes.
 pub struct Cache {
@@ -53,13 +38,13 @@ pub struct Cache {
 #[derive(Default)]
 struct State {
     objects: BTreeMap<String, Arc<Stored>>,
-    changes: VecDeque<Arc<Change>>,
+    /// The keys whose values are no objects.
+    unreadable: BTreeSet<String>,
+    /// The objects that this server is creating, by key.
+    expected: BTreeMap<String, Arc<Creation>>,
+    history: History,
     /// The revision of the last change of a CustomResourceDefinition.
     definitions: i64,
-    /// The revision before the first change in `changes`.
-    oldest: i64,
-    /// The watchers, by the prefix that they watch.
-    watchers: BTreeMap<String, Vec<mpsc::Sender<Arc<Change>>>>,
 }
 
 impl Cache {
@@ -108,20 +93,27 @@ impl Cache {
     /// # Errors
     /// 410 if the cache no longer has all changes since then.
     pub fn watch(&self, prefix: &str, since: i64) -> Result<Watcher, Status> {
-        let mut state = self.state.lock();
-        if since < state.oldest {
-            let message = format!("too old resource version: {since} ({})", state.oldest);
-            return Err(Status::expired(message));
+        self.state.lock().history.watch(prefix, since)
+    }
+
+    /// Returns the keys below a prefix whose values are unreadable.
+    pub fn unreadable(&self, prefix: &str) -> Vec<String> {
+        let state = self.state.lock();
+        let from = state.unreadable.range(prefix.to_string()..);
+        from.take_while(|key| key.starts_with(prefix)).cloned().collect()
+    }
+
+    /// Announces a creation, so that the cache need not decode its object; `None` withdraws it.
+    pub fn expect(&self, key: &str, creation: Option<Arc<Creation>>) {
+        let expected = &mut self.state.lock().expected;
+        // Requests that were cancelled withdraw nothing.
+        if expected.len() >= EXPECTED_MAX {
+            expected.clear();
         }
-        // Changes are ordered by revision.
-        let from = state.changes.partition_point(|change| change.object.revision <= since);
-        let newer = state.changes.range(from..);
-        let missed = newer.filter(|change| change.key.starts_with(prefix)).cloned().collect();
-        let (sender, live) = mpsc::channel(BACKLOG);
-        let watchers = state.watchers.entry(prefix.to_string()).or_default();
-        watchers.retain(|watcher| !watcher.is_closed());
-        watchers.push(sender);
-        Ok(Watcher { missed, live, since })
+        match creation {
+            Some(creation) => expected.insert(key.to_string(), creation),
+            None => expected.remove(key),
+        };
     }
 
     /// Keeps the cache current, forever.
@@ -141,29 +133,24 @@ impl Cache {
         let request = pb::RangeRequest { key, range_end, ..Default::default() };
         let response = etcd.range(request).await.map_err(|error| error.to_string())?;
         let mut revision = response.header.unwrap_or_default().revision;
-        let decode = |kv| Stored::decode(kv).map(Arc::new);
-        let mut objects = BTreeMap::new();
-        for kv in &response.kvs {
-            match decode(kv) {
-                Ok(object) => {
-                    objects.insert(String::from_utf8_lossy(&kv.key).into_owned(), object);
+        let mut state =
+            State { definitions: revision, history: History::after(revision), ..State::default() };
+        for kv in response.kvs {
+            let key = String::from_utf8_lossy(&kv.key).into_owned();
+            match Stored::decode(&kv) {
+                Ok(object) => drop(state.objects.insert(key, Arc::new(object))),
+                Err(error) => {
+                    tracing::info!(kind = "apiserver.unreadable-object", "{error}");
+                    state.unreadable.insert(key);
                 }
-                Err(error) => log_unreadable(&error),
             }
         }
-        {
-            let mut state = self.state.lock();
-            state.objects = objects;
-            state.changes.clear();
-            state.definitions = revision;
-            state.oldest = revision;
-            // Their clients watch again, and list if they missed a change.
-            state.watchers.clear();
-        }
+        // This closes all watches. Their clients watch again, and list if they missed a change.
+        *self.state.lock() = state;
         self.revision.send_replace(revision);
         let request = pb::WatchCreateRequest {
-            key: PREFIX.into(),
-            range_end: prefix_end(PREFIX),
+            key: "\0".into(),
+            range_end: "\0".into(),
             start_revision: revision + 1,
             ..Default::default()
         };
@@ -177,85 +164,47 @@ impl Cache {
                 return Err(response.cancel_reason);
             }
             for event in response.events {
-                revision = self.apply(event).unwrap_or(revision);
+                revision = event.kv.as_ref().map_or(revision, |kv| kv.mod_revision);
+                if !self.apply(event) {
+                    return Ok("an unreadable value has changed");
+                }
             }
             self.revision.send_replace(revision);
         }
         Ok("the watch has ended")
     }
 
-    /// Applies a change and passes it to its watchers. Returns its revision.
-    fn apply(&self, event: Event) -> Option<i64> {
+    /// Applies a change and passes it to its watchers. Returns `false` if the old or the new value is
+    /// unreadable: no event can describe that.
+    fn apply(&self, event: Event) -> bool {
         let event_type = event.r#type();
-        let kv = event.kv?;
+        let Some(kv) = event.kv.filter(|kv| kv.key.starts_with(PREFIX.as_bytes())) else {
+            return true;
+        };
         let (revision, key) = (kv.mod_revision, String::from_utf8_lossy(&kv.key).into_owned());
         let mut state = self.state.lock();
+        if state.unreadable.contains(&key) {
+            return false;
+        }
         if key.starts_with(DEFINITIONS) {
             state.definitions = revision;
         }
         let change = if event_type == EtcdEventType::Delete {
-            let Some(previous) = state.objects.remove(&key) else { return Some(revision) };
+            let Some(previous) = state.objects.remove(&key) else { return true };
             let object = Arc::new(Stored::new(previous.value.clone(), revision));
             Change { event_type: EventType::Deleted, key, object, previous: Some(previous) }
         } else {
-            let object = match Stored::decode(&kv) {
-                Ok(object) => Arc::new(object),
-                Err(error) => {
-                    log_unreadable(&error);
-                    return Some(revision);
-                }
+            let expected = state.expected.remove(&key).filter(|creation| creation.text == kv.value);
+            let object = expected.map(|creation| creation.stored(revision));
+            let Some(object) = object.or_else(|| Stored::decode(&kv).ok().map(Arc::new)) else {
+                return false;
             };
             let previous = state.objects.insert(key.clone(), object.clone());
             let event_type =
                 if previous.is_some() { EventType::Modified } else { EventType::Added };
             Change { event_type, key, object, previous }
         };
-        let change = Arc::new(change);
-        state.publish(&change);
-        if state.changes.len() == HISTORY
-            && let Some(oldest) = state.changes.pop_front()
-        {
-            state.oldest = oldest.object.revision;
-        }
-        state.changes.push_back(change);
-        Some(revision)
-    }
-}
-
-fn log_unreadable(error: &Status) {
-    tracing::info!(kind = "apiserver.unreadable-object", "{error}");
-}
-
-impl State {
-    /// Sends a change to the watchers of all prefixes of its key.
-    fn publish(&mut self, change: &Arc<Change>) {
-        for (slash, _) in change.key.match_indices('/') {
-            if let Some(watchers) = self.watchers.get_mut(&change.key[..=slash]) {
-                watchers.retain(|watcher| watcher.try_send(change.clone()).is_ok());
-            }
-        }
-    }
-}
-
-/// A running watch.
-pub struct Watcher {
-    /// The changes that had happened when the watch began.
-    missed: VecDeque<Arc<Change>>,
-    live: mpsc::Receiver<Arc<Change>>,
-    since: i64,
-}
-
-impl Watcher {
-    /// Polls for the next change; `None` if the cache has closed the watch.
-    pub fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Arc<Change>>> {
-        if let Some(change) = self.missed.pop_front() {
-            return Poll::Ready(Some(change));
-        }
-        loop {
-            let change = ready!(self.live.poll_recv(cx));
-            if change.as_ref().is_none_or(|change| change.object.revision > self.since) {
-                return Poll::Ready(change);
-            }
-        }
+        state.history.push(change);
+        true
     }
 }

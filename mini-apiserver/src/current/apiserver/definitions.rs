@@ -89,6 +89,9 @@ async fn delete_objects(
         return set_status(server, definition, new).await;
     }
     let why = if is_established {
+        for key in server.cache.unreadable(&objects(&new)) {
+            server.store.delete_unreadable(&key, false).await?;
+        }
         let (objects, _) = server.cache.list(&objects(&new));
         if !objects.is_empty() {
             return mark_objects(server, &new, &objects).await;

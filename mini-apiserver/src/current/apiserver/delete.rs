@@ -33,7 +33,13 @@ pub async fn delete(server: &Arc<Server>, call: &Call) -> Result<Response, Statu
     let warnings: Vec<String> =
         deletion::warning(resource, &options).into_iter().map(str::to_string).collect();
     let code = if options.expects_accepted { 202 } else { 200 };
-    let response = match remove(server, &call.target, options).await? {
+    let removed = match remove(server, &call.target, options.clone()).await {
+        Err(status) if status.code == 500 => {
+            return remove_unreadable(server, &call.target, &options).await?.ok_or(status);
+        }
+        removed => removed?,
+    };
+    let response = match removed {
         Deleted::Waits(object) => respond::object(code, resource, call.form, &object),
         Deleted::Gone(object) if deletion::returns_object(resource) => {
             respond::object(200, resource, call.form, &object)
@@ -53,10 +59,31 @@ pub async fn delete(server: &Arc<Server>, call: &Call) -> Result<Response, Statu
     Ok(with_warnings(response, &warnings))
 }
 
-/// Deletes the selected objects of a collection.
+/// Deletes an object if it is unreadable. Nothing is known of its finalizers or its uid, so a
+/// request with preconditions leaves it alone.
+async fn remove_unreadable(
+    server: &Server,
+    target: &Target,
+    options: &Options,
+) -> Result<Option<Response>, Status> {
+    let blank = json!({ "metadata": {} });
+    if deletion::next_step(&target.resource, &blank, options, server.now()).is_err() {
+        return Ok(None);
+    }
+    let deleted = server.store.delete_unreadable(&target.key(), options.is_dry_run).await?;
+    let details = json!({ "name": target.name, "kind": target.resource.plural });
+    Ok(deleted.map(|_| respond::value(200, &respond::success(details))))
+}
+
+/// Deletes the selected objects of a collection. Without a selector, unreadable ones are deleted too.
 pub async fn delete_collection(server: &Arc<Server>, call: &Call) -> Result<Response, Status> {
     let options = read_options(call)?;
-    let (page, next) = read::select(server, &call.target, &call.query).await?;
+    let (mut page, next) = read::select(server, &call.target, &call.query).await?;
+    if call.query.selector(&call.target.resource)?.is_empty() {
+        for key in std::mem::take(&mut page.unreadable) {
+            server.store.delete_unreadable(&key, options.is_dry_run).await?;
+        }
+    }
     for (_, object) in &page.items {
         let text = |name: &str| object.value["metadata"][name].as_str().unwrap_or_default();
         let target = Target {

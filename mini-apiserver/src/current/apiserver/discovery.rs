@@ -4,7 +4,6 @@ mod aggregated;
 mod groups;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use apimachinery::Status;
 use http::HeaderMap;
@@ -16,6 +15,7 @@ use super::openapi;
 use super::request::Query;
 use super::respond::{self, Response};
 use super::server::Server;
+use crate::common::storage::etcd::HEALTH_TIMEOUT;
 
 /// The paths that do not depend on the resources.
 const PATHS: [&str; 10] = [
@@ -30,8 +30,6 @@ const PATHS: [&str; 10] = [
     "/readyz",
     "/version",
 ];
-/// The time in which etcd has to answer a health check (`--etcd-healthcheck-timeout`).
-const ETCD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Answers a GET of a path without objects.
 pub async fn get(server: &Server, headers: &HeaderMap, path: &str, query: &Query) -> Response {
@@ -98,8 +96,14 @@ async fn health(server: &Server, endpoint: &str, check: &[&str], is_verbose: boo
     let is_selected = |name: &str| check.is_empty() || check == [name];
     let mut checks = vec![("ping", true)];
     if is_selected("etcd") {
-        let answer = tokio::time::timeout(ETCD_TIMEOUT, server.store.get("/registry/health")).await;
-        checks.push(("etcd", matches!(answer, Ok(Ok(_)))));
+        // A restart does not help a server whose etcd is full, so only readiness asks for a write.
+        let is_healthy = if endpoint == "readyz" {
+            server.store.is_writable().await
+        } else {
+            let read = server.store.get("/registry/health");
+            matches!(tokio::time::timeout(HEALTH_TIMEOUT, read).await, Ok(Ok(_)))
+        };
+        checks.push(("etcd", is_healthy));
     }
     checks.retain(|(name, _)| is_selected(name));
     if checks.is_empty() {

@@ -18,6 +18,7 @@ use super::request::Query;
 use super::respond::{self, Response};
 use super::server::Server;
 use super::stored::Stored;
+use crate::current::unreadable;
 
 /// The path of the list and the watch.
 pub const PATH: &str = "/inventory";
@@ -34,7 +35,9 @@ pub async fn get(server: &Arc<Server>, query: &Query) -> Result<Response, Status
     if !query.flag("watch") {
         let (objects, revision) = server.cache.list(PREFIX);
         let items = objects.iter().filter_map(|(key, object)| directories.describe(key, object));
-        let items: Value = items.collect();
+        let unreadable = server.cache.unreadable(PREFIX);
+        let unreadable = unreadable.iter().filter_map(|key| directories.describe_unreadable(key));
+        let items: Value = items.chain(unreadable).collect();
         let metadata = json!({ "resourceVersion": revision.to_string() });
         return Ok(respond::value(200, &json!({ "metadata": metadata, "items": items })));
     }
@@ -75,6 +78,17 @@ impl Directories {
             self.resources.get(directory).filter(|resource| resource.is_namespaced)
         };
         cluster.or_else(namespaced).map(|resource| &**resource)
+    }
+
+    /// Returns the entry of an object of which only the key is known.
+    fn describe_unreadable(&self, key: &str) -> Option<Value> {
+        let resource = self.find(key)?;
+        let mut parts = key.rsplit('/');
+        let name = parts.next()?;
+        let namespace = if resource.is_namespaced { parts.next()? } else { "" };
+        let uid = unreadable::uid(&resource.kind, namespace, name);
+        let metadata = json!({ "name": name, "namespace": namespace, "uid": uid });
+        self.describe(key, &Stored::unsaved(json!({ "metadata": metadata })))
     }
 
     /// Returns the inventory's entry of an object; `None` if it is not served.

@@ -1,8 +1,8 @@
 //! The apiserver of Kubernetes 1.35: every kind is data.
 //!
 //! Objects are JSON values. A [`Resource`](apimachinery::Resource) describes a kind, built-in or
-//! custom, and the same code serves all of them. Objects are in etcd as JSON; one watch of
-//! `/registry/` keeps all of them in memory.
+//! custom, and the same code serves all of them. Objects are in etcd as JSON; one watch
+//! keeps all of them in memory.
 
 mod accept;
 mod admission;
@@ -19,6 +19,7 @@ mod discovery;
 mod dispatch;
 mod documents;
 mod form;
+mod history;
 mod initial;
 mod inventory;
 mod openapi;
@@ -49,6 +50,7 @@ use harness_http::Limits;
 use mini_etcd::client;
 
 use crate::common::server::config::{Config, Error};
+use crate::common::storage::compactor::Compactor;
 use crate::common::storage::etcd_client::EtcdClient;
 use server::Server;
 
@@ -65,7 +67,9 @@ pub async fn serve(env: Env, config: Config, listener: Box<dyn Listener>) -> Res
     let endpoints = config.etcd.clone();
     let client = client::Config { endpoints, generation: config.etcd_client };
     let client = client::Client::with_pings(&env, "registry", client, Some(ETCD_PINGS));
-    let etcd = Arc::new(EtcdClient(client));
+    let compactor = Arc::new(Compactor::default());
+    let etcd = compactor.meter(EtcdClient(client.clone()));
+    tasks.spawn(compactor.run(client));
     let address = listener.local_addr();
     let server = Arc::new(Server::start(&env, &tasks, &config, etcd));
     initial::create_objects(&server, config.port).await;

@@ -158,7 +158,7 @@ async fn apply(
         match write::insert(server, target, new, is_dry_run).await {
             // Another client has created it in the meantime: apply to its object.
             Err(status) if status.reason == "AlreadyExists" => {}
-            created => return Ok((201, Arc::new(created?))),
+            created => return Ok((201, created?)),
         }
     }
 }

@@ -93,7 +93,8 @@ fn check_quotas(server: &Server, target: &Target, object: &Value) -> Result<(), 
     let mut used = Usage::new();
     for (_, existing) in server.cache.list(&target.resource.prefix(&target.namespace)).0 {
         for (key, amount) in quota::usage(&resource, &existing.value) {
-            *used.entry(key).or_default() += amount;
+            let sum = used.entry(key).or_default();
+            *sum = sum.saturating_add(amount);
         }
     }
     let mut why = quotas

@@ -34,7 +34,12 @@ pub async fn get(
         None => server.store.get(&key).await?,
         Some(version) => {
             wait_for(server, version).await?;
-            server.cache.get(&key)
+            match server.cache.get(&key) {
+                None if server.cache.unreadable(&key).contains(&key) => {
+                    server.store.get(&key).await?
+                }
+                found => found,
+            }
         }
     };
     let object = found.ok_or_else(|| Status::not_found(&target.resource, &target.name))?;
@@ -74,7 +79,8 @@ pub async fn select(
             if version == 0 || limit == 0 {
                 let (mut items, revision) = server.cache.list(&prefix);
                 items.retain(|(_, object)| selector.matches(&object.value));
-                return Ok((Page { items, revision, remaining: None }, None));
+                let unreadable = server.cache.unreadable(&prefix);
+                return Ok((Page { items, revision, remaining: None, unreadable }, None));
             }
             0
         }
@@ -118,8 +124,9 @@ async fn read_page(
     if selector.is_empty() {
         return Ok(page);
     }
-    let mut selected = Vec::new();
+    let (mut selected, mut unreadable) = (Vec::new(), Vec::new());
     loop {
+        unreadable.append(&mut page.unreadable);
         let last = page.items.last().map(|(key, _)| key.clone());
         let mut items = page.items.into_iter();
         for (key, object) in items.by_ref() {
@@ -138,7 +145,7 @@ async fn read_page(
             }
             _ => {
                 let (items, revision) = (selected, page.revision);
-                return Ok(Page { items, revision, remaining: Some(remaining) });
+                return Ok(Page { items, revision, remaining: Some(remaining), unreadable });
             }
         }
     }

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use apimachinery::{Resource, Status, yaml};
+use apimachinery::{Resource, Status, json_text, yaml};
 use bytes::Bytes;
 use futures_util::Stream;
 use http::header::{CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH, RETRY_AFTER, VARY};
@@ -20,7 +20,8 @@ use super::form::{Form, Shape, metadata};
 use super::store::Page;
 use super::stored::Stored;
 use crate::common::server::in_flight::InFlightPermit;
-pub use crate::common::server::respond::success;
+use crate::common::server::respond::unreadable_warnings;
+pub use crate::common::server::respond::{success, with_warnings};
 
 /// The size of the parts in which long responses are sent, in bytes.
 pub const CHUNK: usize = 64 << 10;
@@ -79,7 +80,10 @@ pub async fn to_yaml(response: Response) -> Response {
     }
     let (mut head, body) = response.into_parts();
     let Ok(body) = body.collect().await;
-    let value: Value = serde_json::from_slice(&body.to_bytes()).unwrap_or_default();
+    let body = body.to_bytes();
+    let Ok(value) = json_text::decode(&body) else {
+        return http::Response::from_parts(head, Full::from(body).boxed_unsync());
+    };
     head.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/yaml"));
     http::Response::from_parts(head, Full::from(yaml::write(&value)).boxed_unsync())
 }
@@ -194,9 +198,12 @@ pub fn list(
         // Go omits the empty token of typed lists only.
         head["continue"] = "".into();
     }
+    let warnings = unreadable_warnings(&page.unreadable);
     let objects = page.items.iter().map(|(_, object)| &**object);
     let list = match form.shape {
-        Shape::Object => return Ok(objects_list(resource.clone(), &head, page.items)),
+        Shape::Object => {
+            return Ok(with_warnings(objects_list(resource.clone(), &head, page.items), &warnings));
+        }
         Shape::Table { .. } => form.table(resource, &objects.collect::<Vec<_>>(), head),
         Shape::MetadataList => json!({
             "kind": "PartialObjectMetadataList",
@@ -213,7 +220,7 @@ pub fn list(
             return Err(Status::new(406, "NotAcceptable", message));
         }
     };
-    Ok(value(200, &list))
+    Ok(with_warnings(value(200, &list), &warnings))
 }
 
 /// Returns a list whose text is written while the client reads it.
@@ -261,15 +268,4 @@ fn write_item(resource: &Resource, object: &Stored, out: &mut Vec<u8>) {
     out.push(b'{');
     out.extend_from_slice(converted.as_ref().unwrap_or(object).fields());
     out.push(b'}');
-}
-
-/// Adds warnings to a response, which kubectl prints.
-pub fn with_warnings(mut response: Response, warnings: &[String]) -> Response {
-    for warning in warnings {
-        let quoted = warning.replace('\\', "\\\\").replace('"', "\\\"");
-        if let Ok(value) = HeaderValue::from_str(&format!("299 - \"{quoted}\"")) {
-            response.headers_mut().append(http::header::WARNING, value);
-        }
-    }
-    response
 }

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use anatomy_proto::etcdserverpb as pb;
-use anatomy_proto::mvccpb::KeyValue;
-use apimachinery::{Status, json_text};
+use apimachinery::Status;
 use bytes::Bytes;
 use harness_env::tasks::Executor;
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -14,8 +13,8 @@ use serde_json::Value;
 
 use super::cache::Cache;
 use super::revisions::Revisions;
-use super::stored::Stored;
-use crate::common::storage::etcd::{Etcd, EtcdError};
+use super::stored::{self, Creation, Stored};
+use crate::common::storage::etcd::{Etcd, EtcdError, is_writable};
 use crate::common::storage::prefix_end;
 
 /// Some objects below a prefix, as of a revision.
@@ -26,6 +25,8 @@ pub struct Page {
     pub revision: i64,
     /// The number of objects after the last one of the page, if it is known.
     pub remaining: Option<i64>,
+    /// The keys that the page leaves out, because their values are unreadable.
+    pub unreadable: Vec<String>,
 }
 
 /// Reads and writes objects in etcd.
@@ -94,8 +95,28 @@ impl Store {
         revision: i64,
     ) -> Result<Page, Status> {
         let from = if after.is_empty() { prefix.to_string() } else { format!("{after}\0") };
+        let mut page =
+            Page { items: Vec::new(), revision, remaining: None, unreadable: Vec::new() };
+        let mut from = Some(Bytes::from(from));
+        // Unreadable values do not count, so that a page ends with an object unless it is the last.
+        while let Some(key) = from {
+            let wanted = (limit - page.items.len() as i64).max(0);
+            from = self.extend(&mut page, key, prefix, wanted).await?;
+        }
+        Ok(page)
+    }
+
+    /// Adds objects to a page. Returns the key at which to go on if it has left some out.
+    async fn extend(
+        &self,
+        page: &mut Page,
+        from: Bytes,
+        prefix: &str,
+        limit: i64,
+    ) -> Result<Option<Bytes>, Status> {
+        let revision = page.revision;
         let request = pb::RangeRequest {
-            key: from.into(),
+            key: from,
             range_end: prefix_end(prefix),
             limit,
             revision,
@@ -111,23 +132,73 @@ impl Store {
         let response = read(request.clone()).await?;
         let at = response.header.unwrap_or_default().revision;
         let revision = if revision == 0 { at } else { revision };
-        let remaining = Some((response.count - response.kvs.len() as i64).max(0));
+        let remaining = (response.count - response.kvs.len() as i64).max(0);
+        (page.revision, page.remaining) = (revision, Some(remaining));
         let cached = response.kvs.iter().map(|kv| {
             let key = String::from_utf8_lossy(&kv.key).into_owned();
             let object = self.cache.get_at(&key, kv.mod_revision)?;
             Some((key, object))
         });
         if let Some(items) = cached.collect::<Option<Vec<_>>>() {
-            return Ok(Page { items, revision, remaining });
+            page.items.extend(items);
+            return Ok(None);
         }
         let request = pb::RangeRequest { revision, keys_only: false, ..request };
-        let items = read(request).await?.kvs;
-        let decode = |kv: &KeyValue| {
+        let (kvs, known) = (read(request).await?.kvs, page.unreadable.len());
+        for kv in &kvs {
             let key = String::from_utf8_lossy(&kv.key).into_owned();
-            Ok((key, Arc::new(Stored::decode(kv)?)))
-        };
-        let items = items.iter().map(decode).collect::<Result<_, Status>>()?;
-        Ok(Page { items, revision, remaining })
+            match self
+                .cache
+                .get_at(&key, kv.mod_revision)
+                .ok_or(())
+                .or_else(|()| Stored::decode(kv).map(Arc::new))
+            {
+                Ok(object) => page.items.push((key, object)),
+                Err(_) => page.unreadable.push(key),
+            }
+        }
+        let last = kvs.last().filter(|_| remaining > 0 && page.unreadable.len() > known);
+        Ok(last.map(|kv| [&kv.key[..], b"\0"].concat().into()))
+    }
+
+    /// Whether etcd accepts writes now.
+    pub async fn is_writable(&self) -> bool {
+        is_writable(&*self.etcd).await
+    }
+
+    /// Deletes a key if its value is unreadable. Returns the revision of the deletion, or `None` if
+    /// the key is absent or readable. A dry run returns the revision of the key.
+    ///
+    /// # Errors
+    /// As [`Store::put`].
+    pub async fn delete_unreadable(
+        &self,
+        key: &str,
+        is_dry_run: bool,
+    ) -> Result<Option<i64>, Status> {
+        let request =
+            pb::RangeRequest { key: Bytes::copy_from_slice(key.as_bytes()), ..Default::default() };
+        let response = self.etcd.range(request).await.map_err(failed)?;
+        match response.kvs.first().filter(|kv| Stored::decode(kv).is_err()) {
+            Some(kv) if !is_dry_run => match self.delete(key, kv.mod_revision).await? {
+                Written::Done(revision) => Ok(Some(revision)),
+                Written::Changed(_) => Ok(None),
+            },
+            found => Ok(found.map(|kv| kv.mod_revision)),
+        }
+    }
+
+    /// Writes a new object if its key is absent.
+    ///
+    /// # Errors
+    /// As [`Store::put`].
+    pub async fn create(&self, key: &str, creation: &Arc<Creation>) -> Result<Written, Status> {
+        self.cache.expect(key, Some(creation.clone()));
+        let written = self.put_text(key, creation.text.clone(), 0, None).await;
+        if !matches!(written, Ok(Written::Done(_))) {
+            self.cache.expect(key, None);
+        }
+        written
     }
 
     /// Returns the revision of the last write to a key; 0 if it is absent.
@@ -157,8 +228,17 @@ impl Store {
         expected: i64,
         guard: Option<Guard>,
     ) -> Result<Written, Status> {
+        self.put_text(key, stored::encode(value), expected, guard).await
+    }
+
+    async fn put_text(
+        &self,
+        key: &str,
+        value: Bytes,
+        expected: i64,
+        guard: Option<Guard>,
+    ) -> Result<Written, Status> {
         let key = Bytes::copy_from_slice(key.as_bytes());
-        let value = json_text::encode_without(value, &["metadata", "resourceVersion"]).into();
         let put = pb::PutRequest { key: key.clone(), value, ..Default::default() };
         self.write(key, Request::RequestPut(put), expected, guard).await
     }

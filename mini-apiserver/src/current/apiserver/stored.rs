@@ -1,10 +1,11 @@
 //! An object with its revision in etcd.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use anatomy_proto::mvccpb::KeyValue;
 use apimachinery::{Status, json_text};
 use bytes::Bytes;
+use harness_env::Lock;
 use serde_json::Value;
 
 /// An object as stored.
@@ -48,13 +49,20 @@ impl Stored {
     pub fn decode(kv: &KeyValue) -> Result<Self, Status> {
         let wrong = |why: String| {
             let key = String::from_utf8_lossy(&kv.key);
-            Status::internal(format!("the value of {key} in etcd is no object: {why}"))
+            Status::internal(format!(
+                "the value of {key} in etcd is unreadable ({why}): repair or delete the object"
+            ))
         };
         let value = json_text::decode(&kv.value).map_err(|error| wrong(error.to_string()))?;
         if !value["metadata"].is_object() {
             return Err(wrong("expected a JSON object with metadata".into()));
         }
         Ok(Stored::new(value, kv.mod_revision))
+    }
+
+    /// Returns the length of [`Stored::fields`]; 0 if they were never asked for.
+    pub fn text_len(&self) -> usize {
+        self.fields.get().map_or(0, Bytes::len)
     }
 
     /// Returns the members of the JSON object without its braces, and without `kind` and
@@ -64,5 +72,40 @@ impl Stored {
             let text = json_text::encode_without(&self.value, &["apiVersion"]);
             Bytes::copy_from_slice(&text[1..text.len() - 1])
         })
+    }
+}
+
+/// Returns the value in etcd of an object. Its revision is that of the key.
+pub fn encode(object: &Value) -> Bytes {
+    json_text::encode_without(object, &["metadata", "resourceVersion"]).into()
+}
+
+/// A new object on its way to etcd. The response and the cache share it, whichever learns its
+/// revision first; the uid makes its text unique.
+pub struct Creation {
+    /// The value in etcd.
+    pub text: Bytes,
+    value: Lock<Value>,
+    stored: OnceLock<Arc<Stored>>,
+}
+
+impl Creation {
+    /// Encodes an object.
+    pub fn new(object: Value) -> Arc<Self> {
+        Arc::new(Creation {
+            text: encode(&object),
+            value: Lock::new(object),
+            stored: OnceLock::new(),
+        })
+    }
+
+    /// Takes the object back after a failed write.
+    pub fn take(&self) -> Value {
+        self.value.lock().take()
+    }
+
+    /// Returns the object with the revision of its creation.
+    pub fn stored(&self, revision: i64) -> Arc<Stored> {
+        self.stored.get_or_init(|| Arc::new(Stored::new(self.take(), revision))).clone()
     }
 }

@@ -19,6 +19,7 @@ use super::request::{Query, Target};
 use super::respond::{self, Response};
 use super::server::Server;
 use super::stored::Stored;
+use crate::common::server::respond::unreadable_warnings;
 
 /// The time between two bookmarks, and the time before its end when a watch gets its last one
 /// (kubernetes 1.35 staging/src/k8s.io/apiserver/pkg/storage/cacher, `bookmarkFrequency` and
@@ -79,7 +80,8 @@ pub async fn watch(
                 timer: Box::pin(tokio::time::sleep_until(now + life)),
             };
             events.schedule(now);
-            respond::lines(move |cx, out| events.poll(cx, out))
+            let warnings = unreadable_warnings(&server.cache.unreadable(&prefix));
+            respond::with_warnings(respond::lines(move |cx, out| events.poll(cx, out)), &warnings)
         }
         Err(status) => {
             let line = format!("{{\"type\":\"ERROR\",\"object\":{}}}\n", status.to_value());

@@ -1,11 +1,12 @@
 //! Handles POST and PUT.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use apimachinery::apply::managed;
 use apimachinery::conversion::Conversion;
 use apimachinery::custom::coerce;
-use apimachinery::{Cause, Resource, Status, decode, deletion, validate};
+use apimachinery::{Cause, Resource, Status, decode, deletion, nesting, validate};
 use serde_json::{Value, json};
 
 use super::allocate::allocate;
@@ -17,7 +18,7 @@ use super::request::Target;
 use super::respond::{self, Response, with_warnings};
 use super::server::Server;
 use super::store::Written;
-use super::stored::Stored;
+use super::stored::{Creation, Stored};
 use super::strategy::{self, Part};
 use super::writer;
 
@@ -51,7 +52,7 @@ pub async fn insert(
     target: &Target,
     object: Value,
     is_dry_run: bool,
-) -> Result<Stored, Status> {
+) -> Result<Arc<Stored>, Status> {
     Ok(insert_warned(server, target, object, is_dry_run).await?.0)
 }
 
@@ -64,7 +65,7 @@ async fn insert_warned(
     target: &Target,
     mut object: Value,
     is_dry_run: bool,
-) -> Result<(Stored, Vec<String>), Status> {
+) -> Result<(Arc<Stored>, Vec<String>), Status> {
     let converted = convert::stored(server, target);
     if let Some(conversion) = Conversion::of(&target.resource) {
         conversion.to_stored(&mut object);
@@ -75,6 +76,7 @@ async fn insert_warned(
     }
     let turn = policy::take_turn(server, &target.namespace).await;
     let warnings = strategy::prepare_create(server, stored, &mut object).await?;
+    nesting::check(&object)?;
     let resource = &stored.resource;
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_string();
     let key = resource.key(&target.namespace, &name);
@@ -88,16 +90,39 @@ async fn insert_warned(
         if is_dry_run {
             return match server.store.get(&key).await? {
                 Some(existing) => Err(already_exists(resource, &name, &existing)),
-                None => Ok((Stored::unsaved(object), warnings)),
+                None => Ok((Arc::new(Stored::unsaved(object)), warnings)),
             };
         }
-        let stored = convert::to_stored(resource, &object);
-        match server.store.put_guarded(&key, &stored, 0, guard).await? {
+        let mut creation = None;
+        let converted = match convert::to_stored(resource, &object) {
+            Cow::Owned(converted) => Some(converted),
+            Cow::Borrowed(_) => None,
+        };
+        let written = if converted.is_none() && guard.is_none() {
+            server.store.create(&key, creation.insert(Creation::new(object.take()))).await
+        } else {
+            server.store.put_guarded(&key, converted.as_ref().unwrap_or(&object), 0, guard).await
+        };
+        let written = match written {
+            Ok(written) => written,
+            Err(status) => {
+                object = creation.map_or(object, |creation| creation.take());
+                if drop_managers(&status, &mut object) {
+                    continue;
+                }
+                return Err(status);
+            }
+        };
+        match written {
             Written::Done(revision) => {
                 if turn.is_some() {
                     server.cache.reached(revision).await;
                 }
-                return Ok((Stored::new(object, revision), warnings));
+                let created = match creation {
+                    Some(creation) => creation.stored(revision),
+                    None => Arc::new(Stored::new(object, revision)),
+                };
+                return Ok((created, warnings));
             }
             Written::Changed(Some(existing)) => {
                 return Err(already_exists(resource, &name, &existing));
@@ -178,6 +203,7 @@ pub async fn change(
             let is_outdated = custom.is_some_and(|custom| custom.is_outdated(&current.value));
             let is_same = !is_outdated && managed::is_same(old, &new);
             if !is_same {
+                check_nesting(old, &new)?;
                 deletion::check_update(resource, old, &new)?;
                 let causes = validate::update(resource, old, &new, part);
                 strategy::refuse(stored, &new, &causes)?;
@@ -206,8 +232,17 @@ pub async fn change(
         let written = if is_finalized {
             server.store.delete(&key, current.revision).await?
         } else {
-            let stored = convert::to_stored(resource, &new);
-            server.store.put_guarded(&key, &stored, current.revision, guard).await?
+            let put = async |new: &Value| {
+                server
+                    .store
+                    .put_guarded(&key, &convert::to_stored(resource, new), current.revision, guard)
+                    .await
+            };
+            let written = put(&new).await;
+            match written {
+                Err(status) if drop_managers(&status, &mut new) => put(&new).await?,
+                written => written?,
+            }
         };
         match written {
             Written::Done(revision) => {
@@ -219,6 +254,29 @@ pub async fn change(
             Written::Changed(None) => return Err(not_found()),
         }
     }
+}
+
+/// Removes `managedFields` if etcd has refused an object for its size, and returns whether the write is
+/// worth repeating (`isTooLargeError` in `endpoints/handlers`). Server-side apply needs its entries.
+fn drop_managers(refusal: &Status, object: &mut Value) -> bool {
+    let is_too_large = ["request is too large", "message larger than max"]
+        .iter()
+        .any(|text| refusal.message.contains(text));
+    let mut entries = object["metadata"]["managedFields"].as_array().into_iter().flatten();
+    is_too_large
+        && entries.all(|entry| entry["operation"] != "Apply")
+        && !managed::take(object).is_null()
+}
+
+/// Checks that clients can read a changed object. If an earlier release has stored one that is too
+/// deep, its metadata can still change, so that it can lose its finalizers.
+fn check_nesting(old: &Value, new: &Value) -> Result<(), Status> {
+    nesting::check(new).or_else(|refusal| {
+        let mut fields = new.as_object().into_iter().flatten();
+        let is_kept =
+            fields.all(|(name, value)| name == "metadata" || old.get(name) == Some(value));
+        if is_kept && nesting::check(old).is_err() { Ok(()) } else { Err(refusal) }
+    })
 }
 
 /// Checks that the object of a request has the name in the URL, or none.

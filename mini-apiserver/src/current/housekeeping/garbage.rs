@@ -3,6 +3,7 @@
 //! [`Ownership`](super::ownership) decides. Before a write, the collector reads the object once more:
 //! its owners may have changed, and a conflict means that they do so now.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use apimachinery::deletion::{FOREGROUND, ORPHAN, Propagation};
@@ -163,8 +164,8 @@ impl Collector {
     async fn remove_owners(&self, object: &Object, uids: &[String]) -> Result<(), Error> {
         let Some(latest) = self.read(object).await? else { return Ok(()) };
         let owners = accessors::items(&latest, "/metadata/ownerReferences");
-        let is_kept =
-            |owner: &&Value| !uids.iter().any(|uid| uid == accessors::text(owner, "/uid"));
+        let uids: BTreeSet<&str> = uids.iter().map(String::as_str).collect();
+        let is_kept = |owner: &&Value| !uids.contains(accessors::text(owner, "/uid"));
         let kept: Vec<&Value> = owners.iter().filter(is_kept).collect();
         if kept.len() == owners.len() {
             return Ok(());

@@ -10,7 +10,7 @@ use super::ownership::{Effects, Object, Ownership};
 use crate::common::rest_client::reflector::{Delta, Reflector};
 use crate::common::rest_client::{Client, accessors};
 
-/// The path that `generic::inventory` of the apiserver serves.
+/// The path that the module `inventory` of the apiserver serves.
 const PATH: &str = "/inventory";
 
 /// A change of one object.

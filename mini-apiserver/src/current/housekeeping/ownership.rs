@@ -11,6 +11,7 @@ use apimachinery::deletion::{FOREGROUND, ORPHAN, Propagation};
 use serde_json::Value;
 
 use crate::common::rest_client::accessors;
+use crate::current::unreadable;
 
 /// The metadata of an object that the collector needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -198,8 +199,9 @@ impl Ownership {
         self.learn(&new.api_version, &new.kind, !new.namespace.is_empty());
         let old = self.objects.insert(uid.clone(), new.clone());
         let before = old.as_ref().map(|old| old.owners.as_slice()).unwrap_or_default();
+        let (known, current) = (by_uid(before), by_uid(&new.owners));
         for owner in before {
-            let now = new.owner(&owner.uid);
+            let now = current.get(owner.uid.as_str());
             if now.is_none() {
                 self.unlink(&owner.uid, uid);
             }
@@ -213,7 +215,7 @@ impl Ownership {
             let is_elsewhere = |owner: &Arc<Object>| {
                 !owner.namespace.is_empty() && owner.namespace != new.namespace
             };
-            if !before.contains(owner)
+            if known.get(owner.uid.as_str()) != Some(&owner)
                 && !is_misplaced
                 && self.objects.get(&owner.uid).is_some_and(is_elsewhere)
             {
@@ -241,6 +243,9 @@ impl Ownership {
             effects.affected.insert(owner.uid.clone());
         }
         effects.affected.extend(self.dependents.get(uid).into_iter().flatten().cloned());
+        if unreadable::is_uid(uid) {
+            effects.affected.extend(self.dependents.values().flatten().cloned());
+        }
         effects.gone.push(old);
     }
 
@@ -251,6 +256,14 @@ impl Ownership {
                 self.dependents.remove(owner);
             }
         }
+    }
+
+    /// Whether an unreadable object has the kind and the name of an owner.
+    fn is_unreadable(&self, owner: &Owner, dependent: &Object) -> bool {
+        let is_in = |namespace| {
+            self.objects.contains_key(&unreadable::uid(&owner.kind, namespace, &owner.name))
+        };
+        is_in(dependent.namespace.as_str()) || is_in("")
     }
 
     fn dependents(&self, uid: &str) -> impl Iterator<Item = &Arc<Object>> {
@@ -276,6 +289,7 @@ impl Ownership {
             match self.objects.get(&owner.uid).filter(|found| is_owner(found, owner, object)) {
                 Some(found) if found.waits_for_dependents() => waiting.push(owner.uid.clone()),
                 Some(_) => is_owned = true,
+                None if self.is_unreadable(owner, object) => is_owned = true,
                 None => match self.kinds.get(&(owner.api_version.clone(), owner.kind.clone())) {
                     None => return Action::LookUp(owner.api_version.clone(), owner.kind.clone()),
                     // A cluster-scoped object cannot have a namespaced owner: the reference is invalid.
@@ -294,6 +308,11 @@ impl Ownership {
         }
         Action::Delete { propagation: object.propagation, unblocks: false }
     }
+}
+
+/// Returns the first reference with each uid.
+fn by_uid(owners: &[Owner]) -> BTreeMap<&str, &Owner> {
+    owners.iter().rev().map(|owner| (owner.uid.as_str(), owner)).collect()
 }
 
 /// Whether `found`, which has the uid of the reference, also matches its kind, name and namespace.

@@ -11,6 +11,7 @@ use super::request::{Path, RequestInfo, Subresource, Verb};
 use super::server::Server;
 use super::{auth, nonresource, reads, respond, scale, watching, writes};
 use crate::Version;
+use crate::common::server::respond::{unreadable_warnings, with_warnings};
 use crate::legacy::status::Status;
 
 /// The timeout of all requests except watches (kubernetes 1.7.8 pkg/server/config.go,
@@ -79,7 +80,11 @@ impl Server {
     ) -> Result<Response<Body>, Status> {
         let target = match &info.path {
             Path::Object(target) => target.clone(),
-            Path::Other(path) => return nonresource::get(self, path),
+            Path::Other(path) => return nonresource::get(self, path).await,
+        };
+        let warn = |response| {
+            let unreadable = self.resource(target.kind).unreadable(target.namespace.as_deref());
+            with_warnings(response, &unreadable_warnings(&unreadable))
         };
         match (info.verb, target.subresource) {
             (Verb::Get, Some(Subresource::Scale)) => scale::get(self, &target).await,
@@ -93,8 +98,8 @@ impl Server {
                 Err(Status::method_not_allowed(request.method().as_str()))
             }
             (Verb::Get, _) => reads::get(self, &target, &info).await,
-            (Verb::List, _) => reads::list(self, &target, &info).await,
-            (Verb::Watch, _) => watching::watch(self, &target, &info).await,
+            (Verb::List, _) => reads::list(self, &target, &info).await.map(warn),
+            (Verb::Watch, _) => watching::watch(self, &target, &info).await.map(warn),
             (Verb::Create, _) => writes::create(self, target, &info, request).await,
             (Verb::Update, _) => writes::update(self, target, &info, request).await,
             (Verb::Patch, _) => writes::patch(self, target, &info, request).await,

@@ -4,7 +4,7 @@
 //! flight ([`in_flight`]), the timeout of 60 s ([`timeout`]), authentication ([`auth`]). A filter
 //! that gives up answers the client but does not cancel the work inside it.
 //!
-//! Left out: the bootstrap controller, admission plugins, authorization, the etcd compactor,
+//! Left out: the bootstrap controller, admission plugins, authorization,
 //! allocation of Service addresses, protobuf responses.
 
 pub mod auth;
@@ -32,25 +32,35 @@ use std::sync::Arc;
 use harness_env::{Env, Listener};
 use mini_etcd::client;
 
-use crate::common::storage::etcd::Etcd;
+use crate::common::storage::compactor::Compactor;
 use crate::common::storage::etcd_client::EtcdClient;
 use crate::legacy::objects::Kind;
 use server::Server;
 
-/// Runs an apiserver on `listener`; `config.port` is ignored.
+/// Runs an apiserver on `listener`; `config.port` is ignored. It compacts etcd only if `compacts` is
+/// set, because the compactor adds a client.
 pub(crate) async fn serve(
     env: Env,
     config: Config,
     listener: Box<dyn Listener>,
+    compacts: bool,
 ) -> Result<(), Error> {
     let tasks = env.tasks();
-    let etcd = |kind: Kind| -> Arc<dyn Etcd> {
+    let connect = |name: &str| {
         let endpoints = config.etcd.clone();
-        let config = client::Config { endpoints, generation: config.etcd_client };
-        Arc::new(EtcdClient(client::Client::new(&env, kind.resource(), config)))
+        client::Client::new(
+            &env,
+            name,
+            client::Config { endpoints, generation: config.etcd_client },
+        )
     };
+    let compactor = Arc::new(Compactor::default());
+    let etcd = |kind: Kind| compactor.meter(EtcdClient(connect(kind.resource())));
     let (version, address) = (config.version, listener.local_addr());
     let server = Arc::new(Server::new(&env, &tasks, config.clone(), etcd));
+    if compacts {
+        tasks.spawn(compactor.run(connect("compactor")));
+    }
     tracing::info!(
         kind = "apiserver.started",
         %version,
@@ -60,3 +70,6 @@ pub(crate) async fn serve(
     connection::serve(server, &tasks, listener).await;
     Ok(())
 }
+
+// The names of the first release.
+pub use self::{nonresource as inspect, timeout as patience};

@@ -7,6 +7,7 @@ use super::body::Body;
 use super::respond;
 use super::server::Server;
 use crate::Version;
+use crate::common::storage::etcd::is_writable;
 use crate::legacy::objects::Kind;
 use crate::legacy::status::Status;
 
@@ -16,9 +17,15 @@ const GROUP_VERSIONS: [&str; 4] = ["extensions/v1beta1", "apps/v1beta1", "apps/v
 ///
 /// # Errors
 /// 404 if the path does not exist.
-pub(super) fn get(server: &Server, path: &str) -> Result<Response<Body>, Status> {
+pub(super) async fn get(server: &Server, path: &str) -> Result<Response<Body>, Status> {
     let version = server.version();
     let value = match path.trim_end_matches('/') {
+        "/readyz" if !is_writable(&**server.resource(Kind::Namespace).store().etcd()).await => {
+            return Ok(respond::text(
+                500,
+                "[-]etcd failed: reason withheld\nreadyz check failed\n",
+            ));
+        }
         "/healthz" | "/livez" | "/readyz" => return Ok(respond::text(200, "ok")),
         "/version" => version_info(version),
         "/debug/etcd-clients" => etcd_clients(server),

@@ -243,6 +243,9 @@ fn go_duration(text: &str) -> Option<Duration> {
     (total > Duration::ZERO).then_some(total)
 }
 
+// The names of the first release.
+pub use self::{RequestInfo as Asked, Subresource as Sub};
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

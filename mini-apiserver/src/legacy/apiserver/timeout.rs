@@ -50,3 +50,6 @@ impl TimeoutRunner {
         None
     }
 }
+
+// The names of the first release.
+pub use self::TimeoutRunner as Patience;

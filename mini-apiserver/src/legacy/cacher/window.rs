@@ -121,6 +121,9 @@ impl Window {
     }
 }
 
+// The names of the first release.
+pub use self::EventType as What;
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

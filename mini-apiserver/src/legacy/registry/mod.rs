@@ -10,3 +10,6 @@ pub mod store;
 pub mod strategy;
 
 pub use crate::common::storage::{etcd, etcd_client, names};
+
+// The names of the first release.
+pub use self::strategy as rules;

@@ -4,9 +4,14 @@
 //! list. Kubernetes defines lists and keys in the tags of Go types; the table in `merge_key` covers
 //! the fields of this crate (kubernetes 1.7.8 k8s.io/api/core/v1/types.go).
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value};
 
 use crate::legacy::status::Status;
+
+/// The largest number of operations in a JSON patch.
+const OPERATIONS_MAX: usize = 10_000;
 
 /// A patch format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,14 +46,18 @@ impl Format {
 pub fn apply(format: Format, document: &mut Value, patch: &Value) -> Result<(), Status> {
     match format {
         Format::Merge => {
-            json_patch::merge(document, patch);
+            apimachinery::patch::merge(document, patch);
             Ok(())
         }
         Format::Json => {
-            let patch: json_patch::Patch = serde_json::from_value(patch.clone())
-                .map_err(|error| Status::bad_request(format!("json patch: {error}")))?;
-            json_patch::patch(document, &patch)
-                .map_err(|error| Status::bad_request(format!("json patch: {error}")))
+            // The machinery limits how much a patch can copy and nest.
+            let refuse = |why: String| Status::bad_request(format!("json patch: {why}"));
+            apimachinery::patch::check_operations(patch, &mut Vec::new()).map_err(refuse)?;
+            if patch.as_array().is_some_and(|operations| operations.len() > OPERATIONS_MAX) {
+                return Err(refuse(format!("more than {OPERATIONS_MAX} operations")));
+            }
+            let why = "an operation does not fit the object, or copies or nests too much";
+            apimachinery::patch::apply_operations(document, patch).ok_or_else(|| refuse(why.into()))
         }
         Format::Strategic => match patch {
             Value::Object(patch) => {
@@ -120,6 +129,13 @@ fn merge_lists(list: &mut Vec<Value>, changes: &[Value], key: &str) {
     if changes.iter().any(|change| directive(change).as_deref() == Some("replace")) {
         list.clear();
     }
+    // The positions of the elements with each key, last first. A deleted element leaves a null.
+    let mut positions: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    for (index, element) in list.iter().enumerate().rev() {
+        if let Some(name) = element.get(key) {
+            positions.entry(name.to_string()).or_default().push(index);
+        }
+    }
     for change in changes {
         let Some(name) = change.get(key) else {
             if directive(change).is_none() {
@@ -127,16 +143,21 @@ fn merge_lists(list: &mut Vec<Value>, changes: &[Value], key: &str) {
             }
             continue;
         };
-        let found = list.iter().position(|element| element.get(key) == Some(name));
-        match (found, directive(change).as_deref(), change.as_object()) {
+        let positions = positions.entry(name.to_string()).or_default();
+        match (positions.last().copied(), directive(change).as_deref(), change.as_object()) {
             (Some(index), Some("delete"), _) => {
-                list.remove(index);
+                list[index] = Value::Null;
+                positions.pop();
             }
-            (None, Some("delete"), _) => {}
             (Some(index), _, Some(change)) => merge_maps(as_map(&mut list[index]), change),
-            _ => list.extend(without_directives(std::slice::from_ref(change))),
+            _ if change.get("$patch").is_some() => {}
+            _ => {
+                positions.push(list.len());
+                list.push(change.clone());
+            }
         }
     }
+    list.retain(|element| !element.is_null());
 }
 
 fn without_directives(values: &[Value]) -> Vec<Value> {

@@ -106,6 +106,11 @@ impl Resource {
         }
     }
 
+    /// Returns the keys of the objects that lists leave out, because they are unreadable.
+    pub(crate) fn unreadable(&self, namespace: Option<&str>) -> Vec<String> {
+        self.store.unreadable(&self.prefix(namespace))
+    }
+
     /// Reads all selected objects: from etcd if `revision` is `None`, else from the watch cache.
     ///
     /// # Errors
@@ -273,7 +278,15 @@ impl Resource {
             _ => Ok(()),
         };
         let key = kind.key(namespace, name);
-        let current = self.get(namespace, name, None).await?;
+        let current = match self.get(namespace, name, None).await {
+            Err(_) if options.uid.is_none() && self.store.delete_unreadable(&key).await? => {
+                let rest = json!({ "metadata": { "namespace": namespace, "name": name } });
+                let rest =
+                    Object::read(kind, rest).map_err(|error| Status::internal(error.to_string()));
+                return rest.map(DeleteResult::Removed);
+            }
+            current => current?,
+        };
         allowed(&current)?;
         let grace = grace(&current, options);
         if grace == 0 {
@@ -339,5 +352,8 @@ fn grace(object: &Object, options: &DeleteOptions) -> i64 {
         return 0;
     }
     let own = pod.spec.termination_grace_period_seconds.unwrap_or(30);
-    options.grace.unwrap_or(own).max(0)
+    options.grace.unwrap_or(own).clamp(0, u32::MAX.into())
 }
+
+// The names of the first release.
+pub use self::{DeleteOptions as Deletion, DeleteResult as Deleted};

@@ -4,6 +4,7 @@
 //! key's absence. An update requires the revision of the cached object; it therefore needs no read
 //! before the write.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anatomy_proto::etcdserverpb as pb;
@@ -28,6 +29,8 @@ pub struct Store {
     version: Version,
     /// The result of the last list. The next list decodes only the pairs that differ from it.
     last_list: Arc<Lock<DecodedList>>,
+    /// The keys whose values could not be decoded when they were last read.
+    unreadable: Arc<Lock<BTreeSet<String>>>,
 }
 
 /// A list as etcd sent it, and the object of each pair.
@@ -54,7 +57,7 @@ impl From<EtcdError> for Status {
 impl Store {
     /// Creates the storage of `kind`.
     pub fn new(etcd: Arc<dyn Etcd>, kind: Kind, version: Version) -> Self {
-        Store { etcd, kind, version, last_list: Arc::default() }
+        Store { etcd, kind, version, last_list: Arc::default(), unreadable: Arc::default() }
     }
 
     /// Returns the etcd client.
@@ -69,8 +72,38 @@ impl Store {
 
     fn decode(&self, kv: &KeyValue) -> Result<Object, Status> {
         codec::decode(self.kind, &kv.value, kv.mod_revision).map_err(|error| {
-            Status::internal(format!("{}: {error}", String::from_utf8_lossy(&kv.key)))
+            let key = String::from_utf8_lossy(&kv.key).into_owned();
+            let status = Status::internal(format!("{key}: {error}"));
+            self.unreadable.lock().insert(key);
+            status
         })
+    }
+
+    /// Returns the keys under a prefix that lists leave out, because their values are unreadable.
+    pub(crate) fn unreadable(&self, prefix: &str) -> Vec<String> {
+        self.unreadable.lock().iter().filter(|key| key.starts_with(prefix)).cloned().collect()
+    }
+
+    /// Deletes a key if its value is unreadable, and returns whether it did.
+    pub(crate) async fn delete_unreadable(&self, key: &str) -> Result<bool, Status> {
+        if !self.unreadable.lock().contains(key) {
+            return Ok(false);
+        }
+        let bytes = Bytes::copy_from_slice(key.as_bytes());
+        let read =
+            self.etcd.range(pb::RangeRequest { key: bytes.clone(), ..Default::default() }).await?;
+        let Some(kv) = read.kvs.first().filter(|kv| self.decode(kv).is_err()) else {
+            return Ok(false);
+        };
+        let delete = pb::DeleteRangeRequest { key: bytes, ..Default::default() };
+        let request = pb::TxnRequest {
+            compare: vec![compare_mod(key, kv.mod_revision)],
+            success: vec![op(Request::RequestDeleteRange(delete))],
+            failure: vec![],
+        };
+        let is_deleted = self.etcd.txn(request).await?.succeeded;
+        self.unreadable.lock().remove(key);
+        Ok(is_deleted)
     }
 
     /// Reads one object. The read is serializable: any member answers from its local state
@@ -85,7 +118,7 @@ impl Store {
         response.kvs.first().map(|kv| self.decode(kv)).transpose()
     }
 
-    /// Reads all objects under a prefix. The read is linearizable.
+    /// Reads all objects under a prefix, except unreadable ones. The read is linearizable.
     ///
     /// # Errors
     /// 500 if etcd fails.
@@ -103,8 +136,10 @@ impl Store {
             Ok(n) if kvs[n] == *kv => Ok(objects[n].clone()),
             _ => self.decode(kv).map(Arc::new),
         };
-        let items: Vec<_> = response.kvs.iter().map(decode).collect::<Result<_, _>>()?;
-        *last_list = DecodedList { kvs: response.kvs, objects: items.clone() };
+        self.unreadable.lock().retain(|key| !key.starts_with(prefix));
+        let readable = response.kvs.into_iter().filter_map(|kv| Some((decode(&kv).ok()?, kv)));
+        let (items, kvs): (Vec<_>, Vec<_>) = readable.unzip();
+        *last_list = DecodedList { kvs, objects: items.clone() };
         Ok(ObjectList { items, revision: response.header.unwrap_or_default().revision })
     }
 
@@ -131,17 +166,24 @@ impl Store {
     pub async fn create(&self, object: &Object) -> Result<Object, Status> {
         let key = object.key();
         let value = codec::encode(object, self.version);
+        let stored = self.read_back(&value)?;
         let absent = compare_mod(&key, 0);
         let request = pb::TxnRequest {
             compare: vec![absent],
-            success: vec![put(&key, value.clone())],
+            success: vec![put(&key, value)],
             failure: vec![],
         };
         let response = self.etcd.txn(request).await?;
         if !response.succeeded {
             return Err(Status::already_exists(self.kind, &object.meta().name));
         }
-        self.decode(&stored(&key, value, &response))
+        Ok(stored.at_revision(response.header.unwrap_or_default().revision))
+    }
+
+    /// Decodes a value before it is written, so that nothing unreadable is stored.
+    fn read_back(&self, value: &[u8]) -> Result<Object, Status> {
+        codec::read(self.kind, value)
+            .map_err(|error| Status::bad_request(format!("the object cannot be stored: {error}")))
     }
 
     /// Updates an object. `change` receives the current object, possibly several times: first
@@ -179,14 +221,15 @@ impl Store {
                 }
                 continue;
             }
+            let stored = self.read_back(&value)?;
             let request = pb::TxnRequest {
                 compare: vec![compare_mod(key, current.revision())],
-                success: vec![put(key, value.clone())],
+                success: vec![put(key, value)],
                 failure: vec![get(key)],
             };
             let response = self.etcd.txn(request).await?;
             if response.succeeded {
-                return self.decode(&stored(key, value, &response));
+                return Ok(stored.at_revision(response.header.unwrap_or_default().revision));
             }
             tracing::debug!(kind = "apiserver.update-retried", key, "the object has changed");
             suggested = false;
@@ -258,18 +301,15 @@ fn compare_mod(key: &str, revision: i64) -> pb::Compare {
     }
 }
 
-fn stored(key: &str, value: Bytes, response: &pb::TxnResponse) -> KeyValue {
-    let mod_revision = response.header.as_ref().map(|header| header.revision).unwrap_or_default();
-    let key = Bytes::copy_from_slice(key.as_bytes());
-    KeyValue { key, value, mod_revision, ..Default::default() }
-}
-
 fn read_in(response: pb::TxnResponse) -> Option<KeyValue> {
     match response.responses.into_iter().next()?.response? {
         Response::ResponseRange(range) => range.kvs.into_iter().next(),
         _ => None,
     }
 }
+
+// The names of the first release.
+pub use self::ObjectList as Listed;
 
 #[cfg(test)]
 mod tests {

@@ -14,10 +14,7 @@ use harness_sim::{Config, MachineSpec, Process, World};
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
-use mini_apiserver::rest_client::{self, Identity};
-use mini_apiserver::{Version, apiserver, housekeeping, workloads};
 use mini_etcd::client::Generation;
-use mini_etcd::{Profile, server};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -25,6 +22,7 @@ use tokio::time::Instant;
 use super::cut;
 use super::matching::Bindings;
 use super::open_api;
+use crate::launch::{bare, start, start_member};
 
 /// The time between two steps, in which controllers react.
 pub(super) const PAUSE: Duration = Duration::from_millis(500);
@@ -49,9 +47,11 @@ pub fn replay(file: &Value, setup: &Value, only: &str) -> Vec<Difference> {
     let (found, file, setup, only) =
         (differences.clone(), file.clone(), setup.clone(), only.to_string());
     harness_sim::run(config, |world| async move {
-        let mut apiserver = start_control_plane(&world);
+        let cluster = bare(&world, "master");
+        start_member(&world, "master", &cluster);
+        let mut apiserver = start_apiserver(&world, false);
         if setup["controllers"] == true {
-            start_controllers(&world);
+            start(&world, "master", cluster.controller_program());
         }
         let server = SocketAddr::new(world.ip("master"), 8080);
         let etcd = SocketAddr::new(world.ip("master"), 2379);
@@ -87,39 +87,12 @@ pub fn replay(file: &Value, setup: &Value, only: &str) -> Vec<Difference> {
     std::mem::take(&mut *differences.lock())
 }
 
-/// Starts etcd and an apiserver, and returns the latter.
-fn start_control_plane(world: &World) -> Process {
-    world.start("master", "etcd", |env| async move {
-        let at = |port| SocketAddr::new(env.ip(), port);
-        let config = server::Config::new("e1", at(2379), at(2380), Profile::V3_4);
-        server::run(env.clone(), config, std::future::pending()).await.map_err(|e| e.to_string())
-    });
-    start_apiserver(world, false)
-}
-
 /// The recording has one story with the admission plugin ServiceAccount, at the end of a file.
 fn start_apiserver(world: &World, admits_service_accounts: bool) -> Process {
-    let etcd = SocketAddr::new(world.ip("master"), 2379);
-    world.start("master", "apiserver", move |env| async move {
-        let mut config =
-            apiserver::Config::new(8080, vec![etcd], Generation::Grpc105, Version::V1_35);
-        config.admits_service_accounts = admits_service_accounts;
-        config.issuer = "https://issuer.example".to_string();
-        apiserver::run(env, config).await.map_err(|error| error.to_string())
-    })
-}
-
-fn start_controllers(world: &World) {
-    let server = SocketAddr::new(world.ip("master"), 8080);
-    world.start("master", "controllers", move |env| async move {
-        let user = Identity::User("system:kube-controller-manager".to_string());
-        let client = rest_client::Client::new(&env, "kube-controller-manager", server, user);
-        let workloads = workloads::run(env.clone(), client);
-        tokio::select! {
-            never = housekeeping::run(env, housekeeping::Config::new(server)) => match never {},
-            never = workloads => match never {},
-        }
-    });
+    let mut cluster = bare(world, "master");
+    cluster.apiserver.admits_service_accounts = admits_service_accounts;
+    cluster.apiserver.issuer = "https://issuer.example".to_string();
+    start(world, "master", cluster.apiserver_program())
 }
 
 /// Sends the requests of the recording and of `setup.json`.

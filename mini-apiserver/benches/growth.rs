@@ -1,0 +1,122 @@
+//! The time and the memory of the program for ten times the objects, fields, pods and watches.
+//!
+//! Each measurement starts the program anew. `cargo test` measures a tenth of the sizes of
+//! `cargo bench`. `--check` exits with 1 if a ratio is above [`RATIO_MAX`].
+
+#[path = "../tests/it/program.rs"]
+#[expect(dead_code, reason = "the tests use more of it")]
+mod program;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use mini_apiserver::rest_client::Client;
+use program::Program;
+use serde_json::{Value, json};
+
+const MAPS: &str = "/api/v1/namespaces/default/configmaps";
+const PODS: &str = "/api/v1/namespaces/default/pods";
+/// Linear growth gives 10, and quadratic growth 100.
+const RATIO_MAX: f64 = 20.0;
+
+#[derive(Clone, Copy, Debug)]
+enum Input {
+    /// ConfigMaps that are created and listed.
+    Objects,
+    /// Variables of a pod that is created, patched and started.
+    Fields,
+    /// Replicas of a Deployment, which find no node.
+    Pods,
+    /// Watches that each receive ten events.
+    Watches,
+}
+
+async fn until(client: &Client, path: &str, is_done: impl Fn(&Value) -> bool) {
+    while !client.get(path).await.is_ok_and(|object| is_done(&object)) {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+async fn create_maps(client: &Client, count: usize) {
+    for number in 0..count {
+        let map = json!({ "metadata": { "name": format!("map-{number}"), "labels": { "new": "" } }, "data": { "text": "x".repeat(200) } });
+        client.create(MAPS, &map).await.expect("it is valid");
+    }
+}
+
+/// Returns the CPU time in seconds and the memory in bytes that an input costs the program.
+async fn measure(input: Input, size: usize) -> [f64; 2] {
+    let program = Program::start("growth", &["--nodes", "1"]);
+    let (_env, client) = program.client().await;
+    for path in ["/api/v1/nodes/node-1", "/api/v1/namespaces/default/serviceaccounts/default"] {
+        until(&client, path, |_| true).await;
+    }
+    let (time, memory) = (program.cpu(), program.memory());
+    let mut watches = Vec::new();
+    match input {
+        Input::Objects => {
+            create_maps(&client, size).await;
+            client.list(MAPS).await.expect("it is served");
+        }
+        Input::Fields => {
+            let env: Value = (0..size).map(|n| json!({ "name": format!("V{n}") })).collect();
+            let spec = json!({ "containers": [{ "name": "main", "image": "main", "env": env }] });
+            client
+                .create(PODS, &json!({ "metadata": { "name": "wide" }, "spec": spec }))
+                .await
+                .expect("it is valid");
+            let (path, patch) =
+                (format!("{PODS}/wide"), json!({ "metadata": { "labels": { "a": "b" } } }));
+            client.patch_merge(&path, &patch).await.expect("it exists");
+            until(&client, &path, |pod| pod["status"]["phase"] == "Running").await;
+        }
+        Input::Pods => {
+            let (labels, containers) =
+                (json!({ "app": "a" }), json!([{ "name": "main", "image": "main" }]));
+            let spec = json!({ "containers": containers, "nodeSelector": { "absent": "label" } });
+            let template = json!({ "metadata": { "labels": labels }, "spec": spec });
+            let spec = json!({ "replicas": size, "selector": { "matchLabels": labels }, "template": template });
+            let path = "/apis/apps/v1/namespaces/default/deployments";
+            client
+                .create(path, &json!({ "metadata": { "name": "a" }, "spec": spec }))
+                .await
+                .expect("it is valid");
+            until(&client, &format!("{path}/a"), |it| it["status"]["replicas"] == size).await;
+        }
+        Input::Watches => {
+            let path = format!("{MAPS}?watch=true&resourceVersion=0&labelSelector=new");
+            for _ in 0..size {
+                watches.push(client.watch(&path).await.expect("a watch"));
+            }
+            create_maps(&client, 10).await;
+            for watch in &mut watches {
+                for _ in 0..10 {
+                    watch.next().await.expect("it goes on").expect("an event");
+                }
+            }
+        }
+    }
+    [(program.cpu() - time).as_secs_f64(), program.memory().saturating_sub(memory) as f64]
+}
+
+fn main() -> ExitCode {
+    let has = |flag: &str| std::env::args().any(|argument| argument == flag);
+    let scale = if has("--bench") { 10 } else { 1 };
+    rlimit::increase_nofile_limit(u64::MAX).expect("a limit");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    println!("input       size  CPU, ms  ×10, ms  ratio   memory, MB  ×10, MB  ratio");
+    let mut worst: f64 = 0.0;
+    for (input, size) in
+        [(Input::Objects, 200), (Input::Fields, 200), (Input::Pods, 40), (Input::Watches, 50)]
+    {
+        let size = size * scale;
+        let [small, large] = [size, 10 * size].map(|size| runtime.block_on(measure(input, size)));
+        let [time, memory] = [0, 1].map(|n| large[n] / small[n]);
+        let name = format!("{input:?}").to_lowercase();
+        print!("{name:<9} {size:>6} {:>8.0} {:>8.0} {time:>6.1}", small[0] * 1e3, large[0] * 1e3);
+        println!(" {:>12.1} {:>8.1} {memory:>6.1}", small[1] / 1e6, large[1] / 1e6);
+        worst = worst.max(time).max(memory);
+    }
+    ExitCode::from(u8::from(has("--check") && worst > RATIO_MAX))
+}

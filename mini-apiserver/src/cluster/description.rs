@@ -1,0 +1,238 @@
+//! The description of a cluster, and the programs that follow from it.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use harness_env::Env;
+use harness_env::host::BoxFuture;
+use mini_etcd::client::Generation;
+use mini_etcd::{Profile, server};
+
+use super::apiserver;
+use super::node::node;
+use crate::common::rest_client::{Client, Identity};
+use crate::common::{kubelet, scheduler};
+use crate::current::{housekeeping, workloads};
+use crate::{Version, legacy};
+
+/// The parts and the settings of a cluster.
+///
+/// ```
+/// use mini_apiserver::cluster::Description;
+///
+/// let cluster = Description::new(([10, 0, 0, 1], 6443).into()).nodes(1);
+/// let names: Vec<&str> = cluster.programs().iter().map(|program| program.name).collect();
+/// assert_eq!(
+///     names,
+///     ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet"]
+/// );
+/// ```
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Description {
+    /// The address at which the other programs reach the apiserver.
+    pub address: SocketAddr,
+    /// The settings of the apiserver: its release, the members of etcd, and whether pods need a
+    /// service account.
+    pub apiserver: apiserver::Config,
+    /// The cluster's own etcd member; `None` if others run etcd.
+    pub etcd: Option<server::Config>,
+    /// The number of simulated nodes.
+    pub nodes: u8,
+    /// Whether the controllers run.
+    pub has_controllers: bool,
+    /// Whether the scheduler runs.
+    pub has_scheduler: bool,
+    /// Whether 1.35 has a default StorageClass.
+    pub has_default_storage_class: bool,
+    /// The certificate in the ConfigMap that 1.35 gives each namespace; `None` for no ConfigMap.
+    pub root_certificate: Option<String>,
+}
+
+impl Description {
+    /// Describes a cluster of release 1.35 without nodes, with the defaults of a real one. etcd
+    /// runs on the machine of the apiserver.
+    pub fn new(address: SocketAddr) -> Self {
+        let at = |port| SocketAddr::new(address.ip(), port);
+        let mut apiserver = apiserver::Config::new(
+            address.port(),
+            vec![at(2379)],
+            Generation::Grpc105,
+            Version::V1_35,
+        );
+        apiserver.admits_service_accounts = true;
+        Description {
+            address,
+            apiserver,
+            etcd: Some(server::Config::new("etcd", at(2379), at(2380), Profile::V3_4)),
+            nodes: 0,
+            has_controllers: true,
+            has_scheduler: true,
+            has_default_storage_class: true,
+            // Clients find the ConfigMap, but plain HTTP needs no certificate.
+            root_certificate: Some(String::new()),
+        }
+    }
+
+    /// Sets the release.
+    #[must_use]
+    pub fn release(mut self, release: Version) -> Self {
+        self.apiserver.version = release;
+        self
+    }
+
+    /// Sets the number of nodes. Their pods become ready without containers.
+    #[must_use]
+    pub fn nodes(self, nodes: u8) -> Self {
+        Description { nodes, ..self }
+    }
+
+    /// Replaces the cluster's own etcd member.
+    #[must_use]
+    pub fn etcd_member(mut self, member: server::Config) -> Self {
+        self.apiserver.etcd = member.advertise_clients.clone();
+        Description { etcd: Some(member), ..self }
+    }
+
+    /// Uses members of etcd that others run.
+    #[must_use]
+    pub fn etcd_servers(mut self, members: Vec<SocketAddr>) -> Self {
+        self.apiserver.etcd = members;
+        Description { etcd: None, ..self }
+    }
+
+    /// Leaves out the admission of service accounts, the default StorageClass and the ConfigMap
+    /// with the root certificate.
+    #[must_use]
+    pub fn bare(mut self) -> Self {
+        self.apiserver.admits_service_accounts = false;
+        Description { has_default_storage_class: false, root_certificate: None, ..self }
+    }
+
+    /// Leaves out the controllers, the scheduler and the nodes.
+    #[must_use]
+    pub fn apiserver_alone(self) -> Self {
+        Description { has_controllers: false, has_scheduler: false, nodes: 0, ..self }
+    }
+
+    /// Returns the settings of the housekeeping controllers.
+    pub fn housekeeping(&self) -> housekeeping::Config {
+        housekeeping::Config {
+            has_default_storage_class: self.has_default_storage_class,
+            root_certificate: self.root_certificate.clone(),
+            ..housekeeping::Config::new(self.address)
+        }
+    }
+
+    /// Returns all programs, in the order of their start.
+    pub fn programs(&self) -> Vec<Program> {
+        let mut programs = Vec::from_iter(self.etcd_program());
+        programs.push(self.apiserver_program());
+        programs.extend(self.clients());
+        programs
+    }
+
+    /// Returns the programs that are clients of the apiserver.
+    pub(super) fn clients(&self) -> Vec<Program> {
+        let mut programs = Vec::from_iter(self.has_controllers.then(|| self.controller_program()));
+        programs.extend(self.has_scheduler.then(|| self.scheduler_program()));
+        programs.extend((1..=self.nodes).map(|number| self.kubelet_program(number)));
+        programs
+    }
+
+    /// Returns the program `etcd`, if the cluster has its own member.
+    pub fn etcd_program(&self) -> Option<Program> {
+        let config = self.etcd.clone()?;
+        Some(Program::new("etcd", move |env| {
+            let member = server::run(env, config.clone(), std::future::pending());
+            async move { member.await.map_err(|error| error.to_string()) }
+        }))
+    }
+
+    /// Returns the program `kube-apiserver`. It can run on several machines.
+    pub fn apiserver_program(&self) -> Program {
+        let config = self.apiserver.clone();
+        Program::new("kube-apiserver", move |env| {
+            let config = config.clone();
+            async move {
+                let listener = apiserver::listen(&env, config.port).await;
+                let listener = listener.map_err(|error| error.to_string())?;
+                let served = apiserver::serve_and_compact(env, config, listener);
+                served.await.map_err(|error| error.to_string())
+            }
+        })
+    }
+
+    /// Returns the program `kube-controller-manager`. It has no election, so only one may run.
+    pub fn controller_program(&self) -> Program {
+        let (address, release) = (self.address, self.apiserver.version);
+        let settings = self.housekeeping();
+        Program::new("kube-controller-manager", move |env| {
+            let settings = settings.clone();
+            async move {
+                let client = |_: &str| client(&env, "kube-controller-manager", address);
+                if release < Version::V1_35 {
+                    legacy::controllers::run(&env, release, client).await;
+                } else {
+                    let workloads = workloads::run(env.clone(), client(""));
+                    tokio::join!(workloads, housekeeping::run(env.clone(), settings));
+                }
+                Ok(())
+            }
+        })
+    }
+
+    /// Returns the program `kube-scheduler`. It has no election, so only one may run.
+    pub fn scheduler_program(&self) -> Program {
+        let address = self.address;
+        Program::new("kube-scheduler", move |env| async move {
+            scheduler::run_alone(env.clone(), client(&env, "kube-scheduler", address)).await;
+            Ok(())
+        })
+    }
+
+    /// Returns the program `kubelet` of `node-NUMBER`. Its pods outlive a restart of the program.
+    pub fn kubelet_program(&self, number: u8) -> Program {
+        let release = self.apiserver.version;
+        let mut config = node(number, self.address);
+        config.has_token_secrets = release < Version::V1_35;
+        let program = Program::new("kubelet", move |env| {
+            let kubelet = kubelet::run_release(env, config.clone(), release);
+            async move { kubelet.await.map_err(|error| error.to_string()) }
+        });
+        Program { node: Some(number), ..program }
+    }
+}
+
+fn client(env: &Env, name: &str, server: SocketAddr) -> Client {
+    Client::new(env, name, server, Identity::User(format!("system:{name}")))
+}
+
+/// A program of a cluster. It can be started any number of times.
+#[derive(Clone)]
+pub struct Program {
+    /// The name of its process.
+    pub name: &'static str,
+    /// The number of the node on which it runs; `None` for the machine of the control plane.
+    pub node: Option<u8>,
+    start: Arc<dyn Fn(Env) -> Running + Send + Sync>,
+}
+
+type Running = BoxFuture<'static, Result<(), String>>;
+
+impl Program {
+    fn new<F>(name: &'static str, run: impl Fn(Env) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        Program { name, node: None, start: Arc::new(move |env| Box::pin(run(env))) }
+    }
+
+    /// Runs the program until it fails. Dropping the future stops it.
+    ///
+    /// # Errors
+    /// The reason for its end.
+    pub fn run(&self, env: Env) -> BoxFuture<'static, Result<(), String>> {
+        (self.start)(env)
+    }
+}

@@ -1,0 +1,53 @@
+//! A simulated node, whose pods have no containers.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::containers::Containers;
+use crate::common::kubelet;
+
+/// The number of pod addresses of a node.
+const PODS_PER_NODE: u8 = 250;
+
+/// Returns the settings of the kubelet of `node-NUMBER`, whose pods have no containers.
+pub fn node(number: u8, server: SocketAddr) -> kubelet::Config {
+    let name = format!("node-{number}");
+    let addresses = (2..2 + PODS_PER_NODE).map(|last| IpAddr::from([10, 244, number, last]));
+    kubelet::Config {
+        zone: String::new(),
+        labels: BTreeMap::from([
+            ("kubernetes.io/os".to_string(), "linux".to_string()),
+            ("kubernetes.io/arch".to_string(), "amd64".to_string()),
+        ]),
+        status: status(&name),
+        node: name,
+        has_token_secrets: false,
+        server,
+        pod_ips: addresses.collect(),
+        runtime: Arc::new(Containers::default()),
+    }
+}
+
+/// Returns what a simulated node reports of itself besides its address and readiness.
+fn status(name: &str) -> Value {
+    let capacity = json!({ "cpu": "32", "memory": "256Gi", "pods": PODS_PER_NODE.to_string() });
+    json!({
+        "capacity": capacity,
+        "allocatable": capacity,
+        "nodeInfo": {
+            "machineID": name,
+            "systemUUID": name,
+            "bootID": name,
+            "kernelVersion": "simulated",
+            "osImage": "simulated",
+            "containerRuntimeVersion": "simulated://1",
+            "kubeletVersion": "v1.35.6",
+            "kubeProxyVersion": "",
+            "operatingSystem": "linux",
+            "architecture": "amd64",
+        },
+    })
+}
