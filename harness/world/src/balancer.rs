@@ -29,18 +29,36 @@ struct Balance {
     next: usize,
 }
 
+/// The backends of a load balancer with their health. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Backends(Arc<Lock<Balance>>);
+
+impl Backends {
+    pub(crate) fn new(addresses: &[SocketAddr]) -> Self {
+        let backend =
+            |address: &SocketAddr| Backend { address: *address, healthy: true, against: 0 };
+        let backends = addresses.iter().map(backend).collect();
+        Backends(Arc::new(Lock::new(Balance { backends, next: 0 })))
+    }
+
+    /// Whether the backend `n` passes its health checks.
+    pub(crate) fn is_healthy(&self, n: usize) -> bool {
+        self.0.lock().backends[n].healthy
+    }
+}
+
 /// Balances the connections to `port` over `backends` until dropped.
 ///
 /// # Errors
 /// The port is in use.
 pub async fn run(env: Env, port: u16, backends: Vec<SocketAddr>) -> Result<(), String> {
+    serve(env, port, Backends::new(&backends)).await
+}
+
+/// As [`run`], with backends whose health the caller can read.
+pub(crate) async fn serve(env: Env, port: u16, Backends(balance): Backends) -> Result<(), String> {
     let tasks = env.tasks();
-    let backends: Vec<Backend> = backends
-        .into_iter()
-        .map(|address| Backend { address, healthy: true, against: 0 })
-        .collect();
-    let count = backends.len();
-    let balance = Arc::new(Lock::new(Balance { backends, next: 0 }));
+    let count = balance.lock().backends.len();
     (0..count).for_each(|n| tasks.spawn(check(env.clone(), balance.clone(), n)));
     let listener = env.listen_port(port).await.map_err(|e| e.to_string())?;
     loop {

@@ -1,10 +1,10 @@
-//! The conditions that led to an outage, from the events of a run.
+//! The steps that may have led to an outage and the first failures, from the events of one run.
+//!
+//! One run cannot show what was necessary. So no step is left out because it looks harmless: only
+//! those that changed nothing, and those that came too late.
 
-use std::collections::BTreeSet;
-
-use harness_scenario::outcome::buckets::WIDTH as BUCKET;
-use harness_scenario::outcome::event_kind::{self as kinds, EventKind};
-use harness_scenario::outcome::{ComponentState, FaultRecord, StepOutcome, TimelineEntry};
+use harness_scenario::outcome::event_kind as kinds;
+use harness_scenario::outcome::{Severity, StepOutcome, TimelineEntry};
 use harness_scenario::{Action, FaultAction, Outcome, Scenario};
 use harness_sim::{Event, FaultReport};
 
@@ -22,139 +22,117 @@ const CAUSED_BY_FAULTS: [&str; 5] = [
     kinds::LEADER_LOST,
 ];
 
-/// The time after the end of a fault in which a failure can still be its effect. Kubernetes needs 40 s to
-/// report a lost node.
-const RECOVERY_SECONDS: f64 = 60.0;
+/// The times of a run's failures, in seconds from the scenario's zero.
+struct Failures {
+    /// The start of the act in which they began.
+    act: f64,
+    /// The last time at which they began or got worse.
+    last_onset: f64,
+    end: f64,
+}
 
-/// The conditions that led to the outage, in order of time. It omits conditions that ended before
-/// the act of the outage, faults after the outage, and conditions without an effect.
+impl Failures {
+    /// Without an outage, missed objectives count; without these, or with lost data, the whole run.
+    fn of(outcome: &Outcome, scenario: &Scenario) -> Self {
+        let missed = outcome.missed_objectives(scenario).map(|missed| (missed.from, missed.to));
+        let (began, mut end) = match outcome.outage() {
+            Some(outage) => (outage.began as f64, outage.ended.map_or(f64::MAX, |at| at as f64)),
+            None => missed.unwrap_or((f64::MAX, f64::MAX)),
+        };
+        let worse =
+            outcome.phases.windows(2).rev().find(|pair| {
+                pair[1].name == "total" || (pair[1].is_outage() && !pair[0].is_outage())
+            });
+        let mut last_onset = match outcome.outage() {
+            Some(_) => worse.map_or(began, |pair| pair[1].start as f64),
+            None => end,
+        };
+        if outcome.severity == Severity::DataLoss {
+            (last_onset, end) = (f64::MAX, f64::MAX);
+        }
+        // A request counts when it begins, but a later step can still make it fail.
+        let patience = scenario.workload.patience.as_secs_f64();
+        let act = outcome.acts.iter().find(|act| act.end > began).or(outcome.acts.last());
+        Failures {
+            act: act.map_or(f64::MIN, |act| act.start),
+            last_onset: last_onset + BUCKET + patience,
+            end: end + patience,
+        }
+    }
+}
+
+/// The width of a bucket in seconds.
+const BUCKET: f64 = harness_scenario::outcome::buckets::WIDTH as f64;
+
+/// Returns every step that may have mattered, and the first failures, in order of time. None of
+/// them is tested.
 pub fn causal_chain(
     events: &[Event],
     faults: &[FaultReport],
     outcome: &Outcome,
     scenario: &Scenario,
 ) -> Vec<TimelineEntry> {
-    let (start, began, end) = relevant_time(outcome, scenario);
-    let offset = |wall| scenario.calendar.offset_of(harness_env::WallTime(wall));
-    let time = |event: &Event| offset(event.wall);
-    let is_before = |event: &Event| time(event) < start;
-    let first = |kind: &str| events.iter().find(|event| event.kind == kind);
-    let until_the_end =
-        &events[..events.iter().rposition(|event| time(event) < end).map_or(0, |n| n + 1)];
-    let in_the_outage = |kind: &EventKind| {
-        let mut all = events.iter().filter(|event| event.kind == kind.name && !is_before(event));
-        all.find(|event| !is_unrelated(event, kind, until_the_end, outcome, scenario))
-    };
-    let mut links = quotas_lost(events, is_before);
-    if !links.is_empty() {
-        links.extend(stream_limit(events));
-    }
-    if first(kinds::NAMER_FAILED).or(first(kinds::NAMER_FROZEN)).is_some() {
-        links.extend(first(kinds::STEP_SCALE));
-        links.extend(first(kinds::NAMER_FROZEN));
-    }
-    links.extend(kinds::KINDS.iter().filter(|kind| kind.is_link).filter_map(in_the_outage));
-    let is_fault = |event: &&Event| {
-        FaultAction::is_injected_by(&event.kind)
-            && (start..end).contains(&time(event))
-            && !is_inert(event, faults)
-    };
-    let mut injected: Vec<&Event> = events.iter().filter(is_fault).collect();
-    // A step is no cause if its faults ended before the outage and no component reported lasting damage.
-    let is_tolerated = |step: &Event| {
-        let until = end_of_faults(step, outcome) + RECOVERY_SECONDS;
-        let meanwhile = events.iter().filter(|event| (time(step)..until).contains(&time(event)));
-        let mut kinds = meanwhile.filter_map(|event| EventKind::find(&event.kind));
-        until < began && kinds.all(|kind| !kind.is_lasting)
-    };
-    // A step that repeats its fault is one link.
-    let mut steps_seen = BTreeSet::new();
-    injected.retain(|event| steps_seen.insert(event.process_id));
-    // Requests that began before a fault can still fail by it.
-    let patience = scenario.workload.patience.as_secs_f64();
-    // Without another fault before the outage, one of these may have left damage that no component reports.
-    if injected
-        .iter()
-        .any(|step| time(step) < began + patience + BUCKET as f64 && !is_tolerated(step))
-    {
-        injected.retain(|step| !is_tolerated(step));
-    }
-    if let Some(first) = injected.first() {
-        let later = events.iter().filter(|event| event.id > first.id && time(event) < end);
-        let first_of = |kind: &&str| later.clone().find(|event| event.kind == **kind);
-        links.extend(CAUSED_BY_FAULTS.iter().filter_map(first_of));
-    }
-    links.extend(injected);
-    // The step that ends an outage can be a little later than its end: waiting requests succeed too.
-    links.retain(|event| time(event) < end + patience + BUCKET as f64);
-    links.sort_by_key(|event| event.id);
-    links.dedup_by_key(|event| event.id);
-    let steps = &outcome.steps;
-    links.into_iter().map(|event| entry(event, steps, &scenario.calendar)).collect()
+    let failures = Failures::of(outcome, scenario);
+    let steps = outcome.steps.iter().enumerate();
+    let steps = steps.filter(|(_, step)| may_have_mattered(step, &failures, scenario));
+    let mut chain: Vec<_> = steps.map(|(n, step)| candidate(n, step, &outcome.timeline)).collect();
+    let observed = first_failures(events, faults, &failures, scenario).into_iter();
+    chain.extend(observed.map(|event| entry(event, &outcome.steps, &scenario.calendar)));
+    chain.sort_by(|one, other| one.at.total_cmp(&other.at));
+    chain.iter_mut().for_each(|entry| entry.tested = Some(false));
+    chain
 }
 
-/// Returns the index of the step that reported an event.
-fn step_index(event: &Event, outcome: &Outcome) -> Option<usize> {
-    let is_own = |own: &StepOutcome| own.process_id.is_some() && own.process_id == event.process_id;
-    outcome.steps.iter().position(is_own)
+fn may_have_mattered(step: &StepOutcome, failures: &Failures, scenario: &Scenario) -> bool {
+    let latest = match step.action_in(scenario) {
+        // The end of a fault can begin an outage, but it does not prolong one.
+        Some(Action::Fault(FaultAction::Heal | FaultAction::PowerOn(_))) => failures.last_onset,
+        _ => failures.end,
+    };
+    step.result.may_matter() && step.decided_at() < latest
 }
 
-/// Whether a step changed a service that no journey calls, and `events` has no later failure that it
-/// can cause.
-fn is_unrelated(
-    event: &Event,
-    kind: &EventKind,
-    events: &[Event],
-    outcome: &Outcome,
+/// Returns the entry of the step `n`.
+fn candidate(n: usize, step: &StepOutcome, timeline: &[TimelineEntry]) -> TimelineEntry {
+    let kind = format!("step.{}", step.action);
+    let announced = timeline.iter().find(|entry| entry.step == Some(n) && entry.kind == kind);
+    // A step can fail or hang before it knows what to announce.
+    let entry = announced.cloned().unwrap_or_else(|| TimelineEntry {
+        at: step.decided_at(),
+        actor: step.actor.clone(),
+        text: format!("attempts {}", step.keyword()),
+        kind,
+        step: Some(n),
+        ..TimelineEntry::default()
+    });
+    TimelineEntry { origin: Some(step.id()), ..entry }
+}
+
+/// Returns the first event of each kind of failure, and the damage that earlier acts have left.
+fn first_failures<'e>(
+    events: &'e [Event],
+    faults: &[FaultReport],
+    failures: &Failures,
     scenario: &Scenario,
-) -> bool {
-    let action = step_index(event, outcome).and_then(|n| outcome.steps[n].action_in(scenario));
-    let Some(service) = action.and_then(Action::service) else { return false };
-    let mut called = scenario.workload.journeys.iter().flat_map(|journey| &journey.path);
-    let mut later = events.iter().filter(|later| later.id > event.id);
-    called.all(|name| name != service)
-        && later.all(|later| !kind.causes.contains(&later.kind.as_str()))
-}
-
-/// Returns when the last fault of a step ended, or `f64::MAX` if it did not.
-fn end_of_faults(step: &Event, outcome: &Outcome) -> f64 {
-    let Some(index) = step_index(step, outcome) else { return f64::MAX };
-    if step.kind == "step.pause" {
-        return outcome.steps[index].ended.unwrap_or(f64::MAX);
+) -> Vec<&'e Event> {
+    let time = |event: &Event| scenario.calendar.offset_of(harness_env::WallTime(event.wall));
+    let is_before = |event: &Event| time(event) < failures.act;
+    let mut found = quotas_lost(events, is_before);
+    if !found.is_empty() {
+        found.extend(stream_limit(events));
     }
-    let power_back = |machine: &String, lost: f64| {
-        let mut changes = outcome.state_changes.iter().filter(|change| change.at >= lost);
-        let back = changes.find(|change| {
-            change.machine == *machine
-                && change.process.is_empty()
-                && change.state == ComponentState::Running
-        });
-        back.map_or(f64::MAX, |change| change.at)
-    };
-    let end = |fault: &FaultRecord| match step.kind.as_str() {
-        // The supervisor restarts a killed program.
-        "step.kill" => fault.start,
-        "step.power-off" => {
-            let machines = outcome.steps[index].machines.iter();
-            machines.map(|machine| power_back(machine, fault.start)).fold(fault.start, f64::max)
-        }
-        // Dropped connections have no duration, and a lasting effect.
-        _ => fault.end.filter(|end| *end > fault.start).unwrap_or(f64::MAX),
-    };
-    let own = outcome.faults.iter().filter(|fault| fault.step_index == Some(index));
-    own.map(end).reduce(f64::max).unwrap_or(f64::MAX)
-}
-
-/// Returns the start of the act in which the outage began, and its beginning and end. Without an
-/// outage, missed objectives count; without these, the last act.
-fn relevant_time(outcome: &Outcome, scenario: &Scenario) -> (f64, f64, f64) {
-    let missed = outcome.missed_objectives(scenario).map(|missed| (missed.from, missed.to));
-    let (began, ended) = match outcome.outage() {
-        Some(outage) => (outage.began as f64, outage.ended.map_or(f64::MAX, |ended| ended as f64)),
-        None => missed.unwrap_or((f64::MAX, f64::MAX)),
-    };
-    let act = outcome.acts.iter().find(|act| act.end > began).or(outcome.acts.last());
-    (act.map_or(f64::MIN, |act| act.start), began, ended)
+    found.extend(events.iter().find(|event| event.kind == kinds::NAMER_FROZEN));
+    let in_act = || events.iter().filter(|event| !is_before(event));
+    let links = kinds::KINDS.iter().filter(|kind| kind.is_link && !kind.name.starts_with("step."));
+    found.extend(links.filter_map(|kind| in_act().find(|event| event.kind == kind.name)));
+    let is_fault =
+        |event: &Event| FaultAction::is_injected_by(&event.kind) && !is_inert(event, faults);
+    let after_a_fault = in_act().skip_while(|event| !is_fault(event));
+    let first_of = |kind: &&str| after_a_fault.clone().find(|event| event.kind == **kind);
+    found.extend(CAUSED_BY_FAULTS.iter().filter_map(first_of));
+    found.retain(|event| time(event) < failures.end);
+    found.sort_by_key(|event| event.id);
+    found
 }
 
 /// The first member that sent its clients a stream limit. Clients do not use their quota before, so

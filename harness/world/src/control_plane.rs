@@ -101,14 +101,18 @@ impl ControlPlane {
         ControlPlane { masters }
     }
 
+    /// The apiserver of each master.
+    pub(crate) fn apiservers(&self) -> Vec<Unit> {
+        let units = self.masters.iter().flat_map(|master| &master.units);
+        units.filter(|unit| unit.name() == APISERVER).cloned().collect()
+    }
+
     /// Restarts the apiservers, with 5 s between two of them.
     ///
     /// # Errors
     /// As [`Unit::restart`].
     pub async fn restart_apiservers(&self) -> Result<(), String> {
-        let units = self.masters.iter().flat_map(|master| &master.units);
-        let apiservers: Vec<&Unit> = units.filter(|unit| unit.name() == APISERVER).collect();
-        for unit in apiservers {
+        for unit in self.apiservers() {
             unit.restart(None).await?;
             sleep(Duration::from_secs(5)).await;
         }

@@ -10,7 +10,9 @@ use mini_apiserver::{Version, apiserver};
 use mini_etcd::server;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::balancer::Backends;
 use super::control_plane::{self, ControlPlane};
+use super::downtimes::{Apiservers, Downtimes};
 use super::etcd::Etcd;
 use super::external_systems::ExternalSystems;
 use super::faults::FaultInjector;
@@ -23,8 +25,9 @@ use super::step_runner::{Operator, ScheduledStep, StepRunner};
 use super::topology::{Topology, port};
 use super::{balancer, manifests, nodes};
 use harness_scenario::Request;
-use harness_scenario::outcome::{ActSpan, StepOutcome};
-use harness_scenario::{Act, Action, End, Step};
+use harness_scenario::outcome::event_kind::SCENARIO_ENDED;
+use harness_scenario::outcome::{ActSpan, Downtime, LeftoverSocket, StepOutcome};
+use harness_scenario::{Act, End};
 
 /// How long the bank runs before the first act, so that no start-up effects reach into it.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
@@ -42,6 +45,10 @@ pub struct DirectorState {
     pub stopped: bool,
     /// Whether the run has reached the end of the last act.
     pub complete: bool,
+    /// The periods in which the control plane was down.
+    pub downtimes: Vec<Downtime>,
+    /// The leftover sockets after the acts, before the remaining faults ended.
+    pub leftover_sockets: Vec<LeftoverSocket>,
 }
 
 /// Runs the scenario of a request on the bank.
@@ -67,12 +74,9 @@ pub async fn run_scenario(
 
     let leaders = Leaders::default();
     let config_override = {
-        // Only faults can target the leader, and observing the members costs time.
-        let is_fault = |step: &Step| matches!(step.action, Action::Fault(_));
-        let has_faults = scenario.acts.iter().any(|act| act.steps.iter().any(is_fault));
-        let leaders = has_faults.then(|| leaders.clone());
+        let leaders = leaders.clone();
         Arc::new(move |config: &mut server::Config| {
-            config.observer = leaders.as_ref().map(|leaders| leaders.on(&config.name));
+            config.observer = Some(leaders.on(&config.name));
         })
     };
     let etcd = Arc::new(Etcd::start(world, &topology.etcd, members, profile, config_override));
@@ -88,18 +92,19 @@ pub async fn run_scenario(
     let control_plane = ControlPlane::start(world, &topology, &config);
     let applications =
         Arc::new(manifests::applications(scenario, settings.number("services") as usize));
-    balance(world, &topology, &applications);
+    let backends = balance(world, &topology, &applications);
+    let apiservers = Apiservers { units: control_plane.apiservers(), backends };
     let images = Arc::new(Images::new(&topology, scenario, &applications));
     external.start_database(world, &topology);
     let workers = nodes::start(world, &topology, &images, version);
     let (others, zones) =
         ([control_plane.masters.clone(), workers].concat(), &scenario.cluster.zones);
-    let faults = FaultInjector::new(world, etcd.clone(), leaders, others, zones, settings);
+    let faults = FaultInjector::new(world, etcd.clone(), leaders.clone(), others, zones, settings);
 
     let context = OperatorContext {
         world,
         topology: topology.clone(),
-        machines: Arc::new(Machines { etcd, control_plane }),
+        machines: Arc::new(Machines { etcd: etcd.clone(), control_plane }),
         faults,
         workload_api: manifests::workload_api(version),
         namespace: scenario.cluster.namespace.clone(),
@@ -107,6 +112,7 @@ pub async fn run_scenario(
         journeys: scenario.workload.journeys.clone().into(),
         listed_members: members,
         applications: applications.clone(),
+        deployed: Arc::default(),
     };
     context.deploy_bank(&mesh).await?;
     external.start(world, &topology, &applications);
@@ -117,23 +123,58 @@ pub async fn run_scenario(
         let context = context.clone();
         move |env, actor: &str| operators::BankOperator::new(env, context.clone(), actor)
     };
+    let downtimes = Downtimes::watch(world, etcd, leaders, Some(apiservers));
     let state = run_acts(request, &runner, &external.history.samples, operator).await;
     external.drain_requests().await;
+    let state = end_scenario(state, &runner, &downtimes, &context.faults);
     if state.complete {
-        // Data centres replay their advices through the cluster.
-        if context.faults.has_active_faults() {
-            context.faults.heal();
-        }
         external.reconcile_and_audit(world, &topology).await;
     }
-    Ok(DirectorState { steps: runner.log.all(), ..state })
+    Ok(state)
 }
 
-fn balance(world: World, topology: &Topology, applications: &[manifests::Application]) {
+/// Records how the acts left the system. After the last act it ends all faults, which the final
+/// checks need. Call it when the requests of the acts have ended, so that none profits from that.
+pub(super) fn end_scenario(
+    state: DirectorState,
+    runner: &StepRunner,
+    downtimes: &Downtimes,
+    faults: &FaultInjector,
+) -> DirectorState {
+    let leftover = |socket: harness_sim::LeftoverSocket| LeftoverSocket {
+        local: socket.local.to_string(),
+        peer: socket.peer.to_string(),
+        state: socket.state.to_owned(),
+        age: socket.age.as_secs_f64(),
+        machine: socket.machine,
+    };
+    let state = DirectorState {
+        steps: runner.log.close(),
+        downtimes: downtimes.during(&state),
+        leftover_sockets: runner.world.leftover_sockets().into_iter().map(leftover).collect(),
+        ..state
+    };
+    if state.complete {
+        let repairs = faults.has_active_faults();
+        let text = match repairs {
+            true => {
+                "the scenario is over; the simulator ends the remaining faults for its final checks"
+            }
+            false => "the scenario is over",
+        };
+        tracing::info!(kind = SCENARIO_ENDED, repairs, "{text}");
+        faults.heal();
+    }
+    state
+}
+
+/// Starts the load balancers. Returns the backends of the one in front of the apiservers.
+fn balance(world: World, topology: &Topology, applications: &[manifests::Application]) -> Backends {
     let apiservers: Vec<_> = topology.masters.iter().map(|m| m.port(port::APISERVER)).collect();
-    let servers = apiservers.clone();
+    let backends = Backends::new(&apiservers);
+    let servers = backends.clone();
     let balancer = world.start(&topology.api_balancer.name, "elb", move |env| {
-        balancer::run(env, port::APISERVER, servers)
+        balancer::serve(env, port::APISERVER, servers)
     });
     // The probes of a client end at the balancer, so it probes the apiservers itself.
     apiservers.iter().for_each(|server| balancer.keepalive(*server, KEEPALIVE));
@@ -144,6 +185,7 @@ fn balance(world: World, topology: &Topology, applications: &[manifests::Applica
             balancer::run(env, entry, nodes)
         });
     }
+    backends
 }
 
 /// Runs the acts of a request in order, with the operators that `operator` creates.

@@ -17,6 +17,7 @@ use mini_etcd::server::{self, InitialState};
 use tokio::time::{sleep, timeout};
 
 use super::retry::{OPERATOR_PATIENCE, RETRY_LIMIT, RetryLimit, given_up, retry};
+use super::step_results::log_no_effect;
 use super::topology::{Host, port};
 use super::unit::{Program, Unit, stop_requested};
 use harness_scenario::Action;
@@ -28,6 +29,10 @@ const MEMBER_PAUSE: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_secs(1);
 /// How long an operator waits for the list of the members.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long an operator waits for the answer to a change of the members. The client has no limit:
+/// it waits until a member that it lists is up.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Changes the default settings of a member.
 pub type ConfigOverride = Arc<dyn Fn(&mut server::Config) + Send + Sync>;
@@ -183,6 +188,10 @@ impl Etcd {
                 self.upgrade(env, profile).await?;
                 tracing::info!(kind = "etcd.upgraded", "all etcd members run {version}");
             }
+            Action::EtcdGrow { members } if *members as usize <= self.size() => {
+                let why = format!("etcd has {} members already", self.size());
+                log_no_effect(action.keyword(), &why);
+            }
             Action::EtcdGrow { members } => {
                 let from = self.size();
                 tracing::info!(
@@ -191,10 +200,10 @@ impl Etcd {
                     "grows etcd from {from} members to {members}"
                 );
                 self.grow(env, *members as usize).await?;
-                tracing::info!(kind = "etcd.grown", "etcd has {members} members");
+                tracing::info!(kind = "etcd.grown", "etcd has {} members", self.size());
             }
             Action::EtcdRollingRestart => {
-                let count = listed.unwrap_or(self.size());
+                let count = listed.unwrap_or(usize::MAX).min(self.size());
                 let which = if listed.is_some() { " that the apiservers list," } else { "" };
                 tracing::info!(
                     kind = "step.etcd-rolling-restart",
@@ -202,8 +211,7 @@ impl Etcd {
                     "restarts the {count} etcd members{which} one by one"
                 );
                 for (n, unit) in self.units().into_iter().take(count) {
-                    unit.restart(None).await?;
-                    self.await_member(env, n).await?;
+                    self.restart(env, n, &unit, None).await?;
                 }
             }
             other => return Err(format!("etcd has no action {}", other.name())),
@@ -215,10 +223,24 @@ impl Etcd {
         self.state().profile = to;
         for (n, unit) in self.units() {
             let known = KnownMembers::new(Lock::new(self.members()));
-            unit.restart(Some(self.program(n, known, InitialState::New))).await?;
-            self.await_member(env, n).await?;
+            self.restart(env, n, &unit, Some(self.program(n, known, InitialState::New))).await?;
         }
         Ok(())
+    }
+
+    /// Restarts the member on a host, unless another step has removed it meanwhile.
+    async fn restart(
+        &self,
+        env: &Env,
+        n: usize,
+        unit: &Unit,
+        upgrade: Option<Program>,
+    ) -> Result<(), String> {
+        if !self.members().contains(&n) {
+            return Ok(());
+        }
+        unit.restart(upgrade).await?;
+        self.await_member(env, n).await
     }
 
     async fn grow(&self, env: &Env, to: usize) -> Result<(), String> {
@@ -305,10 +327,17 @@ impl Etcd {
         let client = self.client(env);
         self.state().next = n + 1;
         self.state().uncertain.insert(n);
-        let answer = retry(limit, || client.member_add(vec![url.clone()]))
-            .await
-            .map_err(|error| format!("member {} was not added: {error}", n + 1))?;
-        self.record_members(&with_urls(answer.members));
+        let add = || async {
+            match change(client.member_add(vec![url.clone()])).await {
+                // An earlier attempt has succeeded without an answer.
+                Err(error) if error.contains("Peer URLs already exists") => listed(&client).await,
+                answer => Ok(with_urls(answer?.members)),
+            }
+        };
+        let members = retry(limit, add).await;
+        let members =
+            members.map_err(|error| format!("member {} was not added: {error}", n + 1))?;
+        self.record_members(&members);
         self.start_announced(n);
         self.state().uncertain.remove(&n);
         Ok(n)
@@ -340,7 +369,14 @@ impl Etcd {
             self.check_disks()?;
         }
         self.state().uncertain.insert(n);
-        retry(limit, || client.member_remove(id))
+        let remove = || async {
+            match change(client.member_remove(id)).await {
+                // An earlier attempt has succeeded without an answer.
+                Err(error) if error.contains("member not found") => Ok(()),
+                answer => answer.map(drop),
+            }
+        };
+        retry(limit, remove)
             .await
             .map_err(|error| format!("member {} was not removed: {error}", n + 1))?;
         self.stop_removed(n).await;
@@ -405,6 +441,12 @@ impl Etcd {
         }
         Ok(())
     }
+}
+
+/// Waits for the answer to a change of the members.
+async fn change<T>(call: impl Future<Output = Result<T, client::Error>>) -> Result<T, String> {
+    let silent = |_| format!("no member answered within {} s", CHANGE_TIMEOUT.as_secs());
+    timeout(CHANGE_TIMEOUT, call).await.map_err(silent)?.map_err(|error| error.to_string())
 }
 
 /// The id and peer URL of each member.

@@ -7,21 +7,27 @@
 //! A kill or a pause concerns the supervised programs of a machine: etcd, the three programs of a
 //! master, or a kubelet. Pods run on without their kubelet. A power loss ends all processes.
 
+mod record;
+mod targets;
+mod text;
+
 use std::collections::BTreeSet;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
-use harness_sim::{Fault, FaultId, Link, Process, Side, World};
-use tokio::time::sleep;
+use harness_scenario::{Action, FaultAction, FaultDuration, Settings, Target};
+use harness_sim::{Fault, Link, Process, Side, World};
 
 use super::etcd::Etcd;
 use super::leaders::Leaders;
-use super::topology::{API_BALANCER, Host};
+use super::step_results::log_no_effect;
 use super::unit::{SupervisedMachine, Unit};
-use harness_scenario::{
-    Action, FaultAction, FaultDuration, ResolvedTarget, Settings, Target, describe_duration,
-};
+use record::{Injection, Record};
+use text::{are, describe_side, format_duration, have};
+
+pub use record::Plan;
+pub use text::join_names;
 
 /// Injects faults. Clones share their state.
 #[derive(Clone)]
@@ -32,7 +38,7 @@ pub struct FaultInjector {
     others: Arc<[SupervisedMachine]>,
     zones: Arc<[String]>,
     settings: Settings,
-    active: Arc<Lock<Vec<FaultId>>>,
+    record: Arc<Lock<Record>>,
 }
 
 impl FaultInjector {
@@ -46,102 +52,7 @@ impl FaultInjector {
         settings: &Settings,
     ) -> Self {
         let (others, zones, settings) = (others.into(), zones.into(), settings.clone());
-        FaultInjector { world, etcd, leaders, others, zones, settings, active: Arc::default() }
-    }
-
-    fn members(&self) -> Vec<&Host> {
-        self.etcd.members().into_iter().map(|n| &self.etcd.hosts()[n]).collect()
-    }
-
-    /// All machines that a fault can target, including those without a member.
-    fn hosts(&self) -> impl Iterator<Item = &Host> {
-        self.etcd.hosts().iter().chain(self.others.iter().map(|other| &other.host))
-    }
-
-    /// The machines that a target selects at this moment; empty if there are none.
-    pub fn machines(&self, target: &Target) -> Vec<String> {
-        self.select(target.select(&self.settings, &self.zones))
-    }
-
-    fn select(&self, target: ResolvedTarget) -> Vec<String> {
-        let members = self.members();
-        let powered = |host: &&&Host| self.world.has_power(&host.name);
-        let of_kind = |kind: &str| {
-            let others = self.others.iter().map(|other| other.host.name.clone());
-            let is_of_kind = |name: &String| name.split('-').next() == Some(kind);
-            others.filter(is_of_kind).collect::<Vec<_>>()
-        };
-        let one = |kind: &str, n: u32| {
-            let name = format!("{kind}-{n}");
-            let exists = self.hosts().any(|host| host.name == name);
-            exists.then_some(name)
-        };
-        let members_of = |zone: &str| members.iter().filter(|host| host.zone == zone).count();
-        let all_of = |zone: &str| {
-            let others = self.others.iter().map(|other| &other.host);
-            let all = members.iter().copied().chain(others);
-            let in_zone = all.filter(|host| host.zone == zone);
-            in_zone.map(|host| host.name.clone()).collect::<Vec<_>>()
-        };
-        let leader = self.leader();
-        match target {
-            ResolvedTarget::All => {
-                let others = self.others.iter().map(|other| &other.host);
-                members.into_iter().chain(others).map(|host| host.name.clone()).collect()
-            }
-            ResolvedTarget::AllMembers => members.iter().map(|host| host.name.clone()).collect(),
-            ResolvedTarget::AllMasters => of_kind("master"),
-            ResolvedTarget::AllNodes => of_kind("node"),
-            ResolvedTarget::LoadBalancer => vec![API_BALANCER.to_owned()],
-            ResolvedTarget::Several(targets) => {
-                let mut all: Vec<String> = Vec::new();
-                for name in targets.into_iter().flat_map(|target| self.select(target)) {
-                    if !all.contains(&name) {
-                        all.push(name);
-                    }
-                }
-                all
-            }
-            ResolvedTarget::Zone(zone) => all_of(&zone),
-            ResolvedTarget::LargestZone => {
-                let fullest = self.zones.iter().rev().max_by_key(|zone| members_of(zone));
-                fullest.map(|zone| all_of(zone)).unwrap_or_default()
-            }
-            ResolvedTarget::Machine(kind, n) => one(kind, n).into_iter().collect(),
-            ResolvedTarget::Machines(kind, first, last) => {
-                (first..=last).filter_map(|n| one(kind, n)).collect()
-            }
-            ResolvedTarget::Member(n) => {
-                let host = self.etcd.hosts().get(n as usize - 1);
-                host.map(|host| host.name.clone()).into_iter().collect()
-            }
-            ResolvedTarget::FirstRunning(count) => {
-                let rest = members.iter().filter(powered).take(count as usize);
-                rest.map(|host| host.name.clone()).collect()
-            }
-            ResolvedTarget::Leader => leader.into_iter().collect(),
-            ResolvedTarget::Follower => {
-                let mut others = members.iter().filter(powered);
-                let other = others.find(|host| Some(&host.name) != leader.as_ref());
-                other.map(|host| host.name.clone()).into_iter().collect()
-            }
-        }
-    }
-
-    /// Returns the machines that an action would affect now.
-    pub fn affected(&self, action: &Action) -> Vec<String> {
-        let mut action = action.clone();
-        action.targets_mut().into_iter().flat_map(|target| self.machines(target)).collect()
-    }
-
-    /// The machine of the current leader.
-    pub fn leader(&self) -> Option<String> {
-        self.leaders.leader()
-    }
-
-    /// The index in [`Etcd::hosts`] of a machine with a member.
-    pub fn host_index(&self, machine: &str) -> Option<usize> {
-        self.etcd.members().into_iter().find(|n| self.etcd.hosts()[*n].name == machine)
+        FaultInjector { world, etcd, leaders, others, zones, settings, record: Arc::default() }
     }
 
     /// Injects the fault of a step and logs it. Returns when the fault has ended, or at once if it
@@ -150,33 +61,41 @@ impl FaultInjector {
     /// # Errors
     /// `fault` is `Chaos`, which only the simulation of etcd alone executes.
     pub async fn inject(&self, fault: &FaultAction, because: &str) -> Result<(), String> {
+        if let Some(why) = self.obstacle(fault) {
+            if *fault == FaultAction::Heal {
+                // Faults that have had no effect so far end too.
+                self.heal();
+            }
+            log_no_effect(Action::Fault(fault.clone()).keyword(), &why);
+            return Ok(());
+        }
         let on = |target: &Target| self.machines(target);
         let kind = format!("step.{}", fault.name());
         let log = |text: String| tracing::info!(kind, because, "{text}");
         match fault {
             FaultAction::PowerOff(target) => {
-                let machines = on(target);
+                let machines = self.with_power(target);
                 log(format!("{} without power", are(&machines)));
+                for part in self.parts(target) {
+                    let cut =
+                        self.select(part.clone()).into_iter().filter(|m| machines.contains(m));
+                    self.record.lock().cut.extend(cut.map(|machine| (part.clone(), machine)));
+                }
                 self.power_off(&machines);
             }
             FaultAction::PowerOn(target) => {
-                let machines = on(target);
-                let is_off = |machine: &&String| !self.world.has_power(machine);
-                let off: Vec<String> = machines.iter().filter(is_off).cloned().collect();
-                log(match off.is_empty() {
-                    true => format!("{} power already", have(&machines)),
-                    false => format!("{} power again", have(&off)),
-                });
-                self.power_on(&off);
+                let machines = self.to_power_on(target);
+                log(format!("{} power again", have(&machines)));
+                self.power_on(&machines);
             }
             FaultAction::Kill(target) => {
-                let machines = on(target);
+                let machines = self.with_programs(target);
                 let (programs, is_one) = self.programs(&machines);
                 log(format!("{programs} {} killed", if is_one { "is" } else { "are" }));
                 self.kill(&machines);
             }
             FaultAction::Pause(target, duration) => {
-                let machines = on(target);
+                let machines = self.with_programs(target);
                 let (programs, is_one) = self.programs(&machines);
                 let are = if is_one { "is" } else { "are" };
                 log(format!("{programs} {are} paused for {}", format_duration(*duration)));
@@ -250,6 +169,49 @@ impl FaultInjector {
         Ok(())
     }
 
+    /// Returns why a fault can have no effect now, if that is so.
+    fn obstacle(&self, fault: &FaultAction) -> Option<String> {
+        let mut action = Action::Fault(fault.clone());
+        let sides: Vec<Vec<String>> =
+            action.targets_mut().into_iter().map(|target| self.machines(target)).collect();
+        let why = match (fault, &sides[..]) {
+            (FaultAction::Heal, _) if !self.needs_healing() => "no fault affects anything".into(),
+            (FaultAction::PowerOn(target), _) if !self.to_power_on(target).is_empty() => {
+                return None;
+            }
+            _ if sides.iter().any(Vec::is_empty) => "its target selects no machine".into(),
+            (FaultAction::PowerOn(_), [machines]) => format!("{} power already", have(machines)),
+            (FaultAction::PowerOff(target), [machines]) if self.with_power(target).is_empty() => {
+                format!("{} without power already", are(machines))
+            }
+            (FaultAction::Kill(target) | FaultAction::Pause(target, _), [machines])
+                if self.with_programs(target).is_empty() =>
+            {
+                format!("no program runs on {}", join_names(machines))
+            }
+            (FaultAction::Pause(_, amount) | FaultAction::ClockSkew(_, amount, _), _)
+                if amount.is_zero() =>
+            {
+                "its time is zero".into()
+            }
+            (_, [from, to]) if pairs(from, to).next().is_none() => {
+                format!("both sides are {}", join_names(from))
+            }
+            _ => return None,
+        };
+        Some(why)
+    }
+
+    fn with_power(&self, target: &Target) -> Vec<String> {
+        let machines = self.machines(target).into_iter();
+        machines.filter(|machine| self.world.has_power(machine)).collect()
+    }
+
+    fn with_programs(&self, target: &Target) -> Vec<String> {
+        let machines = self.machines(target).into_iter();
+        machines.filter(|machine| !self.processes(machine).is_empty()).collect()
+    }
+
     /// Cuts the power of machines.
     pub fn power_off(&self, machines: &[String]) {
         machines.iter().for_each(|machine| self.world.power_off(machine));
@@ -257,15 +219,20 @@ impl FaultInjector {
 
     /// Restores the power of machines.
     pub fn power_on(&self, machines: &[String]) {
+        self.record.lock().cut.retain(|(_, machine)| !machines.contains(machine));
         machines.iter().for_each(|machine| self.world.power_on(machine));
     }
 
-    /// The supervised processes of a machine.
+    /// The supervised processes that are alive on a machine.
     fn processes(&self, machine: &str) -> Vec<Process> {
         let member = self.host_index(machine).and_then(|n| self.etcd.process(n));
         let others = self.others.iter().filter(|other| other.host.name == machine);
         let units = others.flat_map(|other| &other.units);
-        member.into_iter().chain(units.filter_map(Unit::process)).collect()
+        member
+            .into_iter()
+            .chain(units.filter_map(Unit::process))
+            .filter(Process::is_alive)
+            .collect()
     }
 
     /// Describes the programs on machines; the second value says whether it is a single program.
@@ -286,12 +253,7 @@ impl FaultInjector {
             .iter()
             .map(|(programs, on)| format!("{} on {}", join_names(programs), join_names(on)));
         let text = text.collect::<Vec<_>>().join("; ");
-        match &groups[..] {
-            [] if self.others.is_empty() => ("etcd on no machine".to_owned(), true),
-            [] => ("no program".to_owned(), true),
-            [(programs, _)] => (text, programs.len() == 1),
-            _ => (text, false),
-        }
+        (text, matches!(&groups[..], [(programs, _)] if programs.len() == 1))
     }
 
     /// Kills the supervised processes of machines.
@@ -305,36 +267,13 @@ impl FaultInjector {
     pub async fn pause(&self, machines: &[String], duration: Duration) {
         let paused: Vec<_> = machines.iter().flat_map(|machine| self.processes(machine)).collect();
         paused.iter().for_each(|process| self.world.pause(process));
-        sleep(duration).await;
-        paused.iter().for_each(|process| self.world.resume(process));
+        self.hold(Injection::Pause(paused), Some(duration)).await;
     }
 
     /// Starts faults, and ends them after `duration`.
     pub async fn inject_for(&self, faults: Vec<Fault>, duration: FaultDuration) {
-        let ids: Vec<FaultId> = faults.into_iter().map(|fault| self.world.begin(fault)).collect();
-        self.active().extend(&ids);
-        if let Some(duration) = duration {
-            sleep(duration).await;
-            ids.iter().for_each(|id| self.world.end(*id));
-            self.active().retain(|id| !ids.contains(id));
-        }
-    }
-
-    fn active(&self) -> MutexGuard<'_, Vec<FaultId>> {
-        self.active.lock()
-    }
-
-    /// Whether a fault is active or a machine has no power.
-    pub fn has_active_faults(&self) -> bool {
-        let mut hosts = self.hosts();
-        !self.active().is_empty() || hosts.any(|host| !self.world.has_power(&host.name))
-    }
-
-    /// Ends all faults and restores the power of all machines.
-    pub fn heal(&self) {
-        let active = std::mem::take(&mut *self.active());
-        active.into_iter().for_each(|id| self.world.end(id));
-        self.hosts().for_each(|host| self.world.power_on(&host.name));
+        let ids = faults.into_iter().map(|fault| self.world.begin(fault)).collect();
+        self.hold(Injection::Faults(ids), duration).await;
     }
 }
 
@@ -347,15 +286,6 @@ pub fn partition(from: &[String], to: &[String], one_way: bool) -> Vec<Fault> {
 pub fn slow_link(from: &[String], to: &[String], by: Duration) -> Vec<Fault> {
     let link = Link::with_latency(by);
     pairs(from, to).map(|(from, to)| Fault::Degrade { from, to, link }).collect()
-}
-
-/// Formats a duration: `500 ms`, `1.5 s`, and from two minutes on `17 min`.
-fn format_duration(duration: Duration) -> String {
-    match duration.as_secs() {
-        0 => format!("{} ms", duration.as_millis()),
-        1..120 => format!("{} s", duration.as_millis() as f64 / 1e3),
-        _ => describe_duration(duration.as_secs_f64()),
-    }
 }
 
 fn side(machine: &str) -> Side {
@@ -377,52 +307,6 @@ fn undirected_pairs<'m>(
     let mut seen = BTreeSet::new();
     let all = from.iter().flat_map(move |a| to.iter().map(move |b| (a.as_str(), b.as_str())));
     all.filter(move |(a, b)| a != b && seen.insert((*a.min(b), *a.max(b))))
-}
-
-/// Joins names with commas and "and".
-pub fn join_names(machines: &[String]) -> String {
-    match machines {
-        [] => "no machine".to_owned(),
-        [one] => one.clone(),
-        [most @ .., last] => format!("{} and {last}", most.join(", ")),
-    }
-}
-
-/// Describes the machines on one side of a path. Three or more with consecutive numbers are a range.
-fn describe_side(machines: &[String]) -> String {
-    let mut ranges: Vec<Vec<&str>> = Vec::new();
-    let number = |name: &str| -> Option<(String, u32)> {
-        let (kind, number) = name.rsplit_once('-')?;
-        Some((kind.to_owned(), number.parse().ok()?))
-    };
-    for machine in machines {
-        let is_next = |range: &&mut Vec<&str>| {
-            let last = range.last().and_then(|last| number(last));
-            last.is_some_and(|(kind, last)| number(machine) == Some((kind, last + 1)))
-        };
-        match ranges.last_mut().filter(is_next) {
-            Some(range) => range.push(machine),
-            None => ranges.push(vec![machine]),
-        }
-    }
-    let describe = |range: Vec<&str>| match &range[..] {
-        [API_BALANCER] => vec!["the load balancer".to_owned()],
-        [first, _, .., last] => vec![format!("{first} to {last}")],
-        few => few.iter().map(|name| (*name).to_owned()).collect(),
-    };
-    match ranges.into_iter().flat_map(describe).collect::<Vec<_>>() {
-        // "and" stands between the two sides.
-        parts if parts.len() > 1 => format!("({})", parts.join(", ")),
-        parts => join_names(&parts),
-    }
-}
-
-fn are(machines: &[String]) -> String {
-    format!("{} {}", join_names(machines), if machines.len() == 1 { "is" } else { "are" })
-}
-
-fn have(machines: &[String]) -> String {
-    format!("{} {}", join_names(machines), if machines.len() == 1 { "has" } else { "have" })
 }
 
 #[cfg(test)]

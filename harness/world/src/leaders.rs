@@ -1,30 +1,79 @@
-//! Records the leader of etcd, so that faults can target it. Recording does not change the run.
+//! Records the leader of etcd and its writes, for faults and downtimes. Recording does not change the run.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use harness_env::Lock;
 use mini_etcd::raft::Role;
 use mini_etcd::server::observer::{Observation, Observer};
+use tokio::time::Instant;
 
-/// The leader's machine by term. Clones share it.
+/// The latest leader and the latest write. Clones share them.
 #[derive(Clone, Default)]
-pub struct Leaders(Arc<Lock<BTreeMap<u64, String>>>);
+pub struct Leaders(Arc<Lock<State>>);
+
+#[derive(Default)]
+struct State {
+    latest: Option<Leader>,
+    /// The highest revision, and when a member first applied it.
+    written: Option<(i64, Instant)>,
+}
+
+/// The leader with the highest term so far.
+#[derive(Clone)]
+pub(crate) struct Leader {
+    pub machine: String,
+    term: u64,
+    /// When it last acted as the leader; none if it has stepped down or was restarted.
+    pub seen: Option<Instant>,
+    /// Whether it is the only voter. It then sends no heartbeats.
+    pub is_alone: bool,
+}
 
 impl Leaders {
     /// The machine of the leader with the highest term so far.
     pub fn leader(&self) -> Option<String> {
-        let leaders = self.0.lock();
-        leaders.last_key_value().map(|(_, machine)| machine.clone())
+        self.latest().map(|leader| leader.machine)
+    }
+
+    pub(crate) fn latest(&self) -> Option<Leader> {
+        self.0.lock().latest.clone()
+    }
+
+    /// When the store last changed.
+    pub(crate) fn last_write(&self) -> Option<Instant> {
+        self.0.lock().written.map(|(_, at)| at)
     }
 
     /// Records an observation of the member on a machine.
     pub fn record(&self, machine: &str, what: &Observation<'_>) {
-        if let Observation::Advanced(status) = what
-            && status.role == Role::Leader
-        {
-            let mut leaders = self.0.lock();
-            leaders.entry(status.term).or_insert_with(|| machine.to_owned());
+        match what {
+            Observation::Advanced(status) if status.role == Role::Leader => {
+                let (term, seen) = (status.term, Some(Instant::now()));
+                let is_alone = status.voters.len() == 1;
+                match &mut self.0.lock().latest {
+                    Some(leader) if leader.term > term => {}
+                    Some(leader) if leader.term == term => {
+                        (leader.seen, leader.is_alone) = (seen, is_alone);
+                    }
+                    old => {
+                        *old = Some(Leader { machine: machine.to_owned(), term, seen, is_alone })
+                    }
+                }
+            }
+            Observation::Advanced(_) | Observation::Started { .. } => {
+                if let Some(leader) = &mut self.0.lock().latest
+                    && leader.machine == machine
+                {
+                    leader.seen = None;
+                }
+            }
+            Observation::Applied { revision, .. } => {
+                let written = &mut self.0.lock().written;
+                if written.is_none_or(|(known, _)| known < *revision) {
+                    *written = Some((*revision, Instant::now()));
+                }
+            }
+            _ => {}
         }
     }
 

@@ -7,6 +7,8 @@
 //! * [`director`], [`step_runner`], [`operators`]: acts, steps and their actions on the cluster
 //! * [`samples`], [`stop_condition`]: results of requests
 //! * [`timeline`], [`quota_pools`], [`causal_chain`], [`injected_faults`]: what events show
+//! * `step_results`, `downtimes`: what became of each step, and of the control plane
+//! * `limits`: the sizes that can be simulated
 //! * [`etcd_only`]: etcd without a cluster around it
 
 pub mod balancer;
@@ -14,6 +16,7 @@ pub mod bank;
 pub mod causal_chain;
 pub mod control_plane;
 pub mod director;
+mod downtimes;
 pub mod etcd;
 pub mod etcd_only;
 pub mod external_systems;
@@ -21,12 +24,14 @@ pub mod faults;
 pub mod images;
 pub mod injected_faults;
 pub mod leaders;
+mod limits;
 pub mod manifests;
 pub mod nodes;
 pub mod operators;
 pub mod quota_pools;
 pub mod retry;
 pub mod samples;
+mod step_results;
 pub mod step_runner;
 pub mod stop_condition;
 pub mod timeline;
@@ -43,8 +48,10 @@ use harness_sim::{ComponentState, Config, FaultReport, MachineSpec, Report, Stat
 use external_systems::ExternalSystems;
 use harness_scenario::SystemKind;
 use harness_scenario::outcome::{self, RunRecord, StepOutcome};
-use harness_scenario::{Outcome, Progress, Request, Scenario, Settings};
+use harness_scenario::{Outcome, Progress, Request};
 use topology::Topology;
+
+pub use limits::check_capacity;
 
 /// The time between the boot of the machines and the first act.
 const BOOT_LEAD_TIME: Duration = Duration::from_secs(3600);
@@ -55,40 +62,10 @@ const BOOT_LEAD_TIME: Duration = Duration::from_secs(3600);
 /// # Errors
 /// The system cannot be built with these settings.
 pub fn run(request: &Request) -> Result<Outcome, String> {
+    check_capacity(&request.scenario, &request.settings)?;
     match request.scenario.world {
         SystemKind::Bank => run_bank(request),
         SystemKind::Etcd => run_etcd(request),
-    }
-}
-
-/// Checks that the workers have addresses for all pods.
-///
-/// # Errors
-/// The number of workers that is needed.
-pub fn check_capacity(scenario: &Scenario, settings: &Settings) -> Result<(), String> {
-    match scenario.world {
-        SystemKind::Bank => {
-            let services = settings.number("services") as usize;
-            let workers = settings.number("workers") as usize;
-            let mut pods = 0;
-            for app in manifests::applications(scenario, services) {
-                let replicas = app.replicas.map_or(workers, |replicas| replicas as usize);
-                match app.entry {
-                    // An entry service uses a host port, so a node can run only one of its pods.
-                    Some(_) if replicas > workers => {
-                        let name = &app.name;
-                        return Err(format!(
-                            "{name} begins a journey, so its {replicas} replicas need {replicas} \
-                             workers: there are {workers}"
-                        ));
-                    }
-                    Some(_) => {}
-                    None => pods += replicas,
-                }
-            }
-            topology::check_pod_capacity(pods, workers)
-        }
-        SystemKind::Etcd => Ok(()),
     }
 }
 
@@ -202,25 +179,32 @@ fn build_outcome<T>(
     report: Report<Result<T, String>>,
     finish: impl FnOnce(T) -> SimulatedRun,
 ) -> Result<Outcome, String> {
-    let SimulatedRun { state, samples, violations, irrelevant_factors } = finish(report.result?);
+    let SimulatedRun { mut state, samples, violations, irrelevant_factors } =
+        finish(report.result?);
     let calendar = &request.scenario.calendar;
     let diverged = report.diverged.map(|step| step_of(step, calendar));
+    // What follows the end of the scenario is the work of the final checks, and not of the system.
+    let end =
+        report.events.iter().position(|event| event.kind == outcome::event_kind::SCENARIO_ENDED);
+    let events = &report.events[..end.map_or(report.events.len(), |n| n + 1)];
+    let end = end.map_or(i64::MAX, |n| events[n].wall);
+    let mut faults = report.faults;
+    faults.retain(|fault| fault.wall.0 < end);
+    faults.iter_mut().for_each(|fault| fault.wall.1 = fault.wall.1.filter(|at| *at < end));
+    let records: Vec<_> =
+        faults.iter().map(|one| fault(one, events, &state.steps, calendar)).collect();
+    step_results::assign(&mut state.steps, events, &records, &request.scenario);
+    let changes = report.state_changes.into_iter().filter(|change| change.wall < end);
     let mut outcome = Outcome::of(
         request,
         RunRecord {
             samples,
-            timeline: timeline::timeline(&report.events, &state.steps, calendar),
-            faults: report
-                .faults
-                .iter()
-                .map(|one| fault(one, &report.events, &state.steps, calendar))
-                .collect(),
+            timeline: timeline::timeline(events, &state.steps, calendar),
+            faults: records,
             machines: report.zones.into_iter().map(machine).collect(),
-            state_changes: report
-                .state_changes
-                .into_iter()
-                .map(|change| state_change(change, calendar))
-                .collect(),
+            state_changes: changes.map(|change| state_change(change, calendar)).collect(),
+            downtimes: state.downtimes,
+            leftover_sockets: state.leftover_sockets,
             violations: violations.into_iter().map(violation).collect(),
             pools: quota_pools::Pools::stuck_after_acts(&report.events, &state.ends),
             acts: state.acts,
@@ -231,11 +215,9 @@ fn build_outcome<T>(
             steps: state.steps,
             irrelevant_factors,
             stopped: state.stopped,
-            ..RunRecord::default()
         },
     );
-    let (events, faults) = (&report.events, &report.faults);
-    outcome.causal_chain = causal_chain::causal_chain(events, faults, &outcome, &request.scenario);
+    outcome.causal_chain = causal_chain::causal_chain(events, &faults, &outcome, &request.scenario);
     Ok(outcome)
 }
 

@@ -42,7 +42,7 @@ pub fn applications(scenario: &Scenario, services: usize) -> Vec<Application> {
     let entries = entries(&scenario.workload.journeys);
     let named = scenario.services.iter().map(|Service { name, replicas }| {
         let nth = entries.iter().position(|entry| entry == name);
-        let entry = nth.map(|n| port::ENTRY + n as u16);
+        let entry = nth.map(|n| port::ENTRY.saturating_add(n as u16));
         Application { name: name.clone(), replicas: *replicas, entry }
     });
     let missing = services.saturating_sub(scenario.services.len());

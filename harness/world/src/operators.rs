@@ -9,11 +9,12 @@ mod observe;
 mod pods;
 mod restart_mesh;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_env::Env;
+use harness_env::{Env, Lock};
 use harness_sim::World;
 use mini_apiserver::rest_client::{Client, Identity};
 use serde_json::Value;
@@ -61,6 +62,8 @@ pub struct OperatorContext {
     pub listed_members: usize,
     /// The bank's services as they were first deployed.
     pub applications: Arc<Vec<Application>>,
+    /// The services that exist, with their number of replicas if it is known.
+    pub deployed: Arc<Lock<BTreeMap<String, Option<u32>>>>,
 }
 
 /// An operator of the bank.
@@ -90,6 +93,10 @@ impl BankOperator {
 impl step_runner::Operator for BankOperator {
     fn affected(&self, action: &Action) -> Vec<String> {
         self.context.faults.affected(action)
+    }
+
+    fn faults(&self) -> Option<&FaultInjector> {
+        Some(&self.context.faults)
     }
 
     async fn observe(&self, symptom: Symptom) -> Vec<Evidence> {

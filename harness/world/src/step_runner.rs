@@ -5,18 +5,24 @@
 //! checks again at intervals of `recheck-interval` until the act ends. Analyses read the recorded
 //! outcomes.
 
-use std::sync::{Arc, MutexGuard, OnceLock};
+mod log;
+
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use harness_env::{Env, Lock};
 use harness_sim::{Exit, World};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::faults::FaultInjector;
+
 use harness_scenario::Request;
-use harness_scenario::outcome::{Evidence, StepOutcome};
+use harness_scenario::outcome::{Evidence, StepOutcome, StepResult};
 use harness_scenario::{
-    Act, Action, Calendar, End, Repeat, RolloutMode, Step, StepTrigger, Symptom,
+    Act, Action, Calendar, End, FaultAction, Repeat, RolloutMode, Step, StepTrigger, Symptom,
 };
+
+pub use log::StepLog;
 
 /// The standard deviation of the logarithm of reaction times: two thirds of them are between half
 /// and twice the median. EPRI's HCR/ORE model of control room crews uses lognormal times; the
@@ -30,6 +36,11 @@ pub trait Operator: Send + Sync {
 
     /// Returns the machines that an action would affect now.
     fn affected(&self, action: &Action) -> Vec<String>;
+
+    /// Returns the injector whose `heal` ends the repetitions of a step.
+    fn faults(&self) -> Option<&FaultInjector> {
+        None
+    }
 
     /// Executes a step. `because` is the reason for it.
     ///
@@ -72,46 +83,81 @@ impl StepRunner {
         due: ScheduledStep,
         operator: impl FnOnce(Env, &str) -> D + Send + 'static,
     ) {
-        let (at, actor, action) = (self.now(), due.step.actor.clone(), due.step.action.name());
+        let (at, actor, action) = (self.now(), due.step.actor.clone(), due.step.action.keyword());
         if due.step.symptom.is_none() && due.decision == StepTrigger::Never {
             self.log.add(due.outcome(at, 0.0, Vec::new()));
             return;
         }
+        self.log.expect(due.undecided(at, 0.0));
         let number = Arc::new(Lock::new(None));
         let (runner, logged) = (self.clone(), number.clone());
         let process_id = Arc::new(OnceLock::new());
         let own_id = process_id.clone();
         let act_ends = Instant::now() + due.left;
-        let worker = self.world.start(&self.machine, &actor, move |env| async move {
+        let is_plain_fault = due.step.symptom.is_none()
+            && matches!(&due.step.action, Action::Fault(one) if !matches!(one, FaultAction::Chaos(_)));
+        let program = move |env| async move {
             let operator = operator(env, &due.step.actor);
             let due = ScheduledStep { process_id: own_id.get().copied(), ..due };
-            let Some(because) = runner.await_symptom(&due, at, &operator, &logged).await else {
-                return Ok(());
-            };
-            let repeat = due.step.repeat.unwrap_or(Repeat { every: Duration::ZERO, times: 1 });
-            // A step that waited for its symptom has less time than the file allows for.
-            let began = Instant::now();
-            let starts = (0..repeat.times).map(|n| began + repeat.every * n);
-            let starts: Vec<Instant> = starts.take_while(|at| *at <= act_ends).collect();
-            if let (Some(_), Some(number)) = (due.step.repeat, *logged.lock()) {
-                runner.log.record_times(number, starts.len() as u32);
+            match runner.await_symptom(&due, at, &operator, &logged).await {
+                Some(because) if !runner.log.is_closed() => {
+                    let number = logged.lock().expect("the decision is recorded");
+                    runner.execute(&due, number, &operator, &because, act_ends).await
+                }
+                _ => Ok(()),
             }
-            for at in starts {
-                sleep_until(at).await;
-                operator.execute(&due.step, due.rollout_mode, &because).await?;
-            }
-            Ok(())
-        });
+        };
+        let worker = match is_plain_fault {
+            // It draws no random numbers, so it must not move those of the actor's later steps.
+            true => self.world.start_aside(&self.machine, &actor, program),
+            false => self.world.start(&self.machine, &actor, program),
+        };
         // The process starts only when this task waits.
         process_id.get_or_init(|| worker.id);
-        let mut error = None;
-        if let Exit::Returned(Err(why)) = worker.exited().await {
+        let error = match worker.exited().await {
+            Exit::Returned(result) => result.err(),
+            Exit::Crashed(why) | Exit::Unsupported(why) => Some(format!("its tool crashed: {why}")),
+            Exit::Killed | Exit::PowerLost => Some("its tool was stopped".to_owned()),
+        };
+        if let Some(why) = &error {
             tracing::info!(kind = "step.failed", "{action} by {actor} failed: {why}");
-            error = Some(why);
         }
         if let Some(number) = number.lock().take() {
             self.log.record_end(number, self.now(), error);
         }
+    }
+
+    /// Executes a step, and repeats it until the end of its act or the next `heal`.
+    async fn execute<D: Operator>(
+        &self,
+        due: &ScheduledStep,
+        number: usize,
+        operator: &D,
+        because: &str,
+        act_ends: Instant,
+    ) -> Result<(), String> {
+        let once = || operator.execute(&due.step, due.rollout_mode, because);
+        let Some(Repeat { every, times }) = due.step.repeat else {
+            // A step begins at a tick of the timers, as its repetitions do.
+            sleep_until(Instant::now()).await;
+            return once().await;
+        };
+        let (began, plan) = (Instant::now(), operator.faults().map(FaultInjector::plan));
+        for n in 0..times {
+            let at = began + every * n;
+            // A step that waited for its symptom has less time than the file allows for.
+            if n > 0 && at > act_ends {
+                break;
+            }
+            match &plan {
+                Some(plan) if !plan.holds_until(at).await => break,
+                Some(_) => {}
+                None => sleep_until(at).await,
+            }
+            self.log.record_times(number, n + 1);
+            once().await?;
+        }
+        Ok(())
     }
 
     /// Waits for the symptom of a step that was due at `at`. Returns the reason to execute the
@@ -123,9 +169,8 @@ impl StepRunner {
         operator: &D,
         logged: &Lock<Option<usize>>,
     ) -> Option<String> {
-        let record = |waited: f64, seen: Vec<Evidence>| {
-            let machines = operator.affected(&due.step.action);
-            let outcome = StepOutcome { machines, ..due.outcome(at, waited, seen) };
+        let store = |outcome: StepOutcome| {
+            let outcome = StepOutcome { machines: operator.affected(&due.step.action), ..outcome };
             let mut logged = logged.lock();
             match *logged {
                 Some(number) => self.log.replace(number, outcome.clone()),
@@ -133,10 +178,10 @@ impl StepRunner {
             }
             outcome
         };
+        let record = |waited: f64, seen: Vec<Evidence>| store(due.outcome(at, waited, seen));
         let mut waited = due.reaction;
         if !waited.is_zero() {
-            // The outcome if the act ends before the operator reacts.
-            record(waited.as_secs_f64(), Vec::new());
+            store(due.undecided(at, waited.as_secs_f64()));
             if waited > due.left {
                 return None;
             }
@@ -157,7 +202,7 @@ impl StepRunner {
                 log_not_taken(&due.step, &outcome);
                 is_logged = true;
             }
-            waited = Duration::from_secs_f64(self.now() - at) + due.recheck_interval;
+            waited = Duration::from_secs_f64((self.now() - at).max(0.0)) + due.recheck_interval;
             if !is_unseen || due.recheck_interval.is_zero() || waited > due.left {
                 return None;
             }
@@ -229,7 +274,10 @@ impl ScheduledStep {
             (reaction, recheck_interval) = (Duration::ZERO, Duration::ZERO);
         }
         if !reaction.is_zero() {
-            let mut rng = world.rng(&format!("reaction to {} of {}", index, act.name));
+            // Not keyed by the index, which changes if an earlier step is added or removed.
+            let (actor, action) = (&step.actor, step.action.keyword());
+            let key = format!("reaction of {actor} to {action} at {:?} of {}", step.at, act.name);
+            let mut rng = world.rng(&key);
             reaction = rng.lognormal(reaction, REACTION_SIGMA);
         }
         let rollout_mode = step.rollout_mode(settings);
@@ -248,11 +296,26 @@ impl ScheduledStep {
         }
     }
 
+    /// The outcome of the step if its act ends before the operator has decided.
+    fn undecided(&self, at: f64, waited: f64) -> StepOutcome {
+        let why = "the act ended before the operator had decided".to_owned();
+        let outcome = self.outcome(at, waited, Vec::new());
+        StepOutcome { taken: false, result: StepResult::Skipped, why, ..outcome }
+    }
+
     /// The outcome of the step. It was due `at` seconds from the scenario's zero, and `seen` is the
     /// evidence after `waited` seconds.
     pub fn outcome(&self, at: f64, waited: f64, seen: Vec<Evidence>) -> StepOutcome {
         let (seen, subjects): (Vec<String>, _) =
             seen.into_iter().map(|one| (one.text, one.subjects)).unzip();
+        let taken = self.decision.is_met(&seen);
+        let (result, why) = match self.step.symptom {
+            _ if taken => (StepResult::Unknown, String::new()),
+            Some(symptom) if self.decision == StepTrigger::OnSymptom => {
+                (StepResult::Skipped, format!("no evidence of {}", symptom.name()))
+            }
+            _ => (StepResult::Skipped, "the settings turn it off".to_owned()),
+        };
         StepOutcome {
             act: self.act.clone(),
             index: self.index,
@@ -263,7 +326,9 @@ impl ScheduledStep {
             factor: self.step.factor.clone(),
             symptom: self.step.symptom.map(|symptom| symptom.name().to_owned()),
             times: self.step.repeat.map(|repeat| repeat.times),
-            taken: self.decision.is_met(&seen),
+            taken,
+            result,
+            why,
             seen,
             subjects,
             process_id: self.process_id,
@@ -272,166 +337,5 @@ impl ScheduledStep {
     }
 }
 
-/// The outcomes of steps. Clones share them. No simulated program reads them.
-#[derive(Clone, Default)]
-pub struct StepLog(Arc<Lock<Vec<StepOutcome>>>);
-
-impl StepLog {
-    /// Adds an outcome and returns its number.
-    pub fn add(&self, outcome: StepOutcome) -> usize {
-        let mut all = self.lock();
-        all.push(outcome);
-        all.len() - 1
-    }
-
-    /// Replaces an outcome.
-    pub fn replace(&self, number: usize, outcome: StepOutcome) {
-        self.lock()[number] = outcome;
-    }
-
-    /// Records how often a step injects its fault.
-    pub fn record_times(&self, number: usize, times: u32) {
-        self.lock()[number].times = Some(times);
-    }
-
-    /// Records when a step ended, in seconds from the scenario's zero, and its error.
-    pub fn record_end(&self, number: usize, at: f64, error: Option<String>) {
-        let step = &mut self.lock()[number];
-        (step.ended, step.error) = (Some(at), error);
-    }
-
-    /// All outcomes, in the order in which they were added.
-    pub fn all(&self) -> Vec<StepOutcome> {
-        self.lock().clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<StepOutcome>> {
-        self.0.lock()
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use harness_sim::{Config, MachineSpec, run};
-
-    use super::*;
-    use harness_scenario::{self as scenario, Scenario};
-
-    /// An operator that sees a symptom from a given time on, and does nothing.
-    struct Watcher {
-        world: World,
-        from: Duration,
-    }
-
-    impl Operator for Watcher {
-        async fn observe(&self, _: Symptom) -> Vec<Evidence> {
-            let seen = self.world.now() >= self.from;
-            seen.then(|| Evidence::new("evidence".to_owned(), &[])).into_iter().collect()
-        }
-
-        fn affected(&self, _: &Action) -> Vec<String> {
-            Vec::new()
-        }
-
-        async fn execute(&self, _: &Step, _: RolloutMode, _: &str) -> Result<(), String> {
-            Ok(())
-        }
-    }
-
-    /// The outcome of the step `mesh-restart` if its symptom appears so long after it is due.
-    fn restart_outcome(given: &[&str], seed: u64, shows: Duration) -> StepOutcome {
-        let scenario = scenario::find("monzo-2017").expect("a built-in scenario");
-        let is_restart = |step: &Step| step.factor.as_deref() == Some("mesh-restart");
-        let index = scenario.main_act().steps.iter().position(is_restart);
-        step_outcome(scenario, index.expect("a step of the scenario"), given, seed, shows)
-    }
-
-    /// The outcome of a step of the main act.
-    fn step_outcome(
-        scenario: Scenario,
-        index: usize,
-        given: &[&str],
-        seed: u64,
-        shows: Duration,
-    ) -> StepOutcome {
-        let scenario = Arc::new(scenario);
-        let mut settings = scenario.defaults();
-        given.iter().for_each(|given| settings.set(&scenario, given).expect("a setting"));
-        let request = Request::new(scenario.clone(), settings, seed);
-        let outcome = Arc::new(Lock::new(None));
-        let result = outcome.clone();
-        run(Config::new(seed).machine(MachineSpec::new("office")), move |world| async move {
-            let act = scenario.main_act();
-            world.jump_wall(act.starts);
-            let due = ScheduledStep::of(world, &request, act, index);
-            sleep(due.at).await;
-            let from = world.now() + shows;
-            let runner = StepRunner::new(world, "office", scenario.calendar);
-            runner.run(due, move |_, _| Watcher { world, from }).await;
-            *result.lock() = runner.log.all().pop();
-        });
-        outcome.lock().take().expect("the step was due")
-    }
-
-    #[test]
-    fn step_on_a_symptom_starts_late_and_a_forced_step_on_time() {
-        let late = restart_outcome(&["reaction=60"], 1, Duration::ZERO);
-        assert!(late.taken && late.waited > 5.0 && late.waited != 60.0, "{late:?}");
-        let off = late.ended.expect("it is done") - late.due - late.waited;
-        assert!(off.abs() < 0.002, "a timer's millisecond: {off}");
-        let forced = restart_outcome(&["reaction=60", "mesh-restart=forced"], 1, Duration::ZERO);
-        assert_eq!((forced.taken, forced.waited, forced.due), (true, 0.0, late.due));
-        assert_eq!(restart_outcome(&[], 1, Duration::ZERO).waited, 0.0);
-    }
-
-    #[test]
-    fn reaction_time_depends_on_the_seed_and_not_on_the_decision() {
-        let waited = |given: &[&str], seed| restart_outcome(given, seed, Duration::ZERO).waited;
-        let one = waited(&["reaction=60"], 1);
-        assert_eq!(one, waited(&["reaction=60", "mesh-restart=off"], 1));
-        assert!((one * 2.0 - waited(&["reaction=120"], 1)).abs() < 1e-6);
-        assert_ne!(one, waited(&["reaction=60"], 2));
-    }
-
-    #[test]
-    fn operator_checks_again_until_the_symptom_appears() {
-        let shows = Duration::from_secs(150);
-        assert!(!restart_outcome(&[], 1, shows).taken);
-        let again = restart_outcome(&["look-again=60"], 1, shows);
-        assert_eq!((again.taken, again.waited), (true, 180.0));
-        let withheld = restart_outcome(&["look-again=60", "mesh-restart=off"], 1, shows);
-        assert_eq!((withheld.taken, withheld.waited, withheld.seen.len()), (false, 180.0, 1));
-    }
-
-    #[test]
-    fn repetitions_end_with_the_act_if_the_symptom_appears_late() {
-        let source = scenario::source("ordinary-day").expect("the built-in text");
-        let text = source.text
-            + "[[number]]\nname = \"recheck-interval\"\ndefault = 60\nmin = 0\nmax = 60\n\
-               [[step]]\nact = \"afternoon\"\nat = \"+30m\"\nactor = \"chance\"\naction = \"kill\"\n\
-               on = \"node-1\"\nevery = \"2m\"\ntimes = 5\nsymptom = \"nodes-lost\"\n";
-        let scenario = Scenario::parse("repeated", "repeated.toml", &text).expect("it is valid");
-        let times = |minutes: u64| {
-            let shows = Duration::from_secs(60 * minutes);
-            let outcome = step_outcome(scenario.clone(), 0, &[], 1, shows);
-            // The act ends 10 minutes after the step is due.
-            assert!(outcome.ended.expect("it ended") <= outcome.due + 600.1, "{outcome:?}");
-            outcome.times
-        };
-        assert_eq!([0, 5].map(times), [Some(5), Some(3)]);
-    }
-
-    #[test]
-    fn operator_stops_checking_when_the_act_ends() {
-        let never = Duration::from_secs(100_000);
-        // From 14:26 to 15:35 there are 69 minutes.
-        let outcome = restart_outcome(&["look-again=60"], 1, never);
-        assert_eq!((outcome.taken, outcome.waited), (false, 69.0 * 60.0));
-        let late = restart_outcome(
-            &["reaction=3600", "mesh-restart=reactive@15:34:59"],
-            1,
-            Duration::ZERO,
-        );
-        assert!(!late.taken && late.seen.is_empty(), "{late:?}");
-    }
-}
+mod tests;

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use harness_sim::Event;
 
-use harness_scenario::Calendar;
 use harness_scenario::outcome::event_kind::{self as kinds, EventKind, Repetition};
 use harness_scenario::outcome::{StepOutcome, TimelineEntry};
+use harness_scenario::{Calendar, FaultAction};
 
 use super::faults::join_names;
 
@@ -32,8 +32,10 @@ const POD_EVICTED: &str = "pod.evicted";
 pub struct Timeline {
     /// When an actor last had an entry of a kind about a subject.
     last: BTreeMap<(String, String, String), Duration>,
-    /// The processes of steps that inject a fault repeatedly.
-    repeated: BTreeSet<Option<usize>>,
+    /// The processes of steps that inject a fault repeatedly, with the kinds of their entries.
+    repeated: BTreeSet<(Option<usize>, String)>,
+    /// Whether the scenario has ended. Later events are reactions to the final checks.
+    is_over: bool,
     /// The number of evicted pods without a replacement, by owner.
     evicted: BTreeMap<String, usize>,
     /// The nodes of the replaced pods since the last entry about them.
@@ -62,6 +64,13 @@ impl Timeline {
         steps: &[StepOutcome],
         calendar: &Calendar,
     ) -> Option<TimelineEntry> {
+        if self.is_over {
+            return None;
+        }
+        if event.kind == kinds::SCENARIO_ENDED {
+            self.is_over = true;
+            event.fields.get("repairs").filter(|repairs| *repairs == "true")?;
+        }
         if event.kind == POD_EVICTED {
             *self.evicted.entry(subject(event)).or_default() += 1;
         }
@@ -76,10 +85,10 @@ impl Timeline {
         }
         if let Some(times) = entry.step.and_then(|step| steps[step].times) {
             // A repeated fault has one entry.
-            if !self.repeated.insert(event.process_id) {
+            if !self.repeated.insert((event.process_id, event.kind.clone())) {
                 return None;
             }
-            if times > 1 {
+            if times > 1 && FaultAction::is_injected_by(&event.kind) {
                 entry.text += &format!(", {times} times");
             }
         }

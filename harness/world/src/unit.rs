@@ -51,6 +51,8 @@ pub struct Unit {
     machine: String,
     name: String,
     state: Arc<Lock<State>>,
+    /// Held during a restart. Two at once would start the program twice.
+    restarting: Arc<tokio::sync::Mutex<()>>,
 }
 
 struct State {
@@ -69,6 +71,7 @@ impl Unit {
             machine: machine.to_owned(),
             name: name.to_owned(),
             state: Arc::new(Lock::new(state)),
+            restarting: Arc::default(),
         }
     }
 
@@ -157,6 +160,7 @@ impl Unit {
             has_power.then_some(()).ok_or_else(|| format!("{} does not answer", self.machine))
         })
         .await?;
+        let _alone = self.restarting.lock().await;
         if let Some(program) = upgrade {
             self.replace(program);
         }

@@ -61,15 +61,14 @@ fn apiserver_leaves_an_etcd_member_without_power_within_a_minute() {
 }
 
 #[test]
-fn step_after_the_end_of_an_outage_is_no_cause() {
+fn step_after_the_end_of_an_outage_is_no_candidate() {
     let scale = "service = 'ledger', replicas = 12";
     let outcome = run_steps(
         "14:03",
         &[("14:00", "restart-mesh", "within = '10s'"), ("14:02", "scale", scale)],
     );
     assert_eq!(times(&outcome, "mesh.restarted").len(), 1);
-    let causes: Vec<&str> = outcome.causal_chain.iter().map(|cause| cause.kind.as_str()).collect();
-    assert_eq!(causes, ["step.restart-mesh"]);
+    assert_eq!(outcome.candidates().map(|step| step.index).collect::<Vec<_>>(), [0]);
 }
 
 #[test]
@@ -111,7 +110,7 @@ fn operator_sees_no_symptom_until_the_load_balancer_loses_the_apiservers() {
 }
 
 #[test]
-fn causal_chain_omits_recovered_faults_and_services_without_journeys() {
+fn steps_that_look_harmless_are_candidates_because_one_run_cannot_tell() {
     let outcome = run_steps(
         "14:04",
         &[
@@ -124,6 +123,6 @@ fn causal_chain_omits_recovered_faults_and_services_without_journeys() {
         ],
     );
     assert!(!times(&outcome, "leader.lost").is_empty(), "the first faults had an effect");
-    let causes: Vec<_> = outcome.causal_chain.iter().map(|cause| cause.kind.as_str()).collect();
-    assert_eq!(causes, ["step.power-off", "node.lost"]);
+    assert_eq!(outcome.candidates().map(|step| step.index).collect::<Vec<_>>(), [0, 1, 2, 3, 4, 5]);
+    assert_eq!(outcome.causal_chain.last().map(|entry| entry.kind.as_str()), Some("node.lost"));
 }

@@ -3,6 +3,7 @@
 
 mod bank_machines;
 mod current_release;
+mod end_of_faults;
 mod engines_agree;
 mod env_settings;
 mod etcd_cluster;
@@ -15,3 +16,5 @@ mod monzo;
 mod scenario_guide;
 mod shared_runs;
 mod short_incident;
+mod small_scenarios;
+mod verdicts;

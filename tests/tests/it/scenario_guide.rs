@@ -47,7 +47,7 @@ fn generator_of_the_tutorial_shortens_its_outage() {
 }
 
 #[test]
-fn report_blames_the_repeated_fault_and_not_an_earlier_tolerated_one() {
+fn repeated_fault_is_one_candidate_and_does_not_end_the_outage() {
     let head =
         blocks()[0].split("[[step]]").next().expect("a head").replace("14:20:00", "14:06:00");
     let steps = r#"
@@ -74,8 +74,8 @@ fn report_blames_the_repeated_fault_and_not_an_earlier_tolerated_one() {
     "#;
     let scenario = &Scenario::parse("mine", "mine.toml", &(head + steps)).expect("a valid file");
     let outcome = &run(scenario.clone(), &[], 0);
-    let causes: Vec<&str> = outcome.causal_chain.iter().map(|cause| cause.kind.as_str()).collect();
-    assert_eq!(causes, ["step.cut"]);
+    let kinds: Vec<&str> = outcome.causal_chain.iter().map(|entry| entry.kind.as_str()).collect();
+    assert_eq!(kinds, ["step.packet-loss", "step.cut"]);
     assert_eq!(outcome.effects_of_steps().len(), 2);
     let page =
         Report { scenario, outcome, events: &[], analyses: &Default::default(), build: "" }.html();

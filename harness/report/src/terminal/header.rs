@@ -26,5 +26,11 @@ pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
         let assumed = format!("{} (not in public reports)", outcome.assumptions.join(", "));
         paragraph(&mut page, &paint(Paint::WARN, "assumed   "), 10, &assumed);
     }
+    let versions = scenario.assumed_versions();
+    if !versions.is_empty() {
+        let versions: Vec<_> = versions.iter().map(|(name, to)| format!("{name} {to}")).collect();
+        let assumed = format!("{} (assumed; set others in [versions])", versions.join(", "));
+        paragraph(&mut page, &paint(Paint::WARN, "versions  "), 10, &assumed);
+    }
     page
 }

@@ -3,11 +3,15 @@
 use std::fmt::Write as _;
 
 use super::text::{Paint, heading, paint, paragraph};
-use harness_scenario::outcome::TimelineEntry;
+use harness_scenario::outcome::{TimelineEntry, event_kind};
 use harness_scenario::{Outcome, Scenario};
 
 /// The width of a column with times.
 const CLOCK_WIDTH: usize = 10;
+/// Marks a time of the run that the scenario has set.
+const INPUT: &str = "*";
+/// A phase that begins within so many seconds of a step has its time from that step.
+const NEAR_SECONDS: f64 = 60.0;
 
 /// Renders the table; empty without a recorded incident or without the main act.
 pub(super) fn phases(scenario: &Scenario, outcome: &Outcome) -> String {
@@ -21,9 +25,21 @@ pub(super) fn phases(scenario: &Scenario, outcome: &Outcome) -> String {
     heading(&mut page, "Recorded incident");
     let head = format!("  {:CLOCK_WIDTH$}{:CLOCK_WIDTH$}", "recorded", "run");
     let _ = writeln!(page, "{}", paint(Paint::DIM, head.trim_end()));
+    // The scenario sets when an operator begins, and with `within` when the last proxy restarts.
+    let is_input = |entry: &TimelineEntry| {
+        entry.kind.starts_with("step.") || entry.kind == event_kind::MESH_RESTARTED
+    };
+    let mut has_inputs = false;
+    let mut time = |at: f64, is_input: bool| {
+        has_inputs |= is_input;
+        calendar.time(at) + if is_input { INPUT } else { "" }
+    };
     for phase in &scenario.phases {
         let found = outcome.phases.iter().find(|found| found.name == phase.name);
-        let simulated = found.map(|found| calendar.time(found.start as f64));
+        let simulated = found.map(|found| found.start as f64).map(|start| {
+            let mut inputs = outcome.timeline.iter().filter(|entry| is_input(entry));
+            time(start, inputs.any(|entry| (entry.at - start).abs() < NEAR_SECONDS))
+        });
         let what = match phase.name.as_str() {
             "partial" => "a partial outage begins",
             "total" => "a total outage begins",
@@ -39,7 +55,7 @@ pub(super) fn phases(scenario: &Scenario, outcome: &Outcome) -> String {
         let main_act = outcome.acts.iter().find(|act| act.name == *main);
         let since = main_act.map_or(0.0, |act| act.start);
         let found = outcome.timeline.iter().filter(|entry| entry.at >= since).find(answers);
-        let simulated = found.map(|entry| calendar.time(entry.at));
+        let simulated = found.map(|entry| time(entry.at, is_input(entry)));
         row(
             &mut page,
             &calendar.time(real),
@@ -47,6 +63,11 @@ pub(super) fn phases(scenario: &Scenario, outcome: &Outcome) -> String {
             &reference.text,
             &reference.source,
         );
+    }
+    if has_inputs {
+        let legend = "an input: the scenario sets the time of this step, or of one within a minute of \
+                      it. The run decides what happens then, not when.";
+        paragraph(&mut page, &format!("  {INPUT} "), 4, legend);
     }
     page
 }

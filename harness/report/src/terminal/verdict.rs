@@ -1,11 +1,11 @@
-//! The verdict on a run: severity, reasons, causes, and the command that repeats it.
+//! The verdict on a run: severity, reasons, candidates, results of steps, and the command that repeats it.
 
 use std::fmt::Write as _;
 
 use anstyle::Style;
 
 use super::text::{Paint, heading, paint, paragraph, thousands};
-use harness_scenario::outcome::{Severity, TimelineEntry};
+use harness_scenario::outcome::{Downtime, Severity, StepResult, TimelineEntry};
 use harness_scenario::{FaultAction, Outcome, Scenario};
 
 /// Returns the style for the name of a severity.
@@ -24,8 +24,11 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
     heading(&mut page, "Verdict");
     let severity = paint(severity_style(outcome.severity), outcome.severity.name());
     let reasons = outcome.reasons.iter().map(String::as_str);
-    let why =
-        if outcome.reasons.is_empty() { vec!["all objectives met"] } else { reasons.collect() };
+    let why = match (outcome.reasons.is_empty(), outcome.downtimes.is_empty()) {
+        (true, true) => vec!["all objectives met"],
+        (true, false) => vec!["all objectives met, but the control plane was down"],
+        (false, _) => reasons.collect(),
+    };
     for (n, reason) in why.into_iter().enumerate() {
         let first = match n {
             0 => format!("  {severity}{:1$}", "", 12 - outcome.severity.name().len()),
@@ -33,13 +36,20 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
         };
         paragraph(&mut page, &first, 14, reason);
     }
-    listed(&mut page, "causes", Paint::HEAD, &causal_chain(scenario, outcome));
+    let calendar = &scenario.calendar;
+    let down = |period: &Downtime| format!("control plane: {}", period.describe(calendar));
+    listed(&mut page, "down", Paint::BAD, &outcome.downtimes.iter().map(down).collect::<Vec<_>>());
+    candidates(&mut page, scenario, outcome);
     let stuck: Vec<String> = outcome
         .stuck_pools()
         .map(|pool| format!("{} on {} after the act {}", pool.resource, pool.apiserver, pool.act))
         .collect();
     listed(&mut page, "lost quota", Paint::WARN, &stuck);
-    listed(&mut page, "no effect", Paint::WARN, &outcome.faults_without_effect());
+    listed(&mut page, "no effect", Paint::WARN, &outcome.without_effect(calendar));
+    for (name, result) in [("failed", StepResult::Failed), ("unfinished", StepResult::Unfinished)] {
+        let steps = outcome.steps_with(result).map(|step| step.describe(calendar));
+        listed(&mut page, name, Paint::WARN, &steps.collect::<Vec<_>>());
+    }
     let violations: Vec<String> =
         outcome.violations.iter().map(|v| format!("{}: {}", v.checker, v.text)).collect();
     listed(&mut page, "violations", Paint::BAD, &violations);
@@ -52,7 +62,19 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
     page
 }
 
-/// Describes each link of the causal chain. Empty if the severity is `ok`.
+/// Lists what may have led to the severity, and how to test it.
+fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
+    let chain = causal_chain(scenario, outcome);
+    if chain.is_empty() {
+        return;
+    }
+    listed(page, "candidates", Paint::HEAD, &chain);
+    let note = "one run cannot show which of these mattered. To repeat it without each step:";
+    listed(page, "untested", Paint::DIM, &[note.to_owned()]);
+    let _ = writeln!(page, "{:14}{}", "", outcome.explain_command(scenario));
+}
+
+/// Describes each entry of the causal chain: untested steps and observed failures. Empty if the severity is `ok`.
 pub fn causal_chain(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
     if outcome.severity == Severity::Ok {
         return Vec::new();
@@ -60,7 +82,7 @@ pub fn causal_chain(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
     let describe = |link: &TimelineEntry| {
         let (date, time) = (scenario.calendar.date(link.at), scenario.calendar.minute(link.at));
         // The text of a fault is a whole sentence.
-        let is_step = link.kind.starts_with("step.") && !FaultAction::is_injected_by(&link.kind);
+        let is_step = link.kind.starts_with("step.") && !FaultAction::is_reported_by(&link.kind);
         let actor = if is_step { format!("{} ", link.actor) } else { String::new() };
         format!("{date}, {time}: {actor}{}", link.text)
     };

@@ -235,9 +235,25 @@ impl Outcome {
         inert.map(|(_, text, _)| text).collect()
     }
 
+    /// Describes the steps without effect, and the faults without effect that are no step of their
+    /// own: those of `chaos`, and all in an outcome that has no results of steps.
+    pub fn without_effect(&self, calendar: &crate::Calendar) -> Vec<String> {
+        let is_alone = |fault: &FaultRecord| {
+            let step = fault.step_index.and_then(|n| self.steps.get(n));
+            step.is_none_or(|step| step.result == StepResult::Unknown || step.action == "chaos")
+        };
+        let faults = self.effects_of(is_alone).into_iter().filter(|(.., effects)| *effects == 0);
+        let steps = self.steps_with(StepResult::NoEffect).map(|step| step.describe(calendar));
+        steps.chain(faults.map(|(_, text, _)| text)).collect()
+    }
+
     /// Returns start, description and number of effects for each step that injected faults, and for each
     /// other fault without effect. The remaining ones are ordinary stops of processes.
     pub fn effects_of_steps(&self) -> Vec<(f64, String, u64)> {
+        self.effects_of(|_| true)
+    }
+
+    fn effects_of(&self, is_wanted: impl Fn(&FaultRecord) -> bool) -> Vec<(f64, String, u64)> {
         let times = |fault: &FaultRecord| self.steps.get(fault.step_index?)?.times;
         let is_of_same_step = |one: &FaultRecord, other: &FaultRecord| {
             let is_repetition = times(one).is_some() && one.step_index == other.step_index;
@@ -246,7 +262,7 @@ impl Outcome {
         };
         // The first fault of each step, and the effects of all its faults.
         let mut steps: Vec<(&FaultRecord, u64)> = Vec::new();
-        for fault in &self.faults {
+        for fault in self.faults.iter().filter(|fault| is_wanted(fault)) {
             match steps.iter_mut().rev().find(|(first, _)| is_of_same_step(first, fault)) {
                 Some((_, effects)) => *effects += fault.effects,
                 None => steps.push((fault, fault.effects)),

@@ -13,11 +13,12 @@ use anatomy_proto::etcdserverpb as pb;
 use harness_env::{Env, Rng};
 use harness_sim::Fault;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::operator_context::OperatorContext;
-use crate::faults::{partition, slow_link};
+use crate::faults::{Plan, partition, slow_link};
 use crate::retry::RetryLimit;
+use crate::step_results::log_no_effect;
 
 /// The mean time between two faults.
 const MEAN_INTERVAL: Duration = Duration::from_millis(2500);
@@ -138,10 +139,13 @@ fn plan(rng: &mut Rng, within: Duration, members: usize) -> Vec<PlannedFault> {
     plan
 }
 
-/// Draws a plan and executes it.
+/// Draws a plan and executes it until the next `heal`.
 pub async fn run(env: &Env, context: &OperatorContext, within: Duration) {
     let members = context.etcd.size();
-    let plan = plan(&mut context.world.rng("chaos"), within, members);
+    let plan = plan(&mut context.world.rng("chaos"), within, members.max(1));
+    if plan.is_empty() {
+        return log_no_effect("chaos", "the seed draws no fault in this time");
+    }
     tracing::info!(
         kind = "step.chaos",
         "injects {} random faults into {members} members within {within:?}",
@@ -150,26 +154,31 @@ pub async fn run(env: &Env, context: &OperatorContext, within: Duration) {
     for planned in &plan {
         tracing::info!(kind = "step.chaos.planned", "{planned}");
     }
-    let began = Instant::now();
+    let (began, right) = (Instant::now(), context.faults.plan());
     let (done, mut running) = mpsc::channel::<()>(1);
     let tasks = env.tasks();
     for planned in plan {
-        let (env, context, done) = (env.clone(), context.clone(), done.clone());
+        let (env, context, done, right) =
+            (env.clone(), context.clone(), done.clone(), right.clone());
         tasks.spawn(async move {
-            sleep_until(began + planned.at).await;
-            inject(&env, &context, planned).await;
+            if right.holds_until(began + planned.at).await {
+                inject(&env, &context, planned, &right).await;
+            }
             drop(done);
         });
     }
     drop(done);
     // No message is ever sent: the channel closes when the last fault has ended.
     running.recv().await;
-    sleep_until(began + within).await;
+    right.holds_until(began + within).await;
 }
 
-async fn inject(env: &Env, context: &OperatorContext, planned: PlannedFault) {
+async fn inject(env: &Env, context: &OperatorContext, planned: PlannedFault, right: &Plan) {
     let (etcd, faults, duration) = (&context.etcd, &context.faults, planned.duration);
     let (members, hosts) = (etcd.members(), etcd.hosts());
+    if members.is_empty() {
+        return;
+    }
     let leader = faults.leader().filter(|_| planned.on_leader);
     let leader = leader.and_then(|machine| faults.host_index(&machine));
     let member = leader.unwrap_or(members[planned.member % members.len()]);
@@ -185,11 +194,13 @@ async fn inject(env: &Env, context: &OperatorContext, planned: PlannedFault) {
                 let slow = Fault::SlowDisk { machine, by: SLOW_WRITE };
                 faults.inject_for(vec![slow], Some(SLOW_WRITE * 5 / 2)).await;
             }
-            faults.power_off(&targets);
-            sleep(duration).await;
-            return faults.power_on(&targets);
+            if right.holds_until(Instant::now()).await {
+                faults.power_off(&targets);
+                restore_power(context, &targets, duration, right).await;
+            }
+            return;
         }
-        ChaosFault::LostDisk => return replace_member(env, context, member, duration).await,
+        ChaosFault::LostDisk => return replace_member(env, context, member, duration, right).await,
         ChaosFault::Add => return log_rejection(etcd.add(env, RetryLimit::Count(0))).await,
         ChaosFault::AddTwo => {
             let add = || log_rejection(etcd.add(env, RetryLimit::Count(0)));
@@ -218,15 +229,32 @@ async fn inject(env: &Env, context: &OperatorContext, planned: PlannedFault) {
     faults.inject_for(new, Some(duration)).await;
 }
 
+/// Restores the power of machines after a time, unless `heal` has done so.
+async fn restore_power(
+    context: &OperatorContext,
+    machines: &[String],
+    after: Duration,
+    right: &Plan,
+) {
+    if right.holds_until(Instant::now() + after).await {
+        context.faults.power_on(machines);
+    }
+}
+
 /// Lets a member start with an empty disk after `without_power`. Later, an operator replaces it.
-async fn replace_member(env: &Env, context: &OperatorContext, n: usize, without_power: Duration) {
+async fn replace_member(
+    env: &Env,
+    context: &OperatorContext,
+    n: usize,
+    without_power: Duration,
+    right: &Plan,
+) {
     let etcd = &context.etcd;
     if !etcd.lose_disk(n) {
         tracing::info!(kind = "chaos.refused", "the member could not be replaced");
         return;
     }
-    sleep(without_power).await;
-    context.faults.power_on(&[etcd.hosts()[n].name.clone()]);
+    restore_power(context, &[etcd.hosts()[n].name.clone()], without_power, right).await;
     sleep(UNTIL_REPLACEMENT).await;
     log_rejection(async {
         etcd.remove(env, n, REPLACEMENT_RETRIES).await?;

@@ -34,12 +34,14 @@ use harness_env::Env;
 use harness_sim::World;
 use mini_etcd::server;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::SimulatedRun;
-use super::director::{DirectorState, run_acts};
+use super::director::{end_scenario, run_acts};
+use super::downtimes::Downtimes;
 use super::etcd::Etcd;
 use super::faults::FaultInjector;
+use super::retry::OPERATOR_PATIENCE;
 use super::step_runner::StepRunner;
 use super::stop_condition::StopCondition;
 use super::topology::port;
@@ -114,11 +116,12 @@ pub async fn run_scenario(
         let context = context.clone();
         move |env, _: &str| EtcdOperator { env, context: context.clone() }
     };
+    let downtimes = Downtimes::watch(world, context.etcd.clone(), observers.leaders.clone(), None);
     let state = run_acts(request, &runner, &history.samples, operator).await;
-    let state = DirectorState { steps: runner.log.all(), ..state };
+    sleep(scenario.workload.patience).await;
+    let state = end_scenario(state, &runner, &downtimes, &context.faults);
     let zero = scenario.calendar.zero();
     if !state.complete {
-        sleep(scenario.workload.patience).await;
         let samples = history.samples.during(&state.acts, zero);
         return Ok(SimulatedRun {
             state,
@@ -127,9 +130,8 @@ pub async fn run_scenario(
             irrelevant_factors: Vec::new(),
         });
     }
-    context.faults.heal();
     // An action that waited for a quorum continues now, and can still change the members.
-    drop(context.acting.write().await);
+    drop(timeout(OPERATOR_PATIENCE, context.acting.write()).await);
     sleep(RECOVERY_TIME).await;
     stop.send_replace(true);
     let auditor = {

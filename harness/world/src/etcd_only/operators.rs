@@ -12,8 +12,9 @@ use tokio::time::{Instant, timeout};
 use super::chaos;
 use super::final_checks;
 use super::operator_context::OperatorContext;
-use crate::faults::join_names;
+use crate::faults::{FaultInjector, join_names};
 use crate::retry::{RETRY_LIMIT, RetryLimit};
+use crate::step_results::log_no_effect;
 use crate::step_runner;
 use crate::topology::port;
 use harness_scenario::outcome::Evidence;
@@ -34,6 +35,10 @@ pub struct EtcdOperator {
 impl step_runner::Operator for EtcdOperator {
     fn affected(&self, action: &Action) -> Vec<String> {
         self.context.faults.affected(action)
+    }
+
+    fn faults(&self) -> Option<&FaultInjector> {
+        Some(&self.context.faults)
     }
 
     async fn observe(&self, symptom: Symptom) -> Vec<Evidence> {
@@ -79,13 +84,20 @@ impl OperatorContext {
         let on = |target: &Target| self.faults.machines(target);
         let kind = format!("step.{}", command.name());
         let log = |text: String| tracing::info!(kind, because, "{text}");
+        let keyword = Action::Etcdctl(command.clone()).keyword();
         match command {
+            EtcdctlAction::Replace(target)
+            | EtcdctlAction::Put(target)
+            | EtcdctlAction::Get(target, _)
+                if on(target).is_empty() =>
+            {
+                log_no_effect(keyword, "its target selects no machine");
+            }
             EtcdctlAction::Replace(target) => {
                 let machines = on(target);
                 log(format!("replaces the member on {}", join_names(&machines)));
                 for machine in &machines {
-                    let index =
-                        self.faults.host_index(machine).ok_or("the machine has no member")?;
+                    let index = self.member_on(machine)?;
                     self.etcd.remove(env, index, RETRY_LIMIT).await?;
                     self.add_replacement(env, machine).await?;
                 }
@@ -94,14 +106,17 @@ impl OperatorContext {
                 // One operator at a time, and each checks again: the members may have changed.
                 let _alone = self.changing.lock().await;
                 let unresponsive = self.unresponsive_members(env).await;
+                if unresponsive.is_empty() {
+                    log_no_effect(keyword, "all members answer");
+                    return Ok(());
+                }
                 let verb = if *replace { "replaces" } else { "removes" };
                 log(format!(
                     "{verb} the members that do not answer: {}",
                     join_names(&unresponsive)
                 ));
                 for machine in &unresponsive {
-                    let index =
-                        self.faults.host_index(machine).ok_or("the machine has no member")?;
+                    let index = self.member_on(machine)?;
                     self.etcd.remove(env, index, RetryLimit::Count(0)).await?;
                 }
                 // Remove all unresponsive members first: etcd rejects new members until then.
@@ -129,6 +144,10 @@ impl OperatorContext {
             }
         }
         Ok(())
+    }
+
+    fn member_on(&self, machine: &str) -> Result<usize, String> {
+        self.faults.host_index(machine).ok_or_else(|| format!("{machine} has no member"))
     }
 
     /// Adds a member on an unused machine in place of the member on `machine`.

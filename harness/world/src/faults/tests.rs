@@ -3,7 +3,9 @@
 use harness_sim::{Config, run};
 use mini_etcd::server;
 
-use super::super::topology::Topology;
+use tokio::time::sleep;
+
+use super::super::topology::{API_BALANCER, Host, Topology};
 use super::super::unit::Program;
 use super::*;
 use harness_scenario::Scenario;

@@ -1,5 +1,6 @@
 //! Actions of operators. Like a deploy tool they repeat a request that fails.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -8,6 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::BankOperator;
 use crate::manifests::{self, Application, image};
 use crate::retry::{RETRY_LIMIT, retry};
+use crate::step_results::log_no_effect;
 use harness_scenario::{Action, RolloutMode, Step};
 
 /// How long pods may take to start.
@@ -31,12 +33,7 @@ impl BankOperator {
                 self.deploy(service, version, *replicas, because).await
             }
             Action::Rollback { service } => self.rollback(service, because).await,
-            Action::Scale { service, replicas } => {
-                tracing::info!(kind = "step.scale", because, "scales {service} to {replicas}");
-                let path = format!("{}/{service}/scale", self.path("deployments"));
-                let scale = json!({ "spec": { "replicas": replicas } });
-                retry(RETRY_LIMIT, || self.api.patch_merge(&path, &scale)).await.map(|_| ())
-            }
+            Action::Scale { service, replicas } => self.scale(service, *replicas, because).await,
             Action::RestartMesh { within } => self.restart_mesh(*within, mode, because).await,
             Action::RestartApiservers => {
                 tracing::info!(
@@ -85,7 +82,7 @@ impl BankOperator {
         because: &str,
     ) -> Result<(), String> {
         tracing::info!(kind = "step.deploy", because, "deploys {service} {version}");
-        if self.context.applications.iter().any(|app| app.name == service) {
+        if self.context.deployed.lock().contains_key(service) {
             return self.set_image(service, Some(version)).await;
         }
         let app = Application { name: service.to_owned(), replicas: Some(replicas), entry: None };
@@ -98,7 +95,23 @@ impl BankOperator {
         }
         self.create(&self.path("services"), &app.service()).await?;
         let workload = app.workload(self.context.workload_api, version);
-        self.create(&self.path(app.resource()), &workload).await
+        self.create(&self.path(app.resource()), &workload).await?;
+        self.context.deployed.lock().entry(app.name.clone()).or_insert(app.replicas);
+        Ok(())
+    }
+
+    async fn scale(&self, service: &str, replicas: u32, because: &str) -> Result<(), String> {
+        tracing::info!(kind = "step.scale", because, "scales {service} to {replicas}");
+        // The number is unknown until the apiserver has answered.
+        let before = self.context.deployed.lock().get_mut(service).and_then(Option::take);
+        let path = format!("{}/{service}/scale", self.path("deployments"));
+        let scale = json!({ "spec": { "replicas": replicas } });
+        retry(RETRY_LIMIT, || self.api.patch_merge(&path, &scale)).await?;
+        let meanwhile = self.context.deployed.lock().insert(service.to_owned(), Some(replicas));
+        if before == Some(replicas) && meanwhile.flatten().is_none() {
+            log_no_effect("scale", &format!("{service} has {replicas} replicas already"));
+        }
+        Ok(())
     }
 
     async fn rollback(&self, service: &str, because: &str) -> Result<(), String> {
@@ -110,29 +123,39 @@ impl BankOperator {
     /// replaces in an annotation.
     async fn set_image(&self, service: &str, version: Option<&str>) -> Result<(), String> {
         const BEFORE: &str = "bank/image-before";
+        const IMAGE: &str = "/spec/template/spec/containers/0/image";
         let known = self.context.applications.iter().find(|app| app.name == service);
         let resource = known.map_or("deployments", Application::resource);
         let path = format!("{}/{service}", self.path(resource));
+        // Only the first answer decides: a later one may show this step's own change.
+        let wanted = OnceLock::new();
         retry(RETRY_LIMIT, || async {
             let mut deployment = self.api.get(&path).await?;
-            let previous =
-                deployment["metadata"]["annotations"][BEFORE].as_str().map(str::to_owned);
-            let containers = deployment.pointer_mut("/spec/template/spec/containers");
-            let Some(container) = containers.and_then(|list| list.get_mut(0)) else {
+            let current = deployment.pointer(IMAGE).cloned().unwrap_or_default();
+            let change = wanted.get_or_init(|| {
+                let previous = deployment["metadata"]["annotations"][BEFORE].as_str();
+                let image = version.map(|to| image(service, to)).or(previous.map(str::to_owned));
+                image.map(Value::from).filter(|image| *image != current)
+            });
+            let change = change.as_ref().filter(|image| **image != current);
+            let (Some(image), Some(field)) = (change, deployment.pointer_mut(IMAGE)) else {
                 return Ok(());
             };
-            let current = container["image"].clone();
-            let Some(image) = version.map(|version| image(service, version)).or(previous) else {
-                return Ok(());
-            };
-            if current == json!(image) {
-                return Ok(());
-            }
-            container["image"] = json!(image);
+            field.clone_from(image);
             deployment["metadata"]["annotations"][BEFORE] = current;
             self.api.update(&path, &deployment).await.map(|_| ())
         })
-        .await
+        .await?;
+        match (wanted.get(), version) {
+            (Some(None), Some(to)) => {
+                log_no_effect("deploy", &format!("{service} has {to} already"))
+            }
+            (Some(None), None) => {
+                log_no_effect("rollback", &format!("{service} has no earlier version"))
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     async fn delete_empty_services(&self, because: &str) -> Result<(), String> {
@@ -148,6 +171,9 @@ impl BankOperator {
         let items = list["items"].as_array().into_iter().flatten();
         let empty: Vec<&str> =
             items.filter(is_empty).filter_map(|one| one["metadata"]["name"].as_str()).collect();
+        if empty.is_empty() {
+            log_no_effect("delete-empty-services", "every Service has endpoints");
+        }
         for name in empty {
             let path = format!("{}/{name}", self.path("services"));
             retry(RETRY_LIMIT, || async {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use serde_json::Value;
 
 use mini_apiserver::rest_client::accessors;
@@ -40,7 +41,7 @@ impl BankOperator {
         let alerts = alerts.as_array().cloned().unwrap_or_default();
         let fails = |alert: &Value| {
             let journey = alert["journey"].as_str()?;
-            Some(Evidence::new(format!("alert: {journey} fails"), &[journey]))
+            Some(Evidence::new(format!("alert: the cluster does not serve {journey}"), &[journey]))
         };
         alerts.iter().filter_map(fails).collect()
     }
@@ -70,16 +71,27 @@ impl BankOperator {
         lost.map(|name| Evidence::new(format!("{name} is not ready"), &[name])).collect()
     }
 
-    /// Masters whose apiserver does not answer. If all answer, it checks the load balancer.
+    /// Masters whose apiserver does not answer a read that needs etcd. If all answer, it checks the
+    /// load balancer.
     async fn silent_apiservers(&self) -> Vec<Evidence> {
-        let mut evidence = Vec::new();
-        for master in &self.context.topology.masters {
-            if self.page(master.port(port::APISERVER), "/version").await.is_none() {
-                let text = format!("the apiserver of {} does not answer", master.name);
-                evidence.push(Evidence::new(text, &[&master.name]));
-            }
-        }
         let topology = &self.context.topology;
+        let checks = topology.masters.iter().map(|master| async move {
+            let at = master.port(port::APISERVER);
+            let (version, stored) = tokio::join!(
+                self.page(at, "/version"),
+                self.page(at, "/api/v1/namespaces/default")
+            );
+            let problem = match (version, stored) {
+                (_, Some(_)) => return None,
+                (Some(_), None) => "cannot read from etcd",
+                (None, None) => "does not answer",
+            };
+            Some(Evidence::new(
+                format!("the apiserver of {} {problem}", master.name),
+                &[&master.name],
+            ))
+        });
+        let mut evidence: Vec<Evidence> = join_all(checks).await.into_iter().flatten().collect();
         if evidence.is_empty() && self.page(topology.api(), "/version").await.is_none() {
             let text = "no apiserver answers through the load balancer".to_owned();
             evidence.push(Evidence::new(text, &[&topology.api_balancer.name]));

@@ -9,6 +9,7 @@ use super::execute::{DEPLOY_MAX, POLL};
 use super::pods::Pod;
 use crate::manifests::MESH;
 use crate::retry::{RETRY_LIMIT, retry};
+use crate::step_results::log_no_effect;
 use harness_scenario::{RolloutMode, Symptom};
 
 /// How long a canary may take to start, and how long it is watched. Both are assumptions: several
@@ -31,6 +32,10 @@ impl BankOperator {
         let pods = retry(RETRY_LIMIT, || self.list_pods()).await?;
         let proxies: Vec<Proxy> = pods.iter().filter_map(proxy).collect();
         let count = proxies.len();
+        if count == 0 {
+            log_no_effect("restart-mesh", "no node has a proxy");
+            return Ok(());
+        }
         tracing::info!(
             kind = "step.restart-mesh",
             because,

@@ -131,7 +131,7 @@ fn log_change(change: &Change) {
                 kind = "alarm.raised",
                 journey = %journey,
                 percent,
-                "alert fires: {journey}, {percent} % of the last minute succeeded"
+                "alert fires: {journey}, the cluster served {percent} % in the last minute"
             );
         }
         Change::Resolved(alert) => {
@@ -141,7 +141,7 @@ fn log_change(change: &Change) {
                 kind = "alarm.cleared",
                 journey = %journey,
                 percent,
-                "alert resolves: {journey}, {percent} % of the last minute succeeded"
+                "alert resolves: {journey}, the cluster served {percent} % in the last minute"
             );
         }
     }

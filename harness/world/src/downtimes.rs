@@ -1,0 +1,143 @@
+//! Finds the periods in which the control plane is down.
+//!
+//! It only reads what the simulator and the members record anyway. A probe would send packets, and
+//! so change the run that it measures.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::Lock;
+use harness_scenario::outcome::{ControlPlanePart, Downtime};
+use harness_sim::{Process, World};
+use tokio::time::sleep;
+
+use super::balancer::Backends;
+use super::director::DirectorState;
+use super::etcd::Etcd;
+use super::leaders::Leaders;
+use super::unit::Unit;
+
+/// The time between two looks.
+const POLL: Duration = Duration::from_secs(1);
+/// Shorter periods are left out: an election or a restart takes a few seconds.
+const SHORTEST: Duration = Duration::from_secs(10);
+/// A shorter recovery does not end a period.
+const RECOVERY_MIN: Duration = Duration::from_secs(3);
+/// A leader sends ten heartbeats a second. It has stopped if it does nothing for this time.
+const LEADER_SILENCE: Duration = Duration::from_secs(2);
+/// A working cluster writes at least this often: it renews leases every 2 s, and takes over the
+/// lease of a lost master after 15 s.
+const WRITE_SILENCE: Duration = Duration::from_secs(30);
+
+/// The apiservers of a bank.
+pub(crate) struct Apiservers {
+    pub units: Vec<Unit>,
+    /// The same, as the load balancer sees them.
+    pub backends: Backends,
+}
+
+/// A period in virtual time.
+struct Period {
+    part: ControlPlanePart,
+    why: &'static str,
+    from: Duration,
+    /// The last look at which the part was down.
+    to: Duration,
+}
+
+/// The periods so far. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Downtimes(Arc<Lock<Vec<Period>>>);
+
+impl Downtimes {
+    /// Watches the control plane until the run ends.
+    pub fn watch(
+        world: World,
+        etcd: Arc<Etcd>,
+        leaders: Leaders,
+        apiservers: Option<Apiservers>,
+    ) -> Self {
+        let downtimes = Downtimes::default();
+        let found = downtimes.clone();
+        world.spawn(async move {
+            let mut quorum_since = world.now();
+            loop {
+                sleep(POLL).await;
+                let now = world.now();
+                if let Some(time) = time_without_quorum(world, &etcd, &leaders) {
+                    found.note(ControlPlanePart::Etcd, "etcd has no quorum", time, now);
+                    quorum_since = now;
+                }
+                let silence = leaders.last_write().map_or(Duration::ZERO, |at| at.elapsed());
+                let silence = silence.min(now - quorum_since);
+                if let Some((why, time)) =
+                    apiservers.as_ref().and_then(|all| all.problem(world, silence))
+                {
+                    found.note(ControlPlanePart::Apiservers, why, time, now);
+                }
+            }
+        });
+        downtimes
+    }
+
+    /// Notes that a part has been down for `time` at `now`.
+    fn note(&self, part: ControlPlanePart, why: &'static str, time: Duration, now: Duration) {
+        let (mut periods, from) = (self.0.lock(), now.saturating_sub(time));
+        match periods.iter_mut().rev().find(|period| period.part == part) {
+            Some(last) if from <= last.to + RECOVERY_MIN => last.to = now,
+            _ => periods.push(Period { part, why, from, to: now }),
+        }
+    }
+
+    /// Returns the part of each period that lies in each act.
+    pub fn during(&self, state: &DirectorState) -> Vec<Downtime> {
+        let (periods, mut found) = (self.0.lock(), Vec::new());
+        for (n, (act, (_, ends))) in state.acts.iter().zip(&state.ends).enumerate() {
+            let time = |at: Duration| act.end - (ends.as_secs_f64() - at.as_secs_f64());
+            for period in periods.iter().filter(|period| period.to - period.from >= SHORTEST) {
+                let (start, end) = (time(period.from).max(act.start), time(period.to).min(act.end));
+                let lasts = n + 1 == state.acts.len() && period.to + POLL > *ends;
+                if start < end {
+                    let (part, why) = (period.part, period.why.to_owned());
+                    found.push(Downtime { part, start, end: (!lasts).then_some(end), why });
+                }
+            }
+        }
+        found.sort_by(|one, other| one.start.total_cmp(&other.start));
+        found
+    }
+}
+
+fn is_running(world: World, process: Option<Process>) -> bool {
+    process.is_some_and(|process| process.is_alive() && !world.is_paused(&process))
+}
+
+/// Returns for how long etcd is known to have had no working leader; none if it has one. A leader
+/// that loses its quorum steps down within two election timeouts.
+fn time_without_quorum(world: World, etcd: &Etcd, leaders: &Leaders) -> Option<Duration> {
+    let Some((seen, leader)) = leaders.latest().and_then(|leader| Some((leader.seen?, leader)))
+    else {
+        return Some(Duration::ZERO);
+    };
+    if leader.is_alone {
+        let host = etcd.hosts().iter().position(|host| host.name == leader.machine);
+        return (!is_running(world, host.and_then(|n| etcd.process(n)))).then_some(Duration::ZERO);
+    }
+    Some(seen.elapsed()).filter(|silence| *silence > LEADER_SILENCE)
+}
+
+impl Apiservers {
+    /// Returns what is wrong and for how long. `silence` is the time in which etcd had a quorum and
+    /// no write.
+    fn problem(&self, world: World, silence: Duration) -> Option<(&'static str, Duration)> {
+        let all = self.units.iter().enumerate();
+        let mut running = all.filter(|(_, unit)| is_running(world, unit.process())).peekable();
+        if running.peek().is_none() {
+            Some(("no apiserver runs", Duration::ZERO))
+        } else if !running.any(|(n, _)| self.backends.is_healthy(n)) {
+            Some(("the load balancer reaches no apiserver", Duration::ZERO))
+        } else {
+            (silence >= WRITE_SILENCE).then_some(("no write of an apiserver reaches etcd", silence))
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! The record of everything that steps have injected or will inject. `heal` ends all of it.
+
+use std::collections::BTreeMap;
+
+use harness_scenario::{FaultDuration, ResolvedTarget};
+use harness_sim::{FaultId, Process};
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::FaultInjector;
+
+/// Faults that begin and end together.
+pub(super) enum Injection {
+    /// Faults of links, disks or clocks.
+    Faults(Vec<FaultId>),
+    /// Paused processes.
+    Pause(Vec<Process>),
+}
+
+/// The faults that have not ended. The simulator itself knows the machines without power and the
+/// dropped connections.
+#[derive(Default)]
+pub(super) struct Record {
+    /// Dropping the sender wakes the step that waits for the end.
+    active: BTreeMap<u64, (Injection, oneshot::Sender<()>)>,
+    next: u64,
+    /// The machines without power, with the target that selected each.
+    pub cut: Vec<(ResolvedTarget, String)>,
+    /// Each [`Plan`] has a receiver, and `heal` sends.
+    plans: watch::Sender<()>,
+}
+
+/// The right to inject faults later. The next `heal` withdraws it.
+#[derive(Clone)]
+pub struct Plan(watch::Receiver<()>);
+
+impl Plan {
+    /// Waits until `at` and returns true, or returns false as soon as the plan is withdrawn.
+    pub async fn holds_until(&self, at: Instant) -> bool {
+        let mut heals = self.0.clone();
+        // A time that has come must not wait for the next tick of the timers.
+        if at > Instant::now() {
+            let _ = timeout_at(at, heals.changed()).await;
+        }
+        self.0.has_changed().is_ok_and(|is_healed| !is_healed)
+    }
+}
+
+impl FaultInjector {
+    /// Registers that a step will inject faults later, until the plan is dropped.
+    pub fn plan(&self) -> Plan {
+        Plan(self.record.lock().plans.subscribe())
+    }
+
+    /// Records faults that have begun. Returns when they have ended, or at once without a duration.
+    pub(super) async fn hold(&self, injection: Injection, duration: FaultDuration) {
+        let (sender, healed) = oneshot::channel();
+        let key = {
+            let mut record = self.record.lock();
+            record.next += 1;
+            let key = record.next;
+            record.active.insert(key, (injection, sender));
+            key
+        };
+        if let Some(duration) = duration
+            && timeout(duration, healed).await.is_err()
+        {
+            self.end(key);
+        }
+    }
+
+    fn end(&self, key: u64) {
+        let ended = self.record.lock().active.remove(&key);
+        match ended {
+            Some((Injection::Faults(ids), _)) => ids.into_iter().for_each(|id| self.world.end(id)),
+            Some((Injection::Pause(processes), _)) => {
+                let still_paused = self.paused();
+                let is_free = |one: &&Process| still_paused.iter().all(|other| other.id != one.id);
+                processes.iter().filter(is_free).for_each(|process| self.world.resume(process));
+            }
+            None => {}
+        }
+    }
+
+    fn paused(&self) -> Vec<Process> {
+        let record = self.record.lock();
+        let all = record.active.values().flat_map(|(injection, _)| match injection {
+            Injection::Pause(processes) => &processes[..],
+            Injection::Faults(_) => &[],
+        });
+        all.filter(|process| process.is_alive()).cloned().collect()
+    }
+
+    fn fault_ids(&self) -> Vec<FaultId> {
+        let record = self.record.lock();
+        let all = record.active.values().flat_map(|(injection, _)| match injection {
+            Injection::Faults(ids) => &ids[..],
+            Injection::Pause(_) => &[],
+        });
+        all.copied().collect()
+    }
+
+    fn without_power(&self) -> Vec<String> {
+        let names = self.hosts().map(|host| host.name.clone());
+        names.filter(|name| !self.world.has_power(name)).collect()
+    }
+
+    /// Whether a machine has no power, a program is paused or a connection is dropped.
+    fn is_anything_stopped(&self) -> bool {
+        !self.without_power().is_empty()
+            || !self.paused().is_empty()
+            || self.world.has_dropped_connections()
+    }
+
+    /// Whether a fault is active or a machine has no power.
+    pub fn has_active_faults(&self) -> bool {
+        !self.fault_ids().is_empty() || self.is_anything_stopped()
+    }
+
+    /// Whether a fault is planned, or one is active that has had an effect.
+    pub(super) fn needs_healing(&self) -> bool {
+        let ids = self.fault_ids();
+        let is_planned = self.record.lock().plans.receiver_count() > 0;
+        let mut harmful = self.world.faults().into_iter().filter(|fault| fault.effects > 0);
+        is_planned || self.is_anything_stopped() || harmful.any(|fault| ids.contains(&fault.id))
+    }
+
+    /// Ends all faults, withdraws all plans and restores the power of all machines.
+    pub fn heal(&self) {
+        let keys: Vec<u64> = {
+            let record = self.record.lock();
+            record.plans.send_replace(());
+            record.active.keys().copied().collect()
+        };
+        keys.into_iter().for_each(|key| self.end(key));
+        self.world.restore_connections();
+        self.power_on(&self.without_power());
+    }
+}

@@ -1,0 +1,102 @@
+//! `heal` and the end of the last act end everything that steps have injected or will inject.
+
+use harness_scenario::outcome::{ComponentState, StepResult};
+
+use crate::small_scenarios::{Run, etcd, shop};
+
+/// Every fault with every key, each in a form that outlasts the scenario.
+const FAULTS: &[(&str, &str)] = &[
+    ("power-off", "on = 'all'"),
+    ("kill", "on = 'all', every = '1s', times = 50"),
+    ("pause", "on = 'all', duration = '1h'"),
+    ("pause", "on = 'all', duration = '9s', every = '10s', times = 6"),
+    ("partition", "from = 'all', to = 'all'"),
+    ("partition", "from = 'all', to = 'all', one-way = true, duration = '1h'"),
+    ("partition", "from = 'all', to = 'all', duration = '9s', every = '10s', times = 6"),
+    ("slow-link", "from = 'all', to = 'all', amount = '700ms'"),
+    (
+        "slow-link",
+        "from = 'all', to = 'all', amount = '700ms', duration = '9s', every = '10s', times = 6",
+    ),
+    ("packet-loss", "from = 'all', to = 'all', amount = '60%'"),
+    (
+        "packet-loss",
+        "from = 'all', to = 'all', amount = '60%', duration = '9s', every = '10s', times = 6",
+    ),
+    ("drop-connections", "from = 'all', to = 'all'"),
+    ("drop-connections", "from = 'all', to = 'all', every = '10s', times = 6"),
+    ("slow-disk", "on = 'all', amount = '1s'"),
+    ("slow-disk", "on = 'all', amount = '1s', duration = '9s', every = '10s', times = 6"),
+    ("disk-full", "on = 'all'"),
+    ("disk-full", "on = 'all', duration = '9s', every = '10s', times = 6"),
+    ("disk-error", "on = 'all'"),
+    ("disk-error", "on = 'all', duration = '9s', every = '10s', times = 6"),
+    ("clock-skew", "on = 'all', amount = '1h'"),
+    ("clock-skew", "on = 'all', amount = '1h', duration = '9s', every = '10s', times = 6"),
+    ("chaos", "within = '1h'"),
+];
+
+#[test]
+fn heal_ends_every_fault_and_its_repetitions() {
+    for (action, keys) in FAULTS {
+        let run = etcd(1, &[(9, action, keys), (12, "heal", "")]);
+        let (outcome, page) = (&run.outcome, run.page());
+        let is_over = |end: Option<f64>| end.is_some_and(|end| end < 12.1);
+        assert!(outcome.faults.iter().all(|fault| is_over(fault.end)), "{page}");
+        assert_eq!(run.times("scenario.ended"), [0; 0], "nothing is left to repair: {page}");
+        assert_eq!(outcome.violations, [], "{page}");
+        // Random faults can remove the member of the writer.
+        if *action != "chaos" {
+            assert!(is_over(outcome.steps[0].ended), "{page}");
+            assert_eq!(run.failures_since(30), 0, "{page}");
+        }
+    }
+}
+
+#[test]
+fn end_of_the_last_act_ends_every_fault_before_the_final_checks() {
+    for (action, keys) in FAULTS {
+        let run = etcd(1, &[(9, action, keys)]);
+        assert_eq!(run.outcome.violations, [], "{}", run.page());
+    }
+}
+
+#[test]
+fn paused_kubelets_go_on_at_heal() {
+    let run = shop(3, &[(20, "pause", "on = 'all nodes', duration = '1h'"), (90, "heal", "")]);
+    assert_eq!(kubelets_resumed_at(&run), [90; 3]);
+    assert_eq!(run.failures_since(120), 0, "{}", run.page());
+}
+
+#[test]
+fn program_with_two_pauses_goes_on_after_the_longer_one() {
+    let (long, short) = ("on = 'node-1', duration = '20s'", "on = 'node-1', duration = '5s'");
+    assert_eq!(kubelets_resumed_at(&shop(1, &[(10, "pause", long), (15, "pause", short)])), [30]);
+}
+
+fn kubelets_resumed_at(run: &Run) -> Vec<u32> {
+    let changes = run.outcome.state_changes.iter().filter(|change| change.at >= 0.0);
+    let changes = changes.filter(|change| change.process == "kubelet");
+    let resumed = changes.filter(|change| change.state == ComponentState::Running);
+    resumed.map(|change| change.at.round() as u32).collect()
+}
+
+#[test]
+fn no_node_is_lost_if_heal_restores_dropped_connections() {
+    let dropped = (10, "drop-connections", "from = 'all nodes', to = 'load-balancer'");
+    let run = shop(2, &[dropped, (15, "heal", "")]);
+    assert_eq!(run.results(), [StepResult::Effect; 2]);
+    assert_eq!(run.times("node.lost"), [0; 0], "{}", run.page());
+}
+
+#[test]
+fn repair_for_the_final_checks_does_not_look_like_a_recovery() {
+    let run = etcd(2, &[(30, "power-off", "on = 'all members'")]);
+    let outcome = &run.outcome;
+    assert_eq!(outcome.timeline.last().map(|entry| entry.kind.as_str()), Some("scenario.ended"));
+    assert!(run.times("etcd.leader").is_empty() && run.times("journey.well").is_empty());
+    assert_eq!(outcome.outage().map(|outage| (outage.began, outage.ended)), Some((30, None)));
+    let last = outcome.state_changes.iter().rfind(|change| change.machine == "etcd-1");
+    assert_eq!(last.map(|change| change.state), Some(ComponentState::PoweredOff));
+    assert_eq!(outcome.violations, []);
+}
