@@ -3,14 +3,14 @@
 use std::fmt::Write as _;
 
 use super::text::{Paint, paint, paragraph};
-use harness_scenario::{Outcome, Scenario};
+use harness_scenario::{Outcome, Scenario, escape};
 
 /// Renders the header.
 pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
     let mut page = String::new();
     paragraph(&mut page, "", 0, &scenario.title);
     page = paint(Paint::HEAD, page.trim_end()) + "\n";
-    let _ = writeln!(page, "{} · seed {}", outcome.scenario, outcome.seed);
+    let _ = writeln!(page, "{} · seed {}", escape::terminal(&outcome.scenario), outcome.seed);
     let overrides = outcome.settings.non_defaults(scenario);
     let defaults = scenario.defaults();
     let set: Vec<String> = overrides

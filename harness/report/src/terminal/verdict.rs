@@ -6,7 +6,7 @@ use anstyle::Style;
 
 use super::text::{Paint, heading, paint, paragraph, thousands};
 use harness_scenario::outcome::{Downtime, Severity, StepResult, TimelineEntry};
-use harness_scenario::{FaultAction, Outcome, Scenario};
+use harness_scenario::{FaultAction, Outcome, Scenario, escape};
 
 /// Returns the style for the name of a severity.
 pub fn severity_style(severity: Severity) -> Style {
@@ -58,7 +58,7 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
     listed(&mut page, "unchecked", Paint::DIM, &unchecked.collect::<Vec<_>>());
     let _ = writeln!(page, "  {:12}{}", "digest", outcome.digest);
     let _ = writeln!(page, "  {:12}{}", "speed", speed(outcome));
-    let _ = writeln!(page, "  {:12}{}", "replay", outcome.replay(scenario));
+    let _ = writeln!(page, "  {:12}{}", "replay", escape::terminal(&outcome.replay(scenario)));
     page
 }
 
@@ -71,7 +71,7 @@ fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
     listed(page, "candidates", Paint::HEAD, &chain);
     let note = "one run cannot show which of these mattered. To repeat it without each step:";
     listed(page, "untested", Paint::DIM, &[note.to_owned()]);
-    let _ = writeln!(page, "{:14}{}", "", outcome.explain_command(scenario));
+    let _ = writeln!(page, "{:14}{}", "", escape::terminal(&outcome.explain_command(scenario)));
 }
 
 /// Describes each entry of the causal chain: untested steps and observed failures. Empty if the severity is `ok`.
