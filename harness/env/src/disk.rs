@@ -21,6 +21,9 @@ pub enum Open {
     Truncate,
 }
 
+/// The result of [`Disk::lock`]. Dropping it releases the lock.
+pub type PathLock = Box<dyn Send + Sync>;
+
 /// A machine's disk.
 #[async_trait]
 pub trait Disk: Send + Sync + 'static {
@@ -59,6 +62,16 @@ pub trait Disk: Send + Sync + 'static {
     /// # Errors
     /// As `fsync(2)`.
     async fn sync_dir(&self, path: &Path) -> io::Result<()>;
+
+    /// Locks a file or a directory against other callers, in this process and in others, without
+    /// waiting. A missing path is created as a directory. The default locks nothing: it is for
+    /// disks that belong to one program.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::WouldBlock`] if the path is locked, otherwise as `flock(2)`.
+    async fn lock(&self, _path: &Path) -> io::Result<PathLock> {
+        Ok(Box::new(()))
+    }
 }
 
 /// An open file.

@@ -71,6 +71,12 @@ impl Env {
         self.host.disk()
     }
 
+    /// Returns how many files and sockets the process may have open (`ulimit -n`), if its sockets
+    /// count towards such a limit.
+    pub fn descriptors_max(&self) -> Option<u64> {
+        self.host.descriptors_max()
+    }
+
     /// Returns the time of the machine's wall clock.
     pub fn wall(&self) -> WallTime {
         self.host.wall()

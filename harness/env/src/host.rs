@@ -71,4 +71,10 @@ pub trait Host: Send + Sync + 'static {
 
     /// Returns the probability that a [`crate::Preemption::point`] sleeps. 0 on a real machine.
     fn preemption(&self) -> f64;
+
+    /// Returns how many files and sockets the process may have open, if its sockets count towards
+    /// such a limit.
+    fn descriptors_max(&self) -> Option<u64> {
+        None
+    }
 }

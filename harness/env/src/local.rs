@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -16,7 +16,7 @@ use tokio::io::DuplexStream;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::AbortHandle;
 
-use crate::disk::{Disk, File, Open};
+use crate::disk::{Disk, File, Open, PathLock};
 use crate::host::{BoxFuture, Host, Identity};
 use crate::net::{Listener, Stream};
 use crate::real::Machine;
@@ -161,9 +161,9 @@ impl Stream for Connection {
 
 crate::forward_io!(Connection, stream);
 
-/// A disk in memory. Directories exist as soon as something asks for them.
+/// A disk in memory: its files and its locks. Directories exist as soon as something asks for them.
 #[derive(Default)]
-struct Memory(Lock<BTreeMap<PathBuf, Arc<MemoryFile>>>);
+struct Memory(Lock<BTreeMap<PathBuf, Arc<MemoryFile>>>, Lock<BTreeMap<PathBuf, Weak<()>>>);
 
 #[derive(Default)]
 struct MemoryFile(Lock<Vec<u8>>);
@@ -208,6 +208,15 @@ impl Disk for Memory {
 
     async fn sync_dir(&self, _: &Path) -> io::Result<()> {
         Ok(())
+    }
+
+    async fn lock(&self, path: &Path) -> io::Result<PathLock> {
+        let (mut locks, lock) = (self.1.lock(), Arc::new(()));
+        if locks.get(path).is_some_and(|held| held.strong_count() > 0) {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        locks.insert(path.to_path_buf(), Arc::downgrade(&lock));
+        Ok(Box::new(lock))
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::disk::{Disk, File, Open};
+use crate::disk::{Disk, File, Open, PathLock};
 
 pub(super) struct Directory {
     root: PathBuf,
@@ -60,6 +60,25 @@ impl Disk for Directory {
     async fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let dir = tokio::fs::File::open(self.root.join(path)).await?;
         dir.sync_all().await
+    }
+
+    async fn lock(&self, path: &Path) -> io::Result<PathLock> {
+        let path = self.root.join(path);
+        if !tokio::fs::try_exists(&path).await? {
+            tokio::fs::create_dir_all(&path).await?;
+        }
+        let file = tokio::fs::File::open(path).await?.into_std().await;
+        file.try_lock()?;
+        Ok(Box::new(Locked(file)))
+    }
+}
+
+struct Locked(std::fs::File);
+
+impl Drop for Locked {
+    /// Closing is not enough: a child process shares the descriptor until it executes its program.
+    fn drop(&mut self) {
+        drop(self.0.unlock());
     }
 }
 

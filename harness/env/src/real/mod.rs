@@ -100,4 +100,8 @@ impl Host for Machine {
     fn preemption(&self) -> f64 {
         0.0
     }
+
+    fn descriptors_max(&self) -> Option<u64> {
+        rlimit::Resource::NOFILE.get_soft().ok()
+    }
 }
