@@ -10,6 +10,7 @@
 
 pub mod client;
 pub mod defects;
+mod former_names;
 pub mod lease;
 pub mod mvcc;
 mod profile;

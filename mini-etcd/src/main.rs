@@ -3,7 +3,6 @@
 mod flags;
 mod logging;
 
-use std::fs::{File, TryLockError};
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -23,24 +22,9 @@ async fn stopped() {
     }
 }
 
-/// Locks the data directory against other processes for as long as it is open.
-fn lock(config: &Config) -> Result<File, String> {
-    let dir = &config.data_dir;
-    let failed = |e: std::io::Error| format!("{}: {e}", dir.display());
-    std::fs::create_dir_all(dir).map_err(failed)?;
-    // The directory itself, so that a directory of etcd stays unchanged if the member refuses it.
-    let file = File::open(dir).map_err(failed)?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => {
-            Err(format!("another process uses the data directory {}", dir.display()))
-        }
-        Err(TryLockError::Error(e)) => Err(failed(e)),
-    }
-}
-
 fn serve(config: Config) -> Result<(), String> {
-    let _lock = lock(&config)?;
+    // Go raises the soft limit too. If that fails, the member stays within the current one.
+    drop(rlimit::increase_nofile_limit(u64::MAX));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|e| e.to_string())?.block_on(async {
         let env = Machine::new("etcd", ".").env();

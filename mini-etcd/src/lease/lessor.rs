@@ -57,7 +57,7 @@ pub enum Renewed {
 }
 
 fn seconds(ttl: i64) -> Duration {
-    Duration::from_secs(ttl.max(0) as u64)
+    Duration::from_secs(ttl.clamp(0, TTL_MAX) as u64)
 }
 
 impl Lessor {

@@ -3,6 +3,7 @@
 use anatomy_proto::mvccpb::{Event, event::EventType};
 use bytes::Bytes;
 
+use super::record::Record;
 use super::{Keys, Revision, Store};
 
 impl Store {
@@ -23,11 +24,23 @@ impl Store {
         let records = (from <= to).then(|| self.records.range(from..=to));
         let records = records.into_iter().flatten();
         let wanted = records.filter(move |(_, record)| wanted(&record.kv.key, record.deleted));
-        wanted.map(|(at, record)| {
-            let kind = if record.deleted { EventType::Delete } else { EventType::Put };
-            let kv = Some(record.kv.clone());
-            (at.main, Event { r#type: kind.into(), kv, prev_kv: None })
-        })
+        wanted.map(|(at, record)| event(*at, record))
+    }
+
+    /// Returns the same as [`Store::events`] for some keys. The time for a single key does not
+    /// depend on the changes of others.
+    pub(crate) fn events_of<'a>(
+        &'a self,
+        keys: &'a Keys,
+        from: i64,
+        to: i64,
+    ) -> Box<dyn Iterator<Item = (i64, Event)> + 'a> {
+        if !keys.is_single() {
+            return Box::new(self.events_where(from, to, move |key, _| keys.contains(key)));
+        }
+        let changes = self.index.get(keys.start()).into_iter();
+        let changes = changes.flat_map(move |index| index.between(from, to));
+        Box::new(changes.map(move |at| event(at, &self.records[&at])))
     }
 
     /// Returns the key of each change from the revision `from` on, the last first.
@@ -46,4 +59,9 @@ impl Store {
         }
         event
     }
+}
+
+fn event(at: Revision, record: &Record) -> (i64, Event) {
+    let kind = if record.deleted { EventType::Delete } else { EventType::Put };
+    (at.main, Event { r#type: kind.into(), kv: Some(record.kv.clone()), prev_kv: None })
 }

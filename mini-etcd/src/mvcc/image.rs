@@ -7,8 +7,12 @@ use std::ops::Bound;
 
 use anatomy_proto::mvccpb::KeyValue;
 
+pub use super::record::Extent;
 use super::record::Record;
 use super::{Revision, Store};
+
+/// Revisions and versions grow by one, so no store reaches this value.
+const UNREACHABLE: i64 = 1 << 62;
 
 /// A store in a snapshot.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -16,7 +20,7 @@ pub struct StoreImage {
     /// The revision of the last change.
     #[prost(int64, tag = "1")]
     pub revision: i64,
-    /// The revision of the last compaction; 0 before the first one.
+    /// The revision of the last compaction; 0 before the first one, and -1 for revision 0.
     #[prost(int64, tag = "2")]
     pub compacted: i64,
     /// The records in the order of their revisions.
@@ -51,6 +55,23 @@ impl StoreImage {
         self.records.extend(later.records);
         (self.revision, self.compacted) = (later.revision, later.compacted);
     }
+
+    /// Checks that it is the image of a store.
+    pub(crate) fn check(&self) -> Result<(), Inconsistent> {
+        let mut last = Revision { main: 1, sub: 0 };
+        if !(1..UNREACHABLE).contains(&self.revision) || self.compacted > self.revision {
+            return Err(Inconsistent { after: last.main });
+        }
+        for record in &self.records {
+            let (at, kv) = (record.revision(), &record.kv);
+            let is_put = (1..UNREACHABLE).contains(&kv.version) && kv.create_revision <= at.main;
+            if at <= last || at.main > self.revision || at.sub < 0 || !(record.deleted || is_put) {
+                return Err(Inconsistent { after: last.main });
+            }
+            last = at;
+        }
+        Ok(())
+    }
 }
 
 /// An image that decodes, but is not the image of a store.
@@ -64,7 +85,7 @@ pub struct Inconsistent {
 impl Store {
     /// Returns the image without its records.
     pub fn image(&self) -> StoreImage {
-        let compacted = self.compacted.max(0);
+        let compacted = if self.compacted == 0 { -1 } else { self.compacted.max(0) };
         StoreImage { revision: self.current, compacted, records: Vec::new() }
     }
 
@@ -84,19 +105,14 @@ impl Store {
     /// # Errors
     /// [`Inconsistent`] if the image is not that of a store.
     pub fn from_image(image: StoreImage) -> Result<Self, Inconsistent> {
+        image.check()?;
         let mut store = Store { current: image.revision, ..Store::default() };
-        let mut last = Revision { main: 1, sub: 0 };
-        if image.compacted > 0 {
-            store.compacted = image.compacted;
+        if image.compacted != 0 {
+            store.compacted = image.compacted.max(0);
         }
         for record in image.records {
             let at = record.revision();
             let RecordImage { deleted, kv, .. } = record;
-            let made = deleted || (kv.version > 0 && kv.create_revision <= at.main);
-            if at <= last || at.main > image.revision || at.sub < 0 || !made {
-                return Err(Inconsistent { after: last.main });
-            }
-            last = at;
             let key = store.index.entry(kv.key.clone()).or_default();
             match (deleted, key.exists()) {
                 (false, true) => key.put(at),

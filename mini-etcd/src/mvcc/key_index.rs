@@ -77,25 +77,35 @@ impl KeyIndex {
 
     /// Returns the state of the key after the changes of `main`.
     pub fn get(&self, main: i64) -> Option<Found> {
-        for generation in self.generations.iter().rev() {
-            let upto = match generation.revisions.last() {
-                // Most reads are of the current revision, and the key of a leader lock has thousands.
-                Some(last) if last.main <= main => generation.revisions.len(),
-                _ => generation.revisions.partition_point(|r| r.main <= main),
-            };
-            if upto == 0 {
-                continue;
+        let generation = match self.generations.last()? {
+            last if last.revisions[0].main <= main => last,
+            _ => {
+                let begun = self.generations.partition_point(|it| it.revisions[0].main <= main);
+                self.generations[..begun].last()?
             }
-            if generation.deleted && upto == generation.revisions.len() {
-                return None;
-            }
-            return Some(Found {
-                modified: generation.revisions[upto - 1],
-                created: generation.created,
-                version: generation.changes - (generation.revisions.len() - upto) as i64,
-            });
+        };
+        let upto = match generation.revisions.last() {
+            // Most reads are of the current revision, and the key of a leader lock has thousands.
+            Some(last) if last.main <= main => generation.revisions.len(),
+            _ => generation.revisions.partition_point(|r| r.main <= main),
+        };
+        if generation.deleted && upto == generation.revisions.len() {
+            return None;
         }
-        None
+        Some(Found {
+            modified: generation.revisions[upto - 1],
+            created: generation.created,
+            version: generation.changes - (generation.revisions.len() - upto) as i64,
+        })
+    }
+
+    /// Returns the changes of the main revisions `from..=to`, in order.
+    pub(super) fn between(&self, from: i64, to: i64) -> impl Iterator<Item = Revision> {
+        let is_older = move |at: &Revision| at.main < from;
+        let over = self.generations.partition_point(|it| it.revisions.last().is_some_and(is_older));
+        let later = self.generations[over..].iter().map(|generation| &generation.revisions);
+        let changes = later.flat_map(move |all| &all[all.partition_point(is_older)..]);
+        changes.copied().take_while(move |at| at.main <= to)
     }
 
     /// Drops revisions that are readable only below `main`, and adds the remaining ones up to
@@ -114,9 +124,11 @@ impl KeyIndex {
             let gone = gone || defects.has(Defect::CompactionDropsLive);
             let first = if gone { at_main } else { at_main.min(upto - 1) };
             generation.revisions.drain(..first);
-            keep.extend(generation.revisions.iter().filter(|r| r.main <= main));
+            generation.revisions.shrink_to(2 * generation.revisions.len());
+            keep.extend(generation.revisions.iter().take_while(|r| r.main <= main));
             !generation.revisions.is_empty()
         });
+        self.generations.shrink_to(2 * self.generations.len());
         self.generations.is_empty()
     }
 }

@@ -43,6 +43,26 @@ impl Keys {
         &self.start
     }
 
+    /// Whether it is exactly one key.
+    pub fn is_single(&self) -> bool {
+        self.end == End::Single
+    }
+
+    /// Returns a prefix of all keys in the range.
+    pub(crate) fn common_prefix(&self) -> Bytes {
+        let length = match &self.end {
+            End::Single => self.start.len(),
+            End::Open => 0,
+            End::Before(end) => self.start.iter().zip(end).take_while(|(a, b)| a == b).count(),
+        };
+        self.start.slice(..length)
+    }
+
+    /// Returns the size of both ends.
+    pub(crate) fn bytes(&self) -> usize {
+        self.start.len() + if let End::Before(end) = &self.end { end.len() } else { 0 }
+    }
+
     /// Whether `key` is in the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         match &self.end {

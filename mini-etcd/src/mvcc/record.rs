@@ -13,8 +13,13 @@ pub(super) struct Record {
 impl Record {
     /// Returns the approximate size of the record in etcd's database file, in bytes.
     pub fn size(&self) -> u64 {
-        (self.kv.key.len() + self.kv.value.len() + 64) as u64
+        pair_bytes(&self.kv)
     }
+}
+
+/// Returns the approximate size of a pair in etcd's database file.
+pub(crate) fn pair_bytes(kv: &KeyValue) -> u64 {
+    (kv.key.len() + kv.value.len() + 64) as u64
 }
 
 /// The range of revisions in a store. Later ones are greater.

@@ -165,19 +165,23 @@ impl Store {
         if at > self.current {
             return Err(StoreError::Future);
         }
+        // The previous compaction has left nothing to remove of the keys that have not changed since.
+        let first = Revision { main: self.compacted, sub: 0 };
+        let changes = self.records.range(first..=Revision { main: at, sub: i64::MAX });
+        let keys: BTreeSet<Bytes> = changes.map(|(_, record)| record.kv.key.clone()).collect();
         self.compacted = at;
-        let mut keep = BTreeSet::new();
-        self.index.retain(|_, key| !key.compact(at, self.defects, &mut keep));
-        let after = self.records.split_off(&Revision { main: at + 1, sub: 0 });
-        self.records.retain(|revision, record| {
-            let is_kept = keep.contains(revision);
-            if !is_kept {
-                self.views.keep(at, *revision, record);
+        for key in keys {
+            let index = self.index.get_mut(&key).expect("each record is in the index");
+            let (before, mut keep) = (Vec::from_iter(index.between(0, at)), BTreeSet::new());
+            if index.compact(at, self.defects, &mut keep) {
+                self.index.remove(&key);
             }
-            is_kept
-        });
-        self.records.extend(after);
-        self.bytes = self.records.values().map(Record::size).sum();
+            for revision in before.into_iter().filter(|revision| !keep.contains(revision)) {
+                let record = self.records.remove(&revision).expect("each change has a record");
+                self.bytes -= record.size();
+                self.views.keep(at, revision, &record);
+            }
+        }
         Ok(())
     }
 }

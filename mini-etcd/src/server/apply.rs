@@ -9,7 +9,8 @@ use anatomy_proto::etcdserverpb::{
 };
 use tokio::time::Instant;
 
-use super::apply_kv::{check_put, delete_range, header, put};
+use super::apply_kv::{check_put, delete_range, put};
+pub use super::apply_kv::{header, put_cost};
 use super::apply_txn;
 use super::rpc_error::RpcError;
 use super::state::State;

@@ -10,7 +10,7 @@ use anatomy_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetU
 use anatomy_proto::etcdserverpb::request_op::Request;
 use anatomy_proto::etcdserverpb::response_op::Response;
 use anatomy_proto::etcdserverpb::{
-    Compare, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+    Compare, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use anatomy_proto::mvccpb::KeyValue;
 use bytes::Bytes;
@@ -19,12 +19,37 @@ use super::apply_kv::{check_put, delete_range, header, put, put_cost};
 use super::rpc_error::RpcError;
 use super::state::State;
 use crate::lease::Lessor;
+use crate::mvcc::record::pair_bytes;
 use crate::mvcc::{Keys, Store, Write, range};
+
+/// The bytes that the reads of a transaction may return beyond the size of the store. Each read can
+/// return the whole store, so a small entry could otherwise exhaust the memory of all members, and
+/// again at each start.
+const REPEATED_BYTES_MAX: u64 = 128 << 20;
+
+/// The bytes that the reads of a transaction may still return; `None` after they returned more.
+struct Budget(Option<u64>);
+
+impl Budget {
+    fn new(store: &Store) -> Self {
+        Budget(Some(store.bytes() + REPEATED_BYTES_MAX))
+    }
+
+    fn spend(&mut self, response: &RangeResponse) {
+        let bytes = response.kvs.iter().map(pair_bytes).sum();
+        self.0 = self.0.and_then(|left| left.checked_sub(bytes));
+    }
+
+    fn check(&self) -> Result<(), RpcError> {
+        self.0.map(drop).ok_or(RpcError::ResponseTooLarge)
+    }
+}
 
 /// Applies a transaction.
 ///
 /// # Errors
-/// The [`RpcError`] of the first impossible operation; then nothing is changed.
+/// The [`RpcError`] of the first impossible operation; then nothing is changed. After
+/// [`RpcError::ResponseTooLarge`] the changes are made, as in releases without that limit.
 pub fn apply(state: &mut State, txn: &TxnRequest) -> Result<TxnResponse, RpcError> {
     let mut path = Vec::new();
     choose(&state.store, txn, &mut path);
@@ -32,10 +57,11 @@ pub fn apply(state: &mut State, txn: &TxnRequest) -> Result<TxnResponse, RpcErro
         return Err(RpcError::NoSpace);
     }
     check(state, txn, &path)?;
+    let mut budget = Budget::new(&state.store);
     let mut write = state.store.write();
-    let mut response = run(&mut write, &mut state.lessor, txn, &mut path.into_iter());
+    let mut response = run(&mut write, &mut state.lessor, txn, &mut path.into_iter(), &mut budget);
     response.header = header(write.finish());
-    Ok(response)
+    budget.check().map(|()| response)
 }
 
 /// Executes a read-only transaction.
@@ -45,9 +71,29 @@ pub fn apply(state: &mut State, txn: &TxnRequest) -> Result<TxnResponse, RpcErro
 pub fn read(state: &State, txn: &TxnRequest) -> Result<TxnResponse, RpcError> {
     let mut path = Vec::new();
     choose(&state.store, txn, &mut path);
-    let mut response = read_path(&state.store, txn, &mut path.into_iter())?;
+    let budget = &mut Budget::new(&state.store);
+    let mut response = read_path(&state.store, txn, &mut path.into_iter(), budget)?;
     response.header = header(state.store.revision());
     Ok(response)
+}
+
+/// Checks, before a transaction is proposed, that its reads of the current state are not too large.
+pub(super) fn check_reads(state: &State, txn: &TxnRequest) -> Result<(), RpcError> {
+    // One read returns at most the store.
+    if reads(txn) > 1 && read(state, txn) == Err(RpcError::ResponseTooLarge) {
+        return Err(RpcError::ResponseTooLarge);
+    }
+    Ok(())
+}
+
+/// Returns the largest number of reads that a transaction can execute.
+fn reads(txn: &TxnRequest) -> usize {
+    let count = |op: &RequestOp| match &op.request {
+        Some(Request::RequestRange(_)) => 1,
+        Some(Request::RequestTxn(inner)) => reads(inner),
+        _ => 0,
+    };
+    usize::max(txn.success.iter().map(count).sum(), txn.failure.iter().map(count).sum())
 }
 
 /// Whether all operations of a transaction are reads.
@@ -171,13 +217,16 @@ fn run(
     lessor: &mut Lessor,
     txn: &TxnRequest,
     path: &mut dyn Iterator<Item = bool>,
+    budget: &mut Budget,
 ) -> TxnResponse {
     let succeeded = path.next().expect("one choice for each transaction");
     let mut responses = Vec::new();
     for op in branch(txn, succeeded) {
         let response = match &op.request {
+            Some(Request::RequestRange(_)) if budget.check().is_err() => continue,
             Some(Request::RequestRange(request)) => {
                 let mut response = range::answer(write, request).expect("it was checked");
+                budget.spend(&response);
                 response.header = header(write.revision());
                 Response::ResponseRange(response)
             }
@@ -194,7 +243,7 @@ fn run(
                 Response::ResponseDeleteRange(response)
             }
             Some(Request::RequestTxn(inner)) => {
-                Response::ResponseTxn(run(write, lessor, inner, path))
+                Response::ResponseTxn(run(write, lessor, inner, path, budget))
             }
             None => continue,
         };
@@ -207,6 +256,7 @@ fn read_path(
     store: &Store,
     txn: &TxnRequest,
     path: &mut dyn Iterator<Item = bool>,
+    budget: &mut Budget,
 ) -> Result<TxnResponse, RpcError> {
     let succeeded = path.next().expect("one choice for each transaction");
     let mut responses = Vec::new();
@@ -214,11 +264,13 @@ fn read_path(
         let response = match &op.request {
             Some(Request::RequestRange(request)) => {
                 let mut response = range::answer(store, request)?;
+                budget.spend(&response);
+                budget.check()?;
                 response.header = header(store.revision());
                 Response::ResponseRange(response)
             }
             Some(Request::RequestTxn(inner)) => {
-                Response::ResponseTxn(read_path(store, inner, path)?)
+                Response::ResponseTxn(read_path(store, inner, path, budget)?)
             }
             _ => continue,
         };
@@ -228,108 +280,4 @@ fn read_path(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::server::membership::Membership;
-    use anatomy_proto::etcdserverpb::{AlarmType, PutRequest, RangeRequest};
-
-    fn state() -> State {
-        State::new(Membership::default(), std::time::Duration::from_secs(1))
-    }
-
-    fn op(request: Request) -> RequestOp {
-        RequestOp { request: Some(request) }
-    }
-
-    fn put(key: &'static str) -> RequestOp {
-        let key = Bytes::from_static(key.as_bytes());
-        op(Request::RequestPut(PutRequest { key, ..PutRequest::default() }))
-    }
-
-    fn get(key: &'static str, revision: i64) -> RequestOp {
-        let key = Bytes::from_static(key.as_bytes());
-        op(Request::RequestRange(RangeRequest { key, revision, ..RangeRequest::default() }))
-    }
-
-    /// Returns the transaction of an apiserver's create: put the key if it does not exist, else
-    /// read it.
-    fn create(key: &'static str) -> TxnRequest {
-        let compare = Compare {
-            result: CompareResult::Equal.into(),
-            target: CompareTarget::Mod.into(),
-            key: Bytes::from_static(key.as_bytes()),
-            target_union: Some(TargetUnion::ModRevision(0)),
-            ..Compare::default()
-        };
-        TxnRequest { compare: vec![compare], success: vec![put(key)], failure: vec![get(key, 0)] }
-    }
-
-    #[test]
-    fn second_create_of_a_key_fails_and_reads_it() {
-        let mut state = state();
-        assert!(apply(&mut state, &create("a")).unwrap().succeeded);
-        let second = apply(&mut state, &create("a")).unwrap();
-        assert!(!second.succeeded);
-        let Some(Response::ResponseRange(range)) = &second.responses[0].response else {
-            panic!("{second:?}");
-        };
-        assert_eq!(range.kvs[0].mod_revision, 2);
-        assert_eq!(state.store.revision(), 2);
-    }
-
-    #[test]
-    fn transaction_with_a_future_read_changes_nothing() {
-        let mut state = state();
-        let txn = TxnRequest { success: vec![put("a"), get("a", 9)], ..TxnRequest::default() };
-        assert_eq!(apply(&mut state, &txn), Err(RpcError::FutureRevision));
-        assert_eq!(state.store.revision(), 1);
-    }
-
-    #[test]
-    fn nested_transaction_shares_the_revision() {
-        let mut state = state();
-        let inner = op(Request::RequestTxn(create("b")));
-        let txn = TxnRequest { success: vec![put("a"), inner], ..TxnRequest::default() };
-        assert!(!is_read_only(&txn));
-        apply(&mut state, &txn).unwrap();
-        assert_eq!(state.store.events(2, 2).count(), 2);
-        assert_eq!(state.store.revision(), 2);
-    }
-
-    #[test]
-    fn full_member_rejects_transactions_that_could_put() {
-        let mut state = state();
-        state.alarms.insert((1, AlarmType::Nospace as i32));
-        let reads = TxnRequest { success: vec![get("a", 0)], ..TxnRequest::default() };
-        assert!(apply(&mut state, &reads).is_ok());
-        // Its comparison fails, so it would only read.
-        let mut txn = create("a");
-        txn.compare[0].result = CompareResult::Greater.into();
-        assert_eq!(apply(&mut state, &txn), Err(RpcError::NoSpace));
-    }
-
-    #[test]
-    fn comparison_with_operand_of_another_kind_uses_zero() {
-        let compare = Compare {
-            result: CompareResult::Equal.into(),
-            target: CompareTarget::Version.into(),
-            target_union: Some(TargetUnion::Lease(3)),
-            key: Bytes::from_static(b"a"),
-            ..Compare::default()
-        };
-        assert!(holds(&Store::default(), &compare), "an operand of another kind counts as 0");
-        assert!(holds(&Store::default(), &Compare { result: 77, ..compare }));
-    }
-
-    #[test]
-    fn value_comparison_with_a_missing_key_fails() {
-        let compare = Compare {
-            result: CompareResult::NotEqual.into(),
-            target: CompareTarget::Value.into(),
-            target_union: Some(TargetUnion::Value(Bytes::from_static(b"x"))),
-            key: Bytes::from_static(b"a"),
-            ..Compare::default()
-        };
-        assert!(!holds(&Store::default(), &compare));
-    }
-}
+mod tests;

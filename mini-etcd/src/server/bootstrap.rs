@@ -20,7 +20,7 @@ use crate::defects::Defect;
 use crate::raft::{self, Jitter, MemStorage, RawNode};
 use crate::storage::record::Identity;
 use crate::storage::snap::Saved;
-use crate::storage::{self, Opened, Storage};
+use crate::storage::{self, Directory, Opened, Storage};
 
 /// The term of the initial entries.
 const INITIAL_TERM: u64 = 1;
@@ -51,12 +51,15 @@ impl Jitter for SeededJitter {
     }
 }
 
-pub(super) async fn start(env: &Env, config: &Config) -> Result<Started, Error> {
-    let disk = env.disk();
-    let open = || Storage::open(disk.clone(), &config.data_dir, config.defects);
+pub(super) async fn start(
+    env: &Env,
+    config: &Config,
+    directory: Directory,
+) -> Result<Started, Error> {
+    let open = || directory.clone().open(config.defects);
     let found = match open().await {
         Err(error @ storage::Error::Damaged { offset: 0, .. }) => {
-            if !restored::take_over(&disk, config).await? {
+            if !restored::take_over(&directory, config).await? {
                 return Err(error.into());
             }
             open().await?
@@ -75,7 +78,7 @@ pub(super) async fn start(env: &Env, config: &Config) -> Result<Started, Error> 
         }
     };
     let identity = Identity { member: id, cluster: known.id };
-    let mut storage = Storage::create(disk, &config.data_dir, identity.clone()).await?;
+    let mut storage = directory.create(identity.clone()).await?;
     let opened = record(&mut storage, entries, identity).await?;
     let is_new = !config.defects.has(Defect::BootstrapsAgain);
     assemble(env, config, storage, opened, known, is_new)

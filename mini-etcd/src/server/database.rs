@@ -10,6 +10,10 @@ use super::state::State;
 use crate::mvcc::Revision;
 use crate::mvcc::backend::key;
 use crate::storage::bolt::{Contents, Row};
+use crate::storage::format;
+
+/// The key of the format version in the bucket `meta`. etcd ignores it.
+pub(super) const FORMAT_KEY: &[u8] = b"miniEtcdFormat";
 
 /// A lease in the file (etcd 3.4 lease/leasepb/lease.proto).
 #[derive(Clone, PartialEq, prost::Message)]
@@ -34,6 +38,8 @@ impl State {
             meta.push((b"finishedCompactRev".to_vec(), at.clone()));
             meta.push((b"scheduledCompactRev".to_vec(), at));
         }
+        meta.push((FORMAT_KEY.to_vec(), format::BACKUP.to_be_bytes().to_vec()));
+        meta.sort();
         let leases = self.lessor.image().into_iter().map(|lease| {
             let row = LeaseRow { id: lease.id, ttl: lease.ttl, remaining: lease.remaining };
             (lease.id.to_be_bytes().to_vec(), row.encode_to_vec())

@@ -98,9 +98,9 @@ impl Membership {
             return Err(RpcError::MemberNotFound);
         }
         let known = self.members.get(&id);
-        let url_taken = self.members.values().filter(|other| other.id != id).any(|other| {
-            other.peer_ur_ls.iter().any(|url| context.member.peer_ur_ls.contains(url))
-        });
+        let urls: BTreeSet<&String> = context.member.peer_ur_ls.iter().collect();
+        let others = self.members.values().filter(|other| other.id != id);
+        let url_taken = others.flat_map(|other| &other.peer_ur_ls).any(|url| urls.contains(url));
         match (change.r#type(), known) {
             (ConfChangeType::ConfChangeAddNode, Some(member)) if context.promote => {
                 if member.is_learner { Ok(context) } else { Err(RpcError::MemberNotLearner) }

@@ -19,6 +19,7 @@ pub mod config;
 mod counters;
 mod database;
 mod database_size;
+pub mod entry;
 pub mod error;
 mod expiry;
 mod grpc;
@@ -35,6 +36,7 @@ mod restored;
 pub mod rpc_error;
 mod shared;
 mod signal;
+mod slots;
 pub mod state;
 mod stop;
 mod subscriptions;
@@ -54,11 +56,19 @@ use tokio::sync::mpsc;
 
 pub use config::{Config, InitialState};
 pub use error::Error;
+pub use refusal::Refusal;
 pub use rpc_error::RpcError;
 
-use node::Node;
+/// The former name of [`rpc_error`].
+pub mod refusal {
+    pub use super::rpc_error::RpcError as Refusal;
+}
+
+use crate::storage::Directory;
+use node::{Growth, Node};
 use peer::admission::Admission;
 use shared::{Channels, Shared};
+use slots::Slots;
 
 /// The size of the node's input queue (etcd 3.2 rafthttp `recvBufSize`).
 const INPUTS: usize = 4096;
@@ -82,7 +92,8 @@ const FAREWELL: Duration = Duration::from_secs(1);
 /// ```
 ///
 /// # Errors
-/// If it cannot listen, its disk fails, or there is no cluster for it.
+/// If another member uses its data directory, it cannot listen, its disk fails, or there is no
+/// cluster for it.
 pub fn run<'a>(
     env: Env,
     config: Config,
@@ -105,12 +116,15 @@ async fn run_until(env: Env, config: Config, mut stop: BoxFuture<'_, ()>) -> Res
     // Listen on the client port now, but accept connections only when the member is ready: until
     // then the kernel accepts them without a response (as etcd's `startClientListeners` before
     // `ReadyNotify`).
-    let peers = listen(&env, &config.peer_addrs).await?;
-    let clients = listen(&env, &config.client_addrs).await?;
+    let peers = listen(&env, &config.peer_addrs).await;
+    let clients = listen(&env, &config.client_addrs).await;
+    // If the same member runs twice, its directory explains that better than its ports.
+    let directory = Directory::lock(env.disk(), &config.data_dir).await?;
+    let (peers, clients) = (peers?, clients?);
     let started = tokio::select! {
         biased;
         () = &mut stop => return Ok(()),
-        started = bootstrap::start(&env, &config) => started?,
+        started = bootstrap::start(&env, &config, directory) => started?,
     };
     let tasks = env.tasks();
     let (inputs, inputs_in) = mpsc::channel(INPUTS);
@@ -138,6 +152,7 @@ async fn run_until(env: Env, config: Config, mut stop: BoxFuture<'_, ()>) -> Res
             transport.add(*id, addr);
         }
     }
+    let stored = started.state.store.bytes();
     let channels = Channels { inputs, reads };
     let (id, state, log) = (started.id, started.state, started.log.clone());
     let shared = Arc::new(Shared::new(id, config, state, transport, channels, log, env.wall()));
@@ -151,14 +166,16 @@ async fn run_until(env: Env, config: Config, mut stop: BoxFuture<'_, ()>) -> Res
         members: started.members,
         snapshot: started.applied,
         saved: shared.state().store.extent(),
+        growth: Growth::after(stored),
         draft: None,
         writing: None,
         applied: started.applied,
         blocked: VecDeque::new(),
         raising_alarm: false,
     };
+    let (client_slots, peer_slots) = Slots::divide(env.descriptors_max());
     for listener in peers {
-        tasks.spawn(peer::accept::run(shared.clone(), listener, env.tasks()));
+        tasks.spawn(peer::accept::run(shared.clone(), listener, peer_slots.clone(), env.tasks()));
     }
     tasks.spawn(reads::run(shared.clone(), reads_in, read_states_in));
     tasks.spawn(expiry::run(shared.clone()));
@@ -166,7 +183,8 @@ async fn run_until(env: Env, config: Config, mut stop: BoxFuture<'_, ()>) -> Res
     tasks.spawn(compactor::run(shared.clone()));
     let served = Arc::new(env.tasks());
     for listener in clients {
-        tasks.spawn(grpc::serve::run(env.clone(), shared.clone(), listener, served.clone()));
+        let (env, slots) = (env.clone(), client_slots.clone());
+        tasks.spawn(grpc::serve::run(env, shared.clone(), listener, slots, served.clone()));
     }
 
     let end = async {

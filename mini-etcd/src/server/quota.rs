@@ -4,10 +4,12 @@
 //! Unlike in etcd, the applied write that exceeds the quota succeeds.
 
 use anatomy_proto::etcdserverpb::alarm_request::AlarmAction;
-use anatomy_proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest, PutRequest};
+use anatomy_proto::etcdserverpb::request_op::Request;
+use anatomy_proto::etcdserverpb::{
+    AlarmRequest, AlarmType, InternalRaftRequest, PutRequest, RequestOp, TxnRequest,
+};
 
 use super::apply_kv::put_cost;
-use super::apply_txn;
 use super::rpc_error::RpcError;
 use super::shared::Shared;
 
@@ -47,5 +49,16 @@ impl Shared {
 fn cost(request: &InternalRaftRequest) -> Option<u64> {
     let InternalRaftRequest { put, txn, lease_grant, .. } = request;
     let put = put.as_ref().map(|put: &PutRequest| put_cost(put));
-    put.or(txn.as_ref().map(apply_txn::puts)).or(lease_grant.as_ref().map(|_| LEASE_COST))
+    put.or(txn.as_ref().map(txn_cost)).or(lease_grant.as_ref().map(|_| LEASE_COST))
+}
+
+/// Returns the cost of the larger branch. etcd ignores nested transactions, which would let a client
+/// fill the memory here.
+fn txn_cost(txn: &TxnRequest) -> u64 {
+    let cost = |op: &RequestOp| match &op.request {
+        Some(Request::RequestPut(put)) => put_cost(put),
+        Some(Request::RequestTxn(inner)) => txn_cost(inner),
+        _ => 0,
+    };
+    u64::max(txn.success.iter().map(cost).sum(), txn.failure.iter().map(cost).sum())
 }

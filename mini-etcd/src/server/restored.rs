@@ -5,17 +5,14 @@
 //! directories that etcd has already used are refused.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use anatomy_proto::etcdserverpb::{AlarmMember, Member};
 use anatomy_proto::mvccpb::KeyValue;
 use anatomy_proto::raftpb::{ConfChange, ConfState, Entry, EntryType, HardState, SnapshotMetadata};
-use harness_env::Disk;
-use harness_env::disk::Open;
 use prost::Message;
 
 use super::config::Config;
-use super::database::LeaseRow;
+use super::database::{FORMAT_KEY, LeaseRow};
 use super::error::Error;
 use super::membership::Membership;
 use super::state::State;
@@ -27,7 +24,7 @@ use crate::storage::open::{snap_dir, wal_dir};
 use crate::storage::record::{Identity, Record};
 use crate::storage::segment::{self, Name};
 use crate::storage::snap::{Draft, Head};
-use crate::storage::{self, Storage, etcd_wal};
+use crate::storage::{Directory, etcd_wal, format, read_file};
 
 /// The log of a restored directory.
 struct Log {
@@ -43,20 +40,21 @@ struct Log {
 ///
 /// # Errors
 /// Another etcd directory, or a database file that mini-etcd cannot represent.
-pub(super) async fn take_over(disk: &Arc<dyn Disk>, config: &Config) -> Result<bool, Error> {
-    let (data, first) = (&config.data_dir, Name { number: 0, first: 0 });
+pub(super) async fn take_over(directory: &Directory, config: &Config) -> Result<bool, Error> {
+    let (disk, data, first) = (&*directory.disk, &directory.path, Name { number: 0, first: 0 });
     let dir = wal_dir(data);
     let path = dir.join(first.file());
-    let names = segment::list(&**disk, &dir).await?;
+    let names = segment::list(disk, &dir).await?;
     if names.first() != Some(&first) {
         return Ok(false);
     }
-    let Some(records) = etcd_wal::read(&read(&**disk, &path).await?) else { return Ok(false) };
+    let Some(records) = etcd_wal::read(&read_file(disk, &path).await?) else { return Ok(false) };
     let refused = |path: &Path, what| Error::Foreign { path: path.to_owned(), what };
     let log = Log::of(records).filter(|_| names.len() == 1);
     let log = log.ok_or_else(|| refused(&path, "expected a log without requests"))?;
     let path = snap_dir(data).join("db");
-    let file = read(&**disk, &path).await?;
+    let file = read_file(disk, &path).await?;
+    format::check(&path, format_of(&file).unwrap_or(0), format::BACKUP)?;
     let state = restore(&file, log.members, config).map_err(|what| refused(&path, what))?;
 
     let nodes = state.membership.members.keys().copied().collect();
@@ -64,15 +62,15 @@ pub(super) async fn take_over(disk: &Arc<dyn Disk>, config: &Config) -> Result<b
     let metadata = SnapshotMetadata { conf_state, index: log.last, term: log.state.term };
     let mut snapshot = Draft::new(&Head { metadata, base: None, received: false });
     snapshot.append(|bytes| bytes.extend(state.encode()));
-    Storage::replace(disk.clone(), data, log.identity, log.state, snapshot).await?;
+    directory.replace(log.identity, log.state, snapshot).await?;
     Ok(true)
 }
 
-async fn read(disk: &dyn Disk, path: &Path) -> Result<Vec<u8>, storage::Error> {
-    let at = |source| storage::Error::Io { path: path.to_owned(), source };
-    let file = disk.open(path, Open::Existing).await.map_err(at)?;
-    let length = file.len().await.map_err(at)?;
-    file.read_at(0, length as usize).await.map_err(at)
+/// Returns the format version of a backup. Those of etcd and of the first releases have none.
+fn format_of(file: &[u8]) -> Option<u32> {
+    let rows = Database::open(file)?.bucket(b"meta")?;
+    let (_, version) = rows.into_iter().find(|(key, _)| *key == FORMAT_KEY)?;
+    Some(u32::from_be_bytes(*version.first_chunk()?))
 }
 
 impl Log {
@@ -155,3 +153,6 @@ fn restore(file: &[u8], members: Membership, config: &Config) -> Result<State, &
     }
     Ok(state)
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,5 @@
 //! The errors of requests. Clients compare the code *and* the text, so both equal etcd's exactly
-//! (etcd 3.4 etcdserver/api/v3rpc/rpctypes/error.go).
+//! (etcd 3.4 etcdserver/api/v3rpc/rpctypes/error.go). The last three are limits of mini-etcd.
 
 use tonic::{Code, Status};
 
@@ -74,6 +74,11 @@ rpc_errors! {
     TimeoutTransfer Unavailable "etcdserver: request timed out, leader transfer took too long",
     Unhealthy Unavailable "etcdserver: unhealthy cluster",
     NotForLearner Unavailable "etcdserver: rpc not supported for learner",
+    TooDeep InvalidArgument
+        "etcdserver: request is nested too deeply: at most 49 levels of transactions are allowed",
+    ResponseTooLarge ResourceExhausted
+        "etcdserver: the reads of the transaction return over 128 MiB more than the database holds",
+    TooManyWatches ResourceExhausted "etcdserver: too many watches on this member",
 }
 
 impl From<RpcError> for Status {

@@ -16,6 +16,7 @@ use super::apply::Outcome;
 use super::config::Config;
 use super::counters::Metrics;
 use super::database_size::Database;
+use super::entry;
 use super::input::Input;
 use super::membership::ChangeContext;
 use super::peer::Transport;
@@ -153,11 +154,8 @@ impl Shared {
     pub async fn propose(&self, mut request: InternalRaftRequest) -> Outcome {
         let id = self.next_id();
         request.header = Some(RequestHeader { id, ..RequestHeader::default() });
-        let data = request.encode_to_vec();
-        if data.len() > self.config.max_request_bytes {
-            return Err(RpcError::RequestTooLarge);
-        }
-        self.outcome(id, Input::Propose { id, data: data.into() }, true).await
+        let data = entry::encode(&request, self.config.max_request_bytes)?;
+        self.outcome(id, Input::Propose { id, data }, true).await
     }
 
     /// Proposes a decision of this member as leader of `term`, if it still leads.

@@ -66,6 +66,11 @@ pub struct PendingRecords {
     until: i64,
 }
 
+/// The former name of [`PendingRecords`].
+pub type Rest = PendingRecords;
+/// The former name of [`DecodeError`].
+pub type Unreadable = DecodeError;
+
 /// Why bytes cannot be decoded as a state.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
@@ -209,6 +214,11 @@ impl State {
         self.membership = Membership::from_image(image.membership);
         self.alarms = image.alarms.into_iter().map(|a| (a.member, a.alarm)).collect();
         Ok(())
+    }
+
+    /// Whether [`State::restore`] accepts `data` as a full state.
+    pub(super) fn is_encoded_in(data: &Bytes) -> bool {
+        Image::decode(data.clone()).is_ok_and(|image| image.store.check().is_ok())
     }
 
     /// Replaces the store and the leases.

@@ -66,6 +66,20 @@ pub struct Frame {
     pub tail: Vec<u8>,
 }
 
+impl Frame {
+    /// Returns the whole file, if it has no leaves between these pages.
+    pub(crate) fn join(mut self) -> Vec<u8> {
+        self.head.append(&mut self.tail);
+        self.head
+    }
+}
+
+/// Returns a whole file with these buckets.
+pub fn file(buckets: Vec<(&[u8], Vec<Row>)>) -> Vec<u8> {
+    let buckets = buckets.into_iter().map(|(name, rows)| (name, Contents::Rows(rows)));
+    frame(FIRST, buckets.collect()).join()
+}
+
 /// Consecutive pages of a file.
 struct Pages {
     first: u64,

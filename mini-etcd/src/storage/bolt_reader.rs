@@ -129,11 +129,7 @@ mod tests {
             noise in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..20),
         ) {
             let all: Vec<bolt::Row> = map.into_iter().collect();
-            let rows = |rows| bolt::Contents::Rows(rows);
-            let buckets = [(&b"a"[..], rows(Vec::new())), (&b"b"[..], rows(all.clone()))];
-            let bolt::Frame { mut head, tail } = bolt::frame(bolt::FIRST, buckets.into());
-            head.extend(tail);
-            let mut file = head;
+            let mut file = bolt::file(vec![(&b"a"[..], Vec::new()), (&b"b"[..], all.clone())]);
             {
                 let database = Database::open(&file).unwrap();
                 let rows = database.bucket(b"b").unwrap();

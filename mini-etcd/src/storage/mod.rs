@@ -7,7 +7,10 @@
 
 pub mod bolt;
 pub mod bolt_reader;
+mod directory;
 pub mod etcd_wal;
+pub mod format;
+mod format1;
 pub mod open;
 pub mod record;
 pub mod segment;
@@ -15,14 +18,16 @@ pub mod snap;
 pub mod wal;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use harness_env::Disk;
+use harness_env::disk::Open;
 
-pub use open::{Opened, PendingSnapshot, Storage};
+pub(crate) use directory::Directory;
+pub use open::{Opened, PendingSnapshot, Storage, Written};
 pub use wal::Wal;
 
 /// The name of an incomplete file. A file with another name is complete.
@@ -57,6 +62,25 @@ pub enum Error {
         /// The directory of the log.
         log: PathBuf,
     },
+    /// Another member has locked the data directory.
+    #[error("another process uses the data directory {path}")]
+    Locked {
+        /// The directory.
+        path: PathBuf,
+    },
+    /// A file has the format of a later release.
+    #[error(
+        "{path} was written by a newer release of mini-etcd: it has format version {found}, and \
+         this release reads versions up to {newest}"
+    )]
+    Newer {
+        /// The file.
+        path: PathBuf,
+        /// Its format.
+        found: u32,
+        /// The last format that this release reads.
+        newest: u32,
+    },
 }
 
 /// Adds the path to an I/O error.
@@ -71,4 +95,11 @@ async fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<PathBuf>, Error> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         names => names.map_err(at(dir)),
     }
+}
+
+/// Returns the contents of a file.
+pub(crate) async fn read_file(disk: &dyn Disk, path: &Path) -> Result<Vec<u8>, Error> {
+    let file = disk.open(path, Open::Existing).await.map_err(at(path))?;
+    let length = file.len().await.map_err(at(path))?;
+    file.read_at(0, length as usize).await.map_err(at(path))
 }

@@ -13,15 +13,19 @@ use std::ops::Range;
 use anatomy_proto::raftpb::{Entry, HardState};
 use prost::Message;
 
+use super::format;
+
 const HEADER: usize = 16;
 /// The size of [`Record::Continued`].
 pub const CONTINUED_BYTES: usize = HEADER + 2;
 /// The unit in which a disk loses writes; a lost sector reads as zeros.
 const SECTOR: usize = 512;
 /// The last byte of each body.
-const END: u8 = 255;
+pub(super) const END: u8 = 255;
+/// The kind of the first record in a file.
+const IDENTITY: u8 = 1;
 /// The maximum size of a record, far above the largest entry; a longer one is damage.
-const RECORD_BYTES_MAX: usize = 512 << 20;
+pub(super) const RECORD_BYTES_MAX: usize = 512 << 20;
 
 /// A record of the log.
 #[derive(Clone, Debug, PartialEq)]
@@ -75,11 +79,8 @@ impl Record {
     /// Appends the record to `out` and returns the new chain.
     pub fn encode(&self, place: Place, out: &mut Vec<u8>) -> u32 {
         let (kind, payload) = match self {
-            Record::Identity(x) => (1, x.encode_to_vec()),
-            Record::Entry(x) => (2, x.encode_to_vec()),
-            Record::State(x) => (3, x.encode_to_vec()),
-            Record::Snapshot(x) => (4, x.encode_to_vec()),
-            Record::Continued => (5, Vec::new()),
+            Record::Identity(x) => (IDENTITY, format::stamp(x, format::LOG)),
+            _ => self.kind_and_payload(),
         };
         let length = u32::try_from(payload.len() + 2).expect("entries are bounded").to_le_bytes();
         let synced = (place.synced as u32).to_le_bytes();
@@ -96,11 +97,29 @@ impl Record {
         whole
     }
 
+    pub(super) fn kind_and_payload(&self) -> (u8, Vec<u8>) {
+        match self {
+            Record::Identity(x) => (IDENTITY, x.encode_to_vec()),
+            Record::Entry(x) => (2, x.encode_to_vec()),
+            Record::State(x) => (3, x.encode_to_vec()),
+            Record::Snapshot(x) => (4, x.encode_to_vec()),
+            Record::Continued => (5, Vec::new()),
+        }
+    }
+
+    /// Returns the result of reading a body whose checksum matches.
+    pub(super) fn step(body: &[u8], end: usize, chain: u32) -> Step {
+        match Record::decode(body) {
+            Some(record) => Step::Record(record, end, chain),
+            None => Step::Damaged("a checksummed record of an unknown form".into()),
+        }
+    }
+
     fn decode(body: &[u8]) -> Option<Record> {
         let (_, body) = body.split_last()?;
         let (kind, payload) = body.split_first()?;
-        Some(match kind {
-            1 => Record::Identity(Message::decode(payload).ok()?),
+        Some(match *kind {
+            IDENTITY => Record::Identity(Message::decode(payload).ok()?),
             2 => Record::Entry(Message::decode(payload).ok()?),
             3 => Record::State(Message::decode(payload).ok()?),
             4 => Record::Snapshot(Message::decode(payload).ok()?),
@@ -165,10 +184,15 @@ pub fn read(bytes: &[u8], offset: usize, chain: u32) -> Step {
     if crc(chain, &[&bytes[lengths], contents]) != whole {
         return classify_damage(bytes, offset..end, contents.last(), "the checksum does not match");
     }
-    match Record::decode(contents) {
-        Some(record) => Step::Record(record, end, whole),
-        None => Step::Damaged("a checksummed record of an unknown form".into()),
-    }
+    Record::step(contents, end, whole)
+}
+
+/// Returns the format version in the first record of a file, if that is intact; 0 if it has none.
+pub(super) fn version(bytes: &[u8], chain: u32) -> Option<u32> {
+    let Header { length, whole, .. } = Header::read(bytes, 0)?;
+    let body = bytes.get(HEADER..HEADER + length)?;
+    let [IDENTITY, payload @ .., END] = body else { return None };
+    (crc(chain, &[&bytes[..8], body]) == whole).then(|| format::of(payload))
 }
 
 /// Returns the offset of a record that was written after the bytes at `offset` were durable.
@@ -191,7 +215,12 @@ pub(super) fn decode_zero_filled(bytes: &mut Vec<u8>, offset: usize) -> Option<S
 
 /// Classifies invalid bytes: they are a torn write if the last byte is missing or a whole sector of
 /// them is zeros, and damage otherwise.
-fn classify_damage(bytes: &[u8], bad: Range<usize>, last: Option<&u8>, what: &str) -> Step {
+pub(super) fn classify_damage(
+    bytes: &[u8],
+    bad: Range<usize>,
+    last: Option<&u8>,
+    what: &str,
+) -> Step {
     if last.is_none_or(|last| *last == 0) {
         return Step::Torn;
     }
@@ -206,7 +235,7 @@ fn classify_damage(bytes: &[u8], bad: Range<usize>, last: Option<&u8>, what: &st
     Step::Damaged(what.into())
 }
 
-fn crc(chain: u32, parts: &[&[u8]]) -> u32 {
+pub(super) fn crc(chain: u32, parts: &[&[u8]]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&chain.to_le_bytes());
     parts.iter().for_each(|part| hasher.update(part));

@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use harness_env::Disk;
-use harness_env::disk::Open;
 
 use super::record::{self, CONTINUED_BYTES, Record, Step};
-use super::{Error, at};
+use super::{Error, format, format1, read_file};
 use crate::defects::{Defect, Defects};
 
 /// The name of a log file.
@@ -44,7 +43,20 @@ pub struct Contents {
     pub chain: u32,
     /// Whether a torn tail follows the valid part of the last file.
     pub torn: bool,
+    /// Whether the last file has format 1.
+    pub is_format_1: bool,
 }
+
+/// The functions that read the records of one format.
+struct Framing {
+    read: fn(&[u8], usize, u32) -> Step,
+    written_after_sync_of: fn(&[u8], usize) -> Option<usize>,
+}
+
+const CURRENT: Framing =
+    Framing { read: record::read, written_after_sync_of: record::written_after_sync_of };
+const FORMAT_1: Framing =
+    Framing { read: format1::read, written_after_sync_of: format1::written_after_sync_of };
 
 /// Returns the log files in `dir`, in order, or none if `dir` does not exist.
 ///
@@ -55,8 +67,8 @@ pub async fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<Name>, Error> {
     let mut names: Vec<Name> =
         names.iter().filter_map(|path| Name::parse(Path::new(path.file_name()?))).collect();
     names.sort_unstable();
-    if let Some(gap) = names.windows(2).find(|pair| pair[0].number + 1 != pair[1].number) {
-        let what = format!("file number {:x} is missing", gap[0].number + 1);
+    if let Some(gap) = names.windows(2).find(|pair| pair[1].number - pair[0].number != 1) {
+        let what = format!("file number {:x} is missing", gap[0].number.wrapping_add(1));
         return Err(Error::Damaged { path: dir.into(), offset: 0, what });
     }
     Ok(names)
@@ -66,17 +78,20 @@ pub async fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<Name>, Error> {
 /// gets its name later.
 ///
 /// # Errors
-/// [`Error::Io`], and [`Error::Damaged`] with the file and the offset.
+/// [`Error::Io`], [`Error::Newer`], and [`Error::Damaged`] with the file and the offset.
 pub async fn read_all(disk: &dyn Disk, dir: &Path, defects: Defects) -> Result<Contents, Error> {
     let names = list(disk, dir).await?;
     let mut contents = Contents::default();
     for (i, name) in names.iter().enumerate() {
         let path: PathBuf = dir.join(name.file());
-        let file = disk.open(&path, Open::Existing).await.map_err(at(&path))?;
-        let length = file.len().await.map_err(at(&path))?;
-        let mut bytes = file.read_at(0, length as usize).await.map_err(at(&path))?;
+        let mut bytes = read_file(disk, &path).await?;
         // Each file starts its own chain, so that old files can be removed.
         contents.chain = name.number as u32;
+        let version = record::version(&bytes, contents.chain);
+        format::check(&path, version.unwrap_or(0), format::LOG)?;
+        contents.is_format_1 = version.is_none() && format1::is_used_by(&bytes, contents.chain);
+        let Framing { read, written_after_sync_of } =
+            if contents.is_format_1 { FORMAT_1 } else { CURRENT };
         let mut offset = 0;
         let damaged = |offset: usize, what: String| Error::Damaged {
             path: path.clone(),
@@ -84,7 +99,7 @@ pub async fn read_all(disk: &dyn Disk, dir: &Path, defects: Defects) -> Result<C
             what,
         };
         loop {
-            let mut step = record::read(&bytes, offset, contents.chain);
+            let mut step = read(&bytes, offset, contents.chain);
             if defects.has(Defect::TornTailAccepted) {
                 step = record::decode_zero_filled(&mut bytes, offset).unwrap_or(step);
             }
@@ -107,7 +122,7 @@ pub async fn read_all(disk: &dyn Disk, dir: &Path, defects: Defects) -> Result<C
                     break;
                 }
                 Step::Torn if i + 1 == names.len() => {
-                    if let Some(later) = record::written_after_sync_of(&bytes, offset) {
+                    if let Some(later) = written_after_sync_of(&bytes, offset) {
                         let what = format!(
                             "a record is missing, but the one at byte {later} was written after it"
                         );
@@ -128,7 +143,7 @@ pub async fn read_all(disk: &dyn Disk, dir: &Path, defects: Defects) -> Result<C
         contents.length = offset as u64;
     }
     if let (Some(Record::Continued), Some(last)) = (contents.records.last(), names.last()) {
-        let what = format!("file number {:x} is missing", last.number + 1);
+        let what = format!("file number {:x} is missing", last.number.wrapping_add(1));
         return Err(Error::Damaged { path: dir.into(), offset: 0, what });
     }
     contents.names = names;

@@ -5,7 +5,7 @@
 //! one as its base and hold only the later changes. A file is synced before it gets its final name.
 //!
 //! ```text
-//! | CRC of the rest u32 | head length u32 | head: position, members, base | state |
+//! | CRC of the rest u32 | head length u32 | head: position, members, base, version | state |
 //! ```
 
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use harness_env::disk::Open;
 use prost::Message;
 
 use super::record::Marker;
-use super::{Error, TEMPORARY, at};
+use super::{Error, TEMPORARY, at, format, read_file};
 
 /// The unit of writes, so that the member copies only one piece at a time.
 const PIECE_BYTES: usize = 256 << 10;
@@ -54,8 +54,9 @@ impl Draft {
         let (crc, bytes) = (crc32fast::Hasher::new(), vec![0; 4]);
         let mut draft = Draft { marker, adds: head.base.is_some(), bytes, crc };
         draft.append(|bytes| {
-            bytes.extend_from_slice(&(head.encoded_len() as u32).to_le_bytes());
-            head.encode(bytes).expect("a vector grows");
+            let head = format::stamp(head, format::SNAPSHOT);
+            bytes.extend_from_slice(&(head.len() as u32).to_le_bytes());
+            bytes.extend(head);
         });
         draft
     }
@@ -125,20 +126,36 @@ pub async fn retain(disk: &dyn Disk, dir: &Path, keep: &[Marker]) -> Result<(), 
 /// [`Error::Io`].
 pub async fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<Marker>, Error> {
     let names = disk.list(dir).await.map_err(at(dir))?;
+    remove_incomplete(disk, dir, &names).await?;
+    Ok(markers(&names))
+}
+
+/// Removes the incomplete file of a crash or a full disk, if it is among the `names` in `dir`.
+pub(super) async fn remove_incomplete(
+    disk: &dyn Disk,
+    dir: &Path,
+    names: &[PathBuf],
+) -> Result<(), Error> {
     if names.iter().any(|name| name.ends_with(TEMPORARY)) {
         let path = dir.join(TEMPORARY);
         disk.remove(&path).await.map_err(at(path))?;
     }
+    Ok(())
+}
+
+/// Returns the snapshots among the names in a directory, oldest first.
+pub(super) fn markers(names: &[PathBuf]) -> Vec<Marker> {
     let mut markers: Vec<Marker> =
         names.iter().filter_map(|path| parse(Path::new(path.file_name()?))).collect();
     markers.sort_by_key(|marker| (marker.index, marker.term));
-    Ok(markers)
+    markers
 }
 
 /// Reads a snapshot file and its bases. Returns the state and the files' positions, oldest first.
 ///
 /// # Errors
-/// [`Error::Io`], and [`Error::Damaged`] if a checksum, a position or a base is not valid.
+/// [`Error::Io`], [`Error::Newer`], and [`Error::Damaged`] if a checksum, a position or a base is
+/// not valid.
 pub async fn load(
     disk: &dyn Disk,
     dir: &Path,
@@ -161,14 +178,11 @@ pub async fn load(
 /// As [`load`].
 pub async fn read(disk: &dyn Disk, dir: &Path, marker: &Marker) -> Result<(Head, Bytes), Error> {
     let path: PathBuf = dir.join(file_name(marker));
-    let file = disk.open(&path, Open::Existing).await.map_err(at(&path))?;
-    let length = file.len().await.map_err(at(&path))?;
-    let bytes = file.read_at(0, length as usize).await.map_err(at(&path))?;
-    let damaged = |what: &str| Error::Damaged { path, offset: 0, what: what.to_owned() };
-    let (head, data) = match decode(bytes.into()) {
-        Ok(file) => file,
-        Err(what) => return Err(damaged(what)),
-    };
+    let bytes = read_file(disk, &path).await?;
+    let damaged = |what: &str| Error::Damaged { path: path.clone(), offset: 0, what: what.into() };
+    let (head, data) = split(bytes.into()).map_err(damaged)?;
+    format::check(&path, format::of(&head), format::SNAPSHOT)?;
+    let head = Head::decode(head).map_err(|_| damaged("expected a head"))?;
     let place = Marker { index: head.metadata.index, term: head.metadata.term };
     if place != *marker {
         return Err(damaged("expected a snapshot of the index and term in its name"));
@@ -180,7 +194,7 @@ pub async fn read(disk: &dyn Disk, dir: &Path, marker: &Marker) -> Result<(Head,
 }
 
 /// Splits a file into its head and its state.
-fn decode(mut bytes: Bytes) -> Result<(Head, Bytes), &'static str> {
+fn split(mut bytes: Bytes) -> Result<(Bytes, Bytes), &'static str> {
     let crc = bytes.try_get_u32_le().map_err(|_| "expected a checksum")?;
     if crc32fast::hash(&bytes) != crc {
         return Err("the snapshot's checksum does not match");
@@ -189,6 +203,5 @@ fn decode(mut bytes: Bytes) -> Result<(Head, Bytes), &'static str> {
     if length > bytes.len() {
         return Err("the head is longer than the file");
     }
-    let head = Head::decode(bytes.split_to(length)).map_err(|_| "expected a head")?;
-    Ok((head, bytes))
+    Ok((bytes.split_to(length), bytes))
 }

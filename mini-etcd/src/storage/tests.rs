@@ -1,6 +1,7 @@
 //! Tests of the log and of snapshots under crashes and damage.
 
-mod memory;
+mod formats;
+pub(crate) mod memory;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};

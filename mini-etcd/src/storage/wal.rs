@@ -10,7 +10,7 @@ use harness_env::{Disk, File};
 
 use super::record::{Identity, Marker, Place, Record};
 use super::segment::{Contents, Name};
-use super::{Error, TEMPORARY, at};
+use super::{Error, TEMPORARY, at, format, format1};
 
 /// The size at which the log starts a new file. etcd's files have 64 MB.
 pub const SEGMENT_BYTES: u64 = 16 << 20;
@@ -38,6 +38,8 @@ pub struct Wal {
     /// The last hard state, repeated at the head of each file.
     state: HardState,
     segment_bytes: u64,
+    /// Whether the last file has format 1, so that the next write needs a new one.
+    is_format_1: bool,
 }
 
 impl Wal {
@@ -71,6 +73,7 @@ impl Wal {
             last: 0,
             state: HardState::default(),
             segment_bytes,
+            is_format_1: false,
         };
         let head = [vec![Record::Identity(wal.identity.clone())], records].concat();
         wal.append(&head, true).await?;
@@ -114,6 +117,7 @@ impl Wal {
             last: 0,
             state: HardState::default(),
             segment_bytes,
+            is_format_1: contents.is_format_1,
         };
         contents.records.iter().for_each(|record| wal.track(record));
         Ok(wal)
@@ -135,6 +139,7 @@ impl Wal {
         if records.is_empty() {
             return Ok(());
         }
+        self.migrate().await?;
         self.append(&records, sync).await?;
         if self.length >= self.segment_bytes { self.cut().await } else { Ok(()) }
     }
@@ -144,6 +149,7 @@ impl Wal {
     /// # Errors
     /// [`Error::Io`]; the log cannot be used after one.
     pub async fn mark_snapshot(&mut self, marker: Marker) -> Result<(), Error> {
+        self.migrate().await?;
         self.append(&[Record::Snapshot(marker)], true).await
     }
 
@@ -204,6 +210,20 @@ impl Wal {
         }
     }
 
+    /// Continues a log of format 1 in a new file. That waits for the first write, so that a
+    /// directory that the member refuses stays as it was.
+    async fn migrate(&mut self) -> Result<(), Error> {
+        if self.is_format_1 {
+            self.cut().await?;
+            let (dir, format) = (self.dir.display(), format::LOG);
+            tracing::info!(
+                kind = "etcd.log.migrated",
+                "migrated the log in {dir} from format 1 to format {format}"
+            );
+        }
+        Ok(())
+    }
+
     /// Starts the next file. Then the previous one gets a last record that says so: without it, a
     /// log that has lost its newest file would look complete.
     async fn cut(&mut self) -> Result<(), Error> {
@@ -224,7 +244,10 @@ impl Wal {
         self.publish(name).await?;
         self.names.push(name);
         let mut bytes = Vec::new();
-        Record::Continued.encode(end, &mut bytes);
+        match std::mem::take(&mut self.is_format_1) {
+            true => format1::encode(&Record::Continued, end.chain, &mut bytes),
+            false => Record::Continued.encode(end, &mut bytes),
+        };
         previous.write_synced(end.offset, bytes).await.map_err(at(path))
     }
 

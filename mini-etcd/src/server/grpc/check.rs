@@ -1,6 +1,6 @@
 //! Validates requests before they are processed (etcd 3.4 etcdserver/api/v3rpc/key.go).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anatomy_proto::etcdserverpb::request_op::Request;
 use anatomy_proto::etcdserverpb::{
@@ -8,7 +8,6 @@ use anatomy_proto::etcdserverpb::{
 };
 use bytes::Bytes;
 
-use crate::mvcc::Keys;
 use crate::server::rpc_error::RpcError;
 
 pub(super) fn range(request: &RangeRequest) -> Result<(), RpcError> {
@@ -65,16 +64,19 @@ fn operations(request: &TxnRequest, ops_max: usize) -> Result<(), RpcError> {
 /// As in etcd, the puts of a nested transaction are compared with the deletions of earlier and
 /// outer transactions, but its deletions are not compared with their puts. Deletions without an end
 /// (`"\0"`) are not compared at all.
-fn changes(branch: &[RequestOp]) -> Result<(BTreeSet<Bytes>, Vec<Keys>), RpcError> {
+fn changes(branch: &[RequestOp]) -> Result<(BTreeSet<Bytes>, Ranges), RpcError> {
     let requests = || branch.iter().filter_map(|op| op.request.as_ref());
-    let mut deleted: Vec<Keys> = requests()
-        .filter_map(|request| match request {
-            Request::RequestDeleteRange(delete) if delete.range_end[..] != [0] => {
-                Some(Keys::new(delete.key.clone(), delete.range_end.clone()))
-            }
-            _ => None,
-        })
-        .collect();
+    let mut deleted = Ranges::default();
+    for request in requests() {
+        let Request::RequestDeleteRange(DeleteRangeRequest { key, range_end, .. }) = request else {
+            continue;
+        };
+        match range_end[..] {
+            [0] => {}
+            [] => deleted.insert(key.clone(), [&key[..], &[0]].concat().into()),
+            _ => deleted.insert(key.clone(), range_end.clone()),
+        }
+    }
     let mut put: BTreeSet<Bytes> = BTreeSet::new();
     for request in requests() {
         let Request::RequestTxn(inner) = request else { continue };
@@ -84,7 +86,9 @@ fn changes(branch: &[RequestOp]) -> Result<(BTreeSet<Bytes>, Vec<Keys>), RpcErro
         for key in may_be {
             note_put(key, &mut put, &deleted)?;
         }
-        deleted.extend(success.1.into_iter().chain(failure.1));
+        for (start, end) in success.1.0.into_iter().chain(failure.1.0) {
+            deleted.insert(start, end);
+        }
     }
     for request in requests() {
         let Request::RequestPut(request) = request else { continue };
@@ -93,9 +97,34 @@ fn changes(branch: &[RequestOp]) -> Result<(BTreeSet<Bytes>, Vec<Keys>), RpcErro
     Ok((put, deleted))
 }
 
-fn note_put(key: Bytes, put: &mut BTreeSet<Bytes>, deleted: &[Keys]) -> Result<(), RpcError> {
-    let is_deleted = deleted.iter().any(|keys| keys.contains(&key));
-    if is_deleted || !put.insert(key) { Err(RpcError::DuplicateKey) } else { Ok(()) }
+fn note_put(key: Bytes, put: &mut BTreeSet<Bytes>, deleted: &Ranges) -> Result<(), RpcError> {
+    if deleted.contains(&key) || !put.insert(key) { Err(RpcError::DuplicateKey) } else { Ok(()) }
+}
+
+/// Disjoint ranges of keys: their exclusive ends by their starts.
+#[derive(Default)]
+struct Ranges(BTreeMap<Bytes, Bytes>);
+
+impl Ranges {
+    /// Adds a range and merges it with those that it touches.
+    fn insert(&mut self, mut start: Bytes, mut end: Bytes) {
+        if start >= end {
+            return;
+        }
+        while let Some((other, other_end)) = self.0.range(..=end.clone()).next_back()
+            && *other_end >= start
+        {
+            let other = other.clone();
+            end = end.max(other_end.clone());
+            self.0.remove(&other);
+            start = start.min(other);
+        }
+        self.0.insert(start, end);
+    }
+
+    fn contains(&self, key: &Bytes) -> bool {
+        self.0.range(..=key.clone()).next_back().is_some_and(|(_, end)| key < end)
+    }
 }
 
 #[cfg(test)]
@@ -158,6 +187,20 @@ mod tests {
         assert_eq!(check(many(129)), Err(RpcError::TooManyOps));
         assert_eq!(check(vec![nested(many(127), vec![])]), Ok(()));
         assert_eq!(check(vec![nested(many(128), vec![])]), Err(RpcError::TooManyOps));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn merged_ranges_contain_the_keys_of_their_parts(
+            parts in proptest::collection::vec((0u8..20, 0u8..20), 0..8),
+        ) {
+            let (mut ranges, key) = (Ranges::default(), |byte| Bytes::from(vec![byte]));
+            parts.iter().for_each(|(start, end)| ranges.insert(key(*start), key(*end)));
+            for byte in 0..20 {
+                let expected = parts.iter().any(|(start, end)| (*start..*end).contains(&byte));
+                proptest::prop_assert_eq!(ranges.contains(&key(byte)), expected);
+            }
+        }
     }
 
     #[test]

@@ -90,6 +90,7 @@ impl Kv for Api {
             }
             apply_txn::read(&self.shared.state(), &txn)?
         } else {
+            apply_txn::check_reads(&self.shared.state(), &txn)?;
             let early = self.shared.config.defects.has(Defect::CompareOutsideTransaction);
             let (txn, chosen) = match early {
                 true => apply_txn::evaluated_early(&self.shared.state().store, txn),

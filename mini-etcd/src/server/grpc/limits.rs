@@ -1,4 +1,4 @@
-//! Limits on the size of messages.
+//! Limits on the size and the nesting of messages.
 //!
 //! etcd rejects requests above `--max-request-bytes` with its own error. Requests that exceed this
 //! limit by more than 512 KiB are already rejected by gRPC (etcd 3.2 etcdserver/api/v3rpc/grpc.go
@@ -8,18 +8,25 @@ use http::{HeaderValue, Response};
 use tonic::body::Body;
 use tonic::{Code, Status};
 
+use crate::server::entry::REQUEST_BYTES_MAX;
+use crate::server::rpc_error::RpcError;
+
 /// The bytes that gRPC allows above the maximum request size.
 const OVERHEAD: usize = 512 << 10;
 
 /// Returns the maximum size of a message to decode.
 pub(super) fn message_bytes(max_request_bytes: usize) -> usize {
-    max_request_bytes.saturating_add(OVERHEAD)
+    max_request_bytes.min(REQUEST_BYTES_MAX) + OVERHEAD
 }
 
-/// Replaces tonic's error for large messages by that of grpc-go.
+/// Replaces tonic's error for large messages by that of grpc-go, and prost's error for deep ones by
+/// one that names the limit.
 pub(super) fn with_go_errors(mut response: Response<Body>) -> Response<Body> {
     let headers = response.headers_mut();
     let Some(message) = headers.get(Status::GRPC_MESSAGE) else { return response };
+    if message.as_bytes().ends_with(b"recursion%20limit%20reached") {
+        return Status::from(RpcError::TooDeep).into_http();
+    }
     let Some((found, limit)) = message.to_str().ok().and_then(sizes) else { return response };
     let message = format!("grpc: received message larger than max ({found} vs. {limit})");
     let message = message.replace(' ', "%20");

@@ -18,12 +18,14 @@ use super::http::answer;
 use super::{Api, routes};
 use crate::profile::Disconnect;
 use crate::server::shared::Shared;
+use crate::server::slots::{Slot, Slots};
 
 /// Serves clients once the member is ready, until it stops accepting.
 pub(crate) async fn run(
     env: Env,
     shared: Arc<Shared>,
     listener: Box<dyn Listener>,
+    slots: Arc<Slots>,
     connections: Arc<Tasks>,
 ) {
     shared.ready.wait(|ready| ready).await;
@@ -36,13 +38,14 @@ pub(crate) async fn run(
         };
         match accepted {
             Ok(stream) => {
+                let Some(mut slot) = slots.take().await else { continue };
                 let connection = Connection { api: api.clone(), executor: connections.executor() };
                 let shared = shared.clone();
                 connections.spawn(async move {
                     let served = tokio::select! {
                         biased;
                         () = disconnected(&shared) => return,
-                        served = connection.serve(stream) => served,
+                        served = connection.serve(stream, &mut slot) => served,
                     };
                     if let Err(error) = served {
                         tracing::debug!(kind = "etcd.client.closed", %error, "a client connection ended");
@@ -82,8 +85,9 @@ struct Connection {
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 impl Connection {
-    async fn serve(self, stream: Box<dyn Stream>) -> Result<(), BoxError> {
-        let Some((stream, is_http2)) = peek(stream).await? else { return Ok(()) };
+    async fn serve(self, stream: Box<dyn Stream>, slot: &mut Slot) -> Result<(), BoxError> {
+        let peeked = slot.first_message(peek(stream)).await.unwrap_or(Ok(None));
+        let Some((stream, is_http2)) = peeked? else { return Ok(()) };
         let api = self.api.clone();
         let service = service_fn(move |request: Request<Incoming>| {
             let api = api.clone();

@@ -50,7 +50,8 @@ impl Watch for Api {
         self.admit(request.metadata())?;
         let config = &self.shared.config;
         let largest = message_bytes(config.max_request_bytes);
-        let mut watchers = Watchers::new(largest, self.shared.subscriptions.subscribe());
+        let subscription = self.shared.subscriptions.subscribe().ok_or(RpcError::TooManyWatches)?;
+        let mut watchers = Watchers::new(largest, subscription);
         watchers.plant(config.defects);
         let session = Session {
             api: self.clone(),
@@ -93,7 +94,7 @@ impl Session {
                 () = self.watchers.changed() => {
                     let state = shared.state();
                     self.out.extend(self.watchers.poll(&state.store));
-                    if self.watchers.is_behind(&state.store) {
+                    if self.watchers.is_behind() {
                         self.watchers.wake();
                     } else {
                         self.send_progress(&state.store);

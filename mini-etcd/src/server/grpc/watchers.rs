@@ -3,24 +3,32 @@
 //! etcd pushes changes into a channel per stream, and slow watches catch up from history. Here
 //! every watch reads history from its position: the events and their order are the same, and slow
 //! watches need no separate path. One response holds all events of a revision; for a watch that is
-//! behind, it holds up to 1,000 revisions. A [`Subscription`] wakes the stream only for its own keys.
+//! behind, it holds up to 1,000 revisions. A [`Subscription`] names the watches whose keys have
+//! changed, so the others cost no time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use anatomy_proto::etcdserverpb::watch_create_request::FilterType;
 use anatomy_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use anatomy_proto::mvccpb::Event;
+use anatomy_proto::mvccpb::event::EventType;
+use bytes::Bytes;
 use prost::Message;
 use tokio::time::Instant;
 
 use crate::defects::{Defect, Defects};
+use crate::mvcc::record::pair_bytes;
 use crate::mvcc::{Keys, Store};
 use crate::server::apply_kv::header;
+use crate::server::rpc_error::RpcError;
 use crate::server::subscriptions::Subscription;
 
 /// The maximum number of revisions in one response (etcd 3.2 mvcc/watcher_group.go
 /// `watchBatchMaxRevs`).
 const REVISIONS_MAX: i64 = 1000;
+/// The bytes of events after which a stream reads no further revision until they are sent.
+const POLL_BYTES: u64 = 16 << 20;
 
 /// The watches of one stream.
 pub(super) struct Watchers {
@@ -30,8 +38,12 @@ pub(super) struct Watchers {
     watches: BTreeMap<i64, Watch>,
     defects: Defects,
     subscription: Subscription,
-    /// The store's revision when the subscription was last asked for changes.
-    asked: i64,
+    /// The watches that have revisions to read. The others have had no change since their position.
+    behind: BTreeSet<i64>,
+    /// The watch that reads first in the next poll, so that none waits forever.
+    turn: i64,
+    /// The watches that requested progress notifications, by the time of their last response.
+    notified: BTreeSet<(Instant, i64)>,
 }
 
 struct Watch {
@@ -51,8 +63,9 @@ struct Watch {
 impl Watchers {
     /// Creates a stream without watches.
     pub fn new(largest: usize, subscription: Subscription) -> Self {
-        let (watches, defects) = Default::default();
-        Watchers { largest, next_id: 0, watches, defects, subscription, asked: 0 }
+        let (watches, defects, behind, notified) = Default::default();
+        let turn = i64::MIN;
+        Watchers { largest, next_id: 0, watches, defects, subscription, behind, turn, notified }
     }
 
     /// Waits until [`Watchers::poll`] may return responses.
@@ -67,16 +80,32 @@ impl Watchers {
 
     /// Moves the watches that were up to date past the revisions that changed none of the keys. A
     /// compaction of these revisions must not cancel them.
-    fn skip_unchanged(&mut self, store: &Store) {
-        let first_change = self.subscription.take_first_change().unwrap_or(store.revision() + 1);
-        let asked = std::mem::replace(&mut self.asked, store.revision());
-        for watch in self.watches.values_mut().filter(|watch| watch.next > asked) {
-            watch.next = watch.next.max(first_change);
+    fn skip_unchanged(&mut self) {
+        for (id, first_change) in self.subscription.take_changes() {
+            if self.behind.insert(id) {
+                self.watches
+                    .entry(id)
+                    .and_modify(|watch| watch.next = watch.next.max(first_change));
+            }
         }
     }
 
-    fn subscribe(&self) {
-        self.subscription.set_keys(self.watches.values().map(|watch| watch.keys.clone()).collect());
+    fn remove(&mut self, id: i64) -> Option<()> {
+        let watch = self.watches.remove(&id)?;
+        self.subscription.remove(id);
+        self.behind.remove(&id);
+        self.notified.remove(&(watch.notified, id));
+        Some(())
+    }
+
+    /// Records that a watch gets a response now.
+    fn note_response(&mut self, id: i64) {
+        let watch = self.watches.get_mut(&id).expect("the caller has found the watch");
+        if watch.progress {
+            self.notified.remove(&(watch.notified, id));
+            watch.notified = Instant::now();
+            self.notified.insert((watch.notified, id));
+        }
     }
 
     /// Enables defects, to test the checkers.
@@ -88,8 +117,14 @@ impl Watchers {
     /// for it.
     pub fn create(&mut self, request: WatchCreateRequest, store: &Store) -> WatchResponse {
         let now = store.revision();
-        let mut response =
+        let response =
             WatchResponse { header: header(now), created: true, ..WatchResponse::default() };
+        let refusal = |cancel_reason| WatchResponse {
+            watch_id: -1,
+            canceled: true,
+            cancel_reason,
+            ..response.clone()
+        };
         let keys = keys(&request);
         let taken = request.watch_id != 0 && self.watches.contains_key(&request.watch_id);
         let reason = match keys.bounds() {
@@ -98,8 +133,7 @@ impl Watchers {
             Some(_) => "",
         };
         if !reason.is_empty() {
-            let cancel_reason = reason.into();
-            return WatchResponse { watch_id: -1, canceled: true, cancel_reason, ..response };
+            return refusal(reason.into());
         }
         let id = if request.watch_id != 0 {
             request.watch_id
@@ -110,7 +144,9 @@ impl Watchers {
             self.next_id += 1;
             self.next_id - 1
         };
-        response.watch_id = id;
+        if self.subscription.add(id, keys.clone()).is_none() {
+            return refusal(RpcError::TooManyWatches.to_string());
+        }
         let filter = |kind: FilterType| request.filters.contains(&(kind as i32));
         let watch = Watch {
             next: if request.start_revision == 0 { now + 1 } else { request.start_revision },
@@ -122,89 +158,125 @@ impl Watchers {
             fragment: request.fragment,
             keys,
         };
-        self.skip_unchanged(store);
-        self.watches.insert(id, watch);
-        self.subscribe();
         // The new watch may start at an old revision.
+        if watch.next <= now {
+            self.behind.insert(id);
+        }
+        self.watches.insert(id, watch);
+        self.note_response(id);
         self.wake();
-        response
+        WatchResponse { watch_id: id, ..response }
     }
 
     /// Cancels a watch. Returns `None` if it does not exist.
     pub fn cancel(&mut self, id: i64, store: &Store) -> Option<WatchResponse> {
-        self.watches.remove(&id)?;
-        self.subscribe();
+        self.remove(id)?;
         let header = header(store.revision());
         Some(WatchResponse { header, watch_id: id, canceled: true, ..WatchResponse::default() })
     }
 
     /// Returns the next responses of all watches. Call it until there are none.
     pub fn poll(&mut self, store: &Store) -> Vec<WatchResponse> {
-        self.skip_unchanged(store);
-        let (now, compacted) = (store.revision(), store.compacted());
-        let mut responses = Vec::new();
-        let mut gone = Vec::new();
-        for (id, watch) in &mut self.watches {
-            let mut response =
-                WatchResponse { header: header(now), watch_id: *id, ..WatchResponse::default() };
-            if watch.next < compacted {
-                gone.push(*id);
-                response.canceled = true;
-                response.compact_revision = compacted;
-                responses.push(response);
-                continue;
+        self.skip_unchanged();
+        let (mut responses, mut budget) = (Vec::new(), POLL_BYTES);
+        let first = std::mem::replace(&mut self.turn, i64::MIN);
+        let mut turn = self.behind.range(first..).next().copied();
+        while let Some(id) = turn {
+            if budget == 0 {
+                self.turn = id;
+                break;
             }
-            if watch.next > now {
-                continue;
-            }
-            let to = now.min(watch.next + REVISIONS_MAX - 1);
-            let events = store.events_where(watch.next, to, |key, deleted| {
-                let filtered = if deleted { watch.no_delete } else { watch.no_put };
-                !filtered && watch.keys.contains(key)
-            });
-            response.events = events
-                .map(|(_, event)| if watch.prev_kv { store.with_previous(event) } else { event })
-                .collect();
-            if self.defects.has(Defect::WatchCatchUpLoses) && watch.next < to {
-                last_of_each_key(&mut response.events);
-            }
-            watch.next = to + 1;
-            if !response.events.is_empty() {
-                watch.notified = Instant::now();
-                if self.defects.has(Defect::WatchSplitsRevision) {
-                    responses.extend(one_by_one(response));
-                } else if watch.fragment {
-                    responses.extend(fragments(response, self.largest));
-                } else {
-                    responses.push(response);
-                }
-            }
+            self.poll_watch(id, store, &mut budget, &mut responses);
+            turn = self.behind.range((Bound::Excluded(id), Bound::Unbounded)).next().copied();
         }
-        gone.iter().for_each(|id| drop(self.watches.remove(id)));
         responses
     }
 
-    /// Whether a watch has not read the latest revision.
-    pub fn is_behind(&self, store: &Store) -> bool {
-        self.watches.values().any(|watch| watch.next <= store.revision())
+    fn poll_watch(
+        &mut self,
+        id: i64,
+        store: &Store,
+        budget: &mut u64,
+        out: &mut Vec<WatchResponse>,
+    ) {
+        let (now, compacted) = (store.revision(), store.compacted());
+        let watch = self.watches.get_mut(&id).expect("a watch that is behind exists");
+        let mut response =
+            WatchResponse { header: header(now), watch_id: id, ..WatchResponse::default() };
+        if watch.next < compacted {
+            self.remove(id);
+            return out.push(WatchResponse {
+                canceled: true,
+                compact_revision: compacted,
+                ..response
+            });
+        }
+        let from = watch.next;
+        response.events = watch.read(store, budget);
+        if self.defects.has(Defect::WatchCatchUpLoses) && from < watch.next - 1 {
+            last_of_each_key(&mut response.events);
+        }
+        if watch.next > now {
+            self.behind.remove(&id);
+        }
+        if response.events.is_empty() {
+            return;
+        }
+        if self.defects.has(Defect::WatchSplitsRevision) {
+            out.extend(one_by_one(response));
+        } else if watch.fragment {
+            out.extend(fragments(response, self.largest));
+        } else {
+            out.push(response);
+        }
+        self.note_response(id);
+    }
+
+    /// Whether a watch has not read the latest revision at the last poll.
+    pub fn is_behind(&self) -> bool {
+        !self.behind.is_empty()
     }
 
     /// Returns when the next progress notification is due: `period` after the last response of a
     /// watch that requested them.
     pub fn next_progress(&self, period: std::time::Duration) -> Option<Instant> {
-        self.watches.values().filter(|w| w.progress).map(|w| w.notified + period).min()
+        self.notified.first().map(|(notified, _)| *notified + period)
     }
 
     /// Returns the due progress notifications.
     pub fn progress(&mut self, store: &Store, period: std::time::Duration) -> Vec<WatchResponse> {
-        let now = Instant::now();
-        let header = header(store.revision());
-        let due = self.watches.iter_mut().filter(|(_, w)| w.progress && w.notified + period <= now);
-        due.map(|(id, watch)| {
-            watch.notified = now;
-            WatchResponse { header, watch_id: *id, ..WatchResponse::default() }
-        })
-        .collect()
+        let (now, header) = (Instant::now(), header(store.revision()));
+        let due = self.notified.iter().take_while(|(notified, _)| *notified + period <= now);
+        let due: BTreeSet<i64> = due.map(|(_, id)| *id).collect();
+        due.iter().for_each(|id| self.note_response(*id));
+        let response = |watch_id| WatchResponse { header, watch_id, ..WatchResponse::default() };
+        due.into_iter().map(response).collect()
+    }
+}
+
+impl Watch {
+    /// Returns the events of the next revisions, up to the one that uses up `budget` bytes.
+    fn read(&mut self, store: &Store, budget: &mut u64) -> Vec<Event> {
+        let mut to = store.revision().min(self.next.saturating_add(REVISIONS_MAX - 1));
+        let mut events = Vec::new();
+        for (revision, event) in store.events_of(&self.keys, self.next, to) {
+            if revision > to {
+                break;
+            }
+            let is_deletion = event.r#type() == EventType::Delete;
+            if (is_deletion && self.no_delete) || (!is_deletion && self.no_put) {
+                continue;
+            }
+            let event = if self.prev_kv { store.with_previous(event) } else { event };
+            let bytes = event.kv.iter().chain(&event.prev_kv).map(pair_bytes).sum();
+            *budget = budget.saturating_sub(bytes);
+            if *budget == 0 {
+                to = revision;
+            }
+            events.push(event);
+        }
+        self.next = self.next.max(to + 1);
+        events
     }
 }
 
@@ -253,9 +325,9 @@ fn one_by_one(mut response: WatchResponse) -> impl Iterator<Item = WatchResponse
 /// Returns the keys of a watch. An empty key means the first key; a range end of `"\0"` means no
 /// end.
 fn keys(request: &WatchCreateRequest) -> Keys {
-    let zero = bytes::Bytes::from_static(b"\0");
-    let key = if request.key.is_empty() { zero } else { request.key.clone() };
-    Keys::new(key, request.range_end.clone())
+    let key = if request.key.is_empty() { &b"\0"[..] } else { &request.key[..] };
+    // Copies, so that a watch does not keep the buffer of its stream.
+    Keys::new(Bytes::copy_from_slice(key), Bytes::copy_from_slice(&request.range_end))
 }
 
 #[cfg(test)]

@@ -9,28 +9,35 @@ use super::Node;
 use crate::raft::NONE;
 use crate::server::apply::{self, Reply};
 use crate::server::counters::Kind;
-use crate::server::error::Error;
 use crate::server::input::Input;
 use crate::server::membership::peer_addr;
 use crate::server::observer::Observation;
 
 impl Node {
-    pub(super) fn apply(&mut self, entry: Entry) -> Result<(), Error> {
+    pub(super) fn apply(&mut self, entry: Entry) {
         let (index, applied) = (entry.index, entry.clone());
-        let undecodable = |what| move |_| Error::Undecodable { index, what };
-        match entry.r#type() {
+        self.growth.add_entry(&entry);
+        // Decode from a slice to copy the fields: a stored key must not keep its whole message in
+        // memory after a compaction.
+        let data = &entry.data[..];
+        let decoded = match entry.r#type() {
             // A new leader's empty entry.
-            EntryType::EntryNormal if entry.data.is_empty() => {}
+            EntryType::EntryNormal if data.is_empty() => Ok(()),
             EntryType::EntryNormal => {
-                let request = InternalRaftRequest::decode(entry.data)
-                    .map_err(undecodable("expected a request"))?;
-                self.apply_request(request);
+                InternalRaftRequest::decode(data).map(|request| self.apply_request(request))
             }
             EntryType::EntryConfChange => {
-                let change = ConfChange::decode(entry.data)
-                    .map_err(undecodable("expected a membership change"))?;
-                self.apply_change(change);
+                ConfChange::decode(data).map(|change| self.apply_change(change))
             }
+        };
+        // Its checksum matched, so an earlier release proposed these bytes. No member has applied
+        // them, and no client was told that they were.
+        if decoded.is_err() {
+            tracing::warn!(
+                kind = "etcd.entry.skipped",
+                index,
+                "skipped entry {index} of the log, which does not decode and was never acknowledged"
+            );
         }
         self.applied = index;
         self.observe(|node| Observation::Applied {
@@ -38,7 +45,6 @@ impl Node {
             revision: node.shared.state().store.revision(),
             members: &node.members,
         });
-        Ok(())
     }
 
     fn apply_request(&mut self, request: InternalRaftRequest) {

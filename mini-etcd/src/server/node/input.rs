@@ -12,6 +12,13 @@ impl Node {
             Input::Propose { .. } | Input::Configure { .. }
                 if self.shared.leader.get().id == NONE =>
             {
+                // Without a leader, requests that have timed out must not accumulate.
+                while let Some(Input::Propose { id, .. } | Input::Configure { id, .. }) =
+                    self.blocked.front()
+                    && !self.shared.is_awaited(*id)
+                {
+                    self.blocked.pop_front();
+                }
                 self.blocked.push_back(input);
                 Ok(())
             }

@@ -2,6 +2,7 @@
 //! requests in the required order.
 
 mod committed;
+mod growth;
 mod input;
 mod leader;
 mod snapshot;
@@ -24,6 +25,7 @@ use crate::raft::{self, MemStorage, RawNode, ReadState, Ready, Storage as _};
 use crate::storage::Storage;
 use crate::storage::snap::{Draft, Head};
 
+pub(crate) use growth::Growth;
 use snapshot::Writing;
 
 /// The maximum number of inputs before the results are written: one sync covers all of them.
@@ -41,6 +43,7 @@ pub(crate) struct Node {
     pub snapshot: u64,
     /// The extent of the store in that snapshot.
     pub saved: Extent,
+    pub growth: Growth,
     /// An incomplete snapshot, and the records that it lacks.
     pub draft: Option<(Draft, PendingRecords)>,
     /// The pending write of a snapshot file.
@@ -121,7 +124,7 @@ impl Node {
         self.save(&ready).await?;
         self.send(messages.unwrap_or_default());
         for entry in ready.committed_entries.clone() {
-            self.apply(entry)?;
+            self.apply(entry);
         }
         self.raft.advance(ready);
         self.publish_progress();

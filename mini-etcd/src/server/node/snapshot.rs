@@ -8,7 +8,7 @@ use std::pin::Pin;
 use anatomy_proto::raftpb::{Snapshot, SnapshotMetadata};
 use bytes::Bytes;
 
-use super::Node;
+use super::{Growth, Node, growth};
 use crate::raft::Storage as _;
 use crate::server::error::Error;
 use crate::server::membership::peer_addr;
@@ -38,7 +38,7 @@ impl Node {
             self.shared.subscriptions.notify_all(state.store.revision());
             let parts = std::slice::from_ref(&snapshot.data);
             state.restore(parts).map_err(|_| undecodable)?;
-            self.saved = state.store.extent();
+            (self.saved, self.growth) = (state.store.extent(), Growth::after(state.store.bytes()));
             self.shared.leases.set(state.lessor.is_watching());
             let members = &state.membership.members;
             self.shared.transport.retain(|id| members.contains_key(&id));
@@ -57,10 +57,15 @@ impl Node {
 
     /// Starts a snapshot of the current state if one is due.
     pub(super) fn snapshot_if_due(&mut self) {
-        let due = self.applied - self.snapshot >= self.shared.config.snapshot_count;
-        if !due || self.draft.is_some() || self.writing.is_some() {
+        if self.applied == self.snapshot || self.draft.is_some() || self.writing.is_some() {
             return;
         }
+        let stored = self.shared.state().store.bytes();
+        let is_wasteful = self.growth.is_wasteful(stored);
+        if self.applied - self.snapshot < self.shared.config.snapshot_count && !is_wasteful {
+            return;
+        }
+        self.growth = Growth { is_reclaiming: is_wasteful, ..Growth::after(stored) };
         let (index, members) = (self.applied, self.members.clone());
         // Raft's own snapshot only needs its position: the data is created when it is sent.
         let snapshot = self.log.create_snapshot(index, members, Bytes::new());
@@ -96,10 +101,17 @@ impl Node {
         let index = written.marker.index;
         self.storage.commit_snapshot(written).await?;
         self.storage.wal.release(index).await?;
-        let keep = index.saturating_sub(self.shared.config.catch_up_entries);
+        if self.growth.is_reclaiming {
+            self.storage.remove_obsolete_snapshots().await?;
+        }
+        let keep = growth::last_dropped(&self.log, index, self.shared.config.catch_up_entries);
         // Fails if there is nothing to compact.
         let _ = self.log.compact(keep);
         tracing::debug!(kind = "etcd.snapshot", index, "wrote a snapshot");
+        // A compaction meanwhile may be the last entry for a long time.
+        if self.growth.is_wasteful(self.shared.state().store.bytes()) {
+            self.snapshot_if_due();
+        }
         Ok(())
     }
 }

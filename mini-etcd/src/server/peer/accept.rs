@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use anatomy_proto::etcdserverpb::InternalRaftRequest;
-use anatomy_proto::raftpb::{Entry, EntryType, MessageType};
+use anatomy_proto::raftpb::{self, Entry, EntryType, MessageType};
 use harness_env::tasks::Executor;
 use harness_env::{Listener, Stream, Tasks};
 use hyper::rt::Executor as _;
@@ -16,19 +16,27 @@ use tokio::time::{Instant, sleep, timeout};
 use super::dial::IDLE_MAX;
 use super::wire::{self, Content, Frame, HandshakeResult, Hello, Welcome};
 use crate::raft::Storage as _;
-use crate::server::apply;
 use crate::server::config::parse_url;
 use crate::server::input::Input;
 use crate::server::shared::Shared;
+use crate::server::slots::{Slot, Slots};
+use crate::server::state::State;
+use crate::server::{apply, entry};
 
 /// Accepts connections from members.
-pub(crate) async fn run(shared: Arc<Shared>, listener: Box<dyn Listener>, tasks: Tasks) {
+pub(crate) async fn run(
+    shared: Arc<Shared>,
+    listener: Box<dyn Listener>,
+    slots: Arc<Slots>,
+    tasks: Tasks,
+) {
     loop {
         match listener.accept().await {
             Ok(stream) => {
+                let Some(mut slot) = slots.take().await else { continue };
                 let (shared, answering) = (shared.clone(), tasks.executor());
                 tasks.spawn(async move {
-                    let error = serve(&shared, stream, answering).await.err();
+                    let error = serve(&shared, stream, &mut slot, answering).await.err();
                     tracing::debug!(
                         kind = "etcd.peer.closed",
                         ?error,
@@ -47,10 +55,12 @@ pub(crate) async fn run(shared: Arc<Shared>, listener: Box<dyn Listener>, tasks:
 async fn serve(
     shared: &Arc<Shared>,
     stream: Box<dyn Stream>,
+    slot: &mut Slot,
     answering: Executor,
 ) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
-    let hello: Hello = within(wire::read(&mut stream)).await?;
+    let hello = slot.first_message(within(wire::read_hello(&mut stream))).await;
+    let hello = hello.ok_or(io::ErrorKind::ConnectionAborted)??;
     let welcome = welcome(shared, &hello);
     within(wire::write(&mut stream, &welcome)).await?;
     if welcome.verdict() != HandshakeResult::Welcome || hello.from == 0 {
@@ -137,6 +147,13 @@ async fn receive(
                     );
                     return Err(io::Error::new(io::ErrorKind::InvalidData, what));
                 }
+                if !is_readable(&message) {
+                    tracing::warn!(
+                        kind = "etcd.peer.unreadable",
+                        "dropped a proposal or snapshot of member {from:x} that does not decode"
+                    );
+                    continue;
+                }
                 if !is_noted {
                     is_noted = note_participant(shared, from, message.r#type());
                 }
@@ -157,6 +174,16 @@ async fn receive(
             Some(Content::Answer(answer)) => shared.pending_requests.answered(answer),
             None => {}
         }
+    }
+}
+
+/// Whether this member could read what it would store for a message. The entries that a leader
+/// appends are not checked: logs must be equal, and all members skip an entry that does not decode.
+fn is_readable(message: &raftpb::Message) -> bool {
+    match (message.r#type(), &message.snapshot) {
+        (MessageType::MsgProp, _) => message.entries.iter().all(entry::is_readable),
+        (MessageType::MsgSnap, Some(snapshot)) => State::is_encoded_in(&snapshot.data),
+        _ => true,
     }
 }
 

@@ -56,7 +56,12 @@ impl Shared {
         let lessor = &mut self.state().lessor;
         if renew {
             match lessor.renew(lease, now) {
-                Ok(Renewed::For(_)) => self.metrics.leases_renewed.add(1),
+                // Without the keys: a lease can have very many, and is renewed often.
+                Ok(Renewed::For(granted)) => {
+                    self.metrics.leases_renewed.add(1);
+                    let (remaining, keys) = (granted, Vec::new());
+                    return LeaseLookup::Found(TimeToLive { granted, remaining, keys });
+                }
                 Ok(Renewed::Noted) => return LeaseLookup::Noted,
                 Err(error) => return LeaseLookup::Failed(error),
             }

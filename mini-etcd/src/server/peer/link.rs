@@ -17,6 +17,8 @@ use super::wire::{self, Content, Frame};
 
 /// The number of frames that can wait for one member (etcd 3.2 rafthttp/peer.go `streamBufSize`).
 const QUEUE: usize = 4096;
+/// The size to which the buffer shrinks after a snapshot.
+const BUFFER_KEPT: usize = 4 << 20;
 
 /// The connection to a member, if there is one.
 #[derive(Default)]
@@ -92,6 +94,10 @@ impl Link {
         let Some(connection) = connection.as_mut().filter(|it| it.frames.len() < QUEUE) else {
             return false;
         };
+        if is_snapshot(frame) && prost::Message::encoded_len(frame) > wire::FRAME_MAX {
+            tracing::warn!(kind = "etcd.snapshot.too-large", "cannot send a snapshot above 3 GiB");
+            return false;
+        }
         let start = connection.bytes.len();
         wire::encode(frame, &mut connection.bytes);
         connection.frames.push_back((connection.bytes.len() - start, is_snapshot(frame)));
@@ -159,6 +165,9 @@ impl Connection {
         // Moves each byte at most once on average.
         if self.written >= self.bytes.len() / 2 {
             self.bytes.drain(..std::mem::take(&mut self.written));
+            if self.bytes.is_empty() {
+                self.bytes.shrink_to(BUFFER_KEPT);
+            }
         }
         while let Some((length, is_snapshot)) = self.frames.pop_front() {
             if length > count {

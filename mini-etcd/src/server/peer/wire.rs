@@ -9,8 +9,10 @@ use bytes::Bytes;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// The maximum size of a frame, far above any snapshot.
-const FRAME_MAX: usize = 512 << 20;
+/// The maximum size of a frame. It holds a snapshot of a store at the default quota of 2 GiB.
+pub(super) const FRAME_MAX: usize = 3 << 30;
+/// The maximum size of the first message, which any process can send.
+const HELLO_MAX: usize = 64 << 10;
 /// The part of a frame that is allocated before it has arrived.
 const READ_BYTES: usize = 64 << 10;
 
@@ -156,15 +158,28 @@ pub(crate) async fn write(
 pub(crate) async fn read<M: Message + Default>(
     from: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<M> {
+    read_within(from, FRAME_MAX).await
+}
+
+/// Reads the first message of a connection.
+pub(crate) async fn read_hello(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Hello> {
+    read_within(from, HELLO_MAX).await
+}
+
+async fn read_within<M: Message + Default>(
+    from: &mut (impl AsyncRead + Unpin),
+    bytes_max: usize,
+) -> io::Result<M> {
     let length = from.read_u32().await? as usize;
-    if length > FRAME_MAX {
-        let what = format!("a frame of {length} bytes: at most {FRAME_MAX} are expected");
+    if length > bytes_max {
+        let what = format!("a frame of {length} bytes: at most {bytes_max} are expected");
         return Err(io::Error::new(io::ErrorKind::InvalidData, what));
     }
     // Grow with the received data: the announced length is not trusted.
     let mut bytes = Vec::new();
     while bytes.len() < length {
         let start = bytes.len();
+        bytes.try_reserve(READ_BYTES.min(length - start))?;
         bytes.resize(length.min(start + READ_BYTES), 0);
         from.read_exact(&mut bytes[start..]).await?;
     }

@@ -8,6 +8,7 @@ pub mod channel;
 mod cluster;
 mod connection;
 mod kubernetes;
+mod limits;
 #[path = "../../etcdctl/process.rs"]
 #[allow(dead_code, reason = "other tests use more of it")]
 mod process;

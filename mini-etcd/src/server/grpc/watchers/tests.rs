@@ -2,7 +2,6 @@
 
 use std::ops::Deref;
 
-use bytes::Bytes;
 use futures_util::FutureExt;
 use proptest::prelude::*;
 
@@ -37,7 +36,7 @@ impl WatchedStore {
 
 fn start(largest: usize) -> (WatchedStore, Watchers) {
     let store = WatchedStore::default();
-    let watchers = Watchers::new(largest, store.subscriptions.subscribe());
+    let watchers = Watchers::new(largest, store.subscriptions.subscribe().unwrap());
     (store, watchers)
 }
 
@@ -74,9 +73,9 @@ fn events_of_one_revision_are_in_one_response() {
     watchers.create(WatchCreateRequest { start_revision: 2, ..on("a", "\0") }, &store);
     let first = watchers.poll(&store);
     assert_eq!(first[0].events.len(), 2000);
-    assert!(watchers.is_behind(&store));
+    assert!(watchers.is_behind());
     assert_eq!(watchers.poll(&store)[0].events.len(), 1000);
-    assert!(!watchers.is_behind(&store));
+    assert!(!watchers.is_behind());
 }
 
 #[test]
@@ -157,6 +156,23 @@ fn watch_waits_for_a_future_revision() {
     assert!(watchers.poll(&store).is_empty());
     put(&mut store, &["a"]);
     assert_eq!(watchers.poll(&store)[0].events.len(), 1);
+}
+
+#[test]
+fn large_histories_are_sent_in_bounded_polls_and_watches_take_turns() {
+    let (mut store, mut watchers) = start(usize::MAX);
+    let value = Bytes::from(vec![0; 1 << 20]);
+    (0..40).for_each(|_| store.change(|write| drop(write.put("a".into(), value.clone(), 0))));
+    for end in ["", "b"] {
+        watchers.create(WatchCreateRequest { start_revision: 2, ..on("a", end) }, &store);
+    }
+    let mut polls = Vec::new();
+    while watchers.is_behind() {
+        let responses = watchers.poll(&store);
+        polls.push(Vec::from_iter(responses.iter().map(|it| (it.watch_id, it.events.len()))));
+    }
+    let expected = [&[(0, 16)][..], &[(1, 16)], &[(0, 16)], &[(1, 16)], &[(0, 8), (1, 8)]];
+    assert_eq!(polls, expected);
 }
 
 /// Polls the watches if their stream was woken.

@@ -1,0 +1,59 @@
+//! Tests of the backups of all releases.
+
+use std::sync::Arc;
+
+use harness_env::Disk;
+use harness_env::disk::Open;
+
+use super::*;
+use crate::Profile;
+use crate::storage::tests::memory::Memory;
+use crate::storage::{self, bolt};
+
+macro_rules! fixture {
+    ($name:literal) => {
+        &include_bytes!(concat!("../../../tests/fixtures/", $name))[..]
+    };
+}
+
+fn config() -> Config {
+    let addr = ([127, 0, 0, 1], 2379).into();
+    Config::new("default", addr, addr, Profile::V3_4)
+}
+
+#[test]
+fn backups_of_former_releases_and_of_this_one_restore_whole() {
+    for (backup, answer) in [
+        (fixture!("761d643/backup.db"), fixture!("761d643/hash.json")),
+        (fixture!("c2033d1/backup.db"), fixture!("c2033d1/hash.json")),
+    ] {
+        let answer: serde_json::Value = serde_json::from_slice(answer).unwrap();
+        let again = restore(backup, Membership::default(), &config()).unwrap().database(1);
+        assert_eq!((format_of(backup), format_of(&again)), (None, Some(format::BACKUP)));
+        for file in [backup, &again[..]] {
+            let mut state = restore(file, Membership::default(), &config()).unwrap();
+            assert_eq!(answer[0]["HashKV"]["hash"], state.store.hash(0).unwrap());
+            assert_eq!(answer[0]["HashKV"]["header"]["revision"], state.store.revision());
+            assert_eq!((state.store.compacted(), state.is_full()), (6, true));
+            let lease = state.lessor.ids()[0];
+            assert_eq!(state.lessor.revoke(lease).unwrap(), ["leased1", "leased2"]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn backup_of_a_newer_release_is_refused_unchanged() {
+    let (disk, config) = (Memory::default(), config());
+    let version = (format::BACKUP + 1).to_be_bytes().to_vec();
+    let backup = bolt::file(vec![(&b"meta"[..], vec![(FORMAT_KEY.to_vec(), version)])]);
+    let log = wal_dir(&config.data_dir).join(Name { number: 0, first: 0 }.file());
+    let database = snap_dir(&config.data_dir).join("db");
+    for (path, bytes) in [(log, fixture!("restored.wal")), (database, &backup[..])] {
+        disk.open(&path, Open::Truncate).await.unwrap().write_at(0, bytes).await.unwrap();
+    }
+    let before = disk.0.lock().unwrap().clone();
+    let directory = Directory::lock(Arc::new(disk.clone()), &config.data_dir).await.unwrap();
+    let error = take_over(&directory, &config).await.unwrap_err();
+    assert!(matches!(error, Error::Storage(storage::Error::Newer { .. })), "{error}");
+    assert!(*disk.0.lock().unwrap() == before);
+}
