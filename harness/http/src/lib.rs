@@ -8,6 +8,7 @@ mod http2;
 mod peek;
 mod pool;
 mod serve;
+mod stall;
 
 pub use dial::dial;
 pub use http2::SharedConnection;

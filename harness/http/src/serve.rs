@@ -25,6 +25,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 use crate::peek;
+use crate::stall::{Paced, StallLimit};
 
 type BoxError = Box<dyn Error + Send + Sync>;
 type Answer = BoxFuture<'static, Result<Response<UnsyncBoxBody<Bytes, BoxError>>, BoxError>>;
@@ -40,7 +41,8 @@ const STREAMS_MAX: u32 = 250;
 pub struct Limits {
     /// The largest head of a request, and the part of a response that waits for its client, in bytes.
     pub buffer: usize,
-    /// The time after which a connection without requests is closed; `None` is unlimited.
+    /// The time after which a connection without requests is closed; `None` is unlimited. With a limit, a
+    /// response of HTTP/2 is also reset if flow control lets nothing of it pass for 60 s.
     pub idle_time: Option<Duration>,
     /// Whether a client may speak HTTP/2 without negotiation (RFC 9113, section 3.3).
     pub accepts_http2: bool,
@@ -150,10 +152,10 @@ fn serve_http2(
     service: Service,
 ) -> impl Future<Output = ()> {
     let (service, mut idle_periods) = match limits.idle_time {
-        Some(limit) => track_idle_periods(service, limit),
+        Some(limit) => track_idle_periods(pace(service), limit),
         None => (service, stream::pending().boxed()),
     };
-    let mut connection = http2::Builder::new(executor)
+    let mut connection = http2::Builder::new(StallLimit(executor))
         .max_concurrent_streams(STREAMS_MAX)
         .max_send_buf_size(limits.buffer)
         .auto_date_header(false)
@@ -169,6 +171,14 @@ fn serve_http2(
             Pin::new(&mut connection).graceful_shutdown();
         }
         connection.poll_unpin(cx).map(drop)
+    })
+}
+
+/// Subjects the responses of `service` to [`StallLimit`].
+fn pace(service: Service) -> Service {
+    Arc::new(move |request| {
+        let wrap = |body| Paced::new(body).boxed_unsync();
+        Box::pin(service(request).map(move |result| Ok(result?.map(wrap))))
     })
 }
 
