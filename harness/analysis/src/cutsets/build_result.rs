@@ -12,7 +12,7 @@ impl Search<'_, '_> {
     pub(super) fn build_result(mut self, ended: Result<(), StopReason>) -> CutSetSearchResult {
         let cuts: Vec<Cut> = self.cuts().into_iter().map(|cut| self.evidence(cut)).collect();
         let (mut safe, mut pending, mut open) = (Vec::new(), Vec::new(), Some(0));
-        for orientation in self.orientations() {
+        for orientation in self.directions.orientations() {
             let Some(boundary) = self.boundaries.get(&orientation.fixed) else {
                 open = None;
                 continue;
@@ -24,8 +24,8 @@ impl Search<'_, '_> {
         }
         CutSetSearchResult {
             factors: self.all.len(),
-            protective: self.inverted - self.both_ways,
-            both_ways: self.both_ways,
+            protective: self.directions.barriers(),
+            both_ways: self.directions.both_ways(),
             cuts,
             safe,
             pending,
@@ -42,18 +42,10 @@ impl Search<'_, '_> {
         }
     }
 
-    /// Returns the cells in which exactly the literals of `cut` are harmful: all other barriers are
-    /// present, and other factors that act both ways are at either level.
-    pub(super) fn cells(&self, cut: Literals) -> Vec<Set> {
-        let barriers = self.inverted - self.both_ways - cut.absent();
-        let either = self.both_ways - cut.present() - cut.absent();
-        either.subsets().map(|levels| cut.present() | barriers | levels).collect()
-    }
-
     /// Whether some cell of `cut` without `literal` is safe.
     fn is_proven(&mut self, cut: Literals, literal: Literal) -> bool {
-        let orientations = self.orientations();
-        self.cells(cut.without(literal)).into_iter().any(|cell| {
+        let orientations = self.directions.orientations();
+        self.directions.cells(cut.without(literal)).into_iter().any(|cell| {
             let oriented = orientations.iter().find_map(|one| Some((*one, one.set(cell)?)));
             oriented.is_some_and(|(orientation, set)| {
                 self.evaluator(orientation).known(set) == Some(Verdict::Safe)
@@ -66,7 +58,7 @@ impl Search<'_, '_> {
     }
 
     fn evidence(&mut self, literals: Literals) -> Cut {
-        let cells = self.cells(literals).into_iter();
+        let cells = self.directions.cells(literals).into_iter();
         let support = cells.filter_map(|cell| self.finding(cell)).collect();
         let is_unproven = |literal: &Literal| !self.is_proven(literals, *literal);
         let unproven = literals.iter().filter(is_unproven).collect();
@@ -78,7 +70,7 @@ impl Search<'_, '_> {
         SafeSet {
             cell,
             missing: orientation.literals(orientation.free - set),
-            given: Literals::of(orientation.fixed, self.both_ways - orientation.fixed),
+            given: Literals::of(orientation.fixed, self.directions.both_ways() - orientation.fixed),
             finding: self.cache.finding(cell),
         }
     }

@@ -9,6 +9,7 @@
 //! undetermined cells, cells beyond the budget, and literals that may be unnecessary.
 
 mod build_result;
+mod directions;
 pub mod evaluator;
 pub mod forecast;
 pub mod hitting_sets;

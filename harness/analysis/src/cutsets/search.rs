@@ -1,11 +1,18 @@
 //! The search for cut sets: evaluate the largest cells, enumerate, look for barriers, and start again.
 //!
-//! Starting again is cheap, because results are cached. A factor that turns out to be a barrier is
-//! inverted. If it later turns out to be harmful as well, it is fixed at each of its levels in
-//! turn. So each factor changes at most twice, and the search ends.
+//! Take a system that fails with `fault` and `bug`, unless `backup` is present.
+//!
+//! 1. The cell with all three is safe, and that without `backup` fails. So `backup` violates the
+//!    assumption that every factor is harmful, and becomes a barrier ([`Directions`]).
+//! 2. The search starts again, which is cheap, because results are cached. The largest cell is now
+//!    `fault + bug + no backup`, and it fails.
+//! 3. The enumeration finds that this cell is safe without any one of the three: it is the only cut
+//!    set, and the three smaller cells are the maximal safe sets.
+//! 4. No evaluated cell contradicts the directions, so the search ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::directions::Directions;
 use super::evaluator::{CachedEvaluator, CellEvaluator, StopReason};
 use super::implicants::merge;
 use super::literal::{Literals, MAX_FACTORS, absorb};
@@ -31,9 +38,7 @@ pub fn search(
         options,
         all: Set::below(factors),
         cache: CachedEvaluator::new(evaluator, options.budget),
-        inverted: options.protective,
-        inverted_once: Set::EMPTY,
-        both_ways: Set::EMPTY,
+        directions: Directions::new(Set::below(factors), options.protective),
         violations: Vec::new(),
         unclear: BTreeSet::new(),
         boundaries: BTreeMap::new(),
@@ -48,18 +53,16 @@ pub fn search(
 /// The maximal number of factors that are removed from the cell with all factors.
 const REMOVED_MAX: usize = 2;
 
+/// How many of the next cells an exhaustive search offers to idle cores.
+const AHEAD_MAX: usize = 64;
+
 /// The state of a search.
 pub(super) struct Search<'o, 'm> {
     pub(super) options: &'o Options,
     /// All factors.
     pub(super) all: Set,
     pub(super) cache: CachedEvaluator<'m>,
-    /// The factors whose absence is harmful.
-    pub(super) inverted: Set,
-    /// The factors that the search has inverted at least once.
-    inverted_once: Set,
-    /// The factors that are harmful in some cells and barriers in others.
-    pub(super) both_ways: Set,
+    pub(super) directions: Directions,
     pub(super) violations: Vec<MonotonicityViolation>,
     /// Violations that cannot be narrowed down to one factor.
     pub(super) unclear: BTreeSet<MonotonicityViolation>,
@@ -70,43 +73,61 @@ pub(super) struct Search<'o, 'm> {
 impl<'m> Search<'_, 'm> {
     fn run(&mut self) -> Result<(), StopReason> {
         if self.options.barrier_search == BarrierSearch::Exhaustive {
-            let cells: Vec<Set> = self.all.subsets().collect();
-            for n in 0..cells.len() {
-                // Only a window of the next cells, because the list is the whole lattice.
-                self.cache.verdict(cells[n], &cells[n + 1..cells.len().min(n + 65)])?;
-            }
+            self.evaluate_every_cell()?;
         }
         while let Some(violation) = self.pass()? {
-            self.treat_as_barrier(violation);
+            violation
+                .factor
+                .into_iter()
+                .for_each(|factor| self.directions.record_violation(factor));
+            self.violations.push(violation);
         }
         Ok(())
     }
 
-    /// Explores each orientation once. Returns early if it finds a barrier.
+    fn evaluate_every_cell(&mut self) -> Result<(), StopReason> {
+        let cells: Vec<Set> = self.all.subsets().collect();
+        for (n, cell) in cells.iter().enumerate() {
+            let ahead = &cells[n + 1..];
+            self.cache.verdict(*cell, &ahead[..ahead.len().min(AHEAD_MAX)])?;
+        }
+        Ok(())
+    }
+
+    /// Searches with the current directions. Returns the first violation of them.
     fn pass(&mut self) -> Result<Option<MonotonicityViolation>, StopReason> {
         self.boundaries.clear();
-        for orientation in self.orientations() {
+        for orientation in self.directions.orientations() {
             self.evaluate_largest(orientation)?;
             if let Some(violation) = self.find_violation(orientation)? {
                 return Ok(Some(violation));
             }
-            let (boundary, ended) = enumerate(&mut self.evaluator(orientation));
-            let neighbours = neighbours(orientation, &boundary, self.options.barrier_search);
-            self.boundaries.insert(orientation.fixed, boundary);
-            ended?;
-            self.evaluator(orientation).evaluate_all(&neighbours)?;
+            self.explore_boundary(orientation)?;
         }
-        for cut in self.cuts() {
-            for cell in self.cells(cut) {
-                self.cache.verdict(cell, &[])?;
-            }
+        self.evaluate_cut_sets()?;
+        self.find_any_violation()
+    }
+
+    /// Enumerates the cut sets and safe sets of an orientation, and evaluates their neighbours.
+    fn explore_boundary(&mut self, orientation: Orientation) -> Result<(), StopReason> {
+        let (boundary, ended) = enumerate(&mut self.evaluator(orientation));
+        let neighbours = neighbours(orientation, &boundary, self.options.barrier_search);
+        self.boundaries.insert(orientation.fixed, boundary);
+        ended?;
+        self.evaluator(orientation).evaluate_all(&neighbours)
+    }
+
+    /// Evaluates each cut set in cells of its own, even if its verdict follows from others.
+    fn evaluate_cut_sets(&mut self) -> Result<(), StopReason> {
+        for cell in self.cuts().into_iter().flat_map(|cut| self.directions.cells(cut)) {
+            self.cache.verdict(cell, &[])?;
         }
-        for orientation in self.orientations() {
-            if let Some(violation) = self.find_violation(orientation)? {
-                return Ok(Some(violation));
-            }
-        }
-        Ok(None)
+        Ok(())
+    }
+
+    fn find_any_violation(&mut self) -> Result<Option<MonotonicityViolation>, StopReason> {
+        let orientations = self.directions.orientations().into_iter();
+        orientations.map(|one| self.find_violation(one)).find_map(Result::transpose).transpose()
     }
 
     /// Evaluates the cell with all factors. If it is safe, either no cell fails or a barrier is
@@ -132,29 +153,13 @@ impl<'m> Search<'_, 'm> {
         monotonicity::find_violation(&mut evaluator, &mut self.unclear)
     }
 
-    fn treat_as_barrier(&mut self, violation: MonotonicityViolation) {
-        let factor = Set::from_iter(violation.factor);
-        if factor.is_subset(self.inverted_once) {
-            self.both_ways = self.both_ways | factor;
-        }
-        self.inverted_once = self.inverted_once | factor;
-        self.inverted = self.inverted ^ factor;
-        self.violations.push(violation);
-    }
-
     /// Computes the boundaries from the known cells, without further evaluations.
     fn settle_from_known(&mut self) {
         self.cache.close();
-        for orientation in self.orientations() {
+        for orientation in self.directions.orientations() {
             let (boundary, _) = enumerate(&mut self.evaluator(orientation));
             self.boundaries.insert(orientation.fixed, boundary);
         }
-    }
-
-    pub(super) fn orientations(&self) -> Vec<Orientation> {
-        let free = self.all - self.both_ways;
-        let inverted = self.inverted & free;
-        self.both_ways.subsets().map(|fixed| Orientation { free, inverted, fixed }).collect()
     }
 
     pub(super) fn evaluator(&mut self, orientation: Orientation) -> OrientedEvaluator<'_, 'm> {
@@ -167,7 +172,10 @@ impl<'m> Search<'_, 'm> {
             let cuts = self.boundaries.get(&orientation.fixed).map_or(&[][..], |found| &found.cuts);
             (orientation.fixed, cuts.iter().map(|cut| orientation.literals(*cut)).collect())
         };
-        absorb(merge(self.both_ways, self.orientations().iter().map(of).collect()))
+        absorb(merge(
+            self.directions.both_ways(),
+            self.directions.orientations().iter().map(of).collect(),
+        ))
     }
 }
 
