@@ -12,9 +12,10 @@ use super::interval::{Interval, wilson};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// At least a share `p1` of the seeds fails.
+    /// The runs fit a share of `p1` much better than one of `p0`.
     Fail,
-    /// At most a share `p0` of the seeds fails.
+    /// The runs fit a share of `p0` much better than one of `p1`. The true share can be above `p0`:
+    /// [`Finding::share`] has its bound.
     Safe,
     /// The runs do not decide.
     Undetermined,
@@ -84,10 +85,10 @@ impl Sprt {
         }
     }
 
-    /// Describes the bounds of both verdicts.
+    /// Describes the shares that the test tells apart. A cell between them can get either verdict.
     pub fn bounds(&self) -> String {
         let (p0, p1) = (self.p0 * 100.0, self.p1 * 100.0);
-        format!("safe: at most {p0:.0} % of the seeds fail; failing: at least {p1:.0} %")
+        format!("The test of a cell tells {p0:.0} % of failing seeds from {p1:.0} %, and no finer")
     }
 
     /// Returns the minimal number of further runs before any verdict is possible. They can be
