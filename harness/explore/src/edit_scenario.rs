@@ -5,14 +5,14 @@
 
 use toml::{Table, Value};
 
-use harness_scenario::{Action, Scenario, Source, inline_include};
+use harness_scenario::{Action, Scenario, Source};
 
 /// The keys of a step that do not belong to its action.
 const STEP_KEYS: [&str; 6] = ["act", "at", "actor", "factor", "symptom", "doc"];
 
 /// Returns the steps of an act that a factor governs, by their index in the text.
 pub fn steps_of(source: &Source, act: &str, factor: &str) -> Vec<usize> {
-    let text = source.text.parse::<Table>().unwrap_or_default();
+    let text = table(source).unwrap_or_default();
     let steps = text.get("step").and_then(Value::as_array).into_iter().flatten();
     let is = |step: &Value, key: &str, value: &str| text_of(step, key) == Some(value);
     let governed = |step: &Value| is(step, "act", act) && is(step, "factor", factor);
@@ -75,14 +75,19 @@ pub fn with_steps(
     })
 }
 
+/// Returns the scenario with its keys in their usual spelling, and with its included file, so that
+/// it can be saved in another folder.
+fn table(source: &Source) -> Result<Table, String> {
+    let scenario = source.parse().map_err(|error| error.to_string())?;
+    scenario.source.parse().map_err(|error| format!("{error}"))
+}
+
 /// Changes the steps and parses the result. `change` returns `None` if the step does not exist.
 fn edit(
     source: &Source,
     change: impl FnOnce(&mut Vec<Value>) -> Option<()>,
 ) -> Result<(Source, Scenario), String> {
-    let mut text: Table = source.text.parse().map_err(|error| format!("{error}"))?;
-    // Analyses save the text in another folder.
-    inline_include(&mut text, &source.file)?;
+    let mut text = table(source)?;
     let steps = text.entry("step").or_insert_with(|| Value::Array(Vec::new()));
     steps.as_array_mut().and_then(change).ok_or("the scenario has no such step")?;
     drop_canary(&mut text);
@@ -169,6 +174,15 @@ mod tests {
             with_action(&source, step, &Action::RestartApiservers).expect("a valid scenario");
         let factor = after.factors.iter().find(|factor| factor.name == "mesh-restart");
         assert_eq!(factor.expect("the factor").levels, ["reactive"]);
+    }
+
+    #[test]
+    fn steps_in_other_letter_case_are_edited_too() {
+        let mut source = source("zone-loss-9");
+        source.text = source.text.replace("[[step]]", "[[Step]]");
+        let step = steps_of(&source, "loss", "remove-silent")[0];
+        let (changed, _) = without_step(&source, step).expect("a valid scenario");
+        assert_eq!(steps_of(&changed, "loss", "remove-silent").len(), 1);
     }
 
     #[test]

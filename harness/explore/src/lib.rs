@@ -8,11 +8,14 @@
 //! * [`scenario_cutsets`]: which combinations of conditions cause the outage
 //! * [`response`]: which steps of operators help, and which do harm
 //! * [`mod@fuzz`]: which random faults break the system
+//! * [`formats`]: the versions of everything that they store
 
+pub mod assumptions;
 pub mod counterfactual;
 mod edit_scenario;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
+pub mod formats;
 pub mod fuzz;
 pub mod response;
 pub mod runs;

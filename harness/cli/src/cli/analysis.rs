@@ -11,8 +11,9 @@ use serde::Serialize;
 use super::args::AnalysisArgs;
 use super::error::CliError;
 use super::{output, request};
+use harness_explore::formats;
 use harness_explore::runs::{Execute, ProgressReporter, RunCache, RunStats, RunSummary, Runs};
-use harness_scenario::Scenario;
+use harness_scenario::{Format, Scenario, escape};
 
 /// The default cache.
 pub const FOLDER: &str = ".anatomy";
@@ -40,24 +41,32 @@ pub fn run<T: Serialize>(
     scenario: &Arc<Scenario>,
     args: &AnalysisArgs,
     execute: &Execute<'_>,
-    file: &str,
+    (file, format): (&str, Format),
     analyse: impl FnOnce(&Runs<'_>, &dyn ProgressReporter) -> Result<T, String>,
     render: impl FnOnce(&T) -> String,
 ) -> Result<u8, CliError> {
+    check_replaceable("--cache", format, &folder(args).join(file))?;
     let progress = Bar::default();
     let runs = runs(scenario, args, execute, &progress)?;
     let clock = Clock::start();
     let result = analyse(&runs, &progress).map_err(CliError::Failed)?;
     output::print_message(&cost(&runs.stats(), clock.seconds()));
-    let json = json(&result)?;
+    let json = json(&format.stamp(&result))?;
     let saved = save(&folder(args), file, &json)?;
     if args.json {
         output::print_result(&json);
     } else {
         output::print_result(&render(&result));
-        output::print_message(&format!("written to {}\n", saved.display()));
+        let saved = escape::terminal(&saved.to_string_lossy());
+        output::print_message(&format!("written to {saved}\n"));
     }
     Ok(0)
+}
+
+/// Checks, before any run, that the file for a result holds no data of a newer format.
+pub fn check_replaceable(option: &str, format: Format, path: &Path) -> Result<(), CliError> {
+    formats::check_replaceable(format, path)
+        .map_err(|error| request::unwritable(option, path, &error))
 }
 
 /// Formats a result as JSON.

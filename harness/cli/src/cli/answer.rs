@@ -9,16 +9,20 @@ use std::sync::Arc;
 use super::args::RunOptions;
 use super::error::CliError;
 use super::request;
+use harness_explore::formats;
 use harness_explore::sweep::pool;
 use harness_explore::workers::Question;
 use harness_scenario::outcome::digest_trace::TraceFile;
-use harness_scenario::{FindError, Runner, Source};
+use harness_scenario::{FindError, Format, Runner, Source};
 
 /// Reads a question, executes its run and writes the outcome.
 pub fn answer(runner: Runner) -> Result<u8, CliError> {
     let mut bytes = Vec::new();
     let read = std::io::stdin().read_to_end(&mut bytes);
-    let question = read.and_then(|_| TraceFile::<Question>::from_bytes(&bytes));
+    let bytes = formats::without_mark(&bytes);
+    formats::check_line(formats::QUESTION, bytes)
+        .map_err(|error| CliError::Usage(format!("standard input: {error}")))?;
+    let question = read.and_then(|_| TraceFile::<Question>::from_bytes(bytes));
     let TraceFile { header: question, trace } = question.map_err(|error| {
         CliError::Usage(format!("standard input: expected a question as one line of JSON: {error}"))
     })?;
@@ -43,7 +47,8 @@ pub fn answer(runner: Runner) -> Result<u8, CliError> {
     let mut header = pool::execute(runner, request).map_err(CliError::Usage)?;
     let trace = std::mem::take(&mut header.digest_trace);
     let trace = if question.digest_trace { trace } else { Vec::new() };
-    let row = TraceFile { header, trace }.to_bytes();
+    let header = serde_json::to_value(Format::OUTCOME.stamp(&header)).map_err(std::io::Error::from);
+    let row = header.and_then(|header| TraceFile { header, trace }.to_bytes());
     row.and_then(|row| std::io::stdout().write_all(&row))
         .map_err(|error| CliError::Failed(format!("cannot write the row: {error}")))?;
     Ok(0)

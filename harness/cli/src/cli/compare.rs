@@ -1,10 +1,12 @@
 //! `anatomy compare`.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use super::args::{CompareArgs, RunOptions};
 use super::error::CliError;
 use super::{analysis, request};
+use harness_explore::formats;
 use harness_explore::response::{compare_policies, evaluate_variants, policy};
 use harness_explore::runs::{Execute, ProgressReporter, Runs};
 use harness_report::terminal;
@@ -17,7 +19,7 @@ pub fn run(args: &CompareArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let options = RunOptions { set: args.set.clone(), until: None };
     let settings = request::request(&scenario, &options, None)?.settings;
-    let policies = match &args.policies {
+    let policies = match args.policies.as_deref().filter(|path| !names_built_in(path, &scenario)) {
         Some(folder) => policy::of_folder(folder).map_err(|e| CliError::Usage(e.to_string()))?,
         None => policy::built_in(&scenario),
     };
@@ -39,5 +41,20 @@ pub fn run(args: &CompareArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         found.skipped = runs.skipped();
         Ok(found)
     };
-    analysis::run(&scenario, &args.analysis, execute, "league.json", analyse, terminal::comparison)
+    analysis::run(
+        &scenario,
+        &args.analysis,
+        execute,
+        ("league.json", formats::COMPARISON),
+        analyse,
+        terminal::comparison,
+    )
+}
+
+/// Returns whether a path is absent, and is where earlier releases kept the built-in policies.
+fn names_built_in(path: &Path, scenario: &Scenario) -> bool {
+    let path = path.strip_prefix(".").unwrap_or(path);
+    let own = Path::new("policies").join(format!("{}.toml", scenario.name));
+    let has_own = scenario::POLICIES.iter().any(|(name, _)| *name == scenario.name);
+    has_own && (path == own || path == Path::new("policies")) && !path.exists()
 }

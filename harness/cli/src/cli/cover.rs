@@ -10,12 +10,13 @@ use super::value_parsers::Shard;
 use super::{analysis, output, request};
 use harness_analysis::cover::{Coverage, Grid, generate, initial_rows, measure};
 use harness_explore::counterfactual::opposite_level;
+use harness_explore::formats;
 use harness_explore::runs::{Execute, Extent, RunQuery, RunSummary};
 use harness_explore::sweep::RunKey;
 use harness_report::terminal::Table;
 use harness_scenario::Constraint;
 use harness_scenario::outcome::Severity;
-use harness_scenario::{Scenario, Settings};
+use harness_scenario::{Scenario, Settings, escape};
 
 /// A row of the covering array with its result.
 #[derive(Serialize)]
@@ -36,6 +37,9 @@ type Axis<'s> = (&'s str, Vec<&'s str>);
 pub fn run(args: &CoverArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let seed = args.seed.unwrap_or(scenario.seed);
+    if let Some(path) = &args.out {
+        analysis::check_replaceable("--out", formats::ROW, path)?;
+    }
     let factors = levels(&scenario);
     let grid = grid(&scenario, &factors, &args.forbid)?;
     // At level 0 a factor is absent; level 1 is the scenario's default.
@@ -50,6 +54,8 @@ pub fn run(args: &CoverArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let dropped: Vec<String> =
         initial.impossible.iter().map(|row| describe_initial(&factors, &on, row)).collect();
     let summary = summary(&scenario, &factors, rows.len(), &coverage, &dropped);
+    let summary =
+        format!("{summary}each row is one run with seed {seed}; other seeds can differ\n");
     let rows: Vec<Vec<usize>> = Shard::of(args.shard, rows.into_iter()).collect();
     let settings: Vec<Settings> = rows
         .iter()
@@ -78,7 +84,7 @@ pub fn run(args: &CoverArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
             // An equivalent run with other levels can be in the cache.
             key: RunKey { settings: settings[n].clone(), ..row.key.clone() },
         };
-        serde_json::to_string(&line).map(|text| text + "\n")
+        serde_json::to_string(&formats::ROW.stamp(&line)).map(|text| text + "\n")
     };
     let lines: Result<String, _> = results.iter().enumerate().map(line).collect();
     let lines =
@@ -162,7 +168,7 @@ fn summary(
 ) -> String {
     let Coverage { strength, covered, impossible, .. } = coverage;
     let what = if *strength == 2 { "pairs" } else { "triples" };
-    let name = &scenario.name;
+    let name = escape::terminal(&scenario.name);
     let mut page =
         format!("{name}: {rows} rows cover all {covered} allowed {what} of levels (100 %)\n");
     if !impossible.is_empty() {
@@ -174,7 +180,7 @@ fn summary(
             let (name, levels) = &factors[*factor];
             format!("{name}={}", levels[*level])
         });
-        let _ = writeln!(page, "  {}", levels.collect::<Vec<_>>().join(" "));
+        let _ = writeln!(page, "  {}", escape::terminal(&levels.collect::<Vec<_>>().join(" ")));
     }
     if !dropped.is_empty() {
         page += "constraints exclude these initial rows, so their cases are not tested:\n";

@@ -8,6 +8,7 @@ use super::args::{CutsetsArgs, RunOptions};
 use super::error::CliError;
 use super::{analysis, request};
 use harness_analysis::stats::Sprt;
+use harness_explore::formats;
 use harness_explore::runs::Execute;
 use harness_explore::scenario_cutsets::run_evaluator::DEFAULT_TEST;
 use harness_explore::scenario_cutsets::{Plan, analyze_cut_sets};
@@ -39,7 +40,7 @@ pub fn run(args: &CutsetsArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         &scenario,
         &args.analysis,
         execute,
-        &file(args),
+        (&file(args), formats::CUT_SETS),
         |runs, _| analyze_cut_sets(runs, &plan),
         |found| terminal::cut_sets(&scenario, found),
     )
@@ -73,7 +74,7 @@ fn costs(scenario: &Scenario, given: &[String]) -> Result<BTreeMap<String, Optio
     given.iter().map(one).collect()
 }
 
-/// Checks that the scenario has the factors in `names`.
+/// Checks that the scenario has the factors or steps in `names`.
 fn check_factors(
     scenario: &Scenario,
     option: &str,
@@ -81,7 +82,8 @@ fn check_factors(
 ) -> Result<(), CliError> {
     let known = || scenario.factors.iter().map(|factor| factor.name.as_str());
     for name in names.into_iter().flatten() {
-        if !known().any(|factor| factor == name) {
+        let is_step = scenario.switched_step(name).is_some_and(|(_, step)| step.switch() == *name);
+        if !is_step && !known().any(|factor| factor == name) {
             let help = suggest::allowed(name, known());
             let message =
                 format!("{option} {name}: `{}` has no such factor; {help}", scenario.name);

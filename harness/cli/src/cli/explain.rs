@@ -4,6 +4,7 @@ use super::args::{ExplainArgs, RunOptions};
 use super::error::CliError;
 use super::{analysis, request};
 use harness_explore::counterfactual::{Plan, explain};
+use harness_explore::formats;
 use harness_explore::runs::Execute;
 use harness_report::terminal;
 
@@ -23,7 +24,7 @@ pub fn run(args: &ExplainArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         &scenario,
         &args.analysis,
         execute,
-        "explanation.json",
+        ("explanation.json", formats::EXPLANATION),
         |runs, _| explain(runs, &plan),
         |explanation| terminal::explained(&scenario, explanation),
     )

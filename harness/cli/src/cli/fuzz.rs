@@ -6,11 +6,12 @@ use std::sync::Arc;
 use super::args::{FuzzArgs, RunOptions};
 use super::error::CliError;
 use super::{analysis, output, request};
+use harness_explore::formats;
 use harness_explore::fuzz::{Plan, SavedFinding, Search, check_baseline, fuzz_seed};
 use harness_explore::runs::{Execute, RunCache, RunCounter, Runs};
 use harness_report::terminal;
 use harness_scenario as scenario;
-use harness_scenario::Scenario;
+use harness_scenario::{Scenario, escape};
 
 /// Fuzzes a scenario with many seeds.
 pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
@@ -27,6 +28,8 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     };
     let folder =
         args.analysis.cache.clone().unwrap_or_else(|| Path::new(analysis::FOLDER).join("hunt"));
+    let file = format!("{}.json", scenario.name);
+    analysis::check_replaceable("--cache", formats::FUZZ_RESULT, &folder.join(&file))?;
     // A run stops at the target severity, so another target needs other runs. Seeds are searched in
     // parallel and may generate the same text, so each has its own cache.
     let kept = folder.join(args.target.name());
@@ -71,8 +74,9 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     searches.sort_by_key(|search: &Search| search.seed);
     let findings: Vec<SavedFinding> =
         searches.iter().map(|search| written(&plan, &folder, search)).collect::<Result<_, _>>()?;
-    let json = analysis::json(&findings)?;
-    analysis::save(&folder, &format!("{}.json", scenario.name), &json)?;
+    let stamped: Vec<_> = findings.iter().map(|one| formats::FUZZ_RESULT.stamp(one)).collect();
+    let json = analysis::json(&stamped)?;
+    analysis::save(&folder, &file, &json)?;
     match args.analysis.json {
         true => output::print_result(&json),
         false => output::print_result(&terminal::fuzz_results(&scenario, &findings)),
@@ -90,9 +94,17 @@ fn written<'s>(
         return Ok(SavedFinding { search, file: None, replay: None });
     };
     let file = folder.join(format!("{}-{}.toml", plan.scenario.name, search.seed));
+    if let Ok(text) = scenario::read_text(&file) {
+        let newer = |error| CliError::Usage(format!("--cache {}: {error}", file.display()));
+        scenario::Format::SCENARIO.of_toml(&text).map_err(newer)?;
+    }
     output::write(&file, found.text.as_bytes())
         .map_err(|error| request::unwritable("--cache", &file, &error))?;
     let set = plan.settings.to_arguments(&plan.scenario);
-    let replay = format!("anatomy run {} --seed {}{set}", file.display(), search.seed);
+    let replay = format!(
+        "anatomy run {} --seed {}{set}",
+        escape::shell(&file.to_string_lossy()),
+        search.seed
+    );
     Ok(SavedFinding { search, file: Some(file), replay: Some(replay) })
 }

@@ -7,6 +7,7 @@ use super::args::SweepArgs;
 use super::error::CliError;
 use super::value_parsers::Shard;
 use super::{output, request};
+use harness_explore::formats;
 use harness_explore::runs::Execute;
 use harness_explore::sweep::{RunKey, SweepLine, open};
 use harness_report::terminal::summary;
@@ -32,7 +33,8 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         match result {
             Ok(outcome) => {
                 let line = SweepLine::of(key.clone(), &outcome);
-                let text = serde_json::to_string(&line).map_err(std::io::Error::other);
+                let text = serde_json::to_string(&formats::ROW.stamp(&line))
+                    .map_err(std::io::Error::other);
                 let written = text.and_then(|text| kept.file.write_all((text + "\n").as_bytes()));
                 write_error = write_error.take().or(written.err());
                 lines.push(line);

@@ -1,4 +1,4 @@
-//! Finds but-for causes: changes each factor alone and repeats the run with the same seed.
+//! Finds but-for causes: changes each factor or step alone and repeats the run with the same seed.
 //!
 //! Both runs are identical up to the first event that differs, so no effect of the factor is
 //! earlier.
@@ -8,18 +8,25 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{opposite_level, pinned_steps};
+use super::role::Role;
+use super::{opposite_level, pinned_steps, removal};
 use crate::runs::summary::Difference;
 use crate::runs::{Extent, RunQuery, RunSummary, Runs, conditioned_seeds};
 use harness_scenario::Kind;
 use harness_scenario::Scenario;
 use harness_scenario::outcome::{Severity, StepOutcome};
 
-/// The effect of changing one factor.
+/// The effect of changing one factor, or of leaving out one step.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ButFor {
-    /// The factor.
+    /// The factor, or the switch of the step: `step.3`.
     pub factor: String,
+    /// The description of the step; empty for a factor.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub what: String,
+    /// What the change shows. [`super::Explanation::assign_roles`] sets it.
+    #[serde(default)]
+    pub role: Role,
     /// The kind of the factor.
     pub kind: Kind,
     /// Its level in the run.
@@ -38,8 +45,8 @@ pub struct ButFor {
     pub gone: Vec<String>,
     /// Kinds of events that are only on the timeline of the counterfactual.
     pub new: Vec<String>,
-    /// Whether the rare event occurs in only one of the two runs. The comparison then says little
-    /// about the factor, and [`super::necessity`] says more.
+    /// Whether the rare event occurs in only one of the two runs. Any change can shift its race,
+    /// so the comparison then says little about the factor. A search for cut sets says more.
     #[serde(rename = "drawn_anew")]
     pub rare_event_differs: bool,
     /// Whether the severity is reached while operators repeat the steps of the run. None if no
@@ -74,13 +81,8 @@ pub fn but_for(
     let scenario = runs.scenario().clone();
     let settings = &base.key.settings;
     let flips = opposite_level::flippable_factors(runs, settings);
-    let query = |(factor, level): &(&harness_scenario::Factor, &str)| RunQuery {
-        against: Some(base.digest.clone()),
-        ..RunQuery::new(
-            opposite_level::with(&scenario, settings, &factor.name, level),
-            base.seed,
-            Extent::FullRun,
-        )
+    let query = |(factor, level): &(&harness_scenario::Factor, &str)| {
+        query(&scenario, base, &factor.name, level)
     };
     let queries: Vec<RunQuery> = flips.iter().map(query).collect();
     let rows = runs.execute("but for each factor", &queries)?;
@@ -99,27 +101,77 @@ pub fn but_for(
     let pinned_rows = runs.execute("with the same operator steps", &pinned_queries)?;
 
     let effects = flips.iter().zip(&rows).enumerate().map(|(n, ((factor, level), row))| {
-        let (gone, new) = changed(base, row);
         let pinned = pinned.iter().position(|(of, _)| *of == n).map(|at| &pinned_rows[at]);
         ButFor {
-            factor: factor.name.clone(),
-            kind: factor.kind,
-            from: settings.level(&factor.name).to_owned(),
-            to: (*level).to_owned(),
-            severity: row.severity,
-            reaches: row.reaches(target),
-            lost_seconds: row.lost_seconds(),
-            first: row
-                .divergence_from(&base.digest)
-                .map(|first| name_omitted_step(first, &base.steps, &row.steps)),
-            gone,
-            new,
-            rare_event_differs: rare_event_differs(&scenario, base, row),
             reaches_with_same_steps: pinned.map(|row| row.reaches(target)),
-            replay: row.replay.clone(),
+            ..compare(&scenario, base, row, target, (&factor.name, factor.kind, level))
         }
     });
     Ok(effects.collect())
+}
+
+/// Leaves out each step of the run alone, unless [`but_for`] does so with its factor.
+///
+/// # Errors
+/// As [`Runs::execute`].
+pub fn but_for_steps(
+    runs: &Runs,
+    base: &RunSummary,
+    target: Severity,
+) -> Result<Vec<ButFor>, String> {
+    let scenario = runs.scenario();
+    let flips = opposite_level::flippable_factors(runs, &base.key.settings);
+    let steps = removal::separately_removed(runs, base, &flips);
+    let switches: Vec<String> = steps.iter().map(|step| step.switch()).collect();
+    let queries: Vec<RunQuery> =
+        switches.iter().map(|switch| query(scenario, base, switch, "off")).collect();
+    let rows = runs.execute("but for each step", &queries)?;
+    let effects = switches.iter().zip(&rows).filter_map(|(switch, row)| {
+        let (act, step) = scenario.switched_step(switch)?;
+        Some(ButFor {
+            what: removal::describe_step(scenario, act, step),
+            ..compare(scenario, base, row, target, (switch, removal::kind_of(step), "off"))
+        })
+    });
+    Ok(effects.collect())
+}
+
+/// Returns the query for the run with one change, compared with `base`.
+fn query(scenario: &Scenario, base: &RunSummary, name: &str, level: &str) -> RunQuery {
+    let settings = opposite_level::with(scenario, &base.key.settings, name, level);
+    RunQuery {
+        against: Some(base.digest.clone()),
+        ..RunQuery::new(settings, base.seed, Extent::FullRun)
+    }
+}
+
+/// Compares `base` with the run that has the factor or step `name` at `level`.
+fn compare(
+    scenario: &Scenario,
+    base: &RunSummary,
+    row: &RunSummary,
+    target: Severity,
+    (name, kind, level): (&str, Kind, &str),
+) -> ButFor {
+    let (gone, new) = changed(base, row);
+    let first = row.divergence_from(&base.digest);
+    ButFor {
+        factor: name.to_owned(),
+        what: String::new(),
+        role: Role::default(),
+        kind,
+        from: base.key.settings.level(name).to_owned(),
+        to: level.to_owned(),
+        severity: row.severity,
+        reaches: row.reaches(target),
+        lost_seconds: row.lost_seconds(),
+        first: first.map(|first| name_omitted_step(first, &base.steps, &row.steps)),
+        gone,
+        new,
+        rare_event_differs: rare_event_differs(scenario, base, row),
+        reaches_with_same_steps: None,
+        replay: row.replay.clone(),
+    }
 }
 
 /// The time from a step that does not run to the next packet or event, at most, in seconds.
@@ -144,7 +196,11 @@ fn name_omitted_step(
 }
 
 /// Returns whether the rare event occurs in only one of two runs.
-fn rare_event_differs(scenario: &Scenario, base: &RunSummary, other: &RunSummary) -> bool {
+pub(super) fn rare_event_differs(
+    scenario: &Scenario,
+    base: &RunSummary,
+    other: &RunSummary,
+) -> bool {
     scenario.rare_event.as_ref().is_some_and(|event| {
         conditioned_seeds::occurred(event, base) != conditioned_seeds::occurred(event, other)
     })

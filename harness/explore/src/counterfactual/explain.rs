@@ -4,15 +4,20 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::but_for::{ButFor, but_for};
-use super::latent_timeline::{LatentCondition, latent_conditions};
+use super::but_for::{ButFor, but_for, but_for_steps, rare_event_differs};
+use super::causes::{self, Cause};
+use super::latent_timeline::{LatentCondition, Removal, tested_latent_conditions};
 use super::necessity::{Necessity, necessity};
+use super::redundancy::{apply, redundant_sets};
+use super::removal::{planned, taken_steps};
+use super::role::{self, Role};
 use super::step_order::{Swap, order};
 use super::windows::{Window, windows};
+use crate::assumptions::assumptions;
 use crate::runs::summary::Impact;
 use crate::runs::{Extent, RunQuery, RunStats, RunSummary, Runs, Seeds};
-use harness_scenario::Settings;
-use harness_scenario::outcome::Severity;
+use harness_scenario::outcome::{Severity, StepOutcome};
+use harness_scenario::{Action, FaultAction, Scenario, Settings, Step};
 
 /// The run to explain, and the extent of the analysis.
 #[derive(Clone, Debug)]
@@ -56,11 +61,23 @@ pub struct Explanation {
     pub replay: String,
     /// The impact on each journey.
     pub impact: Vec<Impact>,
+    /// What the runs assume, although no source documents it.
+    #[serde(default)]
+    pub assumptions: Vec<String>,
+    /// The removals that prevent `target`, and the steps that could not be removed.
+    #[serde(default)]
+    pub causes: Vec<Cause>,
+    /// Whether the search for redundant causes was complete.
+    #[serde(default)]
+    pub redundancy_searched: bool,
     /// The latent conditions.
     #[serde(rename = "armed")]
     pub latent_conditions: Vec<LatentCondition>,
     /// The effect of changing each factor alone.
     pub but_for: Vec<ButFor>,
+    /// The effect of leaving out each step alone, unless its factor does the same.
+    #[serde(default)]
+    pub steps: Vec<ButFor>,
     /// The effect of swapping two steps.
     pub order: Vec<Swap>,
     /// The time windows of steps.
@@ -86,6 +103,7 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
     let base: Arc<RunSummary> = runs.reference("the run itself", &query)?;
     let target = plan.target.unwrap_or(base.severity.max(Severity::Degraded));
     let but_for = but_for(runs, &base, target)?;
+    let steps = but_for_steps(runs, &base, target)?;
     let reaches = base.reaches(target);
     // Moving a step can only show what prevents `target`.
     let order = if reaches { order(runs, &base, target)? } else { Vec::new() };
@@ -97,7 +115,7 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
         0 => (None, Vec::new()),
         count => necessity(runs, &base, target, count).map(|(s, n)| (Some(s), n))?,
     };
-    Ok(Explanation {
+    let mut found = Explanation {
         scenario: runs.scenario().name.clone(),
         text: runs.scenario().text(),
         build: runs.build(),
@@ -110,18 +128,120 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
         digest: base.digest.clone(),
         replay: base.replay.clone(),
         impact: base.impact.clone(),
-        latent_conditions: latent_conditions(
-            runs.scenario(),
-            &base.timeline,
-            &base.steps,
-            base.ended(),
-        ),
+        assumptions: assumptions(runs.scenario(), &plan.settings),
+        causes: Vec::new(),
+        redundancy_searched: false,
+        latent_conditions: Vec::new(),
         but_for,
+        steps,
         order,
         windows,
         seeds,
         necessity,
-        skipped: runs.skipped(),
-        stats: runs.stats(),
-    })
+        skipped: Vec::new(),
+        stats: RunStats::default(),
+    };
+    if reaches {
+        (found.causes, found.redundancy_searched) = find_causes(runs, &base, &found)?;
+    }
+    found.assign_roles(runs.scenario());
+    found.latent_conditions = latent_conditions(runs, &base, &found)?;
+    Ok(Explanation { skipped: runs.skipped(), stats: runs.stats(), ..found })
+}
+
+/// Returns the complete run without these conditions.
+fn run_without(
+    runs: &Runs,
+    base: &RunSummary,
+    changes: &[&ButFor],
+) -> Result<Arc<RunSummary>, String> {
+    let settings = apply(runs.scenario(), &base.key.settings, changes);
+    let query = RunQuery::new(settings, base.seed, Extent::FullRun);
+    Ok(runs.execute("without several conditions", &[query])?.remove(0))
+}
+
+/// Returns the single and the redundant causes of a run that reaches its target, then the untested
+/// steps; and whether the search for redundant causes was complete.
+fn find_causes(
+    runs: &Runs,
+    base: &RunSummary,
+    found: &Explanation,
+) -> Result<(Vec<Cause>, bool), String> {
+    let scenario = runs.scenario();
+    let removals = found.changes().filter(|one| role::is_removal(scenario, one));
+    let (preventing, mut others): (Vec<_>, Vec<_>) = removals.partition(|one| !one.reaches);
+    let taken = taken_steps(scenario, base);
+    others.retain(|one| may_be_redundant(scenario, base, found, &taken, one));
+    let redundancy = redundant_sets(runs, base, found.target, &others)?;
+
+    let mut tested: Vec<(Cause, Vec<&ButFor>)> =
+        preventing.into_iter().map(|one| (Cause::single(one), vec![one])).collect();
+    for set in redundancy.sets {
+        let Some(first) = set.first() else { continue };
+        let row = run_without(runs, base, &set)?;
+        let cause = Cause {
+            conditions: set.iter().map(|one| one.factor.clone()).collect(),
+            severity: Some(row.severity),
+            rare_event_differs: rare_event_differs(scenario, base, &row),
+            replay: row.replay.clone(),
+            ..Cause::single(first)
+        };
+        tested.push((cause, set));
+    }
+    let selected = found.seeds.as_ref().map_or(&[][..], |seeds| &seeds.seeds);
+    let batches = causes::other_seeds(runs, base.seed, selected);
+    causes::repeat_with_other_seeds(runs, base, found.target, &batches, &mut tested)?;
+
+    let untested = taken.iter().filter(|step| found.removal_of(step).is_none());
+    let untested = untested.map(|step| Cause::untested(step.switch()));
+    let all = tested.into_iter().map(|(cause, _)| cause).chain(untested);
+    Ok((all.collect(), redundancy.is_complete))
+}
+
+/// Returns whether a removal that keeps the severity belongs in the search for redundant causes.
+/// Without a repair, a harmless fault could become an outage and hide the effect of the others.
+fn may_be_redundant(
+    scenario: &Scenario,
+    base: &RunSummary,
+    found: &Explanation,
+    taken: &[&Step],
+    change: &ButFor,
+) -> bool {
+    let of_factor = taken.iter().filter(|step| step.factor.as_ref() == Some(&change.factor));
+    let own = scenario.switched_step(&change.factor).map(|(_, step)| step);
+    let steps: Vec<&Step> = of_factor.copied().chain(own).collect();
+    let is_repair = |step: &&Step| {
+        matches!(step.action, Action::Fault(FaultAction::Heal | FaultAction::PowerOn(_)))
+    };
+    // Its factor is a cause already, and removes it together with the other steps.
+    let is_part_of_cause = own.is_some_and(|step| {
+        found.but_for.iter().any(|one| Some(&one.factor) == step.factor.as_ref() && !one.reaches)
+    });
+    // The steps of a factor with several are candidates one by one.
+    steps.len() <= 1
+        && !steps.iter().any(is_repair)
+        && !is_part_of_cause
+        && role::by_impact(change, base.severity, base.lost_seconds()) != Role::Worsens
+}
+
+/// Returns the latent conditions. The runs without a step decide which events are its effects.
+fn latent_conditions(
+    runs: &Runs,
+    base: &RunSummary,
+    found: &Explanation,
+) -> Result<Vec<LatentCondition>, String> {
+    let scenario = runs.scenario();
+    let removal = |step: &StepOutcome| -> Result<Option<Removal>, String> {
+        let change = planned(scenario, step).and_then(|step| found.removal_of(step));
+        let Some(change) = change.filter(|_| step.taken) else { return Ok(None) };
+        let mut rows = vec![run_without(runs, base, &[change])?];
+        for cause in found.causes.iter().filter(|one| one.conditions.contains(&change.factor)) {
+            let set = found.changes().filter(|one| cause.conditions.contains(&one.factor));
+            rows.push(run_without(runs, base, &set.collect::<Vec<_>>())?);
+        }
+        Ok(Some(Removal { rows, changes_outcome: change.role != Role::Unchanged }))
+    };
+    let removals: Vec<Option<Removal>> =
+        base.steps.iter().map(removal).collect::<Result<_, _>>()?;
+    Ok(tested_latent_conditions(scenario, base, &removals))
 }

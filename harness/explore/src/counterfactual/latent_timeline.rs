@@ -1,13 +1,15 @@
 //! Finds the latent conditions of a run: when each started, had its first effect and was noticed.
 //!
-//! This reads the timeline and simulates nothing, so it shows an order of events. [`super::but_for`]
-//! determines whether a condition was necessary for an effect. Conditions that ended without an
-//! effect and without being noticed are left out. [`super::latent_kind`] assigns timeline entries to
-//! conditions.
+//! The timeline alone shows an order of events. An event counts as a tested effect of a step only if
+//! the run without the step lacks it. Conditions that ended without an effect and without being
+//! noticed are left out. [`super::latent_kind`] assigns timeline entries to conditions.
+
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::latent_kind::LatentKind;
+use crate::runs::RunSummary;
 use harness_scenario::Scenario;
 use harness_scenario::outcome::event_kind::ETCD_LEADER;
 use harness_scenario::outcome::{StepOutcome, TimelineEntry};
@@ -22,13 +24,46 @@ pub struct LatentCondition {
     /// When it started.
     #[serde(rename = "armed")]
     pub since: f64,
-    /// Its first effect.
+    /// Whether a run without its step has tested `revealed`.
+    #[serde(default)]
+    pub tested: bool,
+    /// Its first effect or, if that is untested, the first event that may be one.
     #[serde(rename = "showed")]
     pub revealed: Option<(f64, String)>,
     /// The first evidence that an operator observed.
     pub noticed: Option<(f64, String)>,
     /// Its end; none if it lasted until the end of the run.
     pub ended: Option<(f64, String)>,
+}
+
+impl LatentCondition {
+    /// Returns the word for [`LatentCondition::revealed`]: `effect` only if it was tested.
+    pub fn relation(&self) -> &'static str {
+        if self.tested { "effect" } else { "followed by" }
+    }
+}
+
+/// The runs without a step.
+pub(super) struct Removal {
+    /// The run without it alone, and those without a set of redundant causes that contains it.
+    pub rows: Vec<Arc<RunSummary>>,
+    /// Whether the step changes the severity or the lost time.
+    pub changes_outcome: bool,
+}
+
+/// How far an event can move between two runs and still be the same, in seconds.
+const SHIFT_MAX: f64 = 30.0;
+
+impl Removal {
+    /// Returns whether a run without the step lacks an entry.
+    fn prevents(&self, entry: &TimelineEntry) -> bool {
+        let is_same = |other: &TimelineEntry| {
+            other.kind == entry.kind
+                && other.field("journey") == entry.field("journey")
+                && (other.at - entry.at).abs() <= SHIFT_MAX
+        };
+        self.rows.iter().any(|row| !row.timeline.iter().any(is_same))
+    }
 }
 
 /// The end of a condition with a limited duration.
@@ -41,7 +76,18 @@ pub fn latent_conditions(
     steps: &[StepOutcome],
     until: f64,
 ) -> Vec<LatentCondition> {
-    let run = Run { scenario, timeline, steps, until };
+    let run = Run { scenario, timeline, steps, until, removals: &[] };
+    (0..timeline.len()).filter_map(|n| run.track(n)).collect()
+}
+
+/// As [`latent_conditions`], with the runs without each of the steps of `base`.
+pub(super) fn tested_latent_conditions(
+    scenario: &Scenario,
+    base: &RunSummary,
+    removals: &[Option<Removal>],
+) -> Vec<LatentCondition> {
+    let (timeline, steps) = (&base.timeline, &base.steps);
+    let run = Run { scenario, timeline, steps, until: base.ended(), removals };
     (0..timeline.len()).filter_map(|n| run.track(n)).collect()
 }
 
@@ -50,6 +96,8 @@ struct Run<'a> {
     timeline: &'a [TimelineEntry],
     steps: &'a [StepOutcome],
     until: f64,
+    /// By the index of the step.
+    removals: &'a [Option<Removal>],
 }
 
 impl Run<'_> {
@@ -57,6 +105,7 @@ impl Run<'_> {
     fn track(&self, n: usize) -> Option<LatentCondition> {
         let entry = &self.timeline[n];
         let kind = LatentKind::from_entry(entry, entry.announced_step(self.scenario, self.steps))?;
+        let removal = entry.step.and_then(|step| self.removals.get(step)?.as_ref());
         let expires = kind.duration().map(|duration| entry.at + duration.as_secs_f64());
         let expires = expires.filter(|end| *end <= self.until);
         let mut ended = expires.map(|end| (end, EXPIRED.to_owned()));
@@ -69,7 +118,10 @@ impl Run<'_> {
                 ended = Some((later.at, later.text.clone()));
                 break;
             }
-            if revealed.is_none() && active.is_revealed_by(later, leader(&self.timeline[..m])) {
+            if revealed.is_none()
+                && active.is_revealed_by(later, leader(&self.timeline[..m]))
+                && removal.is_none_or(|removal| removal.prevents(later))
+            {
                 revealed = Some((later.at, later.text.clone()));
                 reported = report(later);
             }
@@ -85,11 +137,13 @@ impl Run<'_> {
             Some((step.decided_at(), format!("{}: {text}", step.actor)))
         };
         let noticed = reported.or_else(|| due.find_map(seen));
-        if ended.is_some() && revealed.is_none() && noticed.is_none() {
+        let is_harmless = removal.is_some_and(|removal| !removal.changes_outcome);
+        if revealed.is_none() && (is_harmless || (ended.is_some() && noticed.is_none())) {
             return None;
         }
         let (what, on) = (entry.text.clone(), entry.actor.clone());
-        Some(LatentCondition { what, on, since: entry.at, revealed, noticed, ended })
+        let (since, tested) = (entry.at, removal.is_some());
+        Some(LatentCondition { what, on, since, tested, revealed, noticed, ended })
     }
 }
 

@@ -1,7 +1,11 @@
-//! Explains one run by counterfactuals: runs with the same seed in which one factor is different.
+//! Explains one run by counterfactuals: runs with the same seed in which one factor or step is
+//! different.
 //!
 //! * [`opposite_level`]: the level at which a factor is absent
 //! * [`but_for`]: the severity without each factor, and the first event that differs
+//! * [`removal`]: the steps that can be left out one by one
+//! * [`causes`], [`redundancy`]: the removals that prevent the severity, alone or together
+//! * [`role`]: what each change shows
 //! * [`pinned_steps`]: the same while operators repeat the steps of the run
 //! * [`necessity`]: probabilities of necessity and sufficiency over many seeds
 //! * [`step_order`]: pairs of steps whose order matters
@@ -9,16 +13,24 @@
 //! * [`latent_timeline`], [`latent_kind`]: the start, first effect and end of latent conditions
 
 pub mod but_for;
+pub mod causes;
 pub mod explain;
 pub mod latent_kind;
 pub mod latent_timeline;
 pub mod necessity;
 pub mod opposite_level;
 pub mod pinned_steps;
+mod redundancy;
+pub mod removal;
+pub mod role;
 pub mod step_order;
 pub mod windows;
 
 #[cfg(test)]
+mod cause_tests;
+#[cfg(test)]
 pub(crate) mod tests;
 
+pub use causes::Cause;
 pub use explain::{Explanation, Plan, explain};
+pub use role::Role;

@@ -1,11 +1,10 @@
 //! Finds the level at which a factor is absent.
 //!
 //! A scenario file lists the level of the real incident first and the level without the condition
-//! second, for example a release without the bug. The steps of operators are absent at `off`.
+//! second, for example a release without the bug. A factor with the level `off` is absent at `off`.
 
 use crate::runs::Runs;
-use harness_scenario::{Factor, Kind};
-use harness_scenario::{Scenario, Settings};
+use harness_scenario::{Factor, Scenario, Settings};
 
 /// Returns the level at which a factor is absent or, if it is absent already, the first level at
 /// which it is present. None for a factor with one level.
@@ -21,11 +20,7 @@ pub fn other_level<'a>(factor: &'a Factor, settings: &Settings) -> Option<&'a st
 /// Returns the level at which a factor is absent.
 pub fn absent_level(factor: &Factor) -> Option<&str> {
     let off = factor.levels.iter().find(|level| *level == "off");
-    let absent = match factor.kind {
-        Kind::Human => off.or(factor.levels.get(1)),
-        _ => factor.levels.get(1),
-    };
-    absent.map(String::as_str)
+    off.or(factor.levels.get(1)).map(String::as_str)
 }
 
 /// Returns the factors that can change alone, with their opposite levels. Settings that a
@@ -43,7 +38,7 @@ pub fn flippable_factors<'r>(
     scenario.factors.iter().filter_map(flip).collect()
 }
 
-/// Returns the settings with one factor at another level.
+/// Returns the settings with one factor or switch of a step at another level.
 ///
 /// # Panics
 /// If the scenario has no such factor or level.
@@ -74,5 +69,8 @@ mod tests {
         assert_eq!(other("zone-loss-9", "remove-silent=off").as_deref(), Some("reactive"));
         assert_eq!(other("zone-loss-9", "remove-silent=reactive").as_deref(), Some("off"));
         assert_eq!(other("disk-full", "second-disk=off").as_deref(), Some("on"));
+        let disks = find("disk-full").expect("a built-in scenario");
+        let second = disks.factors.iter().find(|factor| factor.name == "second-disk");
+        assert_eq!(absent_level(second.expect("a factor")), Some("off"), "although it is first");
     }
 }

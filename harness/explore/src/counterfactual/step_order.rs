@@ -1,7 +1,9 @@
 //! Finds pairs of steps whose order matters.
 //!
-//! Two consecutive steps of the main act swap their times, whatever their symptoms are. The order
-//! matters if only one of the two orders reaches the severity.
+//! Two consecutive steps of the main act swap their times, whatever their symptoms are. A swap also
+//! makes one step later and the other earlier, and either can prevent the severity by itself: a power
+//! loss that begins later is shorter. So two control runs move each step to its swapped time and keep
+//! the order. The order matters only if the swap prevents the severity and neither control does.
 
 use std::sync::Arc;
 
@@ -24,6 +26,10 @@ pub struct Swap {
     pub severity: Severity,
     /// Whether the swapped steps reach the severity to explain.
     pub reaches: bool,
+    /// Whether both control runs reach the severity. None if the swap reaches it too, or if the act
+    /// has no room for a control.
+    #[serde(default)]
+    pub controls_reach: Option<bool>,
     /// The command that repeats the run with the swapped steps.
     pub replay: String,
 }
@@ -31,14 +37,28 @@ pub struct Swap {
 impl Swap {
     /// Returns whether the order matters. Only runs that reach the severity are analyzed.
     pub fn matters(&self) -> bool {
-        !self.reaches
+        !self.reaches && self.controls_reach == Some(true)
+    }
+
+    /// Describes what the runs show; empty if the swap changes nothing.
+    pub fn conclusion(&self) -> &'static str {
+        match self.controls_reach {
+            _ if self.reaches => "",
+            Some(true) => "the order matters",
+            Some(false) => "due to the time of one step: also in the original order",
+            None => "undecided between the order and the times",
+        }
     }
 
     /// Describes the effect on a cut set that contains the steps.
     pub fn describe(&self) -> String {
-        match self.matters() {
-            true => format!("only if {} comes before {}", self.first, self.second),
-            false => format!("also if {} comes before {}", self.second, self.first),
+        let Swap { first, second, .. } = self;
+        match (self.reaches, self.matters()) {
+            (true, _) => format!("also if {second} comes before {first}"),
+            (false, true) => format!("only if {first} comes before {second}"),
+            (false, false) => {
+                format!("not if {first} and {second} swap their times ({})", self.conclusion())
+            }
         }
     }
 }
@@ -117,12 +137,49 @@ pub fn order(runs: &Runs, base: &Arc<RunSummary>, target: Severity) -> Result<Ve
         .map(|(_, settings)| RunQuery::new(settings.clone(), base.seed, extent.clone()))
         .collect();
     let rows = runs.execute("swapped steps", &queries)?;
-    let swaps = swapped.iter().zip(rows).map(|((two, _), row)| Swap {
-        first: two[0].factor.name.clone(),
-        second: two[1].factor.name.clone(),
-        severity: row.severity,
-        reaches: row.reaches(target),
-        replay: row.replay.clone(),
-    });
-    Ok(swaps.collect())
+    let mut swaps = Vec::new();
+    for ((two, _), row) in swapped.iter().zip(rows) {
+        let controls = controls(&scenario, &base.key.settings, &two[0], &two[1]);
+        let controls_reach = match controls.filter(|_| !row.reaches(target)) {
+            Some(controls) => {
+                let queries = controls.map(|one| RunQuery::new(one, base.seed, extent.clone()));
+                let rows = runs.execute("moved steps in their order", &queries)?;
+                Some(rows.iter().all(|row| row.reaches(target)))
+            }
+            None => None,
+        };
+        swaps.push(Swap {
+            first: two[0].factor.name.clone(),
+            second: two[1].factor.name.clone(),
+            severity: row.severity,
+            reaches: row.reaches(target),
+            controls_reach,
+            replay: row.replay.clone(),
+        });
+    }
+    Ok(swaps)
+}
+
+/// Returns the settings with the first step at the time of the second, and those with the second at
+/// the time of the first. The other step keeps its side and, as far as the act allows, its distance.
+fn controls(
+    scenario: &Scenario,
+    settings: &Settings,
+    first: &MovableStep,
+    second: &MovableStep,
+) -> Option<[Settings; 2]> {
+    let act = scenario.main_act();
+    let start = scenario.calendar.offset_of(act.starts);
+    let end = start + act.lasts_at_most().as_secs_f64();
+    let distance = second.due - first.due;
+    let at = |one: f64, other: f64| {
+        let once = with_step_at(scenario, settings, first.factor, one)?;
+        with_step_at(scenario, &once, second.factor, other)
+    };
+    // At the very end of the act, a step would have no time to take effect.
+    let later = second.due + distance.min((end - second.due) / 2.0).floor();
+    let earlier = (first.due - distance).max(start);
+    let controls = [at(second.due, later)?, at(earlier, first.due)?];
+    // Steps with the same time run in the order of the file, which may be either.
+    (later > second.due && earlier < first.due).then_some(controls)
 }

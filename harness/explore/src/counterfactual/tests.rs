@@ -92,6 +92,25 @@ fn swapped_steps_with_another_severity_matter() {
 }
 
 #[test]
+fn swap_that_only_makes_one_step_late_is_not_an_order() {
+    /// The mesh must restart before 14:30; the swap moves it to 14:37.
+    fn with_deadline(request: &Request) -> Result<Outcome, String> {
+        let mut outcome = stand_in(request)?;
+        let is_late = |step: &StepOutcome| step.action == "restart-mesh" && step.due > 1200.0;
+        if outcome.steps.iter().any(is_late) {
+            outcome.severity = outcome.severity.min(Severity::Partial);
+        }
+        Ok(outcome)
+    }
+    let explanation = explained_by(monzo(), with_deadline, |_| {});
+    assert_eq!(
+        swaps(&explanation)[2],
+        ("mesh-restart", "apiserver-restart", Severity::Partial, false)
+    );
+    assert_eq!(explanation.order[2].controls_reach, Some(false));
+}
+
+#[test]
 fn partly_taken_steps_cannot_be_moved() {
     let scenario = scenario::find("zone-loss-9").expect("a built-in scenario");
     let row = |given: &[&str], late: bool| {

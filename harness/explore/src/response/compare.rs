@@ -13,9 +13,11 @@ use serde::{Deserialize, Serialize};
 
 use super::evaluate_variants::VariantResult;
 use super::policy::Policy;
+use crate::assumptions::assumptions;
 use crate::runs::{Extent, RunQuery, RunStats, RunSummary, Runs, conditioned_seeds};
 use harness_analysis::stats::{
-    Curve, Interval, LogRank, Observation, Pairs, benjamini_hochberg, log_rank, sign_flip, wilson,
+    Curve, Interval, LogRank, Observation, Pairs, benjamini_hochberg, describe_ratio, log_rank,
+    ratio_interval, sign_flip, wilson,
 };
 use harness_scenario::Settings;
 use harness_scenario::outcome::Severity;
@@ -38,6 +40,9 @@ pub struct PolicyResult {
     pub lost_p: f64,
     /// The loss divided by that of the first policy. Above 1, the response made the outage worse.
     pub escalation: Option<f64>,
+    /// Its 95 % confidence interval; none if the seeds do not bound it.
+    #[serde(default)]
+    pub escalation_interval: Option<(f64, f64)>,
     /// The ratio of failed requests of each journey, over all runs.
     pub journeys: Vec<(String, f64)>,
     /// The distribution of outage durations; 0 without an outage.
@@ -61,6 +66,11 @@ pub struct PolicyResult {
 }
 
 impl PolicyResult {
+    /// Describes the ratio of the losses with its interval.
+    pub fn describe_escalation(&self) -> Option<String> {
+        self.escalation.map(|ratio| describe_ratio(ratio, self.escalation_interval))
+    }
+
     /// Describes the median duration.
     pub fn describe_median(&self, format: impl Fn(f64) -> String) -> String {
         match self.median {
@@ -84,6 +94,9 @@ pub struct PolicyComparison {
     pub seeds: Vec<u64>,
     /// A description of their selection.
     pub chosen: String,
+    /// What the runs assume, although no source documents it.
+    #[serde(default)]
+    pub assumptions: Vec<String>,
     /// The reference policy.
     pub against: String,
     /// The result of each policy, the smallest loss first.
@@ -139,6 +152,7 @@ pub fn compare_policies(
         build: runs.build(),
         seeds: chosen,
         chosen: how,
+        assumptions: assumptions(&scenario, base),
         against: policies[0].name.clone(),
         standings: ranked.into_iter().map(|(standing, _)| standing).collect(),
         best_p,
@@ -183,6 +197,15 @@ fn mean_lost(rows: &[Arc<RunSummary>]) -> f64 {
     rows.iter().map(|row| row.lost_seconds()).sum::<f64>() / rows.len() as f64
 }
 
+/// Returns the confidence interval of the ratio of the losses, over the same seeds.
+pub(super) fn loss_interval(
+    rows: &[Arc<RunSummary>],
+    reference: &[Arc<RunSummary>],
+) -> Option<(f64, f64)> {
+    let pairs = rows.iter().zip(reference).map(|(a, b)| (a.lost_seconds(), b.lost_seconds()));
+    ratio_interval(&pairs.collect::<Vec<_>>())
+}
+
 /// Returns the difference in loss for each seed.
 fn paired_differences(one: &[Arc<RunSummary>], other: &[Arc<RunSummary>]) -> Vec<f64> {
     one.iter().zip(other).map(|(one, other)| one.lost_seconds() - other.lost_seconds()).collect()
@@ -219,6 +242,7 @@ fn policy_result(
         lost_range: (lost().fold(f64::MAX, f64::min), lost().fold(0.0, f64::max)),
         lost_p: sign_flip(&paired_differences(rows, first)),
         escalation: Some(mean_lost(rows) / mean_lost(first)).filter(|ratio| ratio.is_finite()),
+        escalation_interval: loss_interval(rows, first),
         journeys,
         median: recovery.median(),
         recovery,

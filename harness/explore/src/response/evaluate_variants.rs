@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::compare::loss_interval;
 use super::unsafe_action::UnsafeControlAction;
 use super::variants::{Variant, variants};
 use crate::runs::{Extent, RunQuery, RunSummary, Runs};
-use harness_analysis::stats::{Interval, wilson};
+use harness_analysis::stats::{Interval, describe_ratio, wilson};
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, Settings};
 use harness_scenario::{Source, quoted};
@@ -30,10 +31,20 @@ pub struct VariantResult {
     pub lost_seconds: f64,
     /// The loss divided by that of the original steps.
     pub ratio: Option<f64>,
+    /// Its 95 % confidence interval; none if the seeds do not bound it.
+    #[serde(default)]
+    pub ratio_interval: Option<(f64, f64)>,
     /// Other variants with the same runs.
     pub same_as: Vec<String>,
     /// The command that runs it with the first seed.
     pub replay: String,
+}
+
+impl VariantResult {
+    /// Describes the ratio of the losses with its interval.
+    pub fn describe_ratio(&self) -> Option<String> {
+        self.ratio.map(|ratio| describe_ratio(ratio, self.ratio_interval))
+    }
 }
 
 /// Opens the run cache of a changed scenario.
@@ -109,6 +120,7 @@ pub fn evaluate_variants<'m>(
                 total: wilson(total, rows.len() as u64),
                 lost_seconds: lost(&rows) / rows.len().max(1) as f64,
                 ratio: Some(lost(&rows) / lost(&original)).filter(|ratio| ratio.is_finite()),
+                ratio_interval: loss_interval(&rows, &original),
                 same_as: Vec::new(),
                 replay,
             },

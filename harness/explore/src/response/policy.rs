@@ -1,13 +1,12 @@
 //! Policies: sets of rules for the reactions of operators.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use harness_scenario::Kind;
-use harness_scenario::POLICIES;
-use harness_scenario::{Scenario, Settings};
+use crate::formats;
+use harness_scenario::{Kind, POLICIES, Scenario, Settings, read_text};
 
 /// A rule set for operators.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +26,8 @@ pub struct Policy {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
+    #[serde(rename = "format")]
+    _format: Option<u32>,
     policy: Vec<Policy>,
 }
 
@@ -101,25 +102,27 @@ pub fn built_in(scenario: &Scenario) -> Vec<Policy> {
     )
 }
 
-/// Loads the policies in the files of a folder.
+/// Loads the policies in the files of a folder, or in one file.
 ///
 /// # Errors
 /// See [`PolicyError`].
 pub fn of_folder(folder: &Path) -> Result<Vec<Policy>, PolicyError> {
     let shown = |path: &Path| path.display().to_string();
     let io = |path: &Path, error| PolicyError::Io { path: shown(path), error };
-    let mut paths = Vec::new();
-    for entry in std::fs::read_dir(folder).map_err(|error| io(folder, error))? {
-        let path = entry.map_err(|error| io(folder, error))?.path();
-        if path.extension().is_some_and(|ending| ending == "toml") {
-            paths.push(path);
-        }
-    }
-    paths.sort();
-    let mut policies = Vec::new();
+    let paths = match folder.is_file() {
+        true => vec![folder.to_owned()],
+        false => policy_files(folder).map_err(|error| io(folder, error))?,
+    };
+    let mut policies: Vec<Policy> = Vec::new();
     for path in paths {
-        let text = std::fs::read_to_string(&path).map_err(|error| io(&path, error))?;
-        policies.extend(read(&shown(&path), &text)?);
+        let text = read_text(&path).map_err(|error| io(&path, error))?;
+        for policy in read(&shown(&path), &text)? {
+            if policies.iter().any(|other| other.name == policy.name) {
+                let error = format!("the policy `{}` is defined twice", policy.name);
+                return Err(PolicyError::Wrong { path: shown(&path), error });
+            }
+            policies.push(policy);
+        }
     }
     if policies.is_empty() {
         return Err(PolicyError::None { path: shown(folder) });
@@ -127,11 +130,25 @@ pub fn of_folder(folder: &Path) -> Result<Vec<Policy>, PolicyError> {
     Ok(policies)
 }
 
+/// Returns the TOML files of a folder, sorted by name.
+fn policy_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().to_lowercase();
+        // macOS and Emacs leave such files beside the real ones.
+        let is_companion = name.starts_with("._") || name.starts_with(".#");
+        if name.ends_with(".toml") && !is_companion {
+            paths.push(entry.path());
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}
+
 fn read(path: &str, text: &str) -> Result<Vec<Policy>, PolicyError> {
+    let wrong = |error: String| PolicyError::Wrong { path: path.to_owned(), error };
+    formats::POLICY_FILE.of_toml(text).map_err(|error| wrong(error.to_string()))?;
     let file: Result<File, _> = toml::from_str(text);
-    let wrong = |error: toml::de::Error| {
-        let error = error.to_string().trim_end().to_owned();
-        PolicyError::Wrong { path: path.to_owned(), error }
-    };
-    Ok(file.map_err(wrong)?.policy)
+    Ok(file.map_err(|error| wrong(error.to_string().trim_end().to_owned()))?.policy)
 }

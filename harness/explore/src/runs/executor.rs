@@ -167,7 +167,7 @@ impl<'a> Runs<'a> {
         }
         let mut request = query.request(&self.scenario);
         if let Some(digest) = &query.against {
-            let trace = self.cache().trace(digest);
+            let trace = self.cache().read_trace(digest)?;
             request.against =
                 Some(trace.ok_or("the cache has no digest trace of the run to compare with")?);
         }
@@ -190,14 +190,19 @@ impl<'a> Runs<'a> {
     /// See [`Runs::execute`].
     pub fn reference(&self, what: &str, query: &RunQuery) -> Result<Arc<RunSummary>, String> {
         let known = self.cache().find(query);
-        if let Some(row) = known.filter(|row| self.cache().trace(&row.digest).is_some()) {
+        if let Some(row) = known
+            && self.cache().read_trace(&row.digest)?.is_some()
+        {
             return Ok(row);
         }
         self.progress.begin(1, what);
         let request = RunQuery { extent: Extent::FullRun, ..query.clone() }.request(&self.scenario);
         let outcome = (self.run)(&request)?;
         let mut cache = self.cache();
-        cache.save_trace(&outcome.digest, &outcome.digest_trace)?;
+        // Other builds share the traces, so the file may exist and have a newer format.
+        if cache.read_trace(&outcome.digest)?.is_none() {
+            cache.save_trace(&outcome.digest, &outcome.digest_trace)?;
+        }
         let key = RunKey::of(&request, cache.build());
         let row = cache.add(RunSummary::of(&self.scenario, key, &outcome, None))?;
         let mut stats = self.stats.lock();

@@ -5,12 +5,13 @@
 //! file. Only one program at a time can open it.
 
 use std::fs::{File, TryLockError};
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::query::RunQuery;
 use super::summary::RunSummary;
+use crate::formats;
 use crate::sweep::{Lines, ResumeError, lines};
 use harness_scenario::Scenario;
 use harness_scenario::outcome::digest_trace::TraceFile;
@@ -64,7 +65,8 @@ impl RunCache {
             .map_err(|error| RunCacheError::Io { path: shown(folder), error })?;
         let name = format!("{}-{}-{build}.jsonl", scenario.name, scenario.text());
         let path = folder.join(name);
-        let Lines { all, file } = lines::<RunSummary>(&path, "--cache", "stored runs")?;
+        let Lines { all, file } =
+            lines::<RunSummary>(&path, "--cache", "stored runs", formats::STORED_RUN)?;
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -100,7 +102,8 @@ impl RunCache {
     /// If the file cannot be written.
     pub fn add(&mut self, row: RunSummary) -> Result<Arc<RunSummary>, String> {
         let describe = |error: String| format!("{}: {error}", self.path.display());
-        let mut line = serde_json::to_vec(&row).map_err(|error| describe(error.to_string()))?;
+        let mut line = serde_json::to_vec(&formats::STORED_RUN.stamp(&row))
+            .map_err(|error| describe(error.to_string()))?;
         line.push(b'\n');
         self.file.write_all(&line).map_err(|error| describe(error.to_string()))?;
         let row = Arc::new(row);
@@ -112,10 +115,31 @@ impl RunCache {
         self.folder.join("trails").join(format!("{digest}.trail"))
     }
 
-    /// Returns the digest trace of a run, if the cache has it.
+    /// Returns the digest trace of a run, if the cache has a readable one.
     pub fn trace(&self, digest: &str) -> Option<Arc<[u16]>> {
-        let file = TraceFile::<String>::read(&self.trace_path(digest)).ok()?;
-        Some(file.trace.into())
+        self.read_trace(digest).ok().flatten()
+    }
+
+    /// Returns the digest trace of a run, if the cache has it.
+    ///
+    /// # Errors
+    /// Its file exists, but cannot be read or has a newer format.
+    pub fn read_trace(&self, digest: &str) -> Result<Option<Arc<[u16]>>, String> {
+        let path = self.trace_path(digest);
+        let read = std::fs::read(&path).and_then(|bytes| {
+            formats::check_line(formats::DIGEST_TRACE, &bytes).map_err(io::Error::other)?;
+            // Earlier releases wrote the digest alone as the header, or no header.
+            let has_header = [&b"{\""[..], format!("\"{digest}").as_bytes()]
+                .iter()
+                .any(|start| bytes.starts_with(start));
+            let bytes = if has_header { bytes } else { [b"null\n", &bytes[..]].concat() };
+            TraceFile::<serde_json::Value>::from_bytes(&bytes)
+        });
+        match read {
+            Ok(file) => Ok(Some(file.trace.into())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(format!("{}: {error}", path.display())),
+        }
     }
 
     /// Saves the digest trace of a run.
@@ -124,7 +148,9 @@ impl RunCache {
     /// If the file cannot be written.
     pub fn save_trace(&self, digest: &str, trace: &[u16]) -> Result<(), String> {
         let path = self.trace_path(digest);
-        let file = TraceFile { header: digest.to_owned(), trace: trace.to_vec() };
+        let header =
+            serde_json::json!({ "format": formats::DIGEST_TRACE.latest(), "digest": digest });
+        let file = TraceFile { header, trace: trace.to_vec() };
         let folder = path.parent().map_or(Ok(()), std::fs::create_dir_all);
         let written = folder.and_then(|()| file.write(&path));
         written.map_err(|error| format!("{}: {error}", path.display()))

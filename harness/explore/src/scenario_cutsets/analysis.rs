@@ -4,9 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use super::factors::FactorSpace;
 use super::search::{CutSetSearchReport, Plan, expected_runs, mediators, search};
+use crate::assumptions::assumptions;
 use crate::counterfactual::opposite_level;
 use crate::runs::{RunStats, Runs};
 use harness_analysis::cutsets::CutSetSearchResult;
+use harness_analysis::cutsets::literal::MAX_FACTORS;
 use harness_scenario::outcome::Severity;
 
 /// The result of both searches.
@@ -23,6 +25,9 @@ pub struct CutSetAnalysis {
     /// The description of the rare event, if the scenario has one.
     #[serde(rename = "lottery")]
     pub rare_event: Option<String>,
+    /// What the runs assume, although no source documents it.
+    #[serde(default)]
+    pub assumptions: Vec<String>,
     /// The searches: first with reactive operators, then with forced steps.
     #[serde(rename = "families")]
     pub searches: Vec<CutSetSearchReport>,
@@ -41,11 +46,18 @@ pub struct CutSetAnalysis {
 /// forbids it.
 ///
 /// # Errors
-/// See [`Runs::execute`].
+/// See [`Runs::execute`]; or the search has too many factors.
 pub fn analyze_cut_sets(runs: &Runs, plan: &Plan) -> Result<CutSetAnalysis, String> {
     let scenario = runs.scenario().clone();
     let named = plan.factors.as_deref();
     let space = FactorSpace::of(&scenario, plan.settings.clone(), named, &[]);
+    if space.factors.len() > MAX_FACTORS {
+        return Err(format!(
+            "a search can have at most {MAX_FACTORS} factors or steps, not {}; select some with \
+             --factors, for example the causes that `anatomy explain` finds",
+            space.factors.len()
+        ));
+    }
     let conditioned = scenario.rare_event.is_some();
     // The second search depends on the result of the first.
     let forced = |first: &CutSetSearchResult| -> Option<(Vec<String>, FactorSpace)> {
@@ -79,6 +91,7 @@ pub fn analyze_cut_sets(runs: &Runs, plan: &Plan) -> Result<CutSetAnalysis, Stri
         build: runs.build(),
         target: plan.target,
         rare_event: scenario.rare_event.as_ref().map(|event| event.doc.clone()),
+        assumptions: assumptions(&scenario, &plan.settings),
         searches,
         skipped: runs.skipped(),
         stats: runs.stats(),

@@ -3,15 +3,18 @@
 use serde::{Deserialize, Serialize};
 
 use super::condition::Condition;
-use crate::counterfactual::opposite_level;
+use crate::counterfactual::{opposite_level, removal};
 use harness_analysis::cutsets::{Literals, Set};
-use harness_scenario::{Constraint, Factor, Kind, Scenario, Settings};
+use harness_scenario::{Constraint, Factor, Kind, Scenario, Settings, StepTrigger};
 
 /// A factor with its two levels.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FactorLevels {
-    /// The name of the factor.
+    /// The name of the factor, or the switch of a step: `step.3`.
     pub name: String,
+    /// The description of the step; empty for a factor.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub what: String,
     /// The kind of condition.
     pub kind: Kind,
     /// The level in cells that contain the factor.
@@ -31,7 +34,8 @@ pub struct FactorSpace {
 
 impl FactorSpace {
     /// Returns the factors of a scenario with at least two levels, or only those in `named`.
-    /// Factors in `fixed` keep their level of `background`.
+    /// Factors in `fixed` keep their level of `background`. Steps count as factors if `named` has
+    /// their switches, or if it is `None` and the scenario has no factor with two levels.
     pub fn of(
         scenario: &Scenario,
         background: Settings,
@@ -48,13 +52,37 @@ impl FactorSpace {
             let present = if present == absent { others.next()? } else { present };
             Some(FactorLevels {
                 name: factor.name.clone(),
+                what: String::new(),
                 kind: factor.kind,
                 present: present.to_owned(),
                 absent: absent.to_owned(),
             })
         };
         let wanted = scenario.factors.iter().filter(|factor| is_wanted(&factor.name));
-        FactorSpace { factors: wanted.filter_map(levels).collect(), background }
+        let mut factors: Vec<FactorLevels> = wanted.filter_map(levels).collect();
+        let has_factors = scenario.factors.iter().any(|factor| factor.levels.len() > 1);
+        for (act, step) in removal::removable_steps(scenario) {
+            let name = step.switch();
+            let runs = step.trigger(&background) != StepTrigger::Never;
+            if named.map_or(runs && !has_factors, |named| named.contains(&name)) {
+                let (what, kind) =
+                    (removal::describe_step(scenario, act, step), removal::kind_of(step));
+                let (present, absent) = ("on".to_owned(), "off".to_owned());
+                factors.push(FactorLevels { name, what, kind, present, absent });
+            }
+        }
+        FactorSpace { factors, background }
+    }
+
+    /// Returns the switches of the steps that can run in every cell, because no factor of the
+    /// search controls them.
+    pub fn fixed_steps(&self, scenario: &Scenario) -> Vec<String> {
+        let is_searched = |name: &String| self.factors.iter().any(|one| one.name == *name);
+        let steps = removal::removable_steps(scenario).map(|(_, step)| step).filter(|step| {
+            step.trigger(&self.background) != StepTrigger::Never
+                && !step.factor.as_ref().is_some_and(is_searched)
+        });
+        steps.map(|step| step.switch()).filter(|switch| !is_searched(switch)).collect()
     }
 
     /// Returns the human factors that are absent by default. They are probably barriers.

@@ -9,12 +9,16 @@
 
 pub mod analysis;
 pub mod condition;
+mod confirmation;
+pub mod evidence;
 pub mod factors;
 pub mod run_evaluator;
 pub mod search;
 
 #[cfg(test)]
 pub(crate) mod tests;
+#[cfg(test)]
+mod varying_tests;
 
 pub use analysis::{CutSetAnalysis, analyze_cut_sets};
 pub use search::{CutSetSearchReport, Plan};

@@ -1,9 +1,9 @@
 //! Evaluates cells by runs over seeds.
 //!
 //! With [`DEFAULT_TEST`], a cell that always or never fails takes two runs. That is enough for cells
-//! that are almost certain once the rare event has occurred. A cell that fails with one seed in five
-//! gets the verdict "safe" 19 times in 20. [`Sprt::default`] recognizes it, with nine times as many
-//! runs. Seeds that the search has not used confirm the reported results.
+//! that are almost certain, and it shows little about others: a cell that fails with every second
+//! seed passes as safe once in four times. So new seeds check the result
+//! ([`super::confirmation`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use harness_analysis::cutsets::{
 use harness_analysis::stats::{Finding, Sprt, Verdict};
 use harness_scenario::outcome::Severity;
 
-/// Counts a share of failures up to 10 % as safe and from 90 % as failing, with at most 12 runs.
+/// Tells a share of failures of at most 10 % from one of at least 90 %, with at most 12 runs.
 pub const DEFAULT_TEST: Sprt = Sprt { p0: 0.1, p1: 0.9, alpha: 0.05, beta: 0.05, cap: 12 };
 /// How many seeds of the cell with all factors are tried first for every other cell.
 const LIKELY: usize = 2;
@@ -33,6 +33,10 @@ pub struct RunEvaluator<'r, 'm> {
     seeds: BTreeMap<Set, Seeds>,
     /// The number of seeds that the search has used for each cell.
     used: BTreeMap<Set, usize>,
+    /// Results that include new seeds. They replace those of the sequential test.
+    revised: BTreeMap<Set, Finding>,
+    /// Whether a search stops at the first cell that its runs leave undetermined.
+    stops_if_undetermined: bool,
     /// The error that stopped the search.
     error: Option<String>,
 }
@@ -46,8 +50,38 @@ impl<'r, 'm> RunEvaluator<'r, 'm> {
         test: Sprt,
         conditioned: bool,
     ) -> Self {
-        let (seeds, used) = (BTreeMap::new(), BTreeMap::new());
-        RunEvaluator { runs, space, target, test, conditioned, seeds, used, error: None }
+        RunEvaluator {
+            runs,
+            space,
+            target,
+            test,
+            conditioned,
+            seeds: BTreeMap::new(),
+            used: BTreeMap::new(),
+            revised: BTreeMap::new(),
+            stops_if_undetermined: false,
+            error: None,
+        }
+    }
+
+    /// Returns the test of the cells.
+    pub(super) fn test(&self) -> Sprt {
+        self.test
+    }
+
+    /// Makes a search end as interrupted at the first cell that its runs leave undetermined.
+    pub(super) fn stop_if_undetermined(self) -> Self {
+        RunEvaluator { stops_if_undetermined: true, ..self }
+    }
+
+    /// Sets the result of a cell for the next searches.
+    pub(super) fn revise(&mut self, cell: Set, finding: Finding) {
+        self.revised.insert(cell, finding);
+    }
+
+    /// Returns whether new seeds have changed the result of a cell.
+    pub(super) fn is_revised(&self, cell: Set) -> bool {
+        self.revised.contains_key(&cell)
     }
 
     /// Searches for cut sets. `runs_after` estimates how many runs follow a search with this result.
@@ -60,11 +94,14 @@ impl<'r, 'm> RunEvaluator<'r, 'm> {
         runs_after: &dyn Fn(&CutSetSearchResult) -> usize,
     ) -> Result<CutSetSearchResult, String> {
         let (factors, test, runs) = (self.space.factors.len(), self.test, self.runs);
+        let (revised, stops_if_undetermined) = (self.revised.clone(), self.stops_if_undetermined);
         let sampled = SampledEvaluator::new(self, test, runs.jobs());
         let (forecast, before) = (Forecast::new(factors, options), runs.stats().executed);
         let after = forecast.as_ref().map_or(0, |forecast| runs_after(forecast.result()));
         let mut observed = ObservedEvaluator {
             sampled,
+            revised,
+            stops_if_undetermined,
             runs,
             forecast,
             runs_after,
@@ -74,7 +111,8 @@ impl<'r, 'm> RunEvaluator<'r, 'm> {
             evaluated: 0,
         };
         let result = search(factors, &mut observed, options);
-        self.used = observed.sampled.into_used();
+        let used = observed.sampled.into_used();
+        self.used.extend(used);
         runs.expect_runs(runs_after(&result));
         self.error.take().map_or(Ok(result), Err)
     }
@@ -174,9 +212,11 @@ pub fn runs_of_cell(test: &Sprt) -> u64 {
     test.evaluate(std::iter::repeat(false)).map_or(test.cap, |finding| finding.runs)
 }
 
-/// Forecasts the remaining runs before each evaluation.
+/// Prefers revised results, and forecasts the remaining runs before each evaluation.
 struct ObservedEvaluator<'s, 'r, 'm, S> {
     sampled: SampledEvaluator<'s, S>,
+    revised: BTreeMap<Set, Finding>,
+    stops_if_undetermined: bool,
     runs: &'r Runs<'m>,
     forecast: Option<Forecast<'r>>,
     runs_after: &'r dyn Fn(&CutSetSearchResult) -> usize,
@@ -197,7 +237,17 @@ impl<S: Sampler> CellEvaluator for ObservedEvaluator<'_, '_, '_, S> {
             let cells = (forecast.remaining() as f64 * self.each).ceil() as usize;
             self.runs.expect_runs(cells + self.after);
         }
-        let finding = self.sampled.test(cell, sampling, next)?;
+        let finding = match self.revised.get(&cell) {
+            Some(finding) => *finding,
+            None => self.sampled.test(cell, sampling, next)?,
+        };
+        // A forbidden cell is undetermined without runs.
+        if self.stops_if_undetermined
+            && finding.verdict == Verdict::Undetermined
+            && finding.runs > 0
+        {
+            return Err(StopReason::Interrupted);
+        }
         self.evaluated += 1;
         self.each = (self.runs.stats().executed - self.before) as f64 / self.evaluated as f64;
         if let Some(forecast) = &mut self.forecast

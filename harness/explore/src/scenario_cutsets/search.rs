@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::condition::Condition;
+use super::confirmation::{Confirmed, cell_of, cut_seeds, safe_seeds, search_and_confirm};
 use super::factors::{FactorLevels, FactorSpace};
 use super::run_evaluator::{RunEvaluator, runs_of_cell};
 use crate::counterfactual::step_order::{Swap, order};
@@ -75,12 +76,25 @@ pub struct CutSet {
     pub windows: Vec<Window>,
 }
 
+/// A cut set of the search that new seeds have refuted.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WithdrawnCutSet {
+    /// Its conditions.
+    pub conditions: Vec<Condition>,
+    /// The share of failures in the search.
+    pub seen: Interval,
+    /// The share of failures with new seeds.
+    pub fresh: Interval,
+}
+
 /// A maximal safe set with its evidence.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SafeSetReport {
     /// The changes that make the most harmful cell safe.
     pub without: Vec<Condition>,
-    /// The share of failures, or `None` if the verdict follows from other cells.
+    /// The share of failures in the search and with new seeds, or `None` if the verdict follows from other
+    /// cells.
     pub seen: Option<Interval>,
     /// The number of tried seeds, if the rare event occurred with none of them.
     #[serde(rename = "in_vain")]
@@ -94,8 +108,8 @@ pub struct Fix {
     pub changes: Vec<Condition>,
     /// Their total cost.
     pub cost: u64,
-    /// The share of failures with new seeds and every other factor harmful. Only for the first
-    /// fixes.
+    /// The share of failures with new seeds and every other factor harmful. None for an
+    /// untested fix.
     pub fresh: Option<Interval>,
     /// Whether the new seeds confirm that the fix prevents the failure.
     #[serde(rename = "held")]
@@ -123,6 +137,15 @@ pub struct CutSetSearchReport {
     /// The test that gives the verdicts. Older files do not have it.
     #[serde(default)]
     pub test: Option<Sprt>,
+    /// Whether the outcome varies between seeds, so that `test` is stricter than that of the plan.
+    #[serde(default)]
+    pub varies: bool,
+    /// The steps that the search does not vary.
+    #[serde(default)]
+    pub fixed_steps: Vec<String>,
+    /// The cut sets that new seeds have refuted. No other part of the result contains them.
+    #[serde(default)]
+    pub withdrawn: Vec<WithdrawnCutSet>,
     /// The factors, numbered as in `result`.
     pub factors: Vec<FactorLevels>,
     /// The cut sets, the shortest first.
@@ -140,26 +163,7 @@ pub struct CutSetSearchReport {
     pub result: CutSetSearchResult,
 }
 
-impl CutSetSearchReport {
-    /// Describes the cells: how many have which verdict, and what the verdicts mean.
-    pub fn describe_cells(&self) -> String {
-        let CutSetSearchResult { verdicts, open, .. } = &self.result;
-        let evaluated = verdicts.fail + verdicts.safe + verdicts.undetermined;
-        let open = match open {
-            Some(0) => "all others inferred".to_owned(),
-            Some(1) => "1 remains open".to_owned(),
-            Some(open) => format!("{open} remain open"),
-            None => "an unknown number remains open".to_owned(),
-        };
-        let bounds = self.test.map_or(String::new(), |test| format!(" ({})", test.bounds()));
-        format!(
-            "Cells: {evaluated} evaluated, {} fail, {} safe, {} undetermined{bounds}; {open}.",
-            verdicts.fail, verdicts.safe, verdicts.undetermined
-        )
-    }
-}
-
-/// How many fixes are confirmed with new seeds.
+/// How many fixes get new seeds, besides those that are maximal safe sets.
 const CONFIRMED_FIXES: usize = 3;
 /// Larger fixes are impractical.
 const LIMIT: Limit = Limit { changes: 4, cost: u64::MAX };
@@ -177,20 +181,15 @@ pub fn expected_runs(plan: &Plan, space: &FactorSpace, scenario: &Scenario) -> u
     let options = options(plan, space, scenario);
     Forecast::new(space.factors.len(), &options).map_or(0, |forecast| {
         let cells = forecast.remaining() * runs_of_cell(&plan.test) as usize;
-        cells + confirmation_runs(plan, space, false, forecast.result())
+        cells + confirmation_runs(plan, false, forecast.result())
     })
 }
 
-/// Estimates the runs that confirm cut sets and fixes with new seeds, and those that select the seeds.
-fn confirmation_runs(
-    plan: &Plan,
-    space: &FactorSpace,
-    conditioned: bool,
-    result: &CutSetSearchResult,
-) -> usize {
-    let literals: Vec<Literals> = result.cuts.iter().map(|cut| cut.literals).collect();
-    let fixes = minimal_fixes(plan, space, &literals).len().min(CONFIRMED_FIXES);
-    let seeds = (literals.len() + fixes) * plan.fresh.max(runs_of_cell(&plan.test) as usize);
+/// Estimates the runs that confirm cut sets and safe sets with new seeds, and those that select the seeds.
+fn confirmation_runs(plan: &Plan, conditioned: bool, result: &CutSetSearchResult) -> usize {
+    let (cuts, each) = (result.cuts.len(), runs_of_cell(&plan.test) as usize);
+    let safe = safe_seeds(plan, conditioned, cuts > 0).max(each);
+    let seeds = cuts * plan.fresh.max(each) + result.safe.len() * safe;
     seeds * if conditioned { 1 + conditioned_seeds::TRIED_FOR_EACH } else { 1 }
 }
 
@@ -208,13 +207,18 @@ pub fn search(
     runs_after: &dyn Fn(&CutSetSearchResult) -> usize,
 ) -> Result<CutSetSearchReport, String> {
     let scenario = runs.scenario().clone();
-    let mut evaluator = RunEvaluator::new(runs, space, plan.target, plan.test, conditioned);
-    let result = evaluator.search(&options(plan, space, &scenario), &|result| {
-        confirmation_runs(plan, space, conditioned, result) + runs_after(result)
-    })?;
-    let barriers = result.protective;
+    let options = options(plan, space, &scenario);
+    let runs_after = |result: &CutSetSearchResult| {
+        confirmation_runs(plan, conditioned, result) + runs_after(result)
+    };
+    let Confirmed { mut evaluator, result, withdrawn, varies } =
+        search_and_confirm(runs, plan, space, conditioned, &options, &runs_after)?;
+    let plan = &Plan { test: evaluator.test(), ..plan.clone() };
+    let of_cuts = Plan { fresh: cut_seeds(plan, varies), ..plan.clone() };
+    let of_fixes = Plan { fresh: safe_seeds(plan, conditioned, true), ..plan.clone() };
     let cuts = result.cuts.iter();
-    let cuts = cuts.map(|cut| report(runs, plan, space, &mut evaluator, barriers, cut));
+    let cuts =
+        cuts.map(|cut| report(runs, &of_cuts, space, &mut evaluator, result.protective, cut));
     let cuts: Vec<CutSet> = cuts.collect::<Result<_, _>>()?;
     let literals: Vec<Literals> = result.cuts.iter().map(|cut| cut.literals).collect();
     let dividends = moebius::dividends(&literals);
@@ -237,33 +241,31 @@ pub fn search(
         });
     }
     let factors_of = |set: Set| set.iter().map(|n| space.factors[n].name.clone()).collect();
-    Ok(CutSetSearchReport {
+    let mut report = CutSetSearchReport {
         name: name.to_owned(),
         background: overrides(&scenario, &space.background),
         conditioned,
         test: Some(plan.test),
+        varies,
+        fixed_steps: space.fixed_steps(&scenario),
+        withdrawn,
         factors: space.factors.clone(),
         cuts,
         safe,
-        fixes: find_fixes(plan, space, &mut evaluator, barriers, &literals)?,
+        fixes: find_fixes(&of_fixes, space, &mut evaluator, &result)?,
         dividends: dividends
             .iter()
             .map(|(set, value)| Dividend { factors: factors_of(*set), value: *value })
             .collect(),
         shapley,
         result,
-    })
+    };
+    report.withdraw_refuted();
+    Ok(report)
 }
 
 fn overrides(scenario: &Scenario, settings: &Settings) -> Vec<String> {
     settings.non_defaults(scenario).map(|(name, to)| format!("{name}={to}")).collect()
-}
-
-/// Returns the cell in which exactly the literals of a cut set are harmful.
-fn cell(cut: &Cut, barriers: Set) -> Set {
-    let literals = cut.literals;
-    let alone = literals.present() | (barriers - literals.absent());
-    cut.support.first().map_or(alone, |one| one.cell)
 }
 
 /// Collects the evidence of a cut set.
@@ -275,7 +277,7 @@ fn report(
     barriers: Set,
     cut: &Cut,
 ) -> Result<CutSet, String> {
-    let cell = cell(cut, barriers);
+    let cell = cell_of(cut, barriers);
     let hits = cut.support.iter().map(|one| one.finding.hits).sum();
     let seen: u64 = cut.support.iter().map(|one| one.finding.runs).sum();
     let seeds = evaluator.select_seeds(cell, (seen as usize).max(1))?.seeds;
@@ -319,30 +321,30 @@ fn minimal_fixes(plan: &Plan, space: &FactorSpace, cuts: &[Literals]) -> Vec<fix
     fixes::plan(cuts, cost, LIMIT).fixes
 }
 
-/// Returns the fixes and confirms the first of them, with every other factor harmful.
+/// Returns the fixes that new seeds do not refute, with every other factor harmful.
 fn find_fixes(
     plan: &Plan,
     space: &FactorSpace,
     evaluator: &mut RunEvaluator,
-    barriers: Set,
-    cuts: &[Literals],
+    result: &CutSetSearchResult,
 ) -> Result<Vec<Fix>, String> {
-    let found = minimal_fixes(plan, space, cuts);
-    let worst = Set::below(space.factors.len()) - barriers;
+    let cuts: Vec<Literals> = result.cuts.iter().map(|cut| cut.literals).collect();
+    let worst = Set::below(space.factors.len()) - result.protective;
     let mut reports = Vec::new();
-    for (n, fix) in found.iter().enumerate() {
-        let fresh = match n < CONFIRMED_FIXES {
-            true => {
-                let cell = (worst - fix.changes.present()) | fix.changes.absent();
-                Some(evaluator.confirm(cell, plan.fresh)?)
-            }
-            false => None,
-        };
+    for (n, fix) in minimal_fixes(plan, space, &cuts).iter().enumerate() {
+        let cell = (worst - fix.changes.present()) | fix.changes.absent();
+        // The new seeds of a maximal safe set are in the cache.
+        let is_tested = n < CONFIRMED_FIXES || result.safe.iter().any(|safe| safe.cell == cell);
+        let fresh = is_tested.then(|| evaluator.confirm(cell, plan.fresh)).transpose()?;
+        let replication = fresh.map(|found| Replication::of(&found, Verdict::Safe, &plan.test));
+        if replication == Some(Replication::Refuted) {
+            continue;
+        }
         reports.push(Fix {
             changes: space.conditions(fix.changes),
             cost: fix.cost,
             fresh: fresh.map(|found| found.share()),
-            replication: fresh.map(|found| Replication::of(&found, Verdict::Safe, &plan.test)),
+            replication,
         });
     }
     Ok(reports)

@@ -103,16 +103,21 @@ fn new_seeds_refute_a_cut_set_or_leave_it_undecided() {
         Ok(outcome)
     }
     let factors: &[&str] = &["linkerd", "kubernetes", "empty-service", "mesh-restart"];
-    let cut = |runner: Runner| {
+    let forced = |runner: Runner| {
         let mut search = Search::new(Severity::Total, Some(factors));
         (search.runner, search.plan.force) = (runner, Some(vec!["mesh-restart".to_owned()]));
-        let cut = &search.run().searches[1].cuts[0];
-        (cut.replication, cut.fresh.hits, cut.fresh.runs)
+        search.run().searches.remove(1)
     };
-    assert_eq!(cut(|request| with_late_seeds(request, |_| false)), (Replication::Refuted, 0, 3));
+    let refuted = forced(|request| with_late_seeds(request, |_| false));
+    assert!(refuted.cuts.is_empty() && refuted.fixes.is_empty() && refuted.dividends.is_empty());
+    let [withdrawn] = &refuted.withdrawn[..] else { panic!("{:?}", refuted.withdrawn) };
+    assert_eq!((withdrawn.conditions.len(), withdrawn.fresh.hits, withdrawn.fresh.runs), (3, 0, 3));
     // The seeds are 48 to 59, the maximum of the test.
-    let half = cut(|request| with_late_seeds(request, |seed| seed % 2 == 0));
-    assert_eq!(half, (Replication::Undecided, 6, 12));
+    let half = &forced(|request| with_late_seeds(request, |seed| seed % 2 == 0)).cuts[0];
+    assert_eq!(
+        (half.replication, half.fresh.hits, half.fresh.runs),
+        (Replication::Undecided, 6, 12)
+    );
 }
 
 /// Fails for runs that the scenario forbids.

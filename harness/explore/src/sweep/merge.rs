@@ -9,9 +9,11 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::formats;
 use harness_scenario::Settings;
 
 /// The inputs of a run and its digest, as lines of `sweep` and `cover` contain them.
@@ -25,6 +27,29 @@ struct Run {
     seed: u64,
     #[serde(skip_serializing)]
     digest: String,
+}
+
+/// A line that `cover` wrote before its lines named their inputs. Only an equal line repeats it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct BareCoverLine {
+    #[serde(rename = "levels")]
+    _levels: IgnoredAny,
+    #[serde(rename = "severity")]
+    _severity: IgnoredAny,
+    seed: u64,
+    digest: String,
+    #[serde(rename = "replay")]
+    _replay: IgnoredAny,
+}
+
+/// Returns a hash of the inputs of the run in a line, its seed and its digest.
+fn identify(line: &[u8]) -> serde_json::Result<(u128, u64, String)> {
+    if let Ok(BareCoverLine { seed, digest, .. }) = serde_json::from_slice(line) {
+        return Ok((xxh3_128(line), seed, digest));
+    }
+    let run: Run = serde_json::from_slice(line)?;
+    Ok((xxh3_128(&serde_json::to_vec(&run)?), run.seed, run.digest))
 }
 
 /// The number of lines in the files.
@@ -41,7 +66,7 @@ pub struct Merged {
 /// Why files cannot be joined.
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError {
-    /// A file cannot be read or written.
+    /// A file cannot be read or written, or has a line of a newer format.
     #[error("{path}: {error}")]
     Io {
         /// The file.
@@ -74,6 +99,7 @@ pub enum MergeError {
 /// # Errors
 /// See [`MergeError`].
 pub fn merge(files: &[PathBuf], out: &Path) -> Result<Merged, MergeError> {
+    formats::check_replaceable(formats::ROW, out).map_err(at(out))?;
     let unfinished = out.with_extension(format!("{}.tmp", std::process::id()));
     let merged = join(files, &unfinished).and_then(|merged| {
         std::fs::rename(&unfinished, out).map_err(at(out))?;
@@ -94,24 +120,34 @@ fn join(files: &[PathBuf], out: &Path) -> Result<Merged, MergeError> {
         for line in 1.. {
             let mut text = Vec::new();
             file.read_until(b'\n', &mut text).map_err(at(path))?;
-            if text.last() != Some(&b'\n') {
-                merged.incomplete += usize::from(!text.is_empty());
+            if text.is_empty() {
+                break;
+            }
+            let is_last = !text.ends_with(b"\n");
+            let text = formats::without_mark(&text).trim_ascii();
+            if text.is_empty() {
+                continue;
+            }
+            formats::check_line(formats::ROW, text)
+                .map_err(|error| at(path)(formats::at_line(line, &error)))?;
+            if is_last && text.starts_with(b"{") && !formats::is_whole(text) {
+                merged.incomplete += 1;
                 break;
             }
             let place = format!("{}, line {line}", path.display());
             let wrong = |error| MergeError::OtherFormat { place: place.clone(), error };
-            let run: Run = serde_json::from_slice(&text).map_err(wrong)?;
-            match known.entry(xxh3_128(&serde_json::to_vec(&run).map_err(wrong)?)) {
+            let (inputs, seed, digest) = identify(text).map_err(wrong)?;
+            match known.entry(inputs) {
                 Entry::Vacant(entry) => {
-                    entry.insert((run.digest, place));
+                    entry.insert((digest, place));
                     merged.runs += 1;
-                    joined.write_all(&text).map_err(at(out))?;
+                    joined.write_all(&[text, b"\n"].concat()).map_err(at(out))?;
                 }
-                Entry::Occupied(entry) if entry.get().0 == run.digest => merged.repeated += 1,
+                Entry::Occupied(entry) if entry.get().0 == digest => merged.repeated += 1,
                 Entry::Occupied(entry) => {
-                    let (digest, first) = entry.get().clone();
-                    let (digests, places) = ([digest, run.digest], [first, place]);
-                    return Err(MergeError::TwoDigests { seed: run.seed, digests, places });
+                    let (earlier, first) = entry.get().clone();
+                    let (digests, places) = ([earlier, digest], [first, place]);
+                    return Err(MergeError::TwoDigests { seed, digests, places });
                 }
             }
         }

@@ -1,12 +1,14 @@
 //! Opens the file of a sweep to continue it.
 
 use std::fs::{File, OpenOptions};
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
 use super::line::{RunKey, SweepLine};
+use crate::formats;
+use harness_scenario::Format;
 
 /// The contents of an existing file.
 #[derive(Debug)]
@@ -22,7 +24,7 @@ pub struct ExistingLines {
 /// The reason why a sweep cannot continue a file.
 #[derive(Debug, thiserror::Error)]
 pub enum ResumeError {
-    /// The file cannot be opened, read or truncated.
+    /// The file cannot be opened, read or truncated, or has a line of a newer format.
     #[error("{option} {path}: {error}")]
     Io {
         /// The option that names the file.
@@ -66,6 +68,7 @@ pub(crate) fn lines<T: DeserializeOwned>(
     path: &Path,
     option: &'static str,
     what: &'static str,
+    format: Format,
 ) -> Result<Lines<T>, ResumeError> {
     let shown = path.display().to_string();
     let io = |error| ResumeError::Io { option, path: shown.clone(), error };
@@ -73,30 +76,29 @@ pub(crate) fn lines<T: DeserializeOwned>(
     let mut file = options.map_err(io)?;
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(io)?;
-    let complete = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-    let mut all = Vec::new();
-    for (n, text) in bytes[..complete].split(|byte| *byte == b'\n').enumerate() {
+    let (mut all, mut incomplete) = (Vec::new(), 0);
+    for (text, line) in formats::without_mark(&bytes).split_inclusive(|b| *b == b'\n').zip(1..) {
         if text.trim_ascii().is_empty() {
             continue;
         }
-        all.push(serde_json::from_slice(text).map_err(|error| ResumeError::OtherFormat {
-            option,
-            path: shown.clone(),
-            line: n + 1,
-            what,
-            error,
-        })?);
-    }
-    // An incomplete line begins with a brace. Anything else belongs to another program.
-    if complete < bytes.len() {
-        if bytes[complete] != b'{' {
-            let error = serde::de::Error::custom("the last line is incomplete");
-            let line = bytes[..complete].iter().filter(|byte| **byte == b'\n').count() + 1;
-            return Err(ResumeError::OtherFormat { option, path: shown, line, what, error });
+        formats::check_line(format, text).map_err(|error| io(formats::at_line(line, &error)))?;
+        // An incomplete line begins with a brace. Anything else belongs to another program.
+        if !text.ends_with(b"\n") && text.starts_with(b"{") && !formats::is_whole(text) {
+            incomplete = text.len();
+            break;
         }
-        file.set_len(complete as u64).map_err(io)?;
+        let path = shown.clone();
+        let other = |error| ResumeError::OtherFormat { option, path, line, what, error };
+        all.push(serde_json::from_slice(text).map_err(other)?);
+    }
+    let complete = &bytes[..bytes.len() - incomplete];
+    if incomplete > 0 {
+        file.set_len(complete.len() as u64).map_err(io)?;
     }
     file.seek(SeekFrom::End(0)).map_err(io)?;
+    if complete.last().is_some_and(|last| *last != b'\n') {
+        file.write_all(b"\n").map_err(io)?;
+    }
     Ok(Lines { all, file })
 }
 
@@ -105,7 +107,7 @@ pub(crate) fn lines<T: DeserializeOwned>(
 /// # Errors
 /// See [`ResumeError`].
 pub fn open(path: &Path, key: &RunKey) -> Result<ExistingLines, ResumeError> {
-    let Lines { all, file } = lines::<SweepLine>(path, "--out", "a sweep")?;
+    let Lines { all, file } = lines::<SweepLine>(path, "--out", "a sweep", formats::ROW)?;
     let count = all.len();
     let lines: Vec<SweepLine> = all.into_iter().filter(|line| line.key == *key).collect();
     Ok(ExistingLines { others: count - lines.len(), lines, file })
@@ -113,8 +115,6 @@ pub fn open(path: &Path, key: &RunKey) -> Result<ExistingLines, ResumeError> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
-
     use super::*;
     use harness_scenario::outcome::fixtures;
 
@@ -137,6 +137,18 @@ mod tests {
         writeln!(existing.file, "{text}").expect("written");
         drop(existing);
         assert_eq!(open(&path, &key).expect("a sweep").lines.len(), 2);
+        std::fs::remove_file(&path).expect("the file");
+    }
+
+    #[test]
+    fn file_as_an_editor_saves_it_keeps_all_its_lines() {
+        let (path, request) = (path("edited"), fixtures::request());
+        let key = RunKey::of(&request, "build");
+        let line = SweepLine::of(key.clone(), &fixtures::outcome(&request));
+        let text = serde_json::to_string(&line).expect("JSON");
+        std::fs::write(&path, format!("\u{feff}{text}\r\n\r\n{text}")).expect("a file");
+        writeln!(open(&path, &key).expect("a sweep").file, "{text}").expect("written");
+        assert_eq!(open(&path, &key).expect("a sweep").lines.len(), 3);
         std::fs::remove_file(&path).expect("the file");
     }
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 pub use question::Question;
 
 use harness_scenario::outcome::digest_trace::TraceFile;
-use harness_scenario::{Outcome, Request, format_duration};
+use harness_scenario::{Format, Outcome, Request, format_duration};
 
 /// How many workers are started for a run before the analysis fails.
 const ATTEMPTS_MAX: usize = 3;
@@ -87,6 +87,8 @@ impl Workers {
             let limit = format_duration(self.timeout);
             return Err(Failure::Lost(format!("{name} did not end within {limit}")));
         };
+        crate::formats::check_line(Format::OUTCOME, &row)
+            .map_err(|error| Failure::Rejected(format!("{name}: {error}")))?;
         parse(status, &row).map_err(|why| {
             let messages = messages.recv_timeout(self.timeout).unwrap_or_default();
             let messages = String::from_utf8_lossy(&messages).trim().to_owned();

@@ -9,6 +9,8 @@ use harness_scenario::outcome::Severity;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Question {
+    /// The version of the format, by default the first.
+    pub format: Option<u32>,
     /// The name of a built-in scenario or the path of a file; with `text`, any name.
     pub scenario: String,
     /// The text of the scenario, without `include`.
@@ -33,6 +35,7 @@ impl Question {
         let scenario = &request.scenario;
         let set = request.settings.non_defaults(scenario);
         Question {
+            format: Some(crate::formats::QUESTION.latest()),
             scenario: scenario.name.clone(),
             text: Some(scenario.source.clone()),
             set: set.map(|(name, value)| format!("{name}={value}")).collect(),

@@ -75,6 +75,14 @@ fn rejected_question_is_not_asked_again() {
 }
 
 #[test]
+fn answer_of_a_newer_format_is_refused_at_once() {
+    let folder = Folder::new("newer");
+    let error = folder.execute("echo '{\"format\":2}'", HOUR).expect_err("a newer format");
+    assert!(error.contains("format 2, which is newer"), "{error}");
+    assert_eq!(folder.started(), 1);
+}
+
+#[test]
 fn worker_that_hangs_is_killed_and_named() {
     let folder = Folder::new("hangs");
     let error = folder.execute("exec sleep 1000", Duration::from_millis(100)).expect_err("no row");

@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use super::Report;
 use harness_explore::counterfactual::Explanation;
+use harness_explore::formats;
 use harness_explore::response::{PolicyComparison, PolicyResult};
 use harness_explore::scenario_cutsets::CutSetAnalysis;
-use harness_scenario::Scenario;
+use harness_scenario::{Format, Scenario};
 
 /// The results of analyses. All are optional.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -43,7 +44,7 @@ pub enum AnalysisFileError {
         /// The error of the operating system.
         error: std::io::Error,
     },
-    /// The file has another format.
+    /// The file has another format, or a newer version of it.
     #[error("{option} {}: {error}", path.display())]
     Wrong {
         /// The option.
@@ -89,11 +90,11 @@ impl Analyses {
         dirs: &AnalysisDirs,
     ) -> Result<Self, AnalysisFileError> {
         let mut reader = Reader { scenario, build, remarks: Vec::new() };
-        let explanation = match &dirs.explanation {
+        let mut explanation: Option<Explanation> = match &dirs.explanation {
             Some(dir) => Some(reader.file(EXPLAIN, dir.join("explanation.json"))?),
             None => None,
         };
-        let cut_sets = match &dirs.cut_sets {
+        let mut cut_sets = match &dirs.cut_sets {
             Some(dir) => reader.cut_sets(dir)?,
             None => Vec::new(),
         };
@@ -101,6 +102,10 @@ impl Analyses {
             Some(dir) => Some(reader.file(COMPARISON, dir.join("league.json"))?),
             None => None,
         };
+        // Files of earlier releases have no roles, and can have refuted cut sets.
+        explanation.iter_mut().for_each(|found| found.assign_roles(scenario));
+        let searches = cut_sets.iter_mut().flat_map(|found| &mut found.searches);
+        searches.for_each(|search| search.withdraw_refuted());
         Ok(Analyses { explanation, cut_sets, comparison, remarks: reader.remarks })
     }
 
@@ -121,12 +126,12 @@ impl Analyses {
     }
 }
 
-/// An option, and the command that writes its files.
-type Origin = (&'static str, &'static str);
+/// An option, the command that writes its files, and their format.
+type Origin = (&'static str, &'static str, Format);
 
-const EXPLAIN: Origin = ("--explanation", "explain");
-const CUT_SETS: Origin = ("--cutsets", "cutsets");
-const COMPARISON: Origin = ("--comparison", "compare");
+const EXPLAIN: Origin = ("--explanation", "explain", formats::EXPLANATION);
+const CUT_SETS: Origin = ("--cutsets", "cutsets", formats::CUT_SETS);
+const COMPARISON: Origin = ("--comparison", "compare", formats::COMPARISON);
 
 /// The common part of all files.
 #[derive(Deserialize)]
@@ -146,7 +151,7 @@ impl Reader<'_> {
     /// Reads one file.
     fn file<T: DeserializeOwned>(
         &mut self,
-        (option, command): Origin,
+        (option, command, format): Origin,
         path: PathBuf,
     ) -> Result<T, AnalysisFileError> {
         let text = match std::fs::read(&path) {
@@ -154,7 +159,10 @@ impl Reader<'_> {
             Err(error) => return Err(AnalysisFileError::Io { option, path, command, error }),
         };
         let wrong = |error| AnalysisFileError::Wrong { option, path: path.clone(), error };
-        let About { scenario, text: of, build } = serde_json::from_slice(&text).map_err(wrong)?;
+        let text = formats::without_mark(&text);
+        let version = format.of_json(&String::from_utf8_lossy(text));
+        version.map_err(|error| wrong(serde::de::Error::custom(error)))?;
+        let About { scenario, text: of, build } = serde_json::from_slice(text).map_err(wrong)?;
         if scenario != self.scenario.name {
             let wanted = self.scenario.name.clone();
             return Err(AnalysisFileError::Other { option, path, found: scenario, wanted });
@@ -168,12 +176,12 @@ impl Reader<'_> {
         };
         remark("scenario version", &of, &self.scenario.text());
         remark("program build", &build, self.build);
-        serde_json::from_slice(&text).map_err(wrong)
+        serde_json::from_slice(text).map_err(wrong)
     }
 
     /// Reads all cut-set files of a directory, ordered by name.
     fn cut_sets(&mut self, dir: &Path) -> Result<Vec<CutSetAnalysis>, AnalysisFileError> {
-        let (option, command) = CUT_SETS;
+        let (option, command, _) = CUT_SETS;
         let io = |error| AnalysisFileError::Io { option, path: dir.to_owned(), command, error };
         let mut paths = Vec::new();
         for entry in std::fs::read_dir(dir).map_err(io)? {

@@ -11,6 +11,8 @@ use crate::terminal::duration;
 pub struct Explained {
     /// The explained severity.
     pub target: &'static str,
+    /// Names the explained run if it is not that of the report.
+    pub other_run: Option<String>,
     pub rows: Vec<Row>,
     /// The seeds for necessity and sufficiency.
     pub seeds: Option<String>,
@@ -18,11 +20,12 @@ pub struct Explained {
     pub windows: Vec<String>,
 }
 
-/// A factor at its opposite level.
+/// A factor at its opposite level, or a step that is left out.
 #[derive(Serialize)]
 pub struct Row {
     pub factor: String,
-    pub kind: &'static str,
+    /// The kind of a factor, or the description of a step.
+    pub kind: String,
     pub from: String,
     pub to: String,
     pub severity: &'static str,
@@ -30,8 +33,8 @@ pub struct Row {
     pub lost: String,
     /// The first event that differs.
     pub first: String,
-    /// Limits of the comparison.
-    pub remarks: Vec<&'static str>,
+    /// The role, and the limits of the comparison.
+    pub remarks: Vec<String>,
     pub necessity: Option<ShareBar>,
     pub sufficiency: Option<ShareBar>,
     /// The command that repeats the counterfactual.
@@ -42,18 +45,18 @@ pub struct Row {
 pub fn explained(report: &Report) -> Option<Explained> {
     let found = report.analyses.explanation.as_ref()?;
     let calendar = &report.scenario.calendar;
-    let rows = found.but_for.iter().map(|one| {
+    let rows = found.changes().map(|one| {
         let counted = found.necessity.iter().find(|n| n.factor == one.factor && n.to == one.to);
-        let mut remarks = Vec::new();
+        let mut remarks = vec![found.describe_role(one)];
         if one.is_mediated(found.reaches) {
-            remarks.push("only because operators act differently");
+            remarks.push("only because operators act differently".to_owned());
         }
         if one.rare_event_differs {
-            remarks.push("the rare event differs between these two runs");
+            remarks.push("the rare event differs between these two runs".to_owned());
         }
         Row {
             factor: one.factor.clone(),
-            kind: one.kind.name(),
+            kind: if one.what.is_empty() { one.kind.name().to_owned() } else { one.what.clone() },
             from: one.from.clone(),
             to: one.to.clone(),
             severity: one.severity.name(),
@@ -74,11 +77,14 @@ pub fn explained(report: &Report) -> Option<Explained> {
     });
     let order = found.order.iter().map(|swap| {
         let (first, second) = (&swap.second, &swap.first);
-        let matters = if swap.matters() { ", so the order matters" } else { "" };
-        format!("{first} before {second}: {}{matters}", swap.severity.name())
+        let conclusion = Some(swap.conclusion()).filter(|text| !text.is_empty());
+        let conclusion = conclusion.map_or(String::new(), |text| format!("; {text}"));
+        format!("{first} before {second}: {}{conclusion}", swap.severity.name())
     });
     Some(Explained {
         target: found.target.name(),
+        other_run: (!report.is_explained())
+            .then(|| format!("These rows explain another run than this report: {}", found.replay)),
         rows: rows.collect(),
         seeds,
         order: order.collect(),

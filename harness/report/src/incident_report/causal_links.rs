@@ -2,11 +2,13 @@
 //!
 //! An arrow joins two links of the causal chain if the table of event kinds says that the earlier
 //! kind causes the later one, and if both are about the same service or resource. Other arrows lead
-//! from the evidence of a symptom to the step that an operator took.
+//! from the evidence of a symptom to the step that an operator took. No arrow leaves a step that the
+//! explanation of the run has found to be no cause.
 
 use std::collections::BTreeMap;
 
-use super::Report;
+use super::{Report, cause};
+use harness_explore::counterfactual::removal::planned;
 use harness_scenario::outcome::event_kind::QUOTA_LOST;
 use harness_scenario::outcome::{EventKind, StepOutcome, TimelineEntry};
 use harness_scenario::{Action, Outcome, Symptom};
@@ -59,7 +61,9 @@ pub fn chain_entries(outcome: &Outcome) -> Vec<usize> {
             link.step.is_some() && (entry.step, &entry.kind) == (link.step, &link.kind)
         };
         let entries = || outcome.timeline.iter();
-        entries().position(|entry| entry == link).or_else(|| entries().position(is_of_step))
+        entries()
+            .position(|entry| entry.is_same_event(link))
+            .or_else(|| entries().position(is_of_step))
     };
     let mut links: Vec<usize> = outcome.causal_chain.iter().filter_map(place).collect();
     links.sort_unstable();
@@ -87,6 +91,7 @@ fn causes(report: &Report, from: usize, to: usize) -> bool {
         return false;
     }
     match from.announced_step(scenario, &outcome.steps) {
+        Some((_, step)) if is_ruled_out(report, step) => false,
         Some((Action::Deploy { service, .. }, _)) => to.service() == Some(service),
         // A proxy fails on a service without pods.
         Some((Action::Scale { replicas, .. }, _)) => *replicas == 0,
@@ -130,11 +135,20 @@ fn evidence(outcome: &Outcome, chain: &[usize], step: &StepOutcome, to: usize) -
     }
 }
 
-/// Returns whether a change of one factor prevents the outage and removes this kind of entry.
+/// Returns whether runs have shown that neither a step nor its factor is a cause.
+fn is_ruled_out(report: &Report, step: &StepOutcome) -> bool {
+    let found = cause::explanation(report).zip(planned(report.scenario, step));
+    found.is_some_and(|(found, step)| {
+        let mut of_factor =
+            found.but_for.iter().filter(|one| Some(&one.factor) == step.factor.as_ref());
+        found.removal_of(step).is_some_and(|own| !own.role.is_cause())
+            && !of_factor.any(|one| one.role.is_cause())
+    })
+}
+
+/// Returns whether the removal of a cause removes this kind of entry.
 fn is_necessary(report: &Report, to: &TimelineEntry) -> bool {
-    let found = report.analyses.explanation.as_ref().filter(|_| report.is_explained());
-    found.is_some_and(|found| {
-        let mut preventing = found.but_for.iter().filter(|one| found.reaches && !one.reaches);
-        preventing.any(|one| one.gone.contains(&to.kind))
+    cause::explanation(report).is_some_and(|found| {
+        found.changes().any(|one| one.role.is_cause() && one.gone.contains(&to.kind))
     })
 }

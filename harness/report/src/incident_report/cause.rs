@@ -1,84 +1,143 @@
-//! A summary of the causes in one or two sentences.
+//! The causes in words. Without an explanation of this run, there are only candidates.
 
 use super::Report;
-use harness_explore::scenario_cutsets::CutSetSearchReport;
+use crate::terminal;
+use harness_explore::counterfactual::Explanation;
+use harness_explore::scenario_cutsets::{CutSetSearchReport, condition};
 use harness_scenario::outcome::Severity;
+
+/// Returns the explanation of this run, if there is one.
+pub fn explanation<'r>(report: &Report<'r>) -> Option<&'r Explanation> {
+    report.analyses.explanation.as_ref().filter(|_| report.is_explained())
+}
+
+/// Returns the heading for [`lines`].
+pub fn title(report: &Report) -> &'static str {
+    if explanation(report).is_some() { "Causes" } else { "Untested candidates" }
+}
+
+/// Describes each cause with its evidence or, without an explanation, each candidate.
+pub fn lines(report: &Report) -> Vec<String> {
+    let Some(found) = explanation(report) else {
+        return terminal::causal_chain(report.scenario, report.outcome);
+    };
+    let causes = found.causes.iter().map(|cause| {
+        format!("{}: {}", found.describe_cause(cause), cause.describe_evidence(found.target))
+    });
+    causes.chain(found.describe_limits()).collect()
+}
+
+/// States how the entries of [`lines`] were found.
+pub fn method(report: &Report) -> String {
+    match explanation(report) {
+        Some(found) => format!(
+            "A cause is a step or factor whose removal prevented {} in a repeated run.",
+            found.target.name()
+        ),
+        None => "These steps and events may have mattered, but no run has tested them. \"anatomy \
+                 explain\" does, and \"anatomy report --explanation\" shows its result."
+            .to_owned(),
+    }
+}
 
 /// Summarizes the analyses of the severity that the run reached, if there are any.
 pub fn summary(report: &Report) -> Option<String> {
     let severity = report.outcome.severity;
     let reached = report.analyses.cut_sets.iter().filter(|analysis| severity >= analysis.target);
-    let analysis = reached.max_by_key(|analysis| analysis.target);
-    let of_cut_sets = analysis.and_then(|analysis| {
+    let search = reached.max_by_key(|analysis| analysis.target).and_then(|analysis| {
         let first = analysis.searches.first().filter(|search| !search.cuts.is_empty())?;
-        Some(of_search(first, analysis.target))
+        Some((first, analysis.target))
     });
-    let sentences: Vec<String> = of_cut_sets.into_iter().chain(of_run(report)).collect();
+    let found = explanation(report);
+    let sentences = [
+        search.map(|(search, target)| of_search(search, target)),
+        found.and_then(of_run),
+        search.zip(found).and_then(|((search, target), found)| difference(search, target, found)),
+    ];
+    let sentences: Vec<String> = sentences.into_iter().flatten().collect();
     (!sentences.is_empty()).then(|| sentences.join(" "))
+}
+
+fn count(n: usize) -> String {
+    match n {
+        1 => "1 condition".to_owned(),
+        n => format!("{n} conditions"),
+    }
 }
 
 fn of_search(search: &CutSetSearchReport, target: Severity) -> String {
     let target = target.name();
-    let count = |n: usize| match n {
-        1 => "1 condition".to_owned(),
-        n => format!("{n} conditions"),
-    };
     let orders = || search.cuts.iter().map(|cut| cut.order);
     let (least, most) = (orders().min().unwrap_or(0), orders().max().unwrap_or(0));
     let mut text = match &search.cuts[..] {
-        [cut] if cut.order == 1 => {
+        [cut] => {
+            let conditions = match cut.order {
+                0 => "Without any of the searched factors".to_owned(),
+                1 => format!("With the one condition {}", cut.conditions[0]),
+                n => format!("With {} together", count(n)),
+            };
+            format!("{conditions}, {} of new seeds reached {target}.", cut.fresh)
+        }
+        cuts => {
+            let sizes = match least == most {
+                true => format!("{} each", count(least)),
+                false => format!("{least} to {}", count(most)),
+            };
+            let weakest = cuts.iter().map(|cut| cut.fresh).min_by(|a, b| a.low.total_cmp(&b.low));
+            let weakest = weakest.map_or(String::new(), |share| share.to_string());
             format!(
-                "One condition was necessary and sufficient for {target}: {}.",
-                cut.conditions[0]
+                "{} minimal cut sets of {sizes} lead to {target}, the least certain one for \
+                 {weakest} of new seeds.",
+                cuts.len()
             )
         }
-        [cut] => format!("{} were jointly necessary for {target}", count(cut.order)),
-        cuts => {
-            let sizes = if least == most {
-                format!("{} each", count(least))
-            } else {
-                format!("{least} to {}", count(most))
-            };
-            let mut shared = cuts[0].conditions.clone();
-            shared.retain(|one| cuts.iter().all(|cut| cut.conditions.contains(one)));
-            let shared = match shared.len() {
-                0 => "no condition".to_owned(),
-                n => count(n),
-            };
-            let sets = cuts.len();
-            format!("{sets} minimal cut sets of {sizes} lead to {target}; they share {shared}")
-        }
     };
-    if most == 1 && search.cuts.len() > 1 {
-        text.push('.');
-    } else if most > 1 {
-        let proven = search.cuts.iter().all(|cut| cut.unproven.is_empty());
-        text += match (proven, least > 1) {
-            (true, true) => "; none was sufficient alone.",
-            (true, false) => "; one of them is sufficient alone.",
-            (false, _) => "; some conditions are not proven necessary.",
-        };
+    if let Some(share) = search.weakest_safe_share() {
+        text += &format!(" Without a whole cut set, the least certain result is {share}.");
     }
-    if let Some(test) = search.test {
-        let share = test.p0 * 100.0;
-        text += &format!(
-            " A condition counts as necessary if at most {share:.0} % of the runs without it fail."
-        );
+    if search.cuts.iter().any(|cut| !cut.unproven.is_empty()) {
+        text += " Some conditions are not proven necessary.";
     }
     if search.result.open != Some(0) {
-        text += " The search did not cover all combinations.";
+        text += " Some combinations are undecided.";
     }
     text
 }
 
 /// Summarizes the counterfactuals of this run.
-fn of_run(report: &Report) -> Option<String> {
-    let found = report.analyses.explanation.as_ref().filter(|_| report.is_explained())?;
-    let causes = found.but_for.iter().filter(|one| found.reaches && !one.reaches).count();
+fn of_run(found: &Explanation) -> Option<String> {
+    let established = || found.causes.iter().filter(|cause| cause.is_established());
+    let single = established().filter(|cause| cause.conditions.len() == 1).count();
     let target = found.target.name();
-    match causes {
+    let alone = match single {
         0 => None,
         1 => Some(format!("Removing one condition alone prevents {target} in this run.")),
         n => Some(format!("Removing any one of {n} conditions prevents {target} in this run.")),
-    }
+    };
+    let redundant = (established().count() > single).then(|| {
+        format!("Some causes are redundant: only removing them together prevents {target}.")
+    });
+    alone.into_iter().chain(redundant).reduce(|one, other| format!("{one} {other}"))
+}
+
+/// Names the causes of this run that the search over seeds has in no cut set.
+fn difference(
+    search: &CutSetSearchReport,
+    target: Severity,
+    found: &Explanation,
+) -> Option<String> {
+    let is_in_cut_set =
+        |name: &str| search.cuts.iter().any(|cut| condition::of(&cut.conditions, name).is_some());
+    let causes = found.changes().filter(|one| found.target == target && one.role.is_cause());
+    let names: Vec<&str> = causes
+        .map(|one| one.factor.as_str())
+        .filter(|name| search.factors.iter().any(|axis| axis.name == *name) && !is_in_cut_set(name))
+        .collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "This run needs {}, but the seeds and levels of the search reached {} without that.",
+            names.join(", "),
+            target.name()
+        )
+    })
 }

@@ -1,16 +1,20 @@
-//! The causes of the outage as a graph that leads from latent conditions and steps to the outage.
+//! The causes of the outage as a graph that leads from factors and steps to the outage.
 //!
-//! The nodes are the faults in the causal chain of the run and the events with a causal link.
+//! With an explanation of the run, the nodes are its causes and the events that their removal
+//! prevents. Without one, they are the untested candidates of the run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
 use super::axis::round;
-use super::{DRAWING_WIDTH, Report, causal_links};
+use super::{DRAWING_WIDTH, Report, causal_links, cause};
 use crate::terminal::{duration, wrap};
+use harness_explore::counterfactual::Explanation;
+use harness_explore::counterfactual::but_for::ButFor;
+use harness_explore::counterfactual::removal::planned;
 use harness_scenario::Action;
-use harness_scenario::outcome::{EventKind, TimelineEntry, event_kind::Tone};
+use harness_scenario::outcome::{EventKind, StepOutcome, TimelineEntry, event_kind::Tone};
 
 /// The space for edges between two columns.
 const GAP: f64 = 40.0;
@@ -31,6 +35,13 @@ pub struct Causes {
     pub nodes: Vec<Node>,
     /// The edges as SVG paths.
     pub edges: Vec<String>,
+    /// Whether the nodes are causes; otherwise they are candidates.
+    pub tested: bool,
+    pub title: &'static str,
+    /// How the nodes were found.
+    pub method: String,
+    /// The causes or candidates as text.
+    pub lines: Vec<String>,
 }
 
 /// A cause, or the outage.
@@ -54,7 +65,7 @@ struct Cause {
     text: String,
 }
 
-/// Returns the graph; none without known causes, or if every journey met its objective.
+/// Returns the graph; none without an explanation and candidates, or if every journey met its objective.
 pub fn causes(report: &Report) -> Option<Causes> {
     let Report { scenario, outcome, .. } = report;
     let (class, from, to, text) = match outcome.outage() {
@@ -71,8 +82,10 @@ pub fn causes(report: &Report) -> Option<Causes> {
     let mut times = [from, to].map(|at| scenario.calendar.minute(at)).to_vec();
     times.dedup();
     let time = times.join("–");
-    let (mut causes, mut edges) = chain(report);
-    if causes.is_empty() {
+    let found = cause::explanation(report);
+    let (mut causes, mut edges) =
+        found.map_or_else(|| candidates(report), |found| tested(report, found));
+    if causes.is_empty() && found.is_none() {
         return None;
     }
     let last = causes.len();
@@ -80,28 +93,94 @@ pub fn causes(report: &Report) -> Option<Causes> {
     let leaves: Vec<usize> = (0..last).filter(is_leaf).collect();
     edges.extend(leaves.into_iter().map(|n| (n, last)));
     causes.push(Cause { class, time, text });
-    Some(place(&causes, &edges))
+    let (height, nodes, edges) = place(&causes, &edges);
+    Some(Causes {
+        width: DRAWING_WIDTH,
+        height,
+        nodes,
+        edges,
+        tested: found.is_some(),
+        title: cause::title(report),
+        method: cause::method(report),
+        lines: cause::lines(report),
+    })
 }
 
-/// Returns the faults and the events with a causal link, and the edges between them.
-fn chain(report: &Report) -> (Vec<Cause>, Vec<(usize, usize)>) {
-    let Report { scenario, outcome, .. } = report;
-    let timeline = &outcome.timeline;
-    let links = causal_links::causal_links(report);
-    let mut links: Vec<(usize, usize)> =
-        links.iter().filter(|link| !link.is_evidence).map(|link| (link.from, link.to)).collect();
-    let is_fault = |n: &usize| {
-        let step = timeline[*n].announced_step(scenario, &outcome.steps);
-        matches!(step, Some((Action::Fault(_), _)))
+type Graph = (Vec<Cause>, Vec<(usize, usize)>);
+
+/// Returns the arrows between timeline entries, without those of evidence.
+fn links(report: &Report) -> Vec<(usize, usize)> {
+    let links = causal_links::causal_links(report).into_iter().filter(|link| !link.is_evidence);
+    links.map(|link| (link.from, link.to)).collect()
+}
+
+/// Returns the steps of the causal chain and the events with an arrow.
+fn candidates(report: &Report) -> Graph {
+    let links = links(report);
+    let is_step = |n: &usize| report.outcome.timeline[*n].kind.starts_with("step.");
+    let steps = causal_links::chain_entries(report.outcome).into_iter().filter(is_step);
+    let entries = links.iter().flat_map(|(from, to)| [*from, *to]).chain(steps).collect();
+    graph(report, Vec::new(), entries, &links)
+}
+
+/// Returns the causes, and the events of the causal chain that their removal prevents.
+fn tested(report: &Report, found: &Explanation) -> Graph {
+    let outcome = report.outcome;
+    let chain = causal_links::chain_entries(outcome);
+    let is_event = |n: &usize| !outcome.timeline[*n].kind.starts_with("step.");
+    let events: Vec<usize> = chain.into_iter().filter(is_event).collect();
+    let (mut factors, mut entries, mut edges) = (Vec::new(), Vec::new(), links(report));
+    for change in found.changes().filter(|one| one.role.is_cause()) {
+        let is_prevented = |n: &usize| change.gone.contains(&outcome.timeline[*n].kind);
+        let prevented: Vec<usize> = events.iter().copied().filter(is_prevented).collect();
+        match announcement(report, found, change) {
+            Some(entry) => {
+                edges.extend(prevented.iter().find(|n| **n > entry).map(|to| (entry, *to)));
+                entries.push(entry);
+            }
+            None => {
+                factors.push((found.describe_condition(&change.factor), prevented.first().copied()))
+            }
+        }
+        entries.extend(prevented);
+    }
+    graph(report, factors, entries, &edges)
+}
+
+/// Returns the timeline entry of the step that a change leaves out, if it leaves out only one.
+fn announcement(report: &Report, found: &Explanation, change: &ButFor) -> Option<usize> {
+    let is_removed = |step: &StepOutcome| {
+        let removal = planned(report.scenario, step).and_then(|step| found.removal_of(step));
+        step.taken && removal.is_some_and(|one| one.factor == change.factor)
     };
-    let faults = causal_links::chain_entries(outcome).into_iter().filter(is_fault);
-    let mut entries: Vec<usize> =
-        links.iter().flat_map(|(from, to)| [*from, *to]).chain(faults).collect();
-    entries.sort_unstable();
-    entries.dedup();
-    let number = |entry: usize| entries.binary_search(&entry).expect("each link has its entries");
-    links.iter_mut().for_each(|(from, to)| (*from, *to) = (number(*from), number(*to)));
-    let cause = |entry: &TimelineEntry| Cause {
+    let steps = report.outcome.steps.iter().enumerate().filter(|(_, step)| is_removed(step));
+    match steps.collect::<Vec<_>>()[..] {
+        [(n, _)] => causal_links::announcement(report.outcome, n),
+        _ => None,
+    }
+}
+
+/// Returns the graph of conditions without a time, each with its first effect, and of timeline
+/// entries. Links to other entries are left out.
+fn graph(
+    report: &Report,
+    conditions: Vec<(String, Option<usize>)>,
+    entries: Vec<usize>,
+    links: &[(usize, usize)],
+) -> Graph {
+    let Report { scenario, outcome, .. } = report;
+    let entries = Vec::from_iter(BTreeSet::from_iter(entries));
+    let number = |entry: usize| Some(conditions.len() + entries.binary_search(&entry).ok()?);
+    let effects =
+        conditions.iter().enumerate().filter_map(|(n, (_, to))| Some((n, number((*to)?)?)));
+    let links = links.iter().filter_map(|(from, to)| number(*from).zip(number(*to)));
+    let edges: BTreeSet<(usize, usize)> = effects.chain(links).collect();
+    let condition = |(text, _): &(String, Option<usize>)| Cause {
+        class: "note",
+        time: "condition".to_owned(),
+        text: text.clone(),
+    };
+    let event = |entry: &TimelineEntry| Cause {
         class: match EventKind::find(&entry.kind).map(|kind| kind.tone) {
             Some(Tone::Action) => "act",
             Some(Tone::Bad) => "bad",
@@ -114,7 +193,8 @@ fn chain(report: &Report) -> (Vec<Cause>, Vec<(usize, usize)>) {
             Some(_) => format!("{} {}", entry.actor, entry.text),
         },
     };
-    (entries.iter().map(|entry| cause(&timeline[*entry])).collect(), links)
+    let events = entries.iter().map(|entry| event(&outcome.timeline[*entry]));
+    (conditions.iter().map(condition).chain(events).collect(), edges.into_iter().collect())
 }
 
 /// Formats a clock time, with the date if it is before the main act.
@@ -131,8 +211,9 @@ pub fn brief(text: &str) -> &str {
     text.split(": ").next().unwrap_or(text)
 }
 
-/// Places each node in the column before its first effect, near the rows of its effects.
-fn place(causes: &[Cause], edges: &[(usize, usize)]) -> Causes {
+/// Places each node in the column before its first effect, near the rows of its effects. Returns
+/// the height, the nodes and the paths of the edges.
+fn place(causes: &[Cause], edges: &[(usize, usize)]) -> (f64, Vec<Node>, Vec<String>) {
     let effects = |n: usize| edges.iter().filter(move |(from, _)| *from == n).map(|(_, to)| *to);
     let mut distances = vec![0_usize; causes.len()];
     for n in (0..causes.len()).rev() {
@@ -179,7 +260,7 @@ fn place(causes: &[Cause], edges: &[(usize, usize)]) -> Causes {
         )
     };
     let edges = edges.iter().map(edge).collect();
-    Causes { width: DRAWING_WIDTH, height, nodes: placed.into_values().collect(), edges }
+    (height, placed.into_values().collect(), edges)
 }
 
 fn node(cause: &Cause, x: f64, width: f64) -> Node {

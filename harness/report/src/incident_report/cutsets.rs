@@ -51,7 +51,7 @@ pub struct Matrix {
     pub safe: Vec<(String, String, String)>,
     pub interactions: InteractionChart,
     pub fixes: Vec<Fix>,
-    /// The numbers of cells with each verdict.
+    /// The numbers of cells with each verdict, and the limits of the search.
     pub counts: String,
 }
 
@@ -109,6 +109,8 @@ pub struct CutSetText {
     pub order: usize,
     pub share: String,
     pub fresh: ShareBar,
+    /// Whether the new seeds confirm it.
+    pub held: &'static str,
     pub since: Option<String>,
     /// The conditions that are not proven necessary.
     pub unproven: String,
@@ -188,7 +190,10 @@ fn matrix(report: &Report, letter: char, name: String, search: &CutSetSearchRepo
     let boundary = (!search.safe.is_empty()).then_some(x + GAP / 2.0);
     x += GAP;
     for (n, safe) in search.safe.iter().enumerate() {
-        let text = format!("safe {}", condition::describe_changes(&safe.without));
+        let text = {
+            let share = safe.seen.map_or("inferred".to_owned(), |share| format!("{share} fail"));
+            format!("safe {}: {share}", condition::describe_changes(&safe.without))
+        };
         let label = format!("{letter}s{}", n + 1);
         columns.push(column(x, label, text, true, &rows, &safe.without, None));
         x += COLUMN;
@@ -207,7 +212,7 @@ fn matrix(report: &Report, letter: char, name: String, search: &CutSetSearchRepo
         safe: safe(letter, search),
         interactions: interaction_chart(&search.dividends),
         fixes: fixes(search),
-        counts: search.describe_cells(),
+        counts: evidence(search),
         rows,
         columns,
         boundary,
@@ -215,6 +220,26 @@ fn matrix(report: &Report, letter: char, name: String, search: &CutSetSearchRepo
         relevant: relevant_factors(&search.result).len(),
         hasse: hasse(letter, &search.factors, &search.result),
     }
+}
+
+/// Describes the cells of a search and what its cut sets leave out.
+fn evidence(search: &CutSetSearchReport) -> String {
+    let steps = search.factors.iter().filter(|axis| !axis.what.is_empty());
+    let steps = steps.map(|axis| format!("{}: {}", axis.name, axis.what));
+    let limits = search.describe_limits().into_iter().chain(steps);
+    limits.fold(search.describe_cells(), |text, limit| format!("{text} ({limit})"))
+}
+
+/// Describes the searches that have no cut set, and so no matrix.
+pub fn without_cut_sets(report: &Report) -> Vec<String> {
+    let searches = report.analyses.cut_sets.iter().flat_map(|analysis| {
+        let empty = analysis.searches.iter().filter(|search| search.cuts.is_empty());
+        empty.map(|search| (analysis.target.name(), search))
+    });
+    let describe = |(target, search): (&str, &CutSetSearchReport)| {
+        format!("No cut set for {target} if {}. {}", search.name, evidence(search))
+    };
+    searches.map(describe).collect()
 }
 
 fn column(
@@ -243,10 +268,11 @@ fn cut_set_texts(
 ) -> Vec<CutSetText> {
     let one = |(n, cut): (usize, &CutSet)| CutSetText {
         label: format!("{letter}{}", n + 1),
-        conditions: condition::all(&cut.conditions),
+        conditions: cut.describe_conditions(),
         order: cut.order,
         share: cut.seen.to_string(),
         fresh: share_bar(&cut.fresh),
+        held: cut.replication.name(),
         since: cut.since.map(|at| calendar.time(at as f64)),
         unproven: condition::all(&cut.unproven),
         timing: timing(calendar, cut),

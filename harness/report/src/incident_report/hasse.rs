@@ -225,6 +225,7 @@ mod tests {
     fn drawn(result: &CutSetSearchResult) -> Option<Hasse> {
         let factor = |letter: char| FactorLevels {
             name: letter.to_string(),
+            what: String::new(),
             kind: Kind::Environment,
             present: "on".to_owned(),
             absent: "off".to_owned(),

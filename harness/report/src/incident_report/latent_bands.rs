@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use super::Report;
 use super::axis::{Axis, round};
+use super::{Report, cause};
 use crate::terminal::duration;
-use harness_explore::counterfactual::latent_timeline::latent_conditions;
+use harness_explore::counterfactual::latent_timeline::{LatentCondition, latent_conditions};
 
 /// A period in a row.
 #[derive(Serialize)]
@@ -26,6 +26,17 @@ const CONDITIONS_MAX: usize = 6;
 /// The length of a label. The title has the whole text.
 const LABEL_CHARACTERS: usize = 90;
 
+/// Returns the latent conditions: those of the explanation of the run, whose effects are tested, or
+/// else those that the timeline suggests.
+pub fn latent(report: &Report) -> Vec<LatentCondition> {
+    let outcome = report.outcome;
+    let end = outcome.acts.last().map_or(0.0, |act| act.end);
+    cause::explanation(report).map_or_else(
+        || latent_conditions(report.scenario, &outcome.timeline, &outcome.steps, end),
+        |found| found.latent_conditions.clone(),
+    )
+}
+
 /// Returns the bands of a run, ordered by row.
 pub fn bands(report: &Report, axis: &Axis) -> Vec<Band> {
     let outcome = report.outcome;
@@ -37,8 +48,7 @@ pub fn bands(report: &Report, axis: &Axis) -> Vec<Band> {
         let (x, end) = (axis.x(from), axis.x(to));
         bands.push(Band { class, row, x: round(x), width: round((end - x).max(2.0)), text, label });
     };
-    let latent = latent_conditions(report.scenario, &outcome.timeline, &outcome.steps, end);
-    for one in latent.into_iter().take(CONDITIONS_MAX) {
+    for one in latent(report).into_iter().take(CONDITIONS_MAX) {
         let when = |at: f64| format!("{} {}", calendar.date(at), calendar.time(at));
         let end = one.ended.as_ref().map_or(end, |(at, _)| *at);
         let until = one.revealed.as_ref().map_or(end, |(at, _)| *at);
@@ -55,13 +65,14 @@ pub fn bands(report: &Report, axis: &Axis) -> Vec<Band> {
         };
         band(row, "latent", one.since, until, text, label);
         if let Some((at, effect)) = &one.revealed {
-            let text = format!("first effect {}: {effect}{noticed}", when(*at));
+            let text = format!("{} {}: {effect}{noticed}", one.relation(), when(*at));
             band(row, "revealed", *at, end, text, String::new());
         }
         row += 1;
     }
-    let found = report.analyses.explanation.iter().filter(|_| report.is_explained());
-    for window in found.flat_map(|explanation| &explanation.windows) {
+    for window in
+        cause::explanation(report).into_iter().flat_map(|explanation| &explanation.windows)
+    {
         let text = window.describe(calendar);
         let label = format!("time window of {}", window.factor);
         band(row, "window", window.earliest as f64, window.latest as f64, text, label);

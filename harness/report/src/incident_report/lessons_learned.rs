@@ -1,9 +1,8 @@
 //! The lessons learned from a run, derived from its impact and from the analyses.
 
-use super::Report;
 use super::impact::Impact;
+use super::{Report, cause, latent_bands};
 use crate::terminal::{duration, thousands};
-use harness_explore::counterfactual::latent_timeline::latent_conditions;
 use harness_scenario::Kind;
 use harness_scenario::outcome::Severity;
 
@@ -51,7 +50,6 @@ fn went_well(report: &Report, impact: &Impact) -> Vec<String> {
 }
 
 fn went_wrong(report: &Report, impact: &Impact) -> Vec<String> {
-    let outcome = report.outcome;
     let mut lessons = Vec::new();
     if impact.outage > 0.0 && impact.undetected.is_some() && impact.detected_after.is_none() {
         lessons.push("No alert detected the outage.".to_owned());
@@ -59,26 +57,26 @@ fn went_wrong(report: &Report, impact: &Impact) -> Vec<String> {
     if let Some(undetected) = impact.undetected.filter(|undetected| *undetected > 0.0) {
         lessons.push(format!("No alert fired for {} of the outage.", duration(undetected)));
     }
-    let end = outcome.acts.last().map_or(0.0, |act| act.end);
-    let latent = latent_conditions(report.scenario, &outcome.timeline, &outcome.steps, end);
-    for one in latent.into_iter().take(LATENT_MAX) {
+    for one in latent_bands::latent(report).into_iter().take(LATENT_MAX) {
         let Some((revealed, _)) = one.revealed else { continue };
         let latent = duration(revealed - one.since);
-        lessons.push(format!("Latent for {latent}: {}: {}", one.on, one.what));
+        let untested = if one.tested { "" } else { " (effect untested)" };
+        lessons.push(format!("Latent for {latent}{untested}: {}: {}", one.on, one.what));
     }
-    if let Some(found) = report.analyses.explanation.as_ref().filter(|_| report.is_explained()) {
-        let causes = found.but_for.iter().filter(|one| found.reaches && !one.reaches);
-        for one in causes.filter(|one| one.kind == Kind::Human && one.from != "off") {
+    if let Some(found) = cause::explanation(report) {
+        for one in found.changes().filter(|one| one.role.is_cause() && one.kind == Kind::Human) {
             let (factor, target) = (&one.factor, found.target.name());
-            lessons.push(format!("The operators' step {factor} was a but-for cause of {target}."));
+            lessons.push(format!("The operators' step {factor} was a cause of {target}."));
         }
     }
     let escalation = report.analyses.comparison.as_ref().and_then(|comparison| {
-        comparison.standings.iter().find(|one| report.analyses.is_real(report, one))?.escalation
+        let real = comparison.standings.iter().find(|one| report.analyses.is_real(report, one))?;
+        real.escalation_interval.filter(|(low, _)| *low > 1.0)?;
+        let (ratio, against) = (real.describe_escalation()?, &comparison.against);
+        let seeds = comparison.seeds.len();
+        Some(format!("Over {seeds} seeds, the response lost {ratio} times as much as “{against}”."))
     });
-    if let Some(ratio) = escalation.filter(|ratio| *ratio > 1.0) {
-        lessons.push(format!("The response lost {ratio:.2} times as much as no response."));
-    }
+    lessons.extend(escalation);
     lessons
 }
 

@@ -9,7 +9,6 @@ use super::{
     Report, but_for, causes, cutsets, health, impact, indicators, markdown, overview, policies,
     replay, summary_card, timeline,
 };
-use crate::terminal;
 
 /// The templates. Minijinja escapes values in files with these extensions.
 const TEMPLATES: [(&str, &str); 4] = [
@@ -37,12 +36,12 @@ pub fn html(report: &Report) -> String {
             settings => Value::from(Serde(&report.outcome.settings)),
             overview => Value::from(Serde(overview::overview(report))),
             causes => Value::from(Serde(causes::causes(report))),
-            causal_chain => terminal::causal_chain(report.scenario, report.outcome),
             card => Value::from(Serde(summary_card::card(report))),
             timeline => Value::from(Serde(timeline::timeline(report))),
             health => Value::from(Serde(health::health(report))),
             explained => Value::from(Serde(but_for::explained(report))),
             matrices => Value::from(Serde(cutsets::matrices(report))),
+            without_cut_sets => cutsets::without_cut_sets(report),
             policies => Value::from(Serde(policies::policy_panels(report))),
             remarks => report.analyses.remarks.clone(),
             skipped => report.analyses.skipped(),

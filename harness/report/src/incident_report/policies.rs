@@ -109,7 +109,7 @@ pub fn policy_panels(report: &Report) -> Option<PolicyPanels> {
                 duration(one.lost_range.0),
                 duration(one.lost_range.1)
             ),
-            ratio: one.escalation.map_or("–".to_owned(), |ratio| format!("{ratio:.2}")),
+            ratio: one.describe_escalation().filter(|_| compared).unwrap_or_else(|| "–".to_owned()),
             total: share_bar(&one.total),
             median: one.describe_median(duration),
             p: one.recovery_p.filter(|_| compared).map_or("–".to_owned(), p_value),
@@ -122,7 +122,7 @@ pub fn policy_panels(report: &Report) -> Option<PolicyPanels> {
         how: one.control_action.name(),
         what: one.what.clone(),
         same_as: one.same_as.clone(),
-        ratio: one.ratio.map_or("–".to_owned(), |ratio| format!("{ratio:.2}")),
+        ratio: one.describe_ratio().unwrap_or_else(|| "–".to_owned()),
         total: one.total.to_string(),
     };
     let minutes = [1.0, 5.0, 10.0, 15.0, 30.0, 60.0, 120.0, 360.0];
@@ -140,6 +140,8 @@ pub fn policy_panels(report: &Report) -> Option<PolicyPanels> {
         against: comparison.against.clone(),
         seeds: format!("{} seeds ({})", comparison.seeds.len(), comparison.chosen),
         variants: comparison.variants.iter().map(variant).collect(),
-        escalation: real.and_then(|one| one.escalation).map(|ratio| format!("{ratio:.2}")),
+        escalation: real
+            .filter(|one| one.policy.name != comparison.against)
+            .and_then(PolicyResult::describe_escalation),
     })
 }

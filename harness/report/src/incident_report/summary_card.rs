@@ -111,9 +111,9 @@ fn probabilities(report: &Report) -> Vec<(String, String)> {
                 describe(quartiles.1)
             ),
         );
-        if let Some(ratio) = real.escalation {
+        if let Some(ratio) = real.describe_escalation() {
             let against = &comparison.against;
-            add(format!("impact compared with “{against}”"), format!("{ratio:.2}"));
+            add(format!("impact compared with “{against}”"), ratio);
         }
         add("seeds".to_owned(), comparison.chosen.clone());
     }

@@ -2,56 +2,60 @@
 
 use std::fmt::Write as _;
 
+use super::evidence::{self, assumed, note};
 use super::skipped;
 use super::table::Table;
-use super::text::{Paint, command, duration, heading, p_value, paragraph};
+use super::text::{command, duration, heading, p_value, paragraph};
 use harness_explore::response::{PolicyComparison, VariantResult};
+use harness_scenario::escape;
+
+/// The p-value below which one policy counts as better than another.
+const SIGNIFICANCE: f64 = 0.05;
 
 /// Renders the page.
 pub fn comparison(found: &PolicyComparison) -> String {
     let mut page = String::new();
-    let seeds: Vec<String> = found.seeds.iter().map(u64::to_string).collect();
-    let _ = writeln!(page, "{}: operator policies over the same seeds", found.scenario);
-    paragraph(&mut page, "  ", 2, &format!("seeds {} ({})", seeds.join(", "), found.chosen));
+    let (name, seeds) = (escape::terminal(&found.scenario), evidence::seeds(&found.seeds));
+    let _ = writeln!(page, "{name}: operator policies over the same seeds");
+    paragraph(&mut page, "  ", 2, &format!("seeds {seeds} ({})", found.chosen));
     page.push('\n');
+    assumed(&mut page, &found.assumptions);
     heading(&mut page, "Policies by impact");
-    let heads = ["policy", "lost", "ratio", "p (lost)", "total", "median", "p (duration)"];
-    let mut table = Table::new(&heads);
+    let mut losses = Table::new(&["lost", "ratio", "p (lost)", "policy"]);
+    let mut outages = Table::new(&["total", "median", "p (duration)", "policy"]);
     for one in &found.standings {
-        let ratio = one.escalation.map_or("-".to_owned(), |ratio| format!("{ratio:.2}"));
-        let median = one.describe_median(duration);
         let compared = one.policy.name != found.against;
-        let p = one.recovery_p.filter(|_| compared);
-        let p = p.map_or(String::new(), p_value);
-        let (lost, total) =
-            (duration(one.lost_seconds), format!("{}/{}", one.total.hits, one.total.runs));
+        let ratio =
+            one.describe_escalation().filter(|_| compared).unwrap_or_else(|| "-".to_owned());
         let differs = if compared { p_value(one.lost_p) } else { String::new() };
-        table.row([one.policy.name.clone(), lost, ratio, differs, total, median, p]);
+        losses.row([duration(one.lost_seconds), ratio, differs, one.policy.name.clone()]);
+        let p = one.recovery_p.filter(|_| compared).map_or(String::new(), p_value);
+        outages.row([
+            one.total.to_string(),
+            one.describe_median(duration),
+            p,
+            one.policy.name.clone(),
+        ]);
     }
-    page += &table.text();
-    let dim = Paint::DIM;
+    page += &format!("{}\n{}", losses.text(), outages.text());
     let legend = format!(
         "lost: mean impact, the failed share of all journeys integrated over time; ratio: lost \
          compared with \u{201c}{}\u{201d}; p (lost): paired permutation test, adjusted; total: \
          seeds with a total outage; median: duration of the outage; p (duration): log-rank test, \
-         adjusted",
+         adjusted; all intervals have 95 % confidence",
         found.against
     );
-    let _ = write!(page, "{dim}");
-    paragraph(&mut page, "  ", 2, &legend);
-    let _ = writeln!(page, "{dim:#}");
+    note(&mut page, &legend);
     if let ([best, second, ..], Some(p)) = (&found.standings[..], found.best_p) {
-        let names = (&best.policy.name, &second.policy.name);
-        let lead = format!(
-            "\u{201c}{}\u{201d} lost less than \u{201c}{}\u{201d}: {}",
-            names.0,
-            names.1,
-            p_value(p)
-        );
+        let [best, second] = [best, second].map(|one| format!("“{}”", one.policy.name));
+        let lead = match p < SIGNIFICANCE {
+            true => format!("{best} lost less than {second}: {}", p_value(p)),
+            false => format!("undecided whether {best} or {second} loses less: {}", p_value(p)),
+        };
         paragraph(&mut page, "  ", 2, &lead);
     }
     for one in &found.standings {
-        let _ = writeln!(page, "  {}", one.policy.name);
+        let _ = writeln!(page, "  {}", escape::terminal(&one.policy.name));
         command(&mut page, 4, &one.replay);
     }
     if !found.variants.is_empty() {
@@ -69,7 +73,7 @@ fn variants(page: &mut String, variants: &[VariantResult]) {
     heading(page, "Unsafe control actions by impact");
     let mut table = Table::new(&["step", "type", "ratio", "total", "change"]);
     for one in variants {
-        let ratio = one.ratio.map_or("-".to_owned(), |ratio| format!("{ratio:.2}"));
+        let ratio = one.describe_ratio().unwrap_or_else(|| "-".to_owned());
         let mut what = one.what.clone();
         if !one.same_as.is_empty() {
             what += &format!(" (same runs: {})", one.same_as.join("; "));

@@ -2,31 +2,31 @@
 
 use std::fmt::Write as _;
 
+use super::evidence::{assumed, note};
 use super::table::Table;
 use super::text::{Paint, command, heading, paint, paragraph};
 use super::{assumption_legend, mark_assumption, skipped};
-use harness_analysis::cutsets::Replication;
-use harness_analysis::stats::{Sprt, Verdict, wilson};
+use harness_analysis::stats::wilson;
 use harness_explore::scenario_cutsets::condition::{self, Condition};
 use harness_explore::scenario_cutsets::{CutSetAnalysis, CutSetSearchReport};
-use harness_scenario::Scenario;
 use harness_scenario::outcome::Severity;
+use harness_scenario::{Scenario, escape};
 
 /// Renders the page.
 pub fn cut_sets(scenario: &Scenario, found: &CutSetAnalysis) -> String {
     let mut page = String::new();
     let target = found.target.name();
-    let _ = writeln!(page, "{}: conditions for {}\n", found.scenario, paint(Paint::BAD, target));
+    let name = escape::terminal(&found.scenario);
+    let _ = writeln!(page, "{name}: conditions for {}\n", paint(Paint::BAD, target));
+    assumed(&mut page, &found.assumptions);
     if found.searches.iter().any(|search| !search.cuts.is_empty()) {
         matrix(&mut page, scenario, found);
     } else {
-        let mut text =
-            format!("The search found no combination of factors that leads to {target}.");
-        if found.searches.iter().any(|search| search.result.verdicts.undetermined > 0) {
-            text += " Some combinations are undetermined: they may reach it with a part of the seeds. \
-                     `anatomy sweep` shows the share.";
-        }
-        if found.target > Severity::Degraded {
+        let mut text = format!("The search found no cut set for {target}.");
+        if found.searches.iter().any(|search| !search.result.is_complete()) {
+            text += " The result is undecided: some combinations reach it with a part of the seeds, or \
+                     were not evaluated.";
+        } else if found.target > Severity::Degraded {
             text += " `--target` selects a lower severity, for example that of `anatomy run`.";
         }
         paragraph(&mut page, "  ", 2, &text);
@@ -75,40 +75,26 @@ fn matrix(page: &mut String, scenario: &Scenario, found: &CutSetAnalysis) {
     }
     let _ = writeln!(
         page,
-        "  {dim}● present · ○ absent · ! the same in the whole search · · irrelevant{dim:#}"
+        "  {dim}● must be present   ○ must be absent   · not in this cut set   ! not varied{dim:#}"
     );
     levels(page, found);
     assumption_legend(page, scenario);
 }
 
-/// Adds the levels that mean present and absent, except for `on` and `off`.
+/// Adds the levels that mean present and absent, except for `on` and `off`, and describes steps.
 fn levels(page: &mut String, found: &CutSetAnalysis) {
     let mut legend: Vec<String> = Vec::new();
     for axis in found.searches.iter().flat_map(|search| &search.factors) {
-        let one = format!("{}: {} or {}", axis.name, axis.present, axis.absent);
-        if (axis.present.as_str(), axis.absent.as_str()) != ("on", "off") && !legend.contains(&one)
-        {
+        let one = match (axis.what.as_str(), axis.present.as_str(), axis.absent.as_str()) {
+            ("", "on", "off") => continue,
+            ("", present, absent) => format!("{}: {present} or {absent}", axis.name),
+            (what, ..) => format!("{}: {what}", axis.name),
+        };
+        if !legend.contains(&one) {
             legend.push(one);
         }
     }
-    let dim = Paint::DIM;
-    let _ = write!(page, "{dim}");
-    paragraph(page, "  ", 2, &legend.join(" · "));
-    let _ = writeln!(page, "{dim:#}");
-}
-
-/// Describes whether new seeds give the `wanted` verdict, with the shares of failures that decide it.
-fn verdict(replication: Replication, wanted: Verdict, test: Option<Sprt>) -> String {
-    let name = replication.name();
-    let Some(test) = test else { return name.to_owned() };
-    let (safe, failing) = (test.p0 * 100.0, test.p1 * 100.0);
-    match (replication, wanted) {
-        (Replication::Undecided, _) => format!("{name} between {safe:.0} and {failing:.0} %"),
-        (Replication::Refuted, Verdict::Fail) => format!("{name}, below {failing:.0} %"),
-        (Replication::Refuted, _) => format!("{name}, above {safe:.0} %"),
-        (Replication::Confirmed, Verdict::Fail) => format!("{name} above {safe:.0} %"),
-        (Replication::Confirmed, _) => format!("{name} below {failing:.0} %"),
-    }
+    note(page, &legend.join(" · "));
 }
 
 fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSearchReport) {
@@ -121,14 +107,8 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
         let since = cut.since.map(|at| format!(", since {}", scenario.calendar.time(at as f64)));
         let head = format!("{letter}{} of order {}{}", n + 1, cut.order, since.unwrap_or_default());
         let _ = writeln!(page, "  {}", paint(Paint::HEAD, &head));
-        paragraph(page, "    ", 4, &condition::all(&cut.conditions));
-        let held = verdict(cut.replication, Verdict::Fail, search.test);
-        paragraph(
-            page,
-            "    ",
-            4,
-            &format!("search {}; new seeds {}: {held}", cut.seen, cut.fresh),
-        );
+        paragraph(page, "    ", 4, &cut.describe_conditions());
+        paragraph(page, "    ", 4, &cut.describe_evidence());
         if !cut.unproven.is_empty() {
             let unproven = format!("not proven necessary: {}", condition::all(&cut.unproven));
             paragraph(page, "    ", 4, &unproven);
@@ -141,27 +121,28 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
         }
         command(page, 4, &cut.replay);
     }
+    for limit in search.describe_limits() {
+        paragraph(page, "  ", 4, &limit);
+    }
     let mut safe =
-        Table::new(&["runs", "prevents it even with all other factors at their harmful level"]);
-    for one in search.safe.iter().filter(|one| !one.without.is_empty()) {
+        Table::new(&["failing seeds", "change, with all other factors at their harmful level"]);
+    for one in &search.safe {
         let share = one.seen.map_or("inferred".to_owned(), |share| share.to_string());
         let without_event = one
             .seeds_without_event
             .map_or(String::new(), |seeds| format!(" (no rare event: {})", wilson(0, seeds)));
-        safe.row([share, condition::describe_changes(&one.without) + &without_event]);
+        let changes =
+            Some(condition::describe_changes(&one.without)).filter(|text| !text.is_empty());
+        safe.row([share, changes.unwrap_or_else(|| "none".to_owned()) + &without_event]);
     }
-    let mut fixes = Table::new(&["cost", "new seeds", "fix (breaks every cut set)"]);
+    let mut fixes = Table::new(&["cost", "failing new seeds", "fix (breaks every cut set)"]);
     for fix in &search.fixes {
-        let fresh = fix.fresh.zip(fix.replication);
-        let fresh = fresh.map_or(String::new(), |(fresh, held)| {
-            format!("{fresh}: {}", verdict(held, Verdict::Safe, search.test))
-        });
+        let fresh = fix.fresh.map_or("untested".to_owned(), |fresh| fresh.to_string());
         fixes.row([fix.cost.to_string(), fresh, condition::describe_changes(&fix.changes)]);
     }
     for table in [safe, fixes].iter().filter(|table| !table.is_empty()) {
         *page += &format!("\n{}", table.text());
     }
-    let _ = write!(page, "\n{}", Paint::DIM);
-    paragraph(page, "  ", 2, &search.describe_cells());
-    let _ = writeln!(page, "{:#}", Paint::DIM);
+    page.push('\n');
+    note(page, &search.describe_cells());
 }

@@ -2,32 +2,35 @@
 
 use std::fmt::Write as _;
 
+use super::evidence::{assumed, note};
 use super::table::Table;
-use super::text::{Paint, duration, heading, paint, paragraph};
+use super::text::{command, duration, heading, paint, paragraph};
 use super::verdict::severity_style;
 use super::{assumption_legend, mark_assumption, skipped};
-use harness_explore::counterfactual::Explanation;
 use harness_explore::counterfactual::but_for::ButFor;
-use harness_scenario::Scenario;
+use harness_explore::counterfactual::{Cause, Explanation};
+use harness_scenario::{Scenario, escape};
 
 /// Renders the page.
 pub fn explained(scenario: &Scenario, found: &Explanation) -> String {
     let mut page = String::new();
     let severity = paint(severity_style(found.severity), found.severity.name());
-    let (name, seed) = (&found.scenario, found.seed);
+    let (name, seed) = (escape::terminal(&found.scenario), found.seed);
     let since = found
         .since
         .map(|at| format!(", {} since {}", found.target.name(), clock(scenario, at as f64)));
     let lost = duration(found.impact.iter().map(|impact| impact.lost_seconds).sum());
     let since = since.unwrap_or_default();
     let _ = writeln!(page, "{name}, seed {seed}: {severity}{since}, lost time {lost}\n");
+    assumed(&mut page, &found.assumptions);
+    causes(&mut page, found);
     latent(&mut page, scenario, found);
     but_for(&mut page, scenario, found);
     order(&mut page, found);
     windows(&mut page, scenario, found);
     necessity(&mut page, found);
     skipped(&mut page, &found.skipped);
-    let _ = writeln!(page, "replay  {}", found.replay);
+    let _ = writeln!(page, "replay  {}", escape::terminal(&found.replay));
     page
 }
 
@@ -39,6 +42,30 @@ fn clock(scenario: &Scenario, at: f64) -> String {
     format!("{day}{}", calendar.time(at))
 }
 
+fn causes(page: &mut String, found: &Explanation) {
+    heading(page, &format!("Causes of {}", found.target.name()));
+    let (established, others): (Vec<_>, Vec<_>) =
+        found.causes.iter().partition(|cause| cause.is_established());
+    let add = |page: &mut String, cause: &Cause| {
+        for (n, name) in cause.conditions.iter().enumerate() {
+            let or = if n > 0 { "or " } else { "" };
+            paragraph(page, "  ", 2, &format!("{or}{}", found.describe_condition(name)));
+        }
+        paragraph(page, "    ", 4, &cause.describe_evidence(found.target));
+        command(page, 4, &cause.replay);
+    };
+    established.into_iter().for_each(|cause| add(page, cause));
+    for limit in found.describe_limits() {
+        paragraph(page, "  ", 2, &limit);
+    }
+    page.push('\n');
+    if !others.is_empty() {
+        heading(page, "Candidates that the runs do not decide");
+        others.into_iter().for_each(|cause| add(page, cause));
+        page.push('\n');
+    }
+}
+
 fn latent(page: &mut String, scenario: &Scenario, found: &Explanation) {
     if found.latent_conditions.is_empty() {
         return;
@@ -47,11 +74,12 @@ fn latent(page: &mut String, scenario: &Scenario, found: &Explanation) {
     for one in &found.latent_conditions {
         let first = format!("  {:19}  ", clock(scenario, one.since));
         paragraph(page, &first, 23, &format!("{}: {}", one.on, one.what));
-        let moments = [("effect", &one.revealed), ("noticed", &one.noticed), ("ended", &one.ended)];
+        let moments =
+            [(one.relation(), &one.revealed), ("noticed", &one.noticed), ("ended", &one.ended)];
         for (word, moment) in moments {
             let Some((at, what)) = moment else { continue };
-            let first = format!("    {word:8} {:8}  ", clock(scenario, *at));
-            paragraph(page, &first, 23, what);
+            let first = format!("    {word:11} {:8}  ", clock(scenario, *at));
+            paragraph(page, &first, 26, what);
         }
     }
     page.push('\n');
@@ -59,10 +87,15 @@ fn latent(page: &mut String, scenario: &Scenario, found: &Explanation) {
 
 fn but_for(page: &mut String, scenario: &Scenario, found: &Explanation) {
     heading(page, "Counterfactuals");
-    let heads =
-        ["factor", "level", "severity", "lost time", "effect; the first event that differs"];
+    let heads = [
+        "factor or step",
+        "level",
+        "severity",
+        "lost time",
+        "result; the first event that differs",
+    ];
     let mut table = Table::new(&heads);
-    for one in &found.but_for {
+    for one in found.changes() {
         let first = match &one.first {
             Some(event) => format!("{} {}", clock(scenario, event.at), event.text),
             None => "identical run".to_owned(),
@@ -73,23 +106,21 @@ fn but_for(page: &mut String, scenario: &Scenario, found: &Explanation) {
         table.row([factor, one.to.clone(), severity, lost, effect]);
     }
     *page += &table.text();
+    for one in &found.steps {
+        paragraph(page, "  ", 4, &format!("{}: {}", one.factor, one.what));
+    }
     assumption_legend(page, scenario);
-    page.push('\n');
+    let seed = found.seed;
+    note(page, &format!("Each row is one run with seed {seed}; `--set NAME=LEVEL` repeats it."));
 }
 
 fn remarks(found: &Explanation, one: &ButFor) -> Vec<String> {
-    let mut remarks = Vec::new();
-    match (found.reaches, one.reaches) {
-        (true, false) => remarks.push(format!("prevents {}", found.target.name())),
-        (false, true) => remarks.push(format!("causes {}", found.target.name())),
-        _ => {}
-    }
+    let mut remarks = vec![found.describe_role(one)];
     if one.is_mediated(found.reaches) {
         remarks.push("only because operators act differently".to_owned());
     }
     if one.rare_event_differs {
-        let rare = "the rare event differs between these two runs: compare more seeds with --necessity-seeds";
-        remarks.push(rare.to_owned());
+        remarks.push("the rare event differs between these two runs".to_owned());
     }
     remarks
 }
@@ -101,7 +132,7 @@ fn order(page: &mut String, found: &Explanation) {
     heading(page, "Swapped steps");
     let mut table = Table::new(&["first", "second", "severity", "result"]);
     for swap in &found.order {
-        let result = if swap.matters() { "the order matters" } else { "" };
+        let result = swap.conclusion();
         let severity = swap.severity.name().to_owned();
         table.row([swap.second.clone(), swap.first.clone(), severity, result.to_owned()]);
     }
@@ -150,12 +181,10 @@ fn necessity(page: &mut String, found: &Explanation) {
         table.row([one.factor.clone(), one.to.clone(), necessary, sufficient, rare]);
     }
     *page += &table.text();
-    let (dim, target) = (Paint::DIM, found.target.name());
+    let target = found.target.name();
     let legend = format!(
         "necessity: share of the seeds with {target} that the change prevents; sufficiency: of \
-         the seeds without {target} after the change, the share with {target} before it"
+         the seeds without {target} after the change, the share with {target} before it; 95 % intervals"
     );
-    let _ = write!(page, "{dim}");
-    paragraph(page, "  ", 2, &legend);
-    let _ = writeln!(page, "{dim:#}");
+    note(page, &legend);
 }

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use super::evidence::{note, seeds};
 use super::table::Table;
 use super::text::{command, heading, paragraph};
 use harness_analysis::stats::wilson;
+use harness_explore::counterfactual::removal::describe_action;
 use harness_explore::fuzz::{Failure, Finding, SavedFinding};
-use harness_scenario::{Action, Scenario};
+use harness_scenario::{Action, Scenario, escape};
 
 type Find<'t> = (&'t SavedFinding<'t>, &'t Finding);
 
@@ -18,7 +20,13 @@ pub fn fuzz_results(scenario: &Scenario, results: &[SavedFinding]) -> String {
         results.iter().filter_map(|one| one.search.found.as_ref().map(|found| (one, found)));
     let finds: Vec<Find> = finds.collect();
     let share = wilson(finds.len() as u64, results.len() as u64);
-    let _ = writeln!(page, "{}: failing schedules: {share}\n", scenario.name);
+    let _ = writeln!(page, "{}: failing schedules: {share}", escape::terminal(&scenario.name));
+    let seeds = seeds(&results.iter().map(|one| one.search.seed).collect::<Vec<_>>());
+    let evidence = format!(
+        "seeds {seeds}; 95 % interval. Each schedule ran with its own seed only, and is minimal for \
+         that seed; `anatomy explain` tests a saved schedule with others."
+    );
+    note(&mut page, &evidence);
     // Schedules with the same kinds of injections and the same failure are one row.
     let mut sorts: BTreeMap<(Vec<&str>, &Failure), Vec<Find>> = BTreeMap::new();
     for (one, found) in finds {
@@ -32,7 +40,11 @@ pub fn fuzz_results(scenario: &Scenario, results: &[SavedFinding]) -> String {
             Failure::Severity(severity) => severity.name().to_owned(),
             Failure::Checkers(names) => names.iter().cloned().collect::<Vec<_>>().join(", "),
         };
-        table.row([all.len().to_string(), how, kinds.join(" + ")]);
+        let kinds = match kinds.is_empty() {
+            true => "none: the seed fails without injections".to_owned(),
+            false => kinds.join(" + "),
+        };
+        table.row([all.len().to_string(), how, kinds]);
     }
     page += &table.text();
     for (_, all) in &sorts {
@@ -55,18 +67,12 @@ pub fn fuzz_results(scenario: &Scenario, results: &[SavedFinding]) -> String {
 /// Describes steps like the scenario file: `deploy service=trial version=v1, 2 min later scale …`.
 fn steps(steps: &[(f64, Action)]) -> String {
     let steps = steps.iter().map(|(later, action)| {
-        let step = action.to_table();
-        let name = step.get("action").and_then(toml::Value::as_str).unwrap_or_default();
-        let given = step.iter().filter(|(key, _)| *key != "action").map(|(key, value)| {
-            let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            format!(" {key}={value}")
-        });
         let when = if *later > 0.0 {
             format!("{} later ", super::duration(*later))
         } else {
             String::new()
         };
-        format!("{when}{name}{}", given.collect::<String>())
+        when + &describe_action(action)
     });
     steps.collect::<Vec<_>>().join(", ")
 }

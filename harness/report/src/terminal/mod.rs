@@ -5,6 +5,7 @@
 
 mod comparison;
 mod cutsets;
+mod evidence;
 mod explanation;
 mod fuzz;
 mod header;

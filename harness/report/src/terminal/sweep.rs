@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use super::evidence::{assumed, note, seeds};
 use super::{severity_style, thousands};
 use harness_analysis::stats::wilson;
+use harness_explore::assumptions::assumptions;
 use harness_explore::sweep::SweepLine;
-use harness_scenario::Scenario;
 use harness_scenario::outcome::Severity;
+use harness_scenario::{Scenario, escape};
 
 /// Counts over the runs of a sweep. Lost stream quotas are counted only if the scenario has a rare
 /// event that consists of them.
@@ -41,8 +43,8 @@ pub fn summary(scenario: &Scenario, lines: &[SweepLine]) -> String {
     let _ = writeln!(page, "  violated invariant: {share}");
     for line in lines.iter().filter(|line| !line.violations.is_empty()) {
         for violation in &line.violations {
-            let _ =
-                writeln!(page, "    seed {}: {}: {}", line.seed, violation.checker, violation.text);
+            let text = escape::terminal(&violation.text);
+            let _ = writeln!(page, "    seed {}: {}: {text}", line.seed, violation.checker);
         }
     }
     let simulated: f64 = lines.iter().map(|line| line.sim_seconds).sum();
@@ -50,6 +52,11 @@ pub fn summary(scenario: &Scenario, lines: &[SweepLine]) -> String {
     if wall > 0.0 {
         let (seconds, speed) = (thousands(simulated.round() as u64), simulated / wall);
         let _ = writeln!(page, "  {seconds} simulated s, {speed:.0}× real time per core");
+    }
+    if let Some(first) = lines.first() {
+        let seeds = seeds(&lines.iter().map(|line| line.seed).collect::<Vec<_>>());
+        note(&mut page, &format!("seeds {seeds}; intervals have 95 % confidence"));
+        assumed(&mut page, &assumptions(scenario, &first.key.settings));
     }
     page
 }

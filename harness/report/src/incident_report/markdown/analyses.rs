@@ -4,17 +4,32 @@ use std::fmt::Write as _;
 
 use super::markup::{commands, heading, line, list, table};
 use crate::incident_report::share_bar::ShareBar;
-use crate::incident_report::{Report, but_for, cutsets, policies};
+use crate::incident_report::{Report, but_for, cause, cutsets, policies};
+
+/// Adds the causes or, without an explanation, the candidates.
+pub fn causes(page: &mut String, report: &Report) {
+    let lines = cause::lines(report);
+    if !lines.is_empty() {
+        heading(page, cause::title(report));
+        let _ = writeln!(page, "{}\n", line(&cause::method(report)));
+        list(page, lines);
+    }
+}
 
 /// Adds the minimal cut sets.
 pub fn cut_sets(page: &mut String, report: &Report) {
-    let matrices = cutsets::matrices(report);
-    if matrices.is_empty() {
+    if report.analyses.cut_sets.is_empty() {
         return;
     }
     heading(page, "Minimal cut sets");
-    *page += "The conditions of a row together lead to the outage. Removing any one of them \
-              prevents it.\n\n";
+    for text in cutsets::without_cut_sets(report) {
+        let _ = writeln!(page, "{}\n", line(&text));
+    }
+    let matrices = cutsets::matrices(report);
+    if !matrices.is_empty() {
+        *page += "The conditions of a row together lead to the outage for the given share of seeds. \
+                  Without any one of them, few or no seeds failed.\n\n";
+    }
     for matrix in &matrices {
         let _ = writeln!(page, "### {}\n", line(&matrix.name));
         let heads = ["", "conditions", "order", "in the search", "on new seeds", "order and time"];
@@ -28,7 +43,7 @@ pub fn cut_sets(page: &mut String, report: &Report) {
                 format!("{}{note}", cut.conditions),
                 cut.order.to_string(),
                 cut.share.clone(),
-                cut.fresh.text.clone(),
+                format!("{}: {}", cut.fresh.text, cut.held),
                 cut.timing.join("; "),
             ]
         });
@@ -43,7 +58,10 @@ pub fn cut_sets(page: &mut String, report: &Report) {
 pub fn but_for(page: &mut String, report: &Report) {
     let Some(found) = but_for::explained(report) else { return };
     heading(page, "Counterfactuals");
-    let _ = writeln!(page, "Each row changes one factor and keeps the seed.\n");
+    let _ = writeln!(page, "Each row changes one factor or step and keeps the seed.\n");
+    if let Some(other) = &found.other_run {
+        let _ = writeln!(page, "{}\n", line(other));
+    }
     let counted = |share: &Option<ShareBar>| {
         share.as_ref().map_or("–".to_owned(), |share| share.text.clone())
     };
@@ -51,7 +69,7 @@ pub fn but_for(page: &mut String, report: &Report) {
     let rows = found.rows.iter().map(|row| {
         let prevented = if row.prevents { " (prevented)" } else { "" };
         vec![
-            row.factor.clone(),
+            format!("{} ({})", row.factor, row.kind),
             format!("{} → {}", row.from, row.to),
             format!("{}{prevented}", row.severity),
             row.lost.clone(),
@@ -87,7 +105,8 @@ pub fn fixes(page: &mut String, report: &Report) {
         let _ = writeln!(page, "### {}\n", line(&matrix.name));
         let heads = ["change", "cost", "outages with the fix and all other factors harmful"];
         let rows = matrix.fixes.iter().map(|fix| {
-            let fresh = fix.fresh.as_ref().map_or("–".to_owned(), |fresh| fresh.text.clone());
+            let fresh =
+                fix.fresh.as_ref().map_or("untested".to_owned(), |fresh| fresh.text.clone());
             vec![fix.changes.clone(), fix.cost.to_string(), fresh]
         });
         table(page, &heads, rows);
@@ -98,7 +117,11 @@ pub fn fixes(page: &mut String, report: &Report) {
 pub fn policies(page: &mut String, report: &Report) {
     let Some(found) = policies::policy_panels(report) else { return };
     heading(page, "Operator policies");
-    let _ = writeln!(page, "Over {}, ordered by impact.\n", line(&found.seeds));
+    let _ = writeln!(
+        page,
+        "Over {}, ordered by impact. Intervals have 95 % confidence.\n",
+        line(&found.seeds)
+    );
     let against = format!("compared with {}", found.against);
     let heads = ["policy", "description", "lost", &against, "total outages", "median duration"];
     let rows = found.panels.iter().map(|panel| {

@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use markup::{heading, section, table};
 
 use super::{Report, health, impact, lessons_learned, recorded_incident, summary_card};
-use crate::terminal::{self, duration};
+use crate::terminal::duration;
 use harness_scenario::FaultAction;
 use harness_scenario::outcome::TimelineEntry;
 
@@ -29,7 +29,7 @@ pub fn markdown(report: &Report) -> String {
         let _ = writeln!(page, "{}\n", markup::line(cause));
     }
     add_impact(&mut page, report, &card);
-    section(&mut page, "Contributing conditions", terminal::causal_chain(scenario, outcome));
+    analyses::causes(&mut page, report);
     analyses::cut_sets(&mut page, report);
     analyses::but_for(&mut page, report);
     analyses::fixes(&mut page, report);

@@ -175,12 +175,13 @@ fn with_outage<T>(test: impl FnOnce(&Report) -> T) -> T {
 }
 
 #[test]
-fn graph_of_causes_leads_from_each_cause_to_the_outage() {
+fn graph_without_an_explanation_leads_from_each_candidate_to_the_outage() {
     let graph = with_outage(causes::causes).expect("the outage has causes");
-    // The events with a causal link, and the outage.
-    assert_eq!(graph.nodes.len(), 11 + 1);
-    // The causal links, and the four events without a further effect.
-    assert_eq!(graph.edges.len(), 9 + 4);
+    assert_eq!((graph.tested, graph.title), (false, "Untested candidates"));
+    // The events with a causal link, the other step of the chain, and the outage.
+    assert_eq!(graph.nodes.len(), 11 + 1 + 1);
+    // The causal links, and the five events without a further effect.
+    assert_eq!(graph.edges.len(), 9 + 5);
     let (outage, others) = graph.nodes.split_last().expect("nodes");
     assert_eq!(
         (outage.class, outage.text.as_str()),
@@ -193,6 +194,34 @@ fn graph_of_causes_leads_from_each_cause_to_the_outage() {
         };
         assert!(!graph.nodes[..n].iter().any(|other| overlaps(&other)), "{}", one.text);
     }
+}
+
+#[test]
+fn graph_with_an_explanation_has_its_causes_and_no_other_step() {
+    let request = fixtures::request();
+    let sample = fixtures::outcome(&request);
+    let outcome = Outcome { phases: sample.phases, journeys: sample.journeys, ..outcome() };
+    let mut explanation = found().explanation.expect("an explanation");
+    explanation.digest.clone_from(&outcome.digest);
+    let restart = explanation.but_for.iter_mut().find(|one| one.factor == "mesh-restart");
+    restart.expect("a factor").gone = vec!["mesh.namer.failed".to_owned()];
+    let analyses = &Analyses { explanation: Some(explanation), ..Analyses::default() };
+    let scenario = &request.scenario;
+    let report = Report { scenario, outcome: &outcome, events: &[], analyses, build: "" };
+    let graph = causes::causes(&report).expect("a graph");
+    let texts: Vec<&str> = graph.nodes.iter().map(|node| node.text.as_str()).collect();
+    let expected = [
+        "condition empty-service=on",
+        "condition linkerd=0.9.1",
+        "14:10 payments-team deploys ledger v2",
+        "14:26 on-call begins to restart all proxies",
+        "14:37 it failed",
+        "14:10–15:31 Outage of 1 h 21 min",
+    ];
+    assert_eq!(texts, expected);
+    assert_eq!((graph.title, graph.lines.len(), graph.edges.len()), ("Causes", 4, 5));
+    let links = causal_links::causal_links(&report);
+    assert!(links.iter().all(|link| link.from != 10), "the restart of the apiservers is no cause");
 }
 
 #[test]

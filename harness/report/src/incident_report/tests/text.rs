@@ -14,8 +14,8 @@ fn summary_of_causes_needs_the_analyzed_severity() {
     let summary = |analyses: &Analyses| with_analyses(analyses, cause::summary);
     assert_eq!(summary(&Analyses::default()), None);
     let analysis = Analyses { cut_sets: all.cut_sets.clone(), ..Analyses::default() };
-    let jointly = "7 conditions were jointly necessary for total; none was sufficient alone. \
-                   A condition counts as necessary if at most 10 % of the runs without it fail.";
+    let jointly = "With 7 conditions together, ≥ 43.8 % (3/3) of new seeds reached total. Without a \
+                   whole cut set, the least certain result is ≤ 43.5 % (0/5).";
     assert_eq!(summary(&analysis).as_deref(), Some(jointly));
     let mut this = all.clone();
     let explanation = this.explanation.as_mut().expect("an explanation");
@@ -41,7 +41,7 @@ fn summary_card_has_probabilities_and_the_impact_of_the_response() {
     };
     assert_eq!(value("P(total) with the real response"), "≥ 72.2 % (10/10)");
     assert_eq!(value("P(total | A1)"), "≥ 43.8 % (3/3)");
-    assert_eq!(value("impact compared with"), "1.92");
+    assert!(value("impact compared with").starts_with("1.92 (1."));
     let duration = value("duration of outages");
     assert!(duration.contains(" to ") && !duration.contains("not over"), "{duration}");
     let none = |report: &Report| summary_card::card(report).probabilities;
@@ -54,8 +54,8 @@ fn post_mortem_has_all_analyses_with_their_replay_commands() {
     let page = with_analyses(&analyses, |report| report.markdown());
     let headings: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("## ")).collect();
     for (one, other) in [
-        ("Impact", "Contributing conditions"),
-        ("Contributing conditions", "Minimal cut sets"),
+        ("Impact", "Untested candidates"),
+        ("Untested candidates", "Minimal cut sets"),
         ("Minimal cut sets", "Counterfactuals"),
         ("Counterfactuals", "Fixes"),
         ("Fixes", "Operator policies"),
@@ -76,7 +76,7 @@ fn post_mortem_has_all_analyses_with_their_replay_commands() {
     let explanation = analyses.explanation.expect("an explanation");
     explanation.but_for.iter().filter(|one| !one.reaches).for_each(|one| contains(&one.replay));
     assert!(page.contains("Interactions (Möbius): 1 of order 7 (sum 1)."));
-    assert!(page.contains("1.92 times as much as no response"));
+    assert!(page.contains("Over 10 seeds, the response lost 1.92 (1."));
     assert!(!page.to_lowercase().contains("root cause"));
 }
 

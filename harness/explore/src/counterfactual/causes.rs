@@ -1,0 +1,162 @@
+//! The causes of a run: steps and factors whose removal prevents its severity.
+//!
+//! Any change can shift a race, so one pair of runs may differ by chance. Each removal is therefore
+//! repeated with a few other seeds. If they all agree, it is a cause. If they do not, more seeds
+//! follow, and McNemar's test must show that the removal prevents the severity more often than it
+//! leads to it. Otherwise it is undecided.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::but_for::ButFor;
+use super::redundancy::apply;
+use crate::runs::{Extent, RunQuery, RunSummary, Runs};
+use harness_analysis::stats::{Interval, Pairs};
+use harness_scenario::Settings;
+use harness_scenario::outcome::Severity;
+
+/// The numbers of other seeds after which a removal can be decided.
+const SEED_COUNTS: [usize; 3] = [3, 16, 32];
+/// The one-sided level of the test. It is applied to the two larger counts, so the total is 5 %.
+const SIGNIFICANCE: f64 = 0.025;
+
+/// A removal that prevents the severity in this run, or a step that could not be removed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Cause {
+    /// The factor or step. Several are redundant: the severity remains unless all are removed.
+    pub conditions: Vec<String>,
+    /// Whether a run has removed them. If not, they are only candidates.
+    pub tested: bool,
+    /// Whether the other seeds contradict the effect too often to exclude chance.
+    pub undecided: bool,
+    /// The severity without them; none if they are untested.
+    pub severity: Option<Severity>,
+    /// Whether the rare event occurs in only one of the two runs.
+    pub rare_event_differs: bool,
+    /// The other seeds.
+    pub seeds: Vec<u64>,
+    /// Their results with and without the conditions.
+    pub pairs: Pairs,
+    /// The share of the other seeds with the severity for which the removal prevents it.
+    pub necessity: Interval,
+    /// The command that repeats the run without them; empty if they are untested.
+    pub replay: String,
+}
+
+impl Cause {
+    /// Returns a step that no run has removed.
+    pub(super) fn untested(step: String) -> Self {
+        Cause {
+            conditions: vec![step],
+            tested: false,
+            undecided: false,
+            severity: None,
+            rare_event_differs: false,
+            seeds: Vec::new(),
+            pairs: Pairs::default(),
+            necessity: Pairs::default().averted(),
+            replay: String::new(),
+        }
+    }
+
+    /// Returns a change that prevents the severity alone.
+    pub(super) fn single(change: &ButFor) -> Self {
+        Cause {
+            tested: true,
+            severity: Some(change.severity),
+            rare_event_differs: change.rare_event_differs,
+            replay: change.replay.clone(),
+            ..Cause::untested(change.factor.clone())
+        }
+    }
+
+    /// Returns whether it may be called a cause.
+    pub fn is_established(&self) -> bool {
+        self.tested && !self.undecided
+    }
+
+    /// Describes what the runs show, in one sentence without a full stop.
+    pub fn describe_evidence(&self, target: Severity) -> String {
+        let Some(severity) = self.severity.map(Severity::name) else {
+            return "untested: a constraint forbids the run without it".to_owned();
+        };
+        let target = target.name();
+        let mut text = match self.conditions.len() {
+            1 => format!("without it: {severity}"),
+            n => format!(
+                "redundant, {target} remains with any one of the {n}; without all: {severity}"
+            ),
+        };
+        if self.undecided {
+            text = format!("undecided, may be chance; {text}");
+        }
+        match (self.seeds.len(), self.necessity.runs) {
+            (0, _) => text += "; tested with this seed only",
+            (seeds, 0) => text += &format!("; none of {seeds} other seeds reaches {target}"),
+            (seeds, _) => {
+                let share = self.necessity;
+                text += &format!("; of {seeds} other seeds, this prevents {target} in {share}");
+            }
+        }
+        if self.pairs.after_only > 0 {
+            text += &format!(", and leads to it in {}", self.pairs.after_only);
+        }
+        if self.rare_event_differs {
+            text += "; the rare event differs between the two runs, which may be chance";
+        }
+        text
+    }
+
+    fn record(&mut self, seeds: &[u64], pairs: Pairs) {
+        let is_unanimous = pairs.before_only == pairs.seeds();
+        let is_significant =
+            pairs.before_only > pairs.after_only && pairs.p_value() / 2.0 <= SIGNIFICANCE;
+        (self.seeds, self.pairs, self.necessity) = (seeds.to_vec(), pairs, pairs.averted());
+        self.undecided = !is_unanimous && !is_significant;
+    }
+}
+
+/// Returns the batches of seeds with which removals are repeated, each longer than the one before.
+/// Seeds with a rare event cost many runs, so such a scenario has only those in `selected`.
+pub(super) fn other_seeds(runs: &Runs, own: u64, selected: &[u64]) -> Vec<Vec<u64>> {
+    if runs.scenario().rare_event.is_some() {
+        return vec![selected.iter().copied().filter(|seed| *seed != own).collect()];
+    }
+    SEED_COUNTS.map(|count| (0..).filter(|seed| *seed != own).take(count).collect()).into()
+}
+
+/// Repeats each removal with batches of other seeds, until it is decided.
+pub(super) fn repeat_with_other_seeds(
+    runs: &Runs,
+    base: &RunSummary,
+    target: Severity,
+    batches: &[Vec<u64>],
+    causes: &mut [(Cause, Vec<&ButFor>)],
+) -> Result<(), String> {
+    let mut open: Vec<&mut (Cause, Vec<&ButFor>)> = causes.iter_mut().collect();
+    for seeds in batches.iter().filter(|seeds| !seeds.is_empty()) {
+        if open.is_empty() {
+            break;
+        }
+        let without = open.iter().map(|one| apply(runs.scenario(), &base.key.settings, &one.1));
+        let of_settings = |settings: Settings| {
+            let extent = Extent::UntilSeverity(target);
+            seeds.iter().map(move |seed| RunQuery::new(settings.clone(), *seed, extent.clone()))
+        };
+        let all = std::iter::once(base.key.settings.clone()).chain(without);
+        let queries: Vec<RunQuery> = all.flat_map(of_settings).collect();
+        let rows: Vec<Arc<RunSummary>> = runs.execute("causes with other seeds", &queries)?;
+        let (before, after) = rows.split_at(seeds.len());
+        for (one, after) in open.iter_mut().zip(after.chunks(seeds.len())) {
+            let mut pairs = Pairs::default();
+            for (before, after) in before.iter().zip(after) {
+                pairs.add(before.reaches(target), after.reaches(target));
+            }
+            one.0.record(seeds, pairs);
+        }
+        open.retain(|one| one.0.undecided);
+    }
+    Ok(())
+}

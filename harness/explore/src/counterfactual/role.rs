@@ -1,0 +1,151 @@
+//! The role of a step or factor in a run, from the runs without it.
+
+use serde::{Deserialize, Serialize};
+
+use super::but_for::ButFor;
+use super::causes::Cause;
+use super::explain::Explanation;
+use super::opposite_level;
+use harness_scenario::outcome::Severity;
+use harness_scenario::{Scenario, Step};
+
+/// Smaller differences in lost time count as noise: an election or a retry shifts by that much.
+const NOISE_SECONDS: f64 = 20.0;
+/// The same as a share of the lost time of the run.
+const NOISE_SHARE: f64 = 0.05;
+
+/// What the change of a step or factor shows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Role {
+    /// Its removal prevents the severity.
+    Cause,
+    /// Its removal prevents the severity only together with that of others.
+    RedundantCause,
+    /// Its removal prevents the severity in this run, and other seeds do not exclude chance.
+    Undecided,
+    /// The run does not have it, and adding it prevents the severity.
+    Barrier,
+    /// The change keeps the severity to explain, and makes the outage shorter or less severe.
+    Improves,
+    /// The change makes the outage longer or more severe. A removed repair has this role.
+    Worsens,
+    /// The severity stays, and the lost time stays within the noise.
+    #[default]
+    Unchanged,
+}
+
+impl Role {
+    /// Returns whether the step or factor may be called a cause.
+    pub fn is_cause(self) -> bool {
+        matches!(self, Role::Cause | Role::RedundantCause)
+    }
+}
+
+/// Returns whether a change removes something that the run has.
+pub(super) fn is_removal(scenario: &Scenario, change: &ButFor) -> bool {
+    let factor = scenario.factors.iter().find(|factor| factor.name == change.factor);
+    factor.is_none_or(|factor| opposite_level::absent_level(factor) == Some(change.to.as_str()))
+}
+
+/// Compares a change with the severity and the lost time of the run.
+pub(super) fn by_impact(change: &ButFor, severity: Severity, lost_seconds: f64) -> Role {
+    let noise = NOISE_SECONDS.max(NOISE_SHARE * lost_seconds);
+    match change.lost_seconds - lost_seconds {
+        _ if change.severity > severity => Role::Worsens,
+        _ if change.severity < severity => Role::Improves,
+        more if more > noise => Role::Worsens,
+        more if more < -noise => Role::Improves,
+        _ => Role::Unchanged,
+    }
+}
+
+impl Explanation {
+    /// Returns the changes of all factors, and then those of single steps.
+    pub fn changes(&self) -> impl Iterator<Item = &ButFor> {
+        self.but_for.iter().chain(&self.steps)
+    }
+
+    /// Returns the change that leaves out a step: its own, or else that of its factor.
+    pub fn removal_of(&self, step: &Step) -> Option<&ButFor> {
+        let switch = step.switch();
+        let of_factor =
+            |one: &&ButFor| Some(&one.factor) == step.factor.as_ref() && one.to == "off";
+        let own = self.steps.iter().find(|one| one.factor == switch);
+        own.or_else(|| self.but_for.iter().find(of_factor))
+    }
+
+    /// Describes a condition of a cause: `linkerd=0.9.1`, or a step with its time and action.
+    pub fn describe_condition(&self, name: &str) -> String {
+        match self.changes().find(|one| one.factor == name) {
+            Some(one) if one.what.is_empty() => format!("{name}={}", one.from),
+            Some(one) => format!("{name}, {}", one.what),
+            None => name.to_owned(),
+        }
+    }
+
+    /// Describes the conditions of a cause.
+    pub fn describe_cause(&self, cause: &Cause) -> String {
+        let conditions = cause.conditions.iter().map(|name| self.describe_condition(name));
+        conditions.collect::<Vec<_>>().join("; or ")
+    }
+
+    /// Returns the sentences that limit the list of causes, or explain why it is empty.
+    pub fn describe_limits(&self) -> Vec<String> {
+        let target = self.target.name();
+        if !self.reaches {
+            return vec![format!(
+                "The run does not reach {target}, so there is nothing to explain."
+            )];
+        }
+        let none = self
+            .causes
+            .iter()
+            .all(|cause| !cause.tested)
+            .then(|| format!("No tested removal of steps or factors prevents {target}."));
+        let open =
+            "Not all sets of steps and factors were removed, so redundant causes may be missing.";
+        none.into_iter().chain((!self.redundancy_searched).then(|| open.to_owned())).collect()
+    }
+
+    /// Describes the role of a change.
+    pub fn describe_role(&self, change: &ButFor) -> String {
+        let (target, is_off) = (self.target.name(), change.to == "off");
+        match change.role {
+            Role::Cause => format!("cause: the change prevents {target}"),
+            Role::RedundantCause => "redundant cause".to_owned(),
+            Role::Undecided => format!("undecided: prevents {target}, perhaps by chance"),
+            Role::Barrier => format!("the change prevents {target}"),
+            Role::Worsens if change.reaches && !self.reaches => format!("leads to {target}"),
+            Role::Worsens if is_off => "limits the outage, which is worse without it".to_owned(),
+            Role::Worsens => "the change makes it worse".to_owned(),
+            Role::Improves if is_off => "only adds to the outage".to_owned(),
+            Role::Improves => "the change makes it milder".to_owned(),
+            Role::Unchanged => "same outcome".to_owned(),
+        }
+    }
+
+    /// Adds the causes that follow from single changes, and gives each change its role. Files of
+    /// earlier releases have neither.
+    pub fn assign_roles(&mut self, scenario: &Scenario) {
+        let (reaches, severity) = (self.reaches, self.severity);
+        let lost: f64 = self.impact.iter().map(|impact| impact.lost_seconds).sum();
+        for change in self.but_for.iter_mut().chain(&mut self.steps) {
+            let prevents = reaches && !change.reaches;
+            let contains = |cause: &&Cause| cause.conditions.contains(&change.factor);
+            let is_listed = self.causes.iter().any(|cause| contains(&cause));
+            if prevents && !is_listed && is_removal(scenario, change) {
+                self.causes.push(Cause::single(change));
+            }
+            let tested = self.causes.iter().filter(contains).filter(|cause| cause.tested);
+            change.role = match tested.min_by_key(|cause| cause.undecided) {
+                Some(cause) if cause.undecided => Role::Undecided,
+                Some(cause) if cause.conditions.len() > 1 => Role::RedundantCause,
+                Some(_) => Role::Cause,
+                None if prevents => Role::Barrier,
+                None => by_impact(change, severity, lost),
+            };
+        }
+    }
+}
