@@ -1,9 +1,11 @@
 //! The commands `fuzz`, `cover`, `report` and `export` of the program, on a scenario with one etcd
-//! member and a few requests a second.
+//! member and a few requests a second. The modules test the other analyses, and stored data.
 
+mod claims;
 mod program;
 #[path = "program/small.rs"]
 mod small;
+mod stored;
 
 use program::{anatomy, assert_rejected};
 use prost::Message;
@@ -56,7 +58,7 @@ fn cover_prints_the_covered_and_the_excluded_pairs() {
     assert!(page.contains("constraints exclude 2 pairs:"), "{page}");
     assert!(page.contains("  members=3 etcd=3.4\n"), "{page}");
     assert!(page.contains("  power-loss=on members=3\n"), "{page}");
-    // A factor is absent at its first level that is not the default.
+    // A factor is absent at `off`, or else at its second level.
     assert!(page.contains("are not tested:\n  every factor absent\n"), "{page}");
     let lines = std::fs::read_to_string(&rows).expect("rows");
     let lines: Vec<Value> = lines.lines().map(parse).collect();

@@ -1,0 +1,205 @@
+//! Data that earlier releases stored opens whole, and data of later ones is refused and unchanged.
+//!
+//! Each folder here has files that the release of its name wrote for `tiny.toml`.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::program::assert_rejected;
+use super::small::{Folder, parse, succeed};
+use harness_explore::response::policy;
+use harness_explore::runs::{Extent, RunCache, RunQuery, RunSummary};
+use harness_explore::sweep::{self, SweepLine};
+use harness_explore::workers::Question;
+use harness_report::incident_report::analysis_files::{Analyses, AnalysisDirs};
+use harness_scenario::{Outcome, Scenario};
+
+const RELEASES: [&str; 2] = ["761d643", "c2033d1"];
+
+fn stored(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(path)
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    std::fs::read_to_string(path).expect("a text")
+}
+
+fn tiny() -> (String, Arc<Scenario>) {
+    let path = stored("tiny.toml").to_string_lossy().into_owned();
+    let scenario = harness_scenario::find(&path).expect("a valid scenario");
+    (path, Arc::new(scenario))
+}
+
+/// Checks that `opened` has every value of `text`. It can have further keys.
+fn assert_whole(text: &str, opened: &impl serde::Serialize) {
+    fn check(place: &str, old: &Value, new: &Value) {
+        match (old, new) {
+            (Value::Object(old), _) => {
+                old.iter().for_each(|(key, old)| check(&format!("{place}/{key}"), old, &new[key]));
+            }
+            (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
+                old.iter().zip(new).for_each(|(old, new)| check(place, old, new));
+            }
+            _ => assert_eq!(old, new, "{place}"),
+        }
+    }
+    check("", &parse(text), &serde_json::to_value(opened).expect("JSON"));
+}
+
+#[test]
+fn results_of_earlier_releases_open_whole_and_give_a_report() {
+    let (folder, (file, scenario)) = (Folder::new("old-results"), tiny());
+    for release in RELEASES {
+        let dir = Some(stored(release));
+        let dirs =
+            AnalysisDirs { explanation: dir.clone(), cut_sets: dir.clone(), comparison: dir };
+        let found = Analyses::read(&scenario, "", &dirs).expect(release);
+        let text = |name: &str| read(stored(release).join(name));
+        assert_whole(&text("explanation.json"), &found.explanation);
+        assert_whole(&text("lattice-total.json"), &found.cut_sets[0]);
+        assert_whole(&text("league.json"), &found.comparison);
+        let causes = found.explanation.iter().flat_map(|found| &found.causes);
+        assert_eq!(
+            causes.map(|cause| &cause.conditions[0]).collect::<Vec<_>>(),
+            ["first", "second"]
+        );
+
+        let (dir, page) =
+            (stored(release).to_string_lossy().into_owned(), folder.path("page.html"));
+        let all = ["--explanation", &dir, "--cutsets", &dir, "--comparison", &dir];
+        succeed(&[&["report", "--run", &file, "-o", &page][..], &all].concat());
+        assert!(read(page).contains("first + second"));
+    }
+}
+
+#[test]
+fn run_cache_of_earlier_releases_opens_whole_with_its_trace() {
+    let (folder, (_, scenario)) = (Folder::new("old-cache"), tiny());
+    std::fs::create_dir(folder.path("trails")).expect("a folder");
+    for release in RELEASES {
+        let text = read(stored(release).join("cache.rows"));
+        let rows = text.lines().map(|line| serde_json::from_str(line).expect("a row"));
+        let rows: Vec<RunSummary> = rows.collect();
+        let name = format!("tiny-{}-{release}.jsonl", scenario.text());
+        std::fs::write(folder.path(&name), &text).expect("a file");
+        let trail = folder.path(&format!("trails/{}.trail", rows[0].digest));
+        std::fs::copy(stored(release).join("first-run.trail"), &trail).expect("a file");
+        let cache = RunCache::open(&folder.0, &scenario, release).expect(release);
+        for (line, row) in text.lines().zip(&rows) {
+            let query = RunQuery::new(row.key.settings.clone(), row.seed, Extent::FullRun);
+            assert_whole(line, &*cache.find(&query).expect("a stored run"));
+        }
+        let trace = || cache.read_trace(&rows[0].digest);
+        assert_eq!(trace().expect(release).expect("a trace").len() as u64, rows[0].events);
+        std::fs::write(&trail, "{\"format\":2}\n").expect("a file");
+        assert!(trace().expect_err("a newer trace").contains("format 2, which is newer"));
+    }
+}
+
+#[test]
+fn rows_of_earlier_releases_are_resumed_and_merged() {
+    let folder = Folder::new("old-rows");
+    let mut files = Vec::new();
+    for release in RELEASES {
+        let (text, copy) = (read(stored(release).join("sweep.rows")), folder.0.join(release));
+        std::fs::write(&copy, &text).expect("a file");
+        let first: SweepLine =
+            serde_json::from_str(text.lines().next().expect("a row")).expect("a row");
+        let lines = sweep::open(&copy, &first.key).expect(release).lines;
+        assert_eq!(lines.len(), 2);
+        text.lines().zip(&lines).for_each(|(text, line)| assert_whole(text, line));
+        files.extend([copy, stored(release).join("cover.rows")]);
+    }
+    let (all, merged) = (files.iter().map(read).collect::<String>(), folder.0.join("merged"));
+    sweep::merge(&[&files[..], &files].concat(), &merged).expect("a merged file");
+    assert_eq!(read(merged), all);
+}
+
+#[test]
+fn finds_policies_and_questions_of_earlier_releases_open_whole() {
+    for release in RELEASES {
+        let finds = parse(&read(stored(release).join("finds.json")));
+        let find = finds.as_array().and_then(|all| all.last()).expect("a find");
+        let file = stored(release).join("find.toml");
+        assert_eq!(find["found"]["text"], read(&file));
+        let scenario = harness_scenario::find(&file.to_string_lossy()).expect(release);
+        assert_eq!(scenario.acts[0].steps.len(), read(&file).matches("[[step]]").count());
+
+        let policies = policy::of_folder(&stored(release).join("policies.toml")).expect(release);
+        assert_eq!((policies.len(), &*policies[4].set["remove-silent"]), (5, "forced@+110s"));
+    }
+    let [question, answer] =
+        ["question", "answer"].map(|name| read(stored(&format!("c2033d1/{name}.json"))));
+    assert_whole(&question, &serde_json::from_str::<Question>(&question).expect("a question"));
+    assert_whole(&answer, &serde_json::from_str::<Outcome>(&answer).expect("an outcome"));
+}
+
+#[test]
+fn data_of_a_newer_format_is_refused_and_unchanged() {
+    let (folder, (file, _)) = (Folder::new("newer"), tiny());
+    let (dir, rows, page) = (folder.path(""), folder.path("rows"), folder.path("page.html"));
+    let refuses = |name: &str, text: &str, arguments: &[&str]| {
+        std::fs::write(folder.path(name), text).expect("a file");
+        assert_rejected(arguments, &[name, "format 2, which is newer than this program"]);
+        assert_eq!(read(folder.path(name)), text, "{arguments:?}");
+    };
+    let newer = "{\"format\":2,\"other\":[]}\n";
+    for (name, command, option) in [
+        ("explanation.json", "explain", "--explanation"),
+        ("lattice-total.json", "cutsets", "--cutsets"),
+        ("league.json", "compare", "--comparison"),
+    ] {
+        refuses(name, newer, &[command, &file, "--cache", &dir]);
+        refuses(name, newer, &["report", "--run", &file, "-o", &page, option, &dir]);
+    }
+    refuses("tiny.json", &format!("[{newer}]"), &["fuzz", &file, "--cache", &dir]);
+    let (old, merged) = (stored("c2033d1/sweep.rows"), folder.path("merged"));
+    refuses("rows", newer, &["merge", &old.to_string_lossy(), "--out", &rows]);
+    refuses("rows", newer, &["cover", &file, "--cache", &dir, "--out", &rows]);
+    // The last two are what an editor and a killed program leave.
+    for text in [newer, newer.trim_end(), &newer[..15]] {
+        refuses("rows", text, &["sweep", &file, "--seeds", "0..1", "--out", &rows]);
+        refuses("rows", text, &["merge", &rows, "--out", &merged]);
+    }
+    let policies = folder.path("policies.toml");
+    refuses("policies.toml", "format = 2\n[[rule]]", &["compare", &file, "--policies", &policies]);
+
+    let cache = folder.path("cache");
+    let compare = ["compare", &file, "--seeds", "0..1", "--cache", &cache];
+    succeed(&compare);
+    let mut names =
+        std::fs::read_dir(&cache).expect("a cache").flatten().map(|one| one.file_name());
+    let name = names.find(|name| name.to_string_lossy().ends_with(".jsonl")).expect("stored runs");
+    let name = format!("cache/{}", name.display());
+    let text = read(folder.path(&name));
+    assert!(text.starts_with("{\"format\":1,"), "{text}");
+    assert_eq!(parse(&read(folder.path("cache/league.json")))["format"], 1);
+    refuses(&name, &(text + newer), &compare);
+}
+
+#[test]
+fn policy_file_as_editors_save_it_gives_the_same_policies_or_names_the_cause() {
+    let folder = Folder::new("policies");
+    let dir = folder.0.join("policies");
+    std::fs::create_dir(&dir).expect("a folder");
+    let clean = read(stored("c2033d1/policies.toml"));
+    let expected = policy::of_folder(&stored("c2033d1/policies.toml")).expect("policies");
+    let saved = |text: &str| {
+        std::fs::write(dir.join("Mine.TOML"), text).expect("a file");
+        policy::of_folder(&dir).map_err(|error| error.to_string())
+    };
+    std::fs::write(dir.join("._Mine.TOML"), [0, 5, 22, 7]).expect("a file");
+    for text in [format!("\u{feff}{}", clean.replace('\n', "\r\n")), format!("format = 1\n{clean}")]
+    {
+        assert_eq!(saved(&text).as_ref(), Ok(&expected));
+    }
+    for (text, cause) in [
+        (clean.replacen("name", "Name", 1), "unknown field `Name`"),
+        (clean.repeat(2), "`hands off` is defined twice"),
+    ] {
+        let error = saved(&text).expect_err(cause);
+        assert!(error.contains("Mine.TOML") && error.contains(cause), "{error}");
+    }
+}
