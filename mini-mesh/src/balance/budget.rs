@@ -1,9 +1,8 @@
-//! The retry budget, which limits requeues.
+//! The retry budget, which limits how often failed requests are sent again.
 //!
 //! A leaky bucket (finagle 6 `RetryBudget`): each request deposits a token that expires after 10 s,
 //! each requeue costs five tokens, and a reserve allows ten requeues a second without any request.
-//! One request may use a fifth of the balance (`Retries.MaxRequeuesPerReq`). If no endpoint accepts
-//! connections, a request therefore fails after about twenty tries.
+//! One request may use a fifth of the balance for requeues (`Retries.MaxRequeuesPerReq`).
 
 use tokio::time::Instant;
 
@@ -14,7 +13,7 @@ const MIN_PER_SECOND: i64 = 10;
 /// Tokens for one requeue. A request deposits one, so 20 % can be requeued (finagle's default).
 const COST: i64 = 5;
 
-/// The retry budget of one service.
+/// The retry budget of a router (linkerd 0.9.1) or of one service (1.0.0).
 #[derive(Debug)]
 pub struct RetryBudget {
     origin: Instant,
@@ -35,7 +34,7 @@ impl RetryBudget {
         *self.slot(now) += 1;
     }
 
-    /// Returns the number of requeues that the service can make now.
+    /// Returns the number of requeues that the budget allows now.
     pub fn balance(&mut self, now: Instant) -> u64 {
         self.slot(now);
         let reserve = MIN_PER_SECOND * TTL_SECONDS * COST;

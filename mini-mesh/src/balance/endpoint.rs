@@ -21,7 +21,7 @@ use crate::proxy::BODY_BYTES_MAX;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Idle connections kept for each endpoint. linkerd has no limit.
 const IDLE_MAX: usize = 16;
-/// How long an idle connection can be reused: as long as a binding may be idle (inferred).
+/// How long an idle connection can be reused. linkerd has no limit.
 const IDLE_TIME: Duration = Duration::from_secs(600);
 
 /// A request to an endpoint without a response.
@@ -81,17 +81,29 @@ impl Endpoint {
     /// There is no response. Status 5xx is a response and not an error, but counts as a failure of
     /// the endpoint (linkerd's response classifier `io.l5d.http.nonRetryable5XX`).
     pub async fn call(&self, parts: &Parts, body: &Bytes) -> Result<Response<Bytes>, Failure> {
-        let request = ActiveRequest::begin(self);
-        let result = self.exchange(parts, body).await;
-        let good = result.as_ref().is_ok_and(|response| !response.status().is_server_error());
-        request.end(good);
-        result
+        self.acquire().await?.call(parts, body).await
     }
 
-    async fn exchange(&self, parts: &Parts, body: &Bytes) -> Result<Response<Bytes>, Failure> {
+    /// Takes an idle connection or opens one, for one request.
+    pub(crate) async fn acquire(&self) -> Result<Session<'_>, Failure> {
+        let request = ActiveRequest::begin(self);
+        match self.connection().await {
+            Ok(connection) => Ok(Session { request, connection }),
+            Err(error) => {
+                request.end(false);
+                Err(Failure::Unsent { address: self.address, reason: error.to_string() })
+            }
+        }
+    }
+
+    async fn exchange(
+        &self,
+        mut connection: Connection,
+        parts: &Parts,
+        body: &Bytes,
+    ) -> Result<Response<Bytes>, Failure> {
         let unsent = |reason: String| Failure::Unsent { address: self.address, reason };
         let lost = |reason: String| Failure::Lost { address: self.address, reason };
-        let mut connection = self.connection().await.map_err(|error| unsent(error.to_string()))?;
         let request = Request::from_parts(parts.clone(), Full::new(body.clone()));
         let response = connection.sender.try_send_request(request).await.map_err(|mut error| {
             let sent = error.take_message().is_none();
@@ -141,6 +153,22 @@ impl Node for std::sync::Arc<Endpoint> {
 
     fn is_open(&self) -> bool {
         self.accrual().is_open(Instant::now())
+    }
+}
+
+/// A request that has a connection.
+pub(crate) struct Session<'a> {
+    request: ActiveRequest<'a>,
+    connection: Connection,
+}
+
+impl Session<'_> {
+    /// As [`Endpoint::call`].
+    pub async fn call(self, parts: &Parts, body: &Bytes) -> Result<Response<Bytes>, Failure> {
+        let Session { request, connection } = self;
+        let result = request.endpoint.exchange(connection, parts, body).await;
+        request.end(result.as_ref().is_ok_and(|response| !response.status().is_server_error()));
+        result
     }
 }
 

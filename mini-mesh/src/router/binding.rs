@@ -1,4 +1,4 @@
-//! The state of one service: a balancer over its endpoints, and its retry budget.
+//! The state of one service: a balancer over its endpoints, and the retry budget that it uses.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, MutexGuard};
@@ -6,7 +6,7 @@ use std::sync::{Arc, MutexGuard};
 use harness_env::{Env, Lock};
 use tokio::time::Instant;
 
-use crate::balance::{Endpoint, P2c, RetryBudget};
+use crate::balance::{Endpoint, Node, P2c, RetryBudget};
 use crate::dtab::Path;
 use crate::namer::Service;
 
@@ -16,7 +16,9 @@ pub struct Binding {
     path: Path,
     port: String,
     balancer: Lock<Balancer>,
-    budget: Lock<RetryBudget>,
+    budget: Arc<Lock<RetryBudget>>,
+    /// Whether the budget is that of the router, which then makes the deposits.
+    is_budget_shared: bool,
 }
 
 struct Balancer {
@@ -34,8 +36,19 @@ impl Binding {
             path: path.clone(),
             port: port.to_owned(),
             balancer: Lock::new(Balancer { service: None, p2c }),
-            budget: Lock::new(RetryBudget::new(Instant::now())),
+            budget: Arc::new(Lock::new(RetryBudget::new(Instant::now()))),
+            is_budget_shared: false,
         }
+    }
+
+    /// Lets the binding pay its requeues from the budget of its router.
+    pub(super) fn with_budget(self, budget: Arc<Lock<RetryBudget>>) -> Self {
+        Binding { budget, is_budget_shared: true, ..self }
+    }
+
+    /// Returns whether an endpoint is not marked dead.
+    pub(super) fn is_open(&self) -> bool {
+        self.balancer().p2c.nodes().any(Node::is_open)
     }
 
     /// Returns the path of the service.
@@ -65,7 +78,9 @@ impl Binding {
     pub fn requeues(&self) -> Requeues<'_> {
         let now = Instant::now();
         let mut budget = self.budget.lock();
-        budget.deposit(now);
+        if !self.is_budget_shared {
+            budget.deposit(now);
+        }
         Requeues { binding: self, left: budget.per_request(now) }
     }
 
@@ -101,7 +116,7 @@ pub struct Requeues<'a> {
 }
 
 impl Requeues<'_> {
-    /// Takes one requeue; returns false if the request or the service has none left.
+    /// Takes one requeue; returns false if the request or the budget has none left.
     pub fn take(&mut self) -> bool {
         if self.left == 0 {
             return false;

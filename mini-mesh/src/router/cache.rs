@@ -1,21 +1,18 @@
-//! A bounded cache of bindings (finagle 6 `ServiceFactoryCache` with linkerd's `bindingCache`
-//! defaults: a hundred clients, ten idle minutes).
+//! A bounded cache of bindings (finagle 6.41 `ServiceFactoryCache` with the default of linkerd's
+//! `bindingCache`). It has no limit on idle time, which came with linkerd 1.1.0.
 //!
 //! A full cache evicts the binding that has been idle the longest. If none is idle, the request
 //! gets a binding that is not cached.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::dtab::Path;
 
 /// The maximum number of bindings.
-pub const CAPACITY: usize = 100;
-/// The time after which an unused binding is evicted.
-pub const IDLE_TIME: Duration = Duration::from_secs(600);
+pub const CAPACITY: usize = 1000;
 
 /// Bindings by path.
 #[derive(Debug)]
@@ -39,9 +36,6 @@ impl<B> Default for BindingCache<B> {
 impl<B> BindingCache<B> {
     /// Returns the binding of `path` for one request and creates it if necessary.
     pub fn lease(&mut self, path: &Path, now: Instant, make: impl FnOnce() -> B) -> Arc<B> {
-        self.entries.retain(|_, entry| {
-            entry.in_use > 0 || now.saturating_duration_since(entry.idle_since) < IDLE_TIME
-        });
         if let Some(entry) = self.entries.get_mut(path) {
             entry.in_use += 1;
             return Arc::clone(&entry.binding);
@@ -82,6 +76,8 @@ impl<B> BindingCache<B> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn path(n: usize) -> Path {
@@ -99,13 +95,11 @@ mod tests {
     }
 
     #[test]
-    fn binding_stays_cached_until_it_is_idle_for_ten_minutes() {
+    fn idle_binding_stays_cached() {
         let (mut cache, start) = (BindingCache::default(), Instant::now());
         let first = cache.lease(&path(0), start, || 1);
-        assert_eq!(*cache.lease(&path(0), start + 2 * IDLE_TIME, || 2), 1);
         cache.release(&path(0), &first, start);
-        cache.release(&path(0), &first, start);
-        assert_eq!(*cache.lease(&path(0), start + IDLE_TIME, || 3), 3);
+        assert_eq!(*cache.lease(&path(0), start + Duration::from_secs(86_400), || 2), 1);
     }
 
     #[test]

@@ -1,7 +1,12 @@
-//! Routes a request: resolves its service, picks an endpoint and requeues failed requests.
+//! Routes a request: resolves its service, picks an endpoint and repeats what was not sent.
 //!
-//! The balancer and the retry budget of a service are in its [`Binding`]. The cache evicts idle
-//! bindings, so a service that is used again after ten minutes has new ones.
+//! linkerd repeats a request in three places:
+//!
+//! * If connecting fails, it picks again, up to [`EFFORT`] times while an endpoint is not marked dead. This needs no
+//!   budget, but counts as binding and so ends after [`BINDING_TIMEOUT`].
+//! * If the connection closes before the request is sent, it requeues the request from the retry budget.
+//! * After both have given up, 0.9.1 begins again for as long as the budget lasts. It has one budget for the whole
+//!   router. 1.0.0 has one in each [`Binding`], and does not begin again.
 
 mod binding;
 mod cache;
@@ -13,24 +18,29 @@ use bytes::Bytes;
 use harness_env::{Env, Lock};
 use http::Response;
 use http::request::Parts;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 pub use binding::Binding;
-pub use cache::{BindingCache, CAPACITY, IDLE_TIME};
+pub use cache::{BindingCache, CAPACITY};
 
-use crate::Config;
-use crate::balance::Failure;
+use crate::balance::{Failure, RetryBudget};
 use crate::dtab::{Dtab, Path};
 use crate::namer::namespace::{Namespace, Resolution};
 use crate::namer::{Namer, Service};
+use crate::{Config, Version};
 
-/// Limit on resolving a service (linkerd's `bindingTimeoutMs` default).
+/// Limit on resolving a service and connecting to it (linkerd's `bindingTimeoutMs` default).
 pub const BINDING_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time after which linkerd 1.1.0 evicts an unused binding.
+#[deprecated(note = "the emulated releases evict a binding only from a full cache")]
+pub const IDLE_TIME: Duration = Duration::from_secs(600);
+/// The further picks of a request whose connection attempts fail (finagle's `Retries.Effort`).
+const EFFORT: u32 = 25;
 
 /// A request without a response of its service.
 #[derive(Debug, thiserror::Error)]
 pub enum RouteError {
-    /// The namer's cache was Pending for [`BINDING_TIMEOUT`].
+    /// The namer's cache was Pending, or no endpoint accepted a connection, for [`BINDING_TIMEOUT`].
     #[error("exceeded 10.seconds to unspecified while binding {0}")]
     BindingTimeout(Path),
     /// The service does not exist, or has no such port or no ready pod.
@@ -52,6 +62,8 @@ pub struct Router {
     dtab: Dtab,
     namer: Namer,
     bindings: Lock<BindingCache<Binding>>,
+    /// The retry budget of all services, in 0.9.1.
+    budget: Option<Arc<Lock<RetryBudget>>>,
 }
 
 impl Router {
@@ -62,6 +74,8 @@ impl Router {
             dtab: Dtab::new(&config.namespace, &config.port_name),
             namer: Namer::new(env, config.apiserver, config.token.clone(), config.version),
             bindings: Lock::default(),
+            budget: (config.version == Version::V0_9_1)
+                .then(|| Arc::new(Lock::new(RetryBudget::new(Instant::now())))),
         }
     }
 
@@ -86,21 +100,54 @@ impl Router {
         parts: &Parts,
         body: &Bytes,
     ) -> Result<Response<Bytes>, RouteError> {
+        let budget = self.budget.as_deref();
+        if let Some(budget) = budget {
+            budget.lock().deposit(Instant::now());
+        }
+        loop {
+            match self.dispatch(path, parts, body).await {
+                Err(RouteError::Endpoint(Failure::Unsent { .. }))
+                    if budget.is_some_and(|budget| budget.lock().withdraw(Instant::now())) => {}
+                result => return result,
+            }
+        }
+    }
+
+    /// Binds a request and sends it to an endpoint that takes it.
+    async fn dispatch(
+        &self,
+        path: &Path,
+        parts: &Parts,
+        body: &Bytes,
+    ) -> Result<Response<Bytes>, RouteError> {
+        let mut deadline = Instant::now() + BINDING_TIMEOUT;
         let no_hosts = || RouteError::NoHosts { path: path.clone(), dtab: self.dtab.clone() };
         let target = self.dtab.delegate(path).ok_or_else(no_hosts)?;
         let namespace = self.namer.namespace(&target.namespace);
         let mut service = bind(&namespace, path, &target.service).await?.ok_or_else(no_hosts)?;
 
-        let make = || Binding::new(&self.env, path, &target.port);
+        let make = || {
+            let binding = Binding::new(&self.env, path, &target.port);
+            match &self.budget {
+                Some(budget) => binding.with_budget(budget.clone()),
+                None => binding,
+            }
+        };
         let binding = self.cache().lease(path, Instant::now(), make);
         let _lease = Lease { router: self, path, binding: &binding };
-        let mut requeues = binding.requeues();
+        let (mut requeues, mut effort) = (binding.requeues(), EFFORT);
         loop {
             let endpoint = binding.pick(&service).ok_or_else(no_hosts)?;
-            match endpoint.call(parts, body).await {
-                Ok(response) => return Ok(response),
-                Err(Failure::Unsent { .. }) if requeues.take() => {}
-                Err(failure) => return Err(failure.into()),
+            match timeout_at(deadline, endpoint.acquire()).await {
+                Ok(Ok(session)) => match session.call(parts, body).await {
+                    Err(Failure::Unsent { .. }) if binding.is_open() && requeues.take() => {
+                        (deadline, effort) = (Instant::now() + BINDING_TIMEOUT, EFFORT);
+                    }
+                    result => return Ok(result?),
+                },
+                Ok(Err(_)) if effort > 0 && binding.is_open() => effort -= 1,
+                Ok(Err(failure)) => return Err(failure.into()),
+                Err(_) => return Err(RouteError::BindingTimeout(path.clone())),
             }
             if let Some(resolution) = namespace.lookup(&target.service) {
                 service = bound(resolution).ok_or_else(no_hosts)?;

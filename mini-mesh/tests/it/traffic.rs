@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::support::apiserver::subsets;
 use crate::support::{Lab, MESH};
-use mini_mesh::Version::V1_0_0;
+use mini_mesh::Version::{V0_9_1, V1_0_0};
 use tokio::time::Instant;
 
 /// Returns a lab with the service `ledger` on these pods, which do not run yet.
@@ -59,14 +59,43 @@ async fn request_to_a_stopped_pod_is_requeued_to_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn request_to_unreachable_addresses_fails_after_21_connect_timeouts() {
-    let lab = lab(&[8, 9]).await;
+async fn request_to_an_unreachable_address_fails_when_it_is_marked_dead_in_1_0_0() {
+    let lab = lab(&[9]).await;
+    // Five failures mark the endpoint. The second request gets one attempt.
+    for seconds in [5, 1] {
+        let started = Instant::now();
+        let response = lab.get("ledger").await;
+        assert_eq!((response.status, started.elapsed().as_secs()), (502, seconds));
+        assert!(response.body.contains("connection timed out"), "{}", response.body);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn connecting_to_many_unreachable_addresses_ends_with_the_binding_timeout() {
+    for version in [V0_9_1, V1_0_0] {
+        let lab = Lab::new(version).await;
+        lab.api.put("ledger", subsets(&[7, 8, 9]));
+        let started = Instant::now();
+        let response = lab.get("ledger").await;
+        assert_eq!((response.status, started.elapsed().as_secs()), (502, 10));
+        assert!(response.body.contains("exceeded 10.seconds"), "{}", response.body);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_services_share_one_retry_budget_in_0_9_1() {
+    let lab = Lab::new(V0_9_1).await;
+    lab.api.put("refusing", subsets(&[1]));
+    lab.api.put("ledger", subsets(&[9]));
+    drop(lab.pod(1).await);
+    lab.settle().await;
+    // Each refusal is retried at once, which empties the budget for ten seconds.
+    assert_eq!(lab.get("refusing").await.status, 502);
     let started = Instant::now();
-    let response = lab.get("ledger").await;
-    assert_eq!(response.status, 502);
-    assert!(response.body.contains("connection timed out"), "{}", response.body);
-    // One attempt, and the twenty requeues that an unused budget allows.
-    assert_eq!(started.elapsed().as_secs(), 21);
+    assert_eq!((lab.get("ledger").await.status, started.elapsed().as_secs()), (502, 5));
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let retried = tokio::time::timeout(Duration::from_secs(60), lab.get("ledger")).await;
+    assert!(retried.is_err(), "the reserve pays for one retry a second");
 }
 
 #[tokio::test(start_paused = true)]
