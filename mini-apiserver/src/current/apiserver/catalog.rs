@@ -14,14 +14,14 @@ use super::documents::Documents;
 pub struct Catalog {
     resources: Vec<Arc<Resource>>,
     documents: Documents,
-    definitions: BTreeMap<String, Definition>,
+    definitions: BTreeMap<String, Arc<Definition>>,
 }
 
 /// The resources of a definition.
 #[derive(Clone, Debug)]
 struct Definition {
     /// The fields that decide what is served.
-    state: Value,
+    state: [Value; 4],
     resources: Vec<Arc<Resource>>,
 }
 
@@ -42,23 +42,24 @@ impl Catalog {
         let established = definitions.into_iter().filter(is_established).map(|definition| {
             let metadata = &definition["metadata"];
             let name = metadata["name"].as_str().unwrap_or_default();
-            let state = Value::Array(vec![
-                metadata["uid"].clone(),
-                metadata["generation"].clone(),
-                definition["status"]["acceptedNames"].clone(),
-                names::is_true(definition, "Terminating").into(),
-            ]);
-            let resources = match self.definitions.get(name) {
-                Some(known) if known.state == state => known.resources.clone(),
-                _ => custom::resources(definition).into_iter().map(Arc::new).collect(),
+            let is_terminating = names::is_true(definition, "Terminating").into();
+            let state = [
+                &metadata["uid"],
+                &metadata["generation"],
+                &definition["status"]["acceptedNames"],
+                &is_terminating,
+            ];
+            let definition = match self.definitions.get(name) {
+                Some(known) if known.state.each_ref() == state => known.clone(),
+                _ => Arc::new(Definition {
+                    state: state.map(Value::clone),
+                    resources: custom::resources(definition).into_iter().map(Arc::new).collect(),
+                }),
             };
-            (name.to_string(), Definition { state, resources })
+            (name.to_string(), definition)
         });
-        let definitions: BTreeMap<String, Definition> = established.collect();
-        let states = |definitions: &BTreeMap<String, Definition>| -> Vec<(String, Value)> {
-            definitions.iter().map(|(name, known)| (name.clone(), known.state.clone())).collect()
-        };
-        if states(&definitions) == states(&self.definitions) {
+        let definitions: BTreeMap<String, Arc<Definition>> = established.collect();
+        if definitions.values().map(Arc::as_ptr).eq(self.definitions.values().map(Arc::as_ptr)) {
             return None;
         }
         let custom = definitions.values().flat_map(|definition| &definition.resources);

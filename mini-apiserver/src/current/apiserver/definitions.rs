@@ -50,7 +50,9 @@ async fn step(
     let now = server.now().to_string();
     for (_, definition) in definitions {
         let all = definitions.iter().map(|(_, other)| &other.value);
-        if let Some(new) = names::next_status(&definition.value, all, &now) {
+        if !is_settled(&definition.value)
+            && let Some(new) = names::next_status(&definition.value, all, &now)
+        {
             return set_status(server, definition, new).await;
         }
         if is_deleted(&definition.value)
@@ -60,6 +62,13 @@ async fn step(
         }
     }
     Ok(None)
+}
+
+/// Whether a definition is served under the names that it asks for. Computing its status would copy
+/// its schema at every change of another definition.
+fn is_settled(definition: &Value) -> bool {
+    definition["spec"]["names"] == definition["status"]["acceptedNames"]
+        && names::is_true(definition, "Established")
 }
 
 fn is_deleted(definition: &Value) -> bool {
