@@ -26,18 +26,21 @@ const READY_INTERVAL: Duration = Duration::from_millis(100);
 /// The machines and programs of a cluster.
 ///
 /// ```
-/// use mini_apiserver::rest_client::{Client, Identity};
+/// use anatomy::{ClusterConfig, Exit};
+/// use tokio::io::{AsyncReadExt, AsyncWriteExt};
 ///
-/// let report = anatomy::ClusterConfig::new().machine("desk").run(1, |cluster| async move {
+/// let report = ClusterConfig::new().machine("desk").run(1, |cluster| async move {
 ///     let server = cluster.apiserver();
 ///     let program = cluster.world().start("desk", "program", move |env| async move {
-///         let client = Client::new(&env, "program", server, Identity::User("me".into()));
-///         client.list("/api/v1/namespaces").await.map_err(|error| error.to_string())?;
+///         let (mut stream, mut answer) = (env.connect(server).await.unwrap(), String::new());
+///         stream.write_all(b"GET /api/v1/namespaces HTTP/1.0\r\n\r\n").await.unwrap();
+///         stream.read_to_string(&mut answer).await.unwrap();
+///         assert!(answer.contains("kube-system"));
 ///         Ok(())
 ///     });
 ///     program.exited().await
 /// });
-/// assert_eq!(report.result, harness_sim::Exit::Returned(Ok(())));
+/// assert_eq!(report.result, Exit::Returned(Ok(())));
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct ClusterConfig {

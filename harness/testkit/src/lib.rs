@@ -7,7 +7,7 @@
 //! [`programs`] does the same for clients of etcd and for services. `operator` needs the feature `kube`.
 //!
 //! To choose the faults yourself, start a cluster with [`ClusterConfig`] and use its [`World`]. [`Connector`]
-//! connects clients that use hyper or tonic.
+//! connects clients that use hyper or tonic. [`run()`] simulates machines without a cluster.
 
 mod cluster;
 mod connector;
@@ -20,13 +20,22 @@ mod program;
 mod search;
 mod seeds;
 
+/// The messages and clients of etcd's gRPC API.
+pub use anatomy_proto as proto;
 pub use cluster::{Cluster, ClusterConfig};
 pub use connector::{Connector, Socket};
-pub use harness_env::Env;
-pub use harness_sim::{Exit, Process, Report, Side, World};
+pub use harness_env::tasks::Executor;
+pub use harness_env::{
+    Disk, Env, File, Host, Identity, Listener, Preemption, Rng, Stream, Task, Tasks, WallTime,
+};
+pub use harness_sim::{
+    ComponentState, Config, Digest, Event, EventSink, Exit, Fault, FaultId, FaultReport, Link,
+    MachineSpec, Process, ProgressSink, Report, Side, StateChange, Step, StepDescription, World,
+    run,
+};
 #[cfg(feature = "kube")]
 pub use kube_client::kube_client;
 #[cfg(feature = "kube")]
 pub use operator::{OperatorTest, operator};
 pub use program::{ProgramTest, Servers, programs};
-pub use search::{Outcome, Summary, Test};
+pub use search::{Failure, Outcome, Summary, Test};

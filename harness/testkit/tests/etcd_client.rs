@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use anatomy::proto::etcdserverpb::kv_client::KvClient;
+use anatomy::proto::etcdserverpb::{PutRequest, RangeRequest};
 use anatomy::{ClusterConfig, Connector, Env, Exit, Side};
-use anatomy_proto::etcdserverpb::kv_client::KvClient;
-use anatomy_proto::etcdserverpb::{PutRequest, RangeRequest};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use tokio::time::{sleep, timeout};

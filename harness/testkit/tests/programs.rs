@@ -3,11 +3,11 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use anatomy::proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use anatomy::proto::etcdserverpb::kv_client::KvClient;
+use anatomy::proto::etcdserverpb::request_op::Request::RequestPut;
+use anatomy::proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use anatomy::{Connector, Env, ProgramTest, Servers, programs};
-use anatomy_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use anatomy_proto::etcdserverpb::kv_client::KvClient;
-use anatomy_proto::etcdserverpb::request_op::Request::RequestPut;
-use anatomy_proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use http::{Request, Response, StatusCode};
 use http_body_util::Empty;
 use hyper::service::service_fn;

@@ -1,19 +1,17 @@
 //! Tests Kubernetes operators.
 //!
 //! The [`search`](crate::search) executes a [`single_run`] for each schedule of faults. During a run, the
-//! [`gateway`] finds the moments of the faults. The [`end_state`] must equal that of the run without faults.
+//! [`gateway`](crate::search::gateway) finds the moments of the faults. The [`end_state`] must equal that of the run without faults.
 
-mod body;
 mod deletions;
 mod end_state;
-mod gateway;
 mod installer;
 mod leases;
 mod names;
+mod protocol;
 mod random_names;
 mod requests;
 mod single_run;
-mod watch_events;
 
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::gateway::ANNOTATION;
+use super::protocol::ANNOTATION;
 
 /// The length of a uid, and the places of its hyphens.
 const UID_LENGTH: usize = 36;

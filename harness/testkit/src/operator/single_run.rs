@@ -13,12 +13,13 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::end_state::EndState;
-use super::gateway::{self, PROGRAM_PORT, USER_PORT};
 use super::names::machine;
+use super::protocol::Kubernetes;
 use super::requests::write_sender;
 use super::{deletions, installer, leases};
 use crate::cluster::{CONTROL_PLANE, Cluster, ClusterConfig};
 use crate::kube_client::{kube_client, kube_client_with};
+use crate::search::gateway::{self, Route};
 use crate::search::{
     Fault, GATEWAY, History, Injector, Replicas, RunResult, SECOND_CONTROL_PLANE, Schedule, Sender,
     Settings, Subject, Violation, panics, program_result,
@@ -26,6 +27,10 @@ use crate::search::{
 
 /// The machine of workload and checks.
 const USER: &str = "desk";
+/// The gateway's port for the workload and the checks.
+const USER_PORT: u16 = 443;
+/// The gateway's port for the first replica of the tested program. The others have the next ports.
+const PROGRAM_PORT: u16 = 8000;
 
 /// The time that the program has to start before the workload begins.
 const HEAD_START: Duration = Duration::from_secs(1);
@@ -96,7 +101,10 @@ impl Subject for Operator {
                 injector.add_apiserver().await;
             }
             let (shared, log) = (injector.clone(), history.clone());
-            let serve = move |env| gateway::run(env, shared, log, count);
+            let ports = (0..count).map(|replica| (PROGRAM_PORT + replica as u16, Some(replica)));
+            let route = |(port, program)| Route { port, program, protocol: Arc::new(Kubernetes) };
+            let routes = ports.chain([(USER_PORT, None)]).map(route).collect();
+            let serve = move |env| gateway::run(env, routes, shared, log);
             cluster.world().start(GATEWAY, "gateway", serve);
             let (programs, log) = (replicas.clone(), history.clone());
             let director = Director { case, settings, cluster, replicas, injector, history };

@@ -1,9 +1,9 @@
 //! Tests programs other than operators: clients of etcd or of the apiserver, and services.
 //!
 //! The [`search`](crate::search) executes a [`single_run`] for each schedule of faults. All connections go
-//! through the [`gateway`], which finds the moments of the faults.
+//! through the [`gateway`](crate::search::gateway), which finds the moments of the faults.
 
-mod gateway;
+mod protocol;
 mod single_run;
 
 use std::collections::BTreeMap;
@@ -56,8 +56,8 @@ impl Servers {
 ///
 /// ```
 /// use anatomy::{Connector, Env, Servers};
-/// use anatomy_proto::etcdserverpb::kv_client::KvClient;
-/// use anatomy_proto::etcdserverpb::{PutRequest, RangeRequest};
+/// use anatomy::proto::etcdserverpb::kv_client::KvClient;
+/// use anatomy::proto::etcdserverpb::{PutRequest, RangeRequest};
 /// use hyper_util::client::legacy::Client;
 /// use hyper_util::rt::TokioExecutor;
 /// use tonic::Status;

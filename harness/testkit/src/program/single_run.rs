@@ -9,9 +9,10 @@ use harness_env::{Env, Lock};
 use harness_sim::World;
 use tokio::time::{sleep, timeout};
 
-use super::gateway::{self, Route};
+use super::protocol::Http;
 use super::{APISERVER, ETCD, Servers};
 use crate::cluster::{Cluster, ClusterConfig};
+use crate::search::gateway::{self, Route};
 use crate::search::{
     Fault, GATEWAY, History, Injector, Replicas, RunResult, Schedule, Settings, Subject, Violation,
     panics, program_result,
@@ -125,7 +126,8 @@ impl Network {
         let mut routes = Vec::new();
         let mut add_route = |program, name: &str, server| {
             let port = GATEWAY_PORT + routes.len() as u16;
-            routes.push(Route { port, program, name: name.to_owned(), server });
+            let protocol = Arc::new(Http { name: name.to_owned(), server });
+            routes.push(Route { port, program: Some(program), protocol });
             (name.to_owned(), SocketAddr::new(gateway, port))
         };
         let tested = case.programs.iter().enumerate().filter_map(|(number, program)| {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use harness_sim::Exit;
 
 use super::injection::{Fault, Schedule};
-use super::{Failure, Settings, Subject, Summary, report, run_schedule, search};
+use super::{FailedRun, Failure, Settings, Subject, Summary, report, run_schedule, search};
 
 /// The environment variable that replays a schedule.
 const SCHEDULE: &str = "ANATOMY_SCHEDULE";
@@ -116,7 +116,7 @@ impl<C: Subject> Test<C> {
         let start = Instant::now();
         match self.search() {
             Ok(summary) => print!("{}", report::describe_summary(&summary, start.elapsed())),
-            Err(failure) => panic!("{}", describe(&failure)),
+            Err(failure) => panic!("{}", Failure::new(failure)),
         }
     }
 
@@ -128,7 +128,7 @@ impl<C: Subject> Test<C> {
     pub fn replay(self, schedule: &str) {
         let schedule: Schedule = schedule.parse().unwrap_or_else(|error| panic!("{error}"));
         if let Err(failure) = run_schedule(&self.case, &self.settings, &schedule) {
-            panic!("{}", describe(&failure));
+            panic!("{}", Failure::new(failure));
         }
     }
 
@@ -137,10 +137,18 @@ impl<C: Subject> Test<C> {
     /// # Errors
     /// A run violates a check.
     pub fn try_test(self) -> Result<Summary, String> {
-        self.search().map_err(|failure| describe(&failure))
+        self.run().map_err(|failure| failure.to_string())
     }
 
-    fn search(&self) -> Result<Summary, Box<Failure>> {
+    /// Executes the test without printing anything.
+    ///
+    /// # Errors
+    /// The first run that violates a check.
+    pub fn run(self) -> Result<Summary, Failure> {
+        self.search().map_err(Failure::new)
+    }
+
+    fn search(&self) -> Result<Summary, Box<FailedRun>> {
         let budget = self.schedules.unwrap_or_else(|| match std::env::var(BUDGET) {
             Ok(text) => text.parse().unwrap_or_else(|_| panic!("{BUDGET}: {text:?} is no number")),
             Err(_) => SCHEDULES,
@@ -154,13 +162,8 @@ impl<C: Subject> Test<C> {
             Ok(outcome) => println!("{}no violation", report::timeline(&outcome, false)),
             Err(failure) => {
                 println!("{}", report::timeline(&failure.outcome, false));
-                panic!("{}", describe(&failure));
+                panic!("{}", Failure::new(failure));
             }
         }
     }
-}
-
-/// Describes a failing run of the test on this thread.
-fn describe(failure: &Failure) -> String {
-    report::describe_failure(failure, std::thread::current().name().unwrap_or_default())
 }

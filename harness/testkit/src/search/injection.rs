@@ -153,6 +153,9 @@ impl FromStr for Injection {
     }
 }
 
+/// The version of the text of a schedule. A later one begins with its number: `format 2: …`.
+const FORMAT: u32 = 1;
+
 /// Faults of one run, in any order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schedule(pub Vec<Injection>);
@@ -168,8 +171,26 @@ impl FromStr for Schedule {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let parts = text.split(',').filter(|part| !part.trim().is_empty());
-        Ok(Schedule(parts.map(str::parse).collect::<Result<_, _>>()?))
+        let versioned = text.trim_start().strip_prefix("format ").and_then(|it| it.split_once(':'));
+        let text = match versioned.map(|(format, rest)| (format.trim().parse::<u32>(), rest)) {
+            Some((Ok(FORMAT), rest)) => rest,
+            Some((Ok(format), _)) if format > FORMAT => {
+                return Err(format!(
+                    "the schedule has format {format} and needs a newer release of anatomy; this one reads \
+                     format {FORMAT}"
+                ));
+            }
+            _ => text,
+        };
+        let mut parts: Vec<String> = Vec::new();
+        for part in text.split(',').filter(|part| !part.trim().is_empty()) {
+            match parts.last_mut() {
+                // A comma in the path of a request: an injection has a space after its verb.
+                Some(last) if !part.trim_end().contains(' ') => *last += &format!(",{part}"),
+                _ => parts.push(part.to_owned()),
+            }
+        }
+        Ok(Schedule(parts.iter().map(|part| part.parse()).collect::<Result<_, _>>()?))
     }
 }
 
@@ -187,8 +208,23 @@ mod tests {
     }
 
     #[test]
+    fn stored_schedules_keep_their_faults_and_moments() {
+        let text = "kill@PATCH configmaps/default/users, lost-answer@POST pods/d/a#2, conflict@PUT leases/d/l, \
+                    server-error@GET shop/items/1,2, apiserver-restart@DELETE pods/d/a, partition@PUT a, \
+                    dropped-connections@PUT b, pause@POST etcd/etcdserverpb.KV/Txn#3, second-replica@WATCH pods, \
+                    slow-clock@PUT c, expired-lease@PUT d, closed-watch@MESSAGE etcd/etcdserverpb.Watch/Watch, \
+                    delayed-watch@ADDED pods/d/a, expired-watch@MODIFIED pods/d/a, stale-cache@DELETED pods/d/a";
+        let schedule: Schedule = text.parse().expect("a schedule");
+        assert_eq!(schedule.0.iter().map(|it| it.fault).collect::<Vec<_>>(), Fault::ALL[..15]);
+        assert_eq!(schedule.0[3].moment.object, "shop/items/1,2");
+        assert_eq!(schedule.to_string(), text);
+        assert_eq!(format!("format 1: {text}").parse(), Ok(schedule));
+    }
+
+    #[test]
     fn invalid_schedule_is_rejected_with_the_expected_form() {
         for (text, expected) in [
+            ("format 2: kill@POST pods/a", "format 2 and needs a newer release"),
             ("kill", "expected FAULT@MOMENT"),
             ("explode@POST pods/a", "the faults are kill"),
             ("kill@POST", "expected a moment"),

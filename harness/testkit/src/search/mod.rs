@@ -6,9 +6,12 @@
 //! If the budget is too small for every fault, those that are injected are spread over the whole run.
 
 mod builder;
+mod failure;
+pub(crate) mod gateway;
 mod history;
 mod injection;
 mod injector;
+mod protocol;
 mod replicas;
 mod report;
 
@@ -22,9 +25,11 @@ use harness_sim::{Digest, Event};
 
 pub use builder::{Outcome, Test};
 pub(crate) use builder::{program_result, test};
+pub use failure::Failure;
 pub(crate) use history::{Entry, History, Kind, Request, Sender};
 pub use injection::{Fault, Injection, Schedule};
 pub(crate) use injector::{GATEWAY, Injector, SECOND_CONTROL_PLANE};
+pub(crate) use protocol::{Body, Described, Protocol, full};
 pub(crate) use replicas::Replicas;
 
 /// A kind of test. It executes the runs of a search.
@@ -132,16 +137,16 @@ impl Summary {
 }
 
 /// A failing run.
-pub(crate) struct Failure {
+pub(crate) struct FailedRun {
     pub schedule: Schedule,
     pub outcome: RunResult,
     /// The number of runs up to this one, including those without faults.
     pub runs: usize,
 }
 
-impl Failure {
+impl FailedRun {
     fn without_faults(outcome: RunResult, runs: usize) -> Box<Self> {
-        Box::new(Failure { schedule: Schedule::default(), outcome, runs })
+        Box::new(FailedRun { schedule: Schedule::default(), outcome, runs })
     }
 }
 
@@ -153,11 +158,11 @@ struct Reference<S> {
 }
 
 impl<S> Reference<S> {
-    fn new<C: Subject<State = S>>(case: &C, settings: &Settings) -> Result<Self, Box<Failure>> {
+    fn new<C: Subject<State = S>>(case: &C, settings: &Settings) -> Result<Self, Box<FailedRun>> {
         let quiet = Schedule::default();
         let (outcome, mut state) = case.run(settings, &quiet, None);
         if outcome.violation.is_some() {
-            return Err(Failure::without_faults(outcome, 1));
+            return Err(FailedRun::without_faults(outcome, 1));
         }
         let other = Settings { seed: settings.seed.wrapping_add(1), ..settings.clone() };
         let random = match case.run(&other, &quiet, None) {
@@ -175,7 +180,7 @@ fn run_schedule<C: Subject>(
     case: &C,
     settings: &Settings,
     schedule: &Schedule,
-) -> Result<RunResult, Box<Failure>> {
+) -> Result<RunResult, Box<FailedRun>> {
     let reference = Reference::new(case, settings)?;
     if schedule.0.is_empty() {
         return Ok(reference.outcome);
@@ -184,7 +189,7 @@ fn run_schedule<C: Subject>(
     if outcome.violation.is_none() {
         return Ok(outcome);
     }
-    Err(Box::new(Failure { schedule: schedule.clone(), outcome, runs: 2 }))
+    Err(Box::new(FailedRun { schedule: schedule.clone(), outcome, runs: 2 }))
 }
 
 /// Runs the program without faults, then with the faults of up to `budget` schedules.
@@ -193,12 +198,12 @@ fn search<C: Subject>(
     settings: &Settings,
     budget: usize,
     jobs: usize,
-) -> Result<Summary, Box<Failure>> {
+) -> Result<Summary, Box<FailedRun>> {
     let Reference { outcome: quiet, state: expected, random } = Reference::new(case, settings)?;
     let (mut again, _) = case.run(settings, &Schedule::default(), None);
     if again.digest != quiet.digest {
         again.violation = Some(non_deterministic(&quiet, &again));
-        return Err(Failure::without_faults(again, 2));
+        return Err(FailedRun::without_faults(again, 2));
     }
     let is_enabled = |fault: &Fault| settings.faults.contains(fault) && case.allows(*fault);
     let all = single_faults(&quiet.history, is_enabled);
@@ -254,9 +259,9 @@ fn first_failure(
     run: impl Fn(usize) -> RunResult + Sync,
     jobs: usize,
     summary: &mut Summary,
-) -> Option<Failure> {
+) -> Option<FailedRun> {
     let lowest = AtomicUsize::new(usize::MAX);
-    let mut found: Option<Failure> = None;
+    let mut found: Option<FailedRun> = None;
     let one = |number: usize| {
         if number > lowest.load(Ordering::Relaxed) {
             return None;
@@ -274,7 +279,7 @@ fn first_failure(
         summary.add_requests(&outcome.history);
         let runs = number + 3;
         if outcome.violation.is_some() && found.as_ref().is_none_or(|found| runs < found.runs) {
-            found = Some(Failure { schedule: schedules[number].clone(), outcome, runs });
+            found = Some(FailedRun { schedule: schedules[number].clone(), outcome, runs });
         }
     });
     found

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use super::history::{Entry, Kind, Request};
-use super::{Failure, RunResult, Summary};
+use super::{FailedRun, RunResult, Summary};
 
 /// The number of requests and events before and after a fault that a report shows.
 const CONTEXT: usize = 4;
@@ -14,8 +14,8 @@ const LATEST: usize = 20;
 const UNREACHED_MAX: usize = 8;
 
 /// Describes a failing run. `test` is the name of the test.
-pub(crate) fn describe_failure(failure: &Failure, test: &str) -> String {
-    let Failure { schedule, outcome, runs } = failure;
+pub(crate) fn describe_failure(failure: &FailedRun, test: &str) -> String {
+    let FailedRun { schedule, outcome, runs } = failure;
     let mut text = String::new();
     let title = outcome.violation.as_ref().map_or("", |violation| &violation.title);
     let _ = writeln!(text, "{title}\n");
@@ -34,6 +34,8 @@ pub(crate) fn describe_failure(failure: &Failure, test: &str) -> String {
     let _ = writeln!(text, "\ntimeline");
     text += &timeline(outcome, true);
     let _ = writeln!(text, "\nreplay with all requests");
+    // The path of a request can contain a quote.
+    let schedule = schedule.to_string().replace('\'', r"'\''");
     let _ =
         writeln!(text, "  ANATOMY_SCHEDULE='{schedule}' cargo test {test} -- --exact --nocapture");
     text

@@ -1,0 +1,61 @@
+//! Any server of HTTP or gRPC: moments are named by the server and the path.
+
+use std::net::SocketAddr;
+
+use http::{HeaderValue, Method, Response, StatusCode, header, request};
+
+use crate::search::{Body, Described, Injector, Protocol, Request, full};
+
+/// The verb of a message of a stream in the history.
+const MESSAGE: &str = "MESSAGE";
+
+/// A server with its name.
+pub(crate) struct Http {
+    pub name: String,
+    pub server: SocketAddr,
+}
+
+impl Protocol for Http {
+    fn reads_bodies(&self) -> bool {
+        false
+    }
+
+    fn describe(&self, head: &mut request::Parts, _: &[u8]) -> Described {
+        let is_write = !matches!(head.method, Method::GET | Method::HEAD);
+        Described {
+            sender: None,
+            verb: head.method.to_string(),
+            object: format!("{}{}", self.name, head.uri.path()),
+            request: Request { is_write, ..Request::default() },
+            is_stream: true,
+        }
+    }
+
+    fn server(&self, _: &request::Parts, _: &Injector) -> SocketAddr {
+        self.server
+    }
+
+    fn error(&self, head: &request::Parts) -> Response<Body> {
+        let mut response = Response::new(full(""));
+        let content = head.headers.get(header::CONTENT_TYPE);
+        if content.is_some_and(|content| content.as_bytes().starts_with(b"application/grpc")) {
+            // UNAVAILABLE
+            response.headers_mut().insert("grpc-status", HeaderValue::from_static("14"));
+            let grpc = HeaderValue::from_static("application/grpc");
+            response.headers_mut().insert(header::CONTENT_TYPE, grpc);
+        } else {
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        }
+        response
+    }
+
+    /// Each frame is a message.
+    fn message_length(&self, data: &[u8]) -> Option<usize> {
+        (!data.is_empty()).then_some(data.len())
+    }
+
+    /// The first message is the answer, which the history has already.
+    fn describe_message(&self, object: &str, number: usize, _: &[u8]) -> Option<(String, String)> {
+        (number > 1).then(|| (MESSAGE.to_owned(), object.to_owned()))
+    }
+}

@@ -1,0 +1,286 @@
+//! The proxy between the tested programs and their servers, for HTTP/1.1 and HTTP/2 (gRPC).
+//!
+//! It records every request and every message of a stream in the [`History`], and injects the faults of the
+//! schedule. A [`Protocol`] supplies what differs between servers. The gateway runs on a machine of its own, so a
+//! fault of a program's connections affects no other client.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::stream;
+use harness_env::tasks::Executor;
+use harness_env::{Env, Listener, Lock, Stream};
+use http::{Request, Response, Uri, Version, request};
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::{Frame, Incoming};
+use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioIo;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+use super::history::{History, Kind, Sender};
+use super::injection::Fault;
+use super::injector::Injector;
+use super::protocol::{Body, Described, Protocol, full};
+use crate::Connector;
+
+/// The interval at which a request of a user is sent again while the apiserver is down.
+const RETRY: Duration = Duration::from_millis(200);
+
+/// A port of the gateway.
+#[derive(Clone)]
+pub(crate) struct Route {
+    pub port: u16,
+    /// The tested program that faults concern: the client, or the server if the client is the workload. `None`
+    /// for users of the apiserver, whose requests have no faults and wait while it restarts: people repeat a
+    /// failed command, and a workload should not have to.
+    pub program: Option<usize>,
+    pub protocol: Arc<dyn Protocol>,
+}
+
+/// Runs the gateway until it is dropped.
+pub(crate) async fn run(
+    env: Env,
+    routes: Vec<Route>,
+    injector: Arc<Injector>,
+    history: Arc<Lock<History>>,
+) -> Result<(), String> {
+    let tasks = env.tasks();
+    let client = |is_http2| {
+        let mut builder = Client::builder(tasks.executor());
+        builder.http2_only(is_http2).build(Connector::new(&env))
+    };
+    let gateway =
+        Arc::new(Gateway { http1: client(false), http2: client(true), injector, history });
+    for route in routes {
+        let listener = env.listen_port(route.port).await.map_err(|error| error.to_string())?;
+        tasks.spawn(accept(env.clone(), gateway.clone(), listener, route));
+    }
+    pending().await
+}
+
+async fn accept(env: Env, gateway: Arc<Gateway>, listener: Box<dyn Listener>, route: Route) {
+    let tasks = env.tasks();
+    while let Ok(stream) = listener.accept().await {
+        tasks.spawn(serve(tasks.executor(), gateway.clone(), stream, route.clone()));
+    }
+}
+
+/// Serves a connection until it ends or a fault closes it.
+async fn serve(executor: Executor, gateway: Arc<Gateway>, stream: Box<dyn Stream>, route: Route) {
+    let end = Arc::new(Notify::new());
+    let answer = service_fn(|request| {
+        let (gateway, protocol, program) = (gateway.clone(), route.protocol.clone(), route.program);
+        let call = Call { gateway, protocol, end: end.clone() };
+        async move {
+            let response = match program {
+                Some(program) => call.clone().answer_program(program, request).await,
+                None => call.gateway.answer_user(request).await,
+            };
+            match response {
+                Some(response) => Ok::<_, Infallible>(response),
+                None => call.close().await,
+            }
+        }
+    });
+    let Ok(Some((stream, is_http2))) = harness_http::peek(stream).await else { return };
+    let io = TokioIo::new(stream);
+    let connection = async {
+        if is_http2 {
+            let _ = http2::Builder::new(executor).serve_connection(io, answer).await;
+        } else {
+            let _ = http1::Builder::new().serve_connection(io, answer).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = end.notified() => {}
+        () = connection => {}
+    }
+}
+
+struct Gateway {
+    http1: Client<Connector, Body>,
+    http2: Client<Connector, Body>,
+    injector: Arc<Injector>,
+    history: Arc<Lock<History>>,
+}
+
+impl Gateway {
+    async fn answer_user(&self, request: Request<Incoming>) -> Option<Response<Body>> {
+        let (head, body) = request.into_parts();
+        let body = read(body).await?;
+        loop {
+            let (server, in_flight) = self.injector.apiserver_for_user().await;
+            // The apiserver is not killed during a request, so a failed one had no effect.
+            if let Some(response) = self.forward(server, head.clone(), full(body.clone())).await {
+                let (head, body) = response.into_parts();
+                // An answer without a length can be a watch, for which a restart must not wait.
+                let body = match hyper::body::Body::size_hint(&body).exact() {
+                    Some(_) => full(read(body).await?),
+                    None => body.boxed_unsync(),
+                };
+                return Some(Response::from_parts(head, body));
+            }
+            drop(in_flight);
+            sleep(RETRY).await;
+        }
+    }
+
+    async fn forward(
+        &self,
+        server: SocketAddr,
+        mut head: request::Parts,
+        body: Body,
+    ) -> Option<Response<Incoming>> {
+        let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
+        let uri = Uri::builder().scheme("http").authority(server.to_string()).path_and_query(path);
+        head.uri = uri.build().ok()?;
+        let client = if head.version == Version::HTTP_2 { &self.http2 } else { &self.http1 };
+        client.request(Request::from_parts(head, body)).await.ok()
+    }
+}
+
+async fn read(body: Incoming) -> Option<Bytes> {
+    Some(body.collect().await.ok()?.to_bytes())
+}
+
+/// A request on a connection.
+#[derive(Clone)]
+struct Call {
+    gateway: Arc<Gateway>,
+    protocol: Arc<dyn Protocol>,
+    /// Closes the connection.
+    end: Arc<Notify>,
+}
+
+impl Call {
+    /// Returns the answer, or `None` if the connection closes without one.
+    async fn answer_program(
+        self,
+        program: usize,
+        request: Request<Incoming>,
+    ) -> Option<Response<Body>> {
+        let Gateway { injector, history, .. } = &*self.gateway;
+        let (mut head, body) = request.into_parts();
+        let (content, body) = match self.protocol.reads_bodies() {
+            true => read(body).await.map(|content| (content.clone(), full(content)))?,
+            false => (Bytes::new(), body.boxed_unsync()),
+        };
+        let Described { sender, verb, object, request, is_stream } =
+            self.protocol.describe(&mut head, &content);
+        let now = injector.now();
+        let sender = sender.unwrap_or(Sender { replica: program, incarnation: 0, sent: now });
+        let is_write = request.is_write;
+        let (index, fault) =
+            history.lock().add(now, sender, &verb, &object, Kind::Request(request));
+        let begin = |fault| injector.begin(fault, sender.replica, &object);
+        let server = self.protocol.server(&head, injector);
+        match fault {
+            Some(Fault::Conflict) => self.change_object(server, &head).await,
+            Some(Fault::ExpiredLease) => begin(Fault::ExpiredLease),
+            _ => {}
+        }
+        if fault == Some(Fault::ServerError)
+            || (is_write && injector.is_blocked(sender.replica, &object))
+        {
+            let response = self.protocol.error(&head);
+            history.lock().set_answer(index, response.status().as_u16(), &[]);
+            return Some(response);
+        }
+        let (head, body) = self.gateway.forward(server, head, body).await?.into_parts();
+        let (content, stream) =
+            match is_stream && head.status.is_success() || !self.protocol.reads_bodies() {
+                true => (Bytes::new(), Some(body)),
+                false => (read(body).await?, None),
+            };
+        history.lock().set_answer(index, head.status.as_u16(), &content);
+        if let Some(fault) = fault.filter(|fault| *fault != Fault::ExpiredLease) {
+            begin(fault);
+        }
+        if matches!(fault, Some(Fault::LostAnswer | Fault::Kill | Fault::ApiserverRestart)) {
+            return None;
+        }
+        let Some(body) = stream else { return Some(Response::from_parts(head, full(content))) };
+        let messages =
+            Messages { call: self, sender, object, body, buffer: BytesMut::new(), number: 0 };
+        let frames = stream::unfold(Some(messages), |messages| async { messages?.next().await });
+        Some(Response::from_parts(head, StreamBody::new(frames).boxed_unsync()))
+    }
+
+    /// Changes the object of a request, as another client.
+    async fn change_object(&self, server: SocketAddr, head: &request::Parts) {
+        let Some(change) = self.protocol.conflict(head, self.gateway.injector.now()) else {
+            return;
+        };
+        let (head, body) = change.into_parts();
+        if let Some(response) = self.gateway.forward(server, head, body).await {
+            read(response.into_body()).await;
+        }
+    }
+
+    /// Closes the connection. As this drops the caller, it does not return.
+    async fn close<T>(&self) -> T {
+        self.end.notify_one();
+        pending().await
+    }
+}
+
+/// The rest of a stream. Each message is a moment at which a fault can change it.
+struct Messages {
+    call: Call,
+    /// The sender of the request.
+    sender: Sender,
+    object: String,
+    body: Incoming,
+    /// Data that is not a whole message yet.
+    buffer: BytesMut,
+    /// The number of messages so far.
+    number: usize,
+}
+
+type Item = Result<Frame<Bytes>, hyper::Error>;
+
+impl Messages {
+    /// Returns the next frame, and the stream if it goes on.
+    async fn next(mut self) -> Option<(Item, Option<Self>)> {
+        let message = loop {
+            if let Some(length) = self.call.protocol.message_length(&self.buffer) {
+                break self.buffer.split_to(length).freeze();
+            }
+            match self.body.frame().await?.map(Frame::into_data) {
+                Ok(Ok(data)) => self.buffer.extend_from_slice(&data),
+                Ok(Err(trailers)) => return Some((Ok(trailers), Some(self))),
+                Err(error) => return Some((Err(error), None)),
+            }
+        };
+        self.number += 1;
+        let injector = &self.call.gateway.injector;
+        match self.record(&message) {
+            Some(Fault::ClosedWatch) => return self.call.close().await,
+            Some(Fault::ExpiredWatch) => {
+                return Some((Ok(Frame::data(self.call.protocol.expiry()?)), None));
+            }
+            Some(Fault::DelayedWatch) => injector.delay_watch().await,
+            Some(fault) => injector.begin(fault, self.sender.replica, &self.object),
+            None => {}
+        }
+        Some((Ok(Frame::data(message)), Some(self)))
+    }
+
+    /// Adds a message to the history. Returns the fault to inject.
+    fn record(&self, message: &[u8]) -> Option<Fault> {
+        let Gateway { injector, history, .. } = &*self.call.gateway;
+        // The messages for a program that was killed are lost.
+        injector.is_running(self.sender.replica).then_some(())?;
+        let (verb, object) =
+            self.call.protocol.describe_message(&self.object, self.number, message)?;
+        history.lock().add(injector.now(), self.sender, &verb, &object, Kind::Event).1
+    }
+}
