@@ -9,6 +9,7 @@
 //! * [`response`]: which steps of operators help, and which do harm
 //! * [`mod@fuzz`]: which random faults break the system
 //! * [`formats`]: the versions of everything that they store
+//! * [`laws`]: whether random scenarios keep the laws of every run
 
 pub mod assumptions;
 pub mod counterfactual;
@@ -17,6 +18,7 @@ mod edit_scenario;
 pub mod fixtures;
 pub mod formats;
 pub mod fuzz;
+pub mod laws;
 pub mod response;
 pub mod runs;
 pub mod scenario_cutsets;

@@ -4,8 +4,11 @@
 //! process. Addresses, hash keys, the clock and the load differ between the two, so a dependency on
 //! one of them changes the digest.
 
+mod random;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::PathBuf;
 
 use clap::Args;
 
@@ -24,9 +27,16 @@ pub struct VerifyArgs {
     #[arg(default_value = "monzo-2017")]
     pub scenario: String,
     /// The number of seeds from 0, or the seeds from A up to, but not including, B
-    #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B",
+    #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B", required_unless_present = "random",
           value_parser = value_parsers::count_or_range)]
-    pub seeds: Range<u64>,
+    pub seeds: Option<Range<u64>>,
+    /// Instead, draw this many scenarios, or those from A to B, and check the laws of every run
+    #[arg(long, value_name = "N|A..B", conflicts_with_all = ["scenario", "set", "until"],
+          value_parser = value_parsers::count_or_range)]
+    pub random: Option<Range<u64>>,
+    /// The folder for the random scenarios that break a law
+    #[arg(long, value_name = "DIR", default_value = ".anatomy/laws", requires = "random")]
+    pub out: PathBuf,
     #[command(flatten)]
     pub workers: WorkerArgs,
     #[command(flatten)]
@@ -42,9 +52,13 @@ enum ProcessKind {
 
 /// Runs each seed twice and compares the runs. `spawn` executes a run in its own process.
 pub fn verify(args: &VerifyArgs, runner: Runner, spawn: &Execute<'_>) -> Result<u8, CliError> {
+    if let Some(numbers) = &args.random {
+        return random::verify(numbers.clone(), &args.out, args.workers.jobs(), spawn);
+    }
     let scenario = request::scenario(&args.scenario)?;
     let request = request::request(&scenario, &args.options, None)?;
-    let (seeds, jobs) = (args.seeds.clone().collect(), args.workers.jobs().max(2));
+    let (seeds, jobs) =
+        (args.seeds.clone().unwrap_or_default().collect(), args.workers.jobs().max(2));
     let (page, all_equal) = compare(&request, seeds, jobs, runner, spawn);
     output::print_result(&page);
     Ok(u8::from(!all_equal))

@@ -1,0 +1,92 @@
+//! `anatomy verify --random`: checks the laws of every run on drawn scenarios.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use harness_explore::laws::{Broken, Case, Checker, Law};
+use harness_explore::runs::Execute;
+use harness_scenario::escape::{shell, terminal};
+
+use crate::cli::error::CliError;
+use crate::cli::{output, request};
+
+/// The number of cases of each law that are shrunk. Further ones usually have the same reason.
+const SHRUNK_MAX: usize = 3;
+
+/// Checks the cases with these numbers, and saves those that break a law in `folder`.
+pub fn verify(
+    numbers: Range<u64>,
+    folder: &Path,
+    jobs: usize,
+    execute: &Execute<'_>,
+) -> Result<u8, CliError> {
+    std::fs::create_dir_all(folder)
+        .map_err(|error| request::unwritable("--out", folder, &error))?;
+    let checker = Checker { execute, shell: &run_in_shell };
+    // The name needs quotes in the replay command.
+    let scratch = |number: u64| folder.join(format!("scenario {number}'s $copy.toml"));
+    let check =
+        |number| (number, checker.check(&Case::draw(number), &scratch(number), Law::Replays));
+    let count = numbers.end - numbers.start;
+    let bar = output::bar(count as usize, "checking random scenarios");
+    let mut held: BTreeMap<Law, usize> = BTreeMap::new();
+    let mut broken: BTreeMap<Law, BTreeMap<u64, Broken>> = BTreeMap::new();
+    let add = |(number, result): (u64, Result<BTreeSet<Law>, Broken>)| {
+        bar.inc(1);
+        match result {
+            Ok(laws) => laws.into_iter().for_each(|law| *held.entry(law).or_default() += 1),
+            Err(found) => {
+                let line = format!("scenario {number}: {}\n", terminal(&found.evidence));
+                bar.suspend(|| output::print_message(&line));
+                broken.entry(found.law).or_default().insert(number, found);
+            }
+        }
+    };
+    harness_env::run_parallel(jobs, numbers, check, add);
+    bar.finish_and_clear();
+
+    let mut page = format!("{count} random scenarios\n\n   held  broken  law\n");
+    for law in Law::ALL {
+        let (held, broken) =
+            (held.get(&law).unwrap_or(&0), broken.get(&law).map_or(0, BTreeMap::len));
+        let _ = writeln!(page, "{held:>7} {broken:>7}  {}", law.describe());
+    }
+    output::print_result(&page);
+
+    let first = broken.values().flat_map(|cases| cases.iter().take(SHRUNK_MAX));
+    let shrink = |(number, found): (&u64, &Broken)| {
+        (*number, checker.shrink(Case::draw(*number), found.clone(), &scratch(*number)))
+    };
+    let mut shrunk = BTreeMap::new();
+    harness_env::run_parallel(jobs, Vec::from_iter(first), shrink, |(number, case)| {
+        shrunk.insert(number, case);
+    });
+    for (number, (case, found)) in shrunk {
+        output::print_result(&save(folder.join(format!("random-{number}.toml")), &case, &found)?);
+    }
+    Ok(u8::from(!broken.is_empty()))
+}
+
+/// Writes the file of a case. Returns its description with the command that runs it.
+fn save(path: PathBuf, case: &Case, found: &Broken) -> Result<String, CliError> {
+    std::fs::write(&path, case.text())
+        .map_err(|error| request::unwritable("--out", &path, &error))?;
+    let set: String = case.settings().iter().map(|set| format!(" --set {}", shell(set))).collect();
+    let (evidence, path) = (terminal(&found.evidence), shell(&path.display().to_string()));
+    Ok(format!("\nbroken: {}\n  {evidence}\n  anatomy run {path}{set}\n", found.law.describe()))
+}
+
+/// Gives a command to `sh`, in which `anatomy` is this program, and returns all its output.
+fn run_in_shell(command: &str) -> String {
+    let program = format!("/proc/{}/exe", std::process::id());
+    let script = format!("anatomy() {{ {program} \"$@\"; }}\n{command}");
+    match Command::new("sh").arg("-c").arg(script).stdin(Stdio::null()).output() {
+        Ok(output) => {
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+        }
+        Err(error) => format!("sh: {error}"),
+    }
+}

@@ -1,0 +1,223 @@
+//! Draws the steps of a case from every action, target and key.
+
+use harness_scenario::{Symptom, SystemKind};
+use toml::{Table, toml};
+
+use super::case::{REST, STEP_FACTOR};
+use super::draw::{Draw, SERVICES, Window, clock};
+
+const FAULTS: [&str; 13] = [
+    "power-off",
+    "power-on",
+    "kill",
+    "pause",
+    "partition",
+    "slow-link",
+    "packet-loss",
+    "drop-connections",
+    "slow-disk",
+    "disk-full",
+    "disk-error",
+    "clock-skew",
+    "heal",
+];
+const BANK_OPERATIONS: [&str; 10] = [
+    "deploy",
+    "rollback",
+    "scale",
+    "restart-mesh",
+    "restart-apiservers",
+    "report",
+    "delete-empty-services",
+    "etcd-upgrade",
+    "etcd-grow",
+    "etcd-rolling-restart",
+];
+const ETCD_OPERATIONS: [&str; 10] = [
+    "chaos",
+    "etcd-replace",
+    "remove-silent-members",
+    "replace-silent-members",
+    "put",
+    "get",
+    "audit",
+    "etcd-upgrade",
+    "etcd-grow",
+    "etcd-rolling-restart",
+];
+
+impl Draw {
+    /// Adds steps to the acts, usually a `heal` after them, and chooses the extra step.
+    pub(super) fn steps(&mut self, windows: &[Window]) {
+        // The steps, each with the number of its act and its second in that act.
+        let mut steps: Vec<((usize, u64), Table)> = Vec::new();
+        for _ in 0..=self.rng.below(6) {
+            let act = self.rng.below(windows.len() as u64) as usize;
+            let at = self.rng.below(windows[act].seconds + 1);
+            let mut step = self.action(windows[act].seconds - at);
+            self.condition(&mut step);
+            steps.push(((act, at), self.timed(step, &windows[act], at)));
+        }
+        steps.sort_by_key(|(time, _)| *time);
+
+        // A step moves the end of an act that waits for quiet.
+        let act = self.rng.below(windows.len() as u64) as usize;
+        if windows[act].is_fixed {
+            let at = self.rng.below(windows[act].seconds + 1);
+            let position = steps.partition_point(|(time, _)| *time <= (act, at));
+            let step = self.idle_action();
+            self.case.extra = Some((position, self.timed(step, &windows[act], at)));
+        }
+        steps.into_iter().for_each(|(_, step)| self.push("step", step));
+        if self.rng.chance(0.7) {
+            self.push("step", toml! { act = REST at = "+0s" actor = "repair" action = "heal" });
+        }
+    }
+
+    fn timed(&mut self, mut step: Table, window: &Window, at: u64) -> Table {
+        let at = match self.rng.below(3) {
+            0 => format!("+{at}s"),
+            1 => format!("+{} min {} s", at / 60, at % 60),
+            _ => clock(window.starts + at),
+        };
+        let (act, actor) = (window.name.clone(), self.one_of(&["on-call", "team", "chance"]));
+        step.extend(toml! { act = act at = at actor = actor });
+        step
+    }
+
+    /// Draws an action with its arguments. `left` is the rest of the act in seconds.
+    fn action(&mut self, left: u64) -> Table {
+        let action = match (self.rng.chance(0.6), self.system) {
+            (true, _) => self.one_of(&FAULTS),
+            (false, SystemKind::Bank) => self.one_of(&BANK_OPERATIONS),
+            (false, SystemKind::Etcd) => self.one_of(&ETCD_OPERATIONS),
+        };
+        let mut step = toml! { action = action };
+        let mut set = |key: &str, value: toml::Value| step.insert(key.to_owned(), value);
+        match action {
+            "partition" | "slow-link" | "packet-loss" | "drop-connections" => {
+                set("from", self.target_or_factor(true).into());
+                set("to", self.target(true).into());
+            }
+            "put" | "get" => _ = set("member", self.member().into()),
+            "etcd-replace" => _ = set("on", self.member().into()),
+            "deploy" | "rollback" | "scale" => {
+                _ = set("service", self.one_of(&SERVICES[1..]).into())
+            }
+            _ if action != "heal" && FAULTS.contains(&action) => {
+                set("on", self.target_or_factor(false).into());
+            }
+            _ => {}
+        }
+        match action {
+            "partition" => set("one-way", self.rng.chance(0.5).into()),
+            "slow-link" | "slow-disk" => set("amount", self.one_of(&["5ms", "200ms", "3s"]).into()),
+            "packet-loss" => set("amount", self.one_of(&["1%", "30%", "90%"]).into()),
+            "clock-skew" => set("amount", self.one_of(&["1ms", "30s", "2h"]).into()),
+            "get" => set("serializable", self.rng.chance(0.5).into()),
+            "chaos" | "restart-mesh" => set("within", self.one_of(&["10s", "1m"]).into()),
+            "etcd-upgrade" => set("version", "3.4".into()),
+            "etcd-grow" => set("members", (self.members as i64 + self.one_of(&[1, 2])).into()),
+            "scale" => set("replicas", (self.rng.below(4) as i64).into()),
+            "deploy" => {
+                if self.rng.chance(0.3) {
+                    set("service", "new".into());
+                    set("replicas", self.one_of(&[1, 3]).into());
+                }
+                set("version", self.one_of(&["v2", "v3"]).into())
+            }
+            _ => None,
+        };
+        let lasts = match action {
+            "kill" | "drop-connections" => Some(0),
+            "power-off" | "power-on" | "heal" => None,
+            _ if action == "pause" || (FAULTS.contains(&action) && self.rng.chance(0.7)) => {
+                let seconds = self.one_of(&[1, 8, 45, 100, 150, 3600]);
+                set("duration", format!("{seconds}s").into());
+                Some(seconds)
+            }
+            _ => None,
+        };
+        if let Some(every) = lasts.map(|lasts| lasts + self.one_of(&[1, 7, 20]))
+            && every <= left
+            && self.rng.chance(0.3)
+        {
+            set("every", format!("{every}s").into());
+            set("times", (2 + self.rng.below((left / every).min(10)) as i64).into());
+        }
+        step
+    }
+
+    /// Draws an action that sends nothing, and often changes nothing.
+    fn idle_action(&mut self) -> Table {
+        let (on, other) = (self.target(false), self.target(false));
+        match self.rng.below(4) {
+            0 => toml! { action = "heal" },
+            1 => toml! { action = "partition" from = on to = other duration = "1ms" },
+            2 => toml! { action = "disk-full" on = on duration = "1ms" },
+            _ => toml! { action = "power-on" on = on },
+        }
+    }
+
+    /// Sometimes makes a step depend on a factor or a symptom.
+    fn condition(&mut self, step: &mut Table) {
+        let action = step["action"].as_str().unwrap_or_default().to_owned();
+        let choice = if action == "report" { self.rng.below(2) } else { self.rng.below(12) };
+        if choice < 2 {
+            step.insert("symptom".into(), self.one_of(Symptom::of(self.system)).name().into());
+        }
+        let (kind, levels): (_, &[&str]) = match choice {
+            1 if action == "restart-mesh" => ("human", &["reactive", "forced", "canary", "off"]),
+            1 => ("human", &["reactive", "forced", "off"]),
+            2 => (self.one_of(&["fault", "environment", "latent"]), &["on", "off"]),
+            _ => return,
+        };
+        let name = self.new_factor(kind, levels.iter().map(ToString::to_string).collect());
+        step.insert("factor".into(), name.into());
+    }
+
+    fn new_factor(&mut self, kind: &str, levels: Vec<String>) -> String {
+        let letter = char::from(b'a' + self.case.tables("factor").count() as u8);
+        let name = format!("{STEP_FACTOR}{letter}");
+        self.factor(&name, kind, levels);
+        name
+    }
+
+    fn target_or_factor(&mut self, is_path: bool) -> String {
+        let (one, other) = (self.target(is_path), self.target(is_path));
+        match one != other && self.rng.chance(0.1) {
+            true => format!("{{{}}}", self.new_factor("environment", vec![one, other])),
+            false => one,
+        }
+    }
+
+    /// Draws a target that is a single member. It may not exist.
+    fn member(&mut self) -> String {
+        match self.rng.below(3) {
+            0 => "the leader".to_owned(),
+            1 => "a follower".to_owned(),
+            _ => format!("member {}", 1 + self.rng.below(self.members)),
+        }
+    }
+
+    /// Draws a target of a fault. Only the end of a path can be the load balancer.
+    fn target(&mut self, is_path: bool) -> String {
+        let forms = if self.system == SystemKind::Bank { 17 + u64::from(is_path) * 2 } else { 10 };
+        match self.rng.below(forms) {
+            0 => "all".to_owned(),
+            1 => "all members".to_owned(),
+            2 => format!("zone {}", self.one_of(self.zones)),
+            3 => "the largest zone".to_owned(),
+            4 => format!("{} running members", 1 + self.rng.below(self.members)),
+            5 => format!("{}, {}", self.target(is_path), self.member()),
+            6..10 => self.member(),
+            10 => "all nodes".to_owned(),
+            11 => "all masters".to_owned(),
+            12 => format!("etcd-{}", 1 + self.rng.below(self.members)),
+            13 => format!("master-{}", 1 + self.rng.below(self.masters)),
+            14 => format!("node-1 to node-{}", 2 + self.rng.below(self.workers - 1)),
+            15..17 => format!("node-{}", 1 + self.rng.below(self.workers)),
+            _ => "load-balancer".to_owned(),
+        }
+    }
+}

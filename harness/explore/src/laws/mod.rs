@@ -1,0 +1,212 @@
+//! Checks laws that hold for every scenario, on scenario files that are drawn from the whole grammar.
+//!
+//! The built-in scenarios show that the simulation is right about a few incidents. The laws need no known answer,
+//! so they also reach combinations of steps that no test has. A broken law is a defect of anatomy, and not a
+//! finding about etcd or Kubernetes. Its case is shrunk by single edits until each of them mends the law.
+
+mod case;
+mod draw;
+mod draw_steps;
+mod recovery;
+mod severity;
+mod steps;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use harness_scenario::{Outcome, Request, Source};
+
+pub use case::Case;
+
+use crate::runs::Execute;
+
+/// The largest number of cases that the shrinking of one case checks.
+const SHRINK_CHECKS_MAX: usize = 80;
+
+/// A statement about every run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Law {
+    /// The run ends without a panic.
+    Ends,
+    /// The checkers of histories find no violation.
+    NoViolation,
+    /// The severity follows from the journeys in the JSON.
+    Severity,
+    /// Each step has an effect, or is listed with the reason why it has none.
+    StepsAccounted,
+    /// Minutes after the last fault, the kernels hold no leftover sockets.
+    NoLeftoverSockets,
+    /// Minutes after the last fault, every journey succeeds and the control plane serves.
+    Recovers,
+    /// A step without effect changes neither the severity nor the candidates for causes.
+    IdleStep,
+    /// A second run in another process has the same digest.
+    OneDigest,
+    /// The printed replay command, given to `sh`, reproduces the digest.
+    Replays,
+}
+
+impl Law {
+    /// All laws, in the order in which they are checked.
+    pub const ALL: [Law; 9] = [
+        Law::Ends,
+        Law::NoViolation,
+        Law::Severity,
+        Law::StepsAccounted,
+        Law::NoLeftoverSockets,
+        Law::Recovers,
+        Law::IdleStep,
+        Law::OneDigest,
+        Law::Replays,
+    ];
+
+    /// Returns the law as a sentence.
+    pub fn describe(self) -> &'static str {
+        match self {
+            Law::Ends => "the run ends without a panic",
+            Law::NoViolation => "the checkers find no violation",
+            Law::Severity => "the severity follows from the journeys",
+            Law::StepsAccounted => "each step has an effect or is listed as having none",
+            Law::NoLeftoverSockets => "no socket outlives the faults",
+            Law::Recovers => "every journey succeeds again after the faults",
+            Law::IdleStep => "a step without effect changes neither severity nor candidates",
+            Law::OneDigest => "a second run has the same digest",
+            Law::Replays => "the replay command reproduces the digest",
+        }
+    }
+}
+
+/// A law that a case breaks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Broken {
+    /// The law.
+    pub law: Law,
+    /// The observation that contradicts it.
+    pub evidence: String,
+}
+
+/// The result of one law for one run: whether it applies, or the observation that contradicts it.
+type Finding = Result<bool, String>;
+
+/// Gives a command to `sh`, in which `anatomy` is this program, and returns all its output.
+pub type Shell<'a> = dyn Fn(&str) -> String + Sync + 'a;
+
+/// Checks cases.
+#[derive(Clone, Copy)]
+pub struct Checker<'a> {
+    /// Executes a run.
+    pub execute: &'a Execute<'a>,
+    /// Executes a replay command.
+    pub shell: &'a Shell<'a>,
+}
+
+impl Checker<'_> {
+    /// Checks the laws up to `last`, and returns those that apply to the case. The file `path` must be free: it
+    /// holds the scenario for the replay command meanwhile.
+    ///
+    /// # Errors
+    /// The first broken law.
+    pub fn check(&self, case: &Case, path: &Path, last: Law) -> Result<BTreeSet<Law>, Broken> {
+        let ends = |evidence| Broken { law: Law::Ends, evidence };
+        let request = request(case, path).map_err(ends)?;
+        let outcome = (self.execute)(&request).map_err(ends)?;
+        let mut replayed = None;
+        let mut replay =
+            || replayed.get_or_insert_with(|| self.replay(case, path, &request, &outcome)).clone();
+        let mut applied = BTreeSet::new();
+        for law in Law::ALL.into_iter().filter(|law| *law <= last) {
+            let finding = match law {
+                Law::Ends => Ok(true),
+                Law::NoViolation => no_violation(&outcome),
+                Law::Severity => severity::check(&request.scenario, &outcome),
+                Law::StepsAccounted => steps::are_accounted(&request.scenario, &outcome),
+                Law::NoLeftoverSockets => {
+                    recovery::no_leftover_sockets(&request.scenario, &outcome)
+                }
+                Law::Recovers => recovery::recovers(&request.scenario, &outcome),
+                Law::IdleStep => match case.with_extra() {
+                    None => Ok(false),
+                    Some((case, act, index)) => {
+                        let other = self::request(&case, path).and_then(|it| (self.execute)(&it));
+                        other.and_then(|other| steps::idle_step(&outcome, &other, &act, index))
+                    }
+                },
+                // The replay is the second run. A third one tells which of the two laws its failure breaks.
+                Law::OneDigest => replay().or_else(|_| self.same_digest(&request, &outcome)),
+                Law::Replays => replay(),
+            };
+            if finding.map_err(|evidence| Broken { law, evidence })? {
+                applied.insert(law);
+            }
+        }
+        Ok(applied)
+    }
+
+    /// Returns a case that breaks the same law and has no step, factor or journey to spare.
+    pub fn shrink(&self, mut case: Case, mut broken: Broken, path: &Path) -> (Case, Broken) {
+        let (mut checks, mut passing) = (0, Vec::new());
+        'smaller: loop {
+            for simpler in case.simpler() {
+                if checks == SHRINK_CHECKS_MAX
+                    || passing.contains(&simpler)
+                    || request(&simpler, path).is_err()
+                {
+                    continue;
+                }
+                checks += 1;
+                match self.check(&simpler, path, broken.law) {
+                    Err(again) if again.law == broken.law => {
+                        (case, broken) = (simpler, again);
+                        continue 'smaller;
+                    }
+                    _ => passing.push(simpler),
+                }
+            }
+            let whole = case.with_extra().filter(|_| broken.law == Law::IdleStep);
+            return (whole.map_or(case, |(case, ..)| case), broken);
+        }
+    }
+
+    fn same_digest(&self, request: &Request, outcome: &Outcome) -> Finding {
+        let again = (self.execute)(request)?.digest;
+        (again == outcome.digest).then_some(true).ok_or(format!("{}, then {again}", outcome.digest))
+    }
+
+    fn replay(&self, case: &Case, path: &Path, request: &Request, outcome: &Outcome) -> Finding {
+        std::fs::write(path, case.text())
+            .map_err(|error| format!("{}: {error}", path.display()))?;
+        let command = outcome.replay(&request.scenario);
+        let output = (self.shell)(&command);
+        let _ = std::fs::remove_file(path);
+        let is_same = output.contains(&format!("the same run: digest {}", outcome.digest));
+        is_same.then_some(true).ok_or(format!("`{command}` prints: {}", output.trim()))
+    }
+}
+
+/// Returns the request for the run of a case whose file is `path`.
+fn request(case: &Case, path: &Path) -> Result<Request, String> {
+    let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+    let file = path.display().to_string();
+    let source = Source { name, found_by: file.clone(), file, text: case.text() };
+    let scenario = Arc::new(source.parse().map_err(|error| error.to_string())?);
+    let mut settings = scenario.defaults();
+    for given in case.settings() {
+        settings.set(&scenario, given).map_err(|error| error.to_string())?;
+    }
+    let seed = scenario.seed;
+    Ok(Request::new(scenario, settings, seed))
+}
+
+fn no_violation(outcome: &Outcome) -> Finding {
+    match outcome.violations.first() {
+        // These reads are stale by design.
+        _ if outcome.settings.level("reads") == "serializable" => Ok(false),
+        Some(violation) => Err(format!("{}: {}", violation.checker, violation.text)),
+        None => Ok(true),
+    }
+}

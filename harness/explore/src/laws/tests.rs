@@ -1,0 +1,88 @@
+//! Tests of the drawing and the shrinking. The runs are stand-ins; `anatomy-lab` checks real ones.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use harness_scenario::outcome::{Severity, fixtures};
+use harness_scenario::{Action, Request};
+
+use super::{Case, Checker, Law, request, severity};
+
+const PATH: &str = "case.toml";
+
+#[test]
+fn drawn_cases_are_valid_and_have_every_action_key_and_target() {
+    let (mut actions, mut keys, mut targets) = (BTreeSet::new(), BTreeSet::new(), String::new());
+    for number in 0..600 {
+        let case = Case::draw(number);
+        assert_eq!(case, Case::draw(number));
+        for case in case.with_extra().map(|(case, ..)| case).iter().chain([&case]) {
+            let checked = request(case, Path::new(PATH));
+            assert!(checked.is_ok(), "{}\n{}", checked.err().unwrap_or_default(), case.text());
+        }
+        for step in case.tables("step") {
+            actions.insert(step["action"].as_str().expect("a name").to_owned());
+            keys.extend(step.keys().cloned());
+            targets.extend(["on", "from", "to"].iter().filter_map(|key| step.get(*key)?.as_str()));
+        }
+    }
+    // The message for an unknown action lists all of them.
+    for system in ["bank", "etcd"] {
+        let mut cases = (0..).map(Case::draw);
+        let case = cases.find(|case| case.file.contains_key("world") == (system == "etcd"));
+        let mut case = case.expect("the range has no end");
+        case.file["step"][0]["action"] = "?".into();
+        let message = request(&case, Path::new(PATH)).err().expect("an unknown action");
+        let (_, allowed) = message.rsplit_once("allowed: ").expect(&message);
+        for action in allowed.lines().next().unwrap_or_default().split(", ") {
+            assert!(actions.contains(action), "{action} is never drawn");
+        }
+    }
+    let expected = "act action actor amount at duration every factor from member members on one-way replicas \
+                    serializable service symptom times to version within";
+    assert_eq!(Vec::from_iter(keys).join(" "), expected);
+    for form in [
+        "all masters",
+        "all nodes",
+        "running",
+        "largest",
+        "leader",
+        "follower",
+        " to ",
+        "load-b",
+        ",",
+        "{",
+    ] {
+        assert!(targets.contains(form), "{form}");
+    }
+}
+
+#[test]
+fn broken_law_is_shrunk_to_the_two_steps_that_break_it() {
+    let has = |request: &Request, keyword: &str| {
+        let steps = request.scenario.acts.iter().flat_map(|act| &act.steps);
+        steps.map(|step| &step.action).map(Action::keyword).any(|known| known == keyword)
+    };
+    let execute = |request: &Request| match has(request, "kill") && has(request, "pause") {
+        true => Err("the run panicked".to_owned()),
+        false => Ok(fixtures::outcome(&fixtures::request())),
+    };
+    let checker = Checker { execute: &execute, shell: &|_| String::new() };
+    let path = Path::new(PATH);
+    let mut cases = (0..).map(Case::draw).filter(|case| case.tables("step").count() > 5);
+    let broken = cases.find_map(|case| Some((checker.check(&case, path, Law::Ends).err()?, case)));
+    let (broken, case) = broken.expect("the range has no end");
+    let (case, broken) = checker.shrink(case, broken, path);
+    assert_eq!((broken.law, broken.evidence.as_str()), (Law::Ends, "the run panicked"));
+    assert_eq!(case.tables("step").count(), 2, "{}", case.text());
+    assert_eq!(case.tables("factor").filter(|it| it["kind"] != "environment".into()).count(), 0);
+}
+
+#[test]
+fn second_computation_refutes_a_wrong_severity() {
+    let request = fixtures::request();
+    let mut outcome = fixtures::outcome(&request);
+    assert_eq!(severity::check(&request.scenario, &outcome), Ok(true));
+    outcome.severity = Severity::Degraded;
+    assert!(severity::check(&request.scenario, &outcome).is_err());
+}
