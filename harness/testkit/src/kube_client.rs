@@ -6,6 +6,7 @@ use harness_env::Env;
 use http::Request;
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy;
+use hyper_util::rt::TokioTimer;
 use kube::Config;
 use kube::client::retry::RetryPolicy;
 use kube::client::{Body, ConfigExt};
@@ -15,7 +16,7 @@ use tower::{BoxError, ServiceBuilder};
 use crate::Connector;
 
 /// Returns a client for the apiserver at `server`. It has the layers and timeouts of
-/// `kube::Client::try_from`, only its connections are those of `env`.
+/// `kube::Client::try_from` in kube 5.3, only its connections are those of `env`.
 ///
 /// # Panics
 /// Outside of a tokio runtime: `kube` starts a task.
@@ -37,7 +38,8 @@ pub(crate) fn kube_client_with(
     connector.set_write_timeout(config.write_timeout);
     connector.set_reset_reader_on_write(config.reset_reader_on_write);
     let tasks = env.tasks();
-    let client: legacy::Client<_, Body> = legacy::Builder::new(tasks.executor()).build(connector);
+    let client: legacy::Client<_, Body> =
+        legacy::Builder::new(tasks.executor()).pool_timer(TokioTimer::new()).build(connector);
     // The connections end with the process. A client can be dropped while a watch is still open.
     std::mem::forget(tasks);
     let service = ServiceBuilder::new()
