@@ -4,14 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_env::{Env, Lock};
+use harness_env::Lock;
 use harness_sim::{Config, Exit, MachineSpec, Process, Report, World};
+use mini_apiserver::cluster::{Description, Program};
 use mini_apiserver::rest_client::{Client, Identity};
-use mini_apiserver::{
-    Version, apiserver, control_plane, housekeeping, kubelet, scheduler, workloads,
-};
-use mini_etcd::client::Generation;
-use mini_etcd::{Profile, server};
 use tokio::time::sleep;
 
 use crate::seeds;
@@ -46,6 +42,7 @@ const READY_INTERVAL: Duration = Duration::from_millis(100);
 pub struct ClusterConfig {
     nodes: u8,
     machines: Vec<String>,
+    is_bare: bool,
 }
 
 impl ClusterConfig {
@@ -59,6 +56,14 @@ impl ClusterConfig {
     #[must_use]
     pub fn nodes(mut self, nodes: u8) -> Self {
         self.nodes = nodes;
+        self
+    }
+
+    /// Leaves out three parts of a real cluster: the admission that requires the service account of a pod, the
+    /// default StorageClass, and the ConfigMap `kube-root-ca.crt` in each namespace.
+    #[must_use]
+    pub fn bare(mut self) -> Self {
+        self.is_bare = true;
         self
     }
 
@@ -83,14 +88,14 @@ impl ClusterConfig {
         F: Future<Output = T>,
     {
         seeds::replace_process_seeds();
-        let nodes = self.nodes;
+        let (nodes, settings) = (self.nodes, self.clone());
         let names = [CONTROL_PLANE.to_owned()].into_iter().chain((1..=nodes).map(node_name));
         let config = names
             .chain(self.machines.iter().cloned())
             .fold(Config::new(seed), |config, name| config.machine(MachineSpec::new(name)));
         harness_sim::run(config, move |world| async move {
             seeds::seed_thread(seed);
-            let cluster = Cluster::start(world, nodes).await;
+            let cluster = Cluster::start(world, &settings).await;
             director(cluster).await
         })
     }
@@ -100,40 +105,28 @@ impl ClusterConfig {
 #[derive(Clone)]
 pub struct Cluster {
     world: World,
+    /// The program of every apiserver.
+    program: Program,
     apiserver: Arc<Lock<Process>>,
 }
 
 impl Cluster {
-    async fn start(world: World, nodes: u8) -> Self {
-        world.start(CONTROL_PLANE, "etcd", |env| async move {
-            let at = |port| SocketAddr::new(env.ip(), port);
-            let config = server::Config::new("etcd", at(ETCD_PORT), at(2380), Profile::V3_4);
-            let stop = std::future::pending();
-            server::run(env.clone(), config, stop).await.map_err(|error| error.to_string())
-        });
-        let apiserver = Arc::new(Lock::new(start_apiserver(world, CONTROL_PLANE)));
-        let cluster = Cluster { world, apiserver };
-        let server = cluster.apiserver();
-        world.start(CONTROL_PLANE, "kube-controller-manager", move |env| async move {
-            let client = client(&env, "kube-controller-manager", server);
-            let config = housekeeping::Config::new(server);
-            let (_, _) =
-                tokio::join!(workloads::run(env.clone(), client), housekeeping::run(env, config));
-            Ok(())
-        });
-        if nodes > 0 {
-            world.start(CONTROL_PLANE, "kube-scheduler", move |env| async move {
-                scheduler::run_alone(env.clone(), client(&env, "kube-scheduler", server)).await;
-                Ok(())
-            });
+    async fn start(world: World, config: &ClusterConfig) -> Self {
+        let address = SocketAddr::new(world.ip(CONTROL_PLANE), APISERVER_PORT);
+        let mut description = Description::new(address).nodes(config.nodes);
+        description.has_scheduler = config.nodes > 0;
+        if config.is_bare {
+            description = description.bare();
         }
-        for number in 1..=nodes {
-            world.start(&node_name(number), "kubelet", move |env| async move {
-                let config = control_plane::node(number, server);
-                kubelet::run(env, config).await.map_err(|error| error.to_string())
-            });
+        let program = description.apiserver_program();
+        let mut apiserver = None;
+        for one in description.programs() {
+            let process = start(world, &one.node.map_or(CONTROL_PLANE.to_owned(), node_name), &one);
+            apiserver = apiserver.or((one.name == program.name).then_some(process));
         }
-        cluster.wait_until_ready(server).await;
+        let apiserver = Arc::new(Lock::new(apiserver.expect("a cluster has an apiserver")));
+        let cluster = Cluster { world, program, apiserver };
+        cluster.wait_until_ready(address).await;
         cluster
     }
 
@@ -157,12 +150,12 @@ impl Cluster {
         let process = self.apiserver.lock().clone();
         self.world.kill(&process);
         sleep(pause).await;
-        *self.apiserver.lock() = start_apiserver(self.world, CONTROL_PLANE);
+        *self.apiserver.lock() = start(self.world, CONTROL_PLANE, &self.program);
     }
 
     /// Starts another apiserver and returns its address when it is ready.
     pub(crate) async fn add_apiserver(&self, machine: &str) -> SocketAddr {
-        start_apiserver(self.world, machine);
+        start(self.world, machine, &self.program);
         let server = SocketAddr::new(self.world.ip(machine), APISERVER_PORT);
         self.wait_until_ready(server).await;
         server
@@ -171,7 +164,8 @@ impl Cluster {
     /// Waits until pods can be created: the namespace `default` has its service account.
     async fn wait_until_ready(&self, server: SocketAddr) {
         let probe = self.world.start(CONTROL_PLANE, "readiness-probe", move |env| async move {
-            let client = client(&env, "readiness-probe", server);
+            let user = Identity::User("system:readiness-probe".to_owned());
+            let client = Client::new(&env, "readiness-probe", server, user);
             let account = "/api/v1/namespaces/default/serviceaccounts/default";
             while client.get(account).await.is_err() {
                 sleep(READY_INTERVAL).await;
@@ -182,19 +176,11 @@ impl Cluster {
     }
 }
 
-fn client(env: &Env, name: &str, server: SocketAddr) -> Client {
-    Client::new(env, name, server, Identity::User(format!("system:{name}")))
-}
-
 fn node_name(number: u8) -> String {
     format!("node-{number}")
 }
 
-fn start_apiserver(world: World, machine: &str) -> Process {
-    let etcd = SocketAddr::new(world.ip(CONTROL_PLANE), ETCD_PORT);
-    world.start(machine, "kube-apiserver", move |env| async move {
-        let generation = Generation::Grpc105;
-        let config = apiserver::Config::new(APISERVER_PORT, vec![etcd], generation, Version::V1_35);
-        apiserver::run(env, config).await.map_err(|error| error.to_string())
-    })
+fn start(world: World, machine: &str, program: &Program) -> Process {
+    let program = program.clone();
+    world.start(machine, program.name, move |env| program.run(env))
 }

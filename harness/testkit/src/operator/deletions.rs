@@ -4,18 +4,17 @@
 //! a fault causes it, even if the program creates the object again: its data can be lost.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::convert::Infallible;
+use std::sync::Arc;
 
 use anatomy_proto::etcdserverpb::WatchCreateRequest;
+use anatomy_proto::mvccpb::KeyValue;
+use harness_env::{Env, Lock, Tasks};
 use mini_etcd::client::Client;
 use serde_json::Value;
-use tokio::time::timeout;
 
 use super::names::{PREFIX, PREFIX_END, stable_key};
 use crate::search::{Entry, Kind};
-
-/// The time without a change after which the history is complete.
-const SILENCE: Duration = Duration::from_secs(1);
 
 /// A change of an object in etcd.
 struct Change {
@@ -24,42 +23,63 @@ struct Change {
     object: Option<Value>,
 }
 
-/// Returns how often the program deleted each object whose owner lived. The cluster must be at rest.
-pub(crate) async fn count(
-    etcd: &Client,
-    history: &[Entry],
-) -> Result<BTreeMap<String, usize>, String> {
-    let requests = history.iter().filter_map(|entry| match &entry.kind {
-        Kind::Request(request) => Some(&request.deleted),
-        Kind::Event => None,
-    });
-    let deleted: BTreeSet<&str> = requests.flatten().map(String::as_str).collect();
-    if deleted.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    Ok(count_in(&read_changes(etcd).await?, &deleted))
+/// All changes of objects since the start of the cluster. etcd does not keep them: the apiserver compacts it.
+pub(crate) struct Changes {
+    /// The changes so far, or the reason why they are not complete.
+    seen: Arc<Lock<Result<Vec<KeyValue>, String>>>,
+    _watch: Tasks,
 }
 
-/// Reads all changes since the start of the cluster.
-async fn read_changes(etcd: &Client) -> Result<Vec<Change>, String> {
+impl Changes {
+    /// Starts to follow a cluster that has not been compacted yet.
+    pub fn follow(env: &Env, etcd: Client) -> Self {
+        let (seen, tasks) = (Arc::new(Lock::new(Ok(Vec::new()))), env.tasks());
+        let shared = seen.clone();
+        tasks.spawn(async move {
+            let Err(error) = watch(&etcd, &shared).await;
+            *shared.lock() = Err(format!("etcd: {error}"));
+        });
+        Changes { seen, _watch: tasks }
+    }
+
+    /// Returns how often the program deleted each object whose owner lived. The cluster must be at rest.
+    pub fn count(&self, history: &[Entry]) -> Result<BTreeMap<String, usize>, String> {
+        let requests = history.iter().filter_map(|entry| match &entry.kind {
+            Kind::Request(request) => Some(&request.deleted),
+            Kind::Event => None,
+        });
+        let deleted: BTreeSet<&str> = requests.flatten().map(String::as_str).collect();
+        if deleted.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let change = |kv: &KeyValue| Change {
+            key: String::from_utf8_lossy(&kv.key).into_owned(),
+            // The value of a removed key is empty.
+            object: serde_json::from_slice(&kv.value).ok(),
+        };
+        let changes: Vec<_> = self.seen.lock().as_ref()?.iter().map(change).collect();
+        Ok(count_in(&changes, &deleted))
+    }
+}
+
+async fn watch(
+    etcd: &Client,
+    seen: &Lock<Result<Vec<KeyValue>, String>>,
+) -> Result<Infallible, String> {
     let request = WatchCreateRequest {
         key: PREFIX.into(),
         range_end: PREFIX_END.into(),
         start_revision: 1,
         ..Default::default()
     };
-    let mut events = etcd.watch(request).await.map_err(|error| format!("etcd: {error}"))?;
-    let mut changes = Vec::new();
-    while let Ok(response) = timeout(SILENCE, events.next()).await {
-        let response = response.ok_or("etcd: the watch has ended")?;
-        let response = response.map_err(|error| format!("etcd: {error}"))?;
-        changes.extend(response.events.into_iter().filter_map(|event| event.kv).map(|kv| {
-            // The value of a removed key is empty.
-            let object = serde_json::from_slice(&kv.value).ok();
-            Change { key: String::from_utf8_lossy(&kv.key).into_owned(), object }
-        }));
+    let mut events = etcd.watch(request).await.map_err(|error| error.to_string())?;
+    loop {
+        let response = events.next().await.ok_or("the watch has ended")?;
+        let response = response.map_err(|error| error.to_string())?;
+        if let Ok(seen) = &mut *seen.lock() {
+            seen.extend(response.events.into_iter().filter_map(|event| event.kv));
+        }
     }
-    Ok(changes)
 }
 
 /// Counts the objects in `deleted` that are removed or marked for deletion while an owner lives.

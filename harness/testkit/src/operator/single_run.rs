@@ -92,7 +92,8 @@ impl Subject for Operator {
         let is_stale = schedule.0.iter().any(|injection| injection.fault == Fault::StaleCache);
         let machines = [GATEWAY, USER, SECOND_CONTROL_PLANE].map(str::to_owned);
         let config = (0..count).map(machine).chain(machines);
-        let config = config.fold(ClusterConfig::new().nodes(case.nodes), ClusterConfig::machine);
+        let config =
+            config.fold(settings.cluster.clone().nodes(case.nodes), ClusterConfig::machine);
         let report = config.run(settings.seed, move |cluster| async move {
             let replicas = Arc::new(case.replicas(cluster.world(), count));
             let spare = Some(count - 1);
@@ -152,6 +153,10 @@ impl Director {
         let fail = |title: String| (EndState::default(), Violation::new(title, Vec::new()));
         let world = self.cluster.world();
         let env = start_inspector(world).await;
+        let endpoints = vec![self.cluster.etcd()];
+        let config = client::Config { endpoints, generation: Generation::Grpc105 };
+        let etcd = client::Client::new(&env, "inspector", config);
+        let changes = deletions::Changes::follow(&env, etcd.clone());
         let user = Identity::User("installer".to_owned());
         let client = Client::new(&env, "installer", self.cluster.apiserver(), user);
         for definition in &self.case.definitions {
@@ -168,12 +173,9 @@ impl Director {
                 .await
                 .map_err(|error| fail(format!("the workload failed: {error}")))?;
         }
-        let endpoints = vec![self.cluster.etcd()];
-        let config = client::Config { endpoints, generation: Generation::Grpc105 };
-        let etcd = client::Client::new(&env, "inspector", config);
         let mut state = self.wait_for_rest(&etcd, expected.as_deref()).await?;
         let history = self.history.lock().entries.clone();
-        state.deletions = deletions::count(&etcd, &history).await.map_err(fail)?;
+        state.deletions = changes.count(&history).map_err(fail)?;
         if let Some(detail) = expected.and_then(|expected| state.extra_deletion(&expected)) {
             let title = "the program deletes an object whose owner exists";
             return Err((state, Violation::new(title, vec![detail])));

@@ -53,7 +53,7 @@ impl Subject for Programs {
         let machines: Vec<_> = self.programs.iter().map(|program| program.name.clone()).collect();
         let others = [GATEWAY, USER].map(str::to_owned);
         let config = machines.iter().cloned().chain(others);
-        let config = config.fold(ClusterConfig::new(), ClusterConfig::machine);
+        let config = config.fold(settings.cluster.clone(), ClusterConfig::machine);
         let history = Arc::new(Lock::new(History::new(schedule)));
         let report = config.run(settings.seed, move |cluster| async move {
             let network = Network::new(&case, &cluster);

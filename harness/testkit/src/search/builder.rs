@@ -7,6 +7,7 @@ use harness_sim::Exit;
 
 use super::injection::{Fault, Schedule};
 use super::{FailedRun, Failure, Settings, Subject, Summary, report, run_schedule, search};
+use crate::ClusterConfig;
 
 /// The environment variable that replays a schedule.
 const SCHEDULE: &str = "ANATOMY_SCHEDULE";
@@ -60,6 +61,7 @@ pub(crate) fn test<C: Subject>(case: C, faults: Vec<Fault>) -> Test<C> {
         faults,
         quiet_time: Duration::from_secs(30),
         timeout: Duration::from_secs(900),
+        cluster: ClusterConfig::new(),
     };
     Test { case, settings, schedules: None }
 }
@@ -92,6 +94,13 @@ impl<C: Subject> Test<C> {
     /// Default: 15 minutes of virtual time.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.settings.timeout = timeout;
+        self
+    }
+
+    /// Uses a cluster without admission of service accounts, default StorageClass and root certificate
+    /// ([`ClusterConfig::bare`]).
+    pub fn bare_cluster(mut self) -> Self {
+        self.settings.cluster = self.settings.cluster.bare();
         self
     }
 

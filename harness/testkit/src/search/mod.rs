@@ -23,6 +23,8 @@ use std::time::Duration;
 use harness_env::Rng;
 use harness_sim::{Digest, Event};
 
+use crate::ClusterConfig;
+
 pub use builder::{Outcome, Test};
 pub(crate) use builder::{program_result, test};
 pub use failure::Failure;
@@ -64,6 +66,8 @@ pub struct Settings {
     pub quiet_time: Duration,
     /// The time that the program has to reach the end state.
     pub timeout: Duration,
+    /// The cluster, without the machines of the test.
+    pub cluster: ClusterConfig,
 }
 
 /// The result of a run.
