@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use kube::Client;
 use tokio::time::timeout;
+use tower::{BoxError, service_fn};
 
 use crate::{control, shards};
 
-/// The time limit of a reconcile.
+/// The time limit of a request and of a reconcile.
 const LIMIT: Duration = Duration::from_secs(30);
 
 /// Waits without a limit.
@@ -23,6 +24,13 @@ pub async fn faulty(client: Client) {
 
 /// Gives up after [`LIMIT`], and the controller tries again.
 pub async fn fixed(client: Client) {
+    // The lists of the watchers are not part of a reconcile, and need a limit too.
+    let namespace = client.default_namespace().to_owned();
+    let send = move |request| {
+        let client = client.clone();
+        async move { Ok::<_, BoxError>(timeout(LIMIT, client.send(request)).await??) }
+    };
+    let client = Client::new(service_fn(send), namespace);
     control(client, "endless-wait", |parent, client| async {
         let reconcile = timeout(LIMIT, shards::reconcile(parent, client));
         reconcile.await.map_err(io::Error::from)?.map_err(io::Error::other)

@@ -1,5 +1,6 @@
 //! The harness finds each public bug and passes the fixed operator.
 
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use anatomy::OperatorTest;
@@ -12,8 +13,11 @@ use tokio::time::sleep;
 
 use crate::{create_parent, maps};
 
-/// The number of schedules for a fixed operator.
-const SCHEDULES: usize = 100;
+/// Returns the number of schedules for a fixed operator. `ANATOMY_SCHEDULES` can raise it.
+fn schedules() -> usize {
+    let given = std::env::var("ANATOMY_SCHEDULES").map(|text| text.parse().expect("a number"));
+    given.unwrap_or(0).max(100)
+}
 
 /// Asserts that the report of a failure contains all `parts`.
 #[expect(clippy::disallowed_methods, reason = "measures the search, not a run")]
@@ -46,7 +50,7 @@ fn endless_writes_are_found_without_faults() {
             "configmaps/default/users-replicas changed",
         ],
     );
-    test(anatomy::operator(endless_writes::fixed)).schedules(SCHEDULES).test();
+    test(anatomy::operator(endless_writes::fixed)).schedules(schedules()).test();
 }
 
 #[test]
@@ -57,7 +61,7 @@ fn second_paid_object_is_found() {
         test(anatomy::operator(paid_twice::faulty)),
         &["configmaps/kube-public/addon-* (2) should not exist"],
     );
-    test(anatomy::operator(paid_twice::fixed)).schedules(SCHEDULES).test();
+    test(anatomy::operator(paid_twice::fixed)).schedules(schedules()).test();
 }
 
 async fn enlarge_volume(client: Client) -> kube::Result<()> {
@@ -74,7 +78,7 @@ fn claim_that_never_grows_is_found() {
         anatomy::operator(volume_growth::faulty).workload(enlarge_volume),
         &[r#"users-claim: .data.size is "10Gi", expected "20Gi""#],
     );
-    anatomy::operator(volume_growth::fixed).workload(enlarge_volume).schedules(SCHEDULES).test();
+    anatomy::operator(volume_growth::fixed).workload(enlarge_volume).schedules(schedules()).test();
 }
 
 async fn create_and_delete_user(client: Client) -> kube::Result<()> {
@@ -90,7 +94,7 @@ fn account_of_a_deleted_user_is_found() {
         &["configmaps/kube-public/users-account should not exist"],
     );
     let fixed = anatomy::operator(ignored_error::fixed).workload(create_and_delete_user);
-    fixed.schedules(SCHEDULES).test();
+    fixed.schedules(schedules()).test();
 }
 
 #[test]
@@ -104,7 +108,7 @@ fn copy_with_an_owner_in_another_namespace_is_deleted() {
     };
     let faulty = test(anatomy::operator(foreign_owner::faulty));
     assert_fails(faulty, &["the copy exists", "no fault was injected"]);
-    test(anatomy::operator(foreign_owner::fixed)).schedules(SCHEDULES).test();
+    test(anatomy::operator(foreign_owner::fixed)).schedules(schedules()).test();
 }
 
 #[test]
@@ -118,8 +122,7 @@ fn endless_wait_is_found_after_dropped_connections() {
         test(anatomy::operator(endless_wait::faulty)),
         &["drops the program's connections without a reset after PATCH", "users-1 is missing"],
     );
-    // One fault in each run: a second one can hit the list of a watcher, which has no time limit.
-    test(anatomy::operator(endless_wait::fixed)).schedules(4).test();
+    test(anatomy::operator(endless_wait::fixed)).schedules(schedules()).test();
 }
 
 /// Creates a cluster, deletes it, and creates another one with the same name.
@@ -144,7 +147,7 @@ fn deleted_set_of_a_successor_is_found() {
             "the apiserver's cache stops at MODIFIED configmaps/default/users",
         ],
     );
-    anatomy::operator(successor::fixed).workload(replace_cluster).schedules(SCHEDULES).test();
+    anatomy::operator(successor::fixed).workload(replace_cluster).schedules(schedules()).test();
 }
 
 /// Creates a parent, and changes it after every fault of the leader can have begun.
@@ -164,8 +167,23 @@ fn writes_of_a_former_leader_are_found() {
     anatomy::operator(former_leader::fixed)
         .replicas(2)
         .workload(change_shards)
-        .schedules(SCHEDULES)
+        .schedules(schedules())
         .test();
+}
+
+#[test]
+fn schedule_of_a_failure_replays_it() {
+    let test = || {
+        anatomy::operator(paid_twice::faulty)
+            .workload(|client| create_parent(client, "paid-twice", json!({})))
+    };
+    let failure = test().faults(["lost-answer"]).run().expect_err("the operator is faulty");
+    assert_eq!(failure.faults(), ["lost-answer"]);
+    assert!(failure.details().iter().any(|line| line.contains("should not exist")), "{failure}");
+    let replayed =
+        std::panic::catch_unwind(AssertUnwindSafe(|| test().replay(&failure.schedule())));
+    let message = replayed.expect_err("the same faults").downcast::<String>().expect("a report");
+    assert!(message.starts_with(failure.title()), "{message}");
 }
 
 #[test]
