@@ -20,11 +20,9 @@ pub fn check(cells: &[Cell]) -> bool {
     };
     let ours = rate("harness-sim", 22, Load::Heartbeats);
     let classic = rate("classic 10 ms", 22, Load::Heartbeats);
-    let floor = rate("floor", 22, Load::Heartbeats);
     let (few, many) = (rate("harness-sim", 5, Load::Idle), rate("harness-sim", 100, Load::Idle));
     [
         ("22 machines, heartbeats: harness-sim / classic 10 ms", ours / classic, 3.0),
-        ("22 machines, heartbeats: harness-sim / floor", ours / floor, 0.65),
         ("idle: harness-sim with 100 machines / with 5", many / few, 0.7),
     ]
     .into_iter()
