@@ -21,4 +21,5 @@ jobs:
         with:
           path: target
           key: target-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/*') }}
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
