@@ -1,0 +1,163 @@
+//! Rules of the repository: its top level, the direction of imports, and what the docs refer to.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package is in the repository")
+}
+
+fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+fn name(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}
+
+/// Returns the entries of a folder, without settings of tools and their output.
+fn entries(folder: &Path) -> BTreeSet<PathBuf> {
+    let all =
+        std::fs::read_dir(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
+    let all = all.map(|entry| entry.expect("an entry").path());
+    all.filter(|path| !name(path).starts_with('.') && name(path) != "target").collect()
+}
+
+/// Returns the files below a folder whose names have this ending.
+fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
+    let below = |path: PathBuf| match path.is_dir() {
+        true => files(&path, ending),
+        false => Vec::from_iter(name(&path).ends_with(ending).then_some(path)),
+    };
+    entries(folder).into_iter().flat_map(below).collect()
+}
+
+fn quoted(text: &str) -> impl Iterator<Item = &str> {
+    text.split('`').skip(1).step_by(2)
+}
+
+/// Returns the folder and the manifest of each package by its name.
+fn packages() -> BTreeMap<String, (String, toml::Table)> {
+    let workspace: toml::Table = read(&root().join("Cargo.toml")).parse().expect("a manifest");
+    let members = workspace["workspace"]["members"].as_array().expect("a list").iter();
+    let package = |folder: &str| {
+        let manifest: toml::Table =
+            read(&root().join(folder).join("Cargo.toml")).parse().expect(folder);
+        (
+            manifest["package"]["name"].as_str().expect("a name").to_owned(),
+            (folder.to_owned(), manifest),
+        )
+    };
+    members.filter_map(|member| member.as_str()).map(package).collect()
+}
+
+#[test]
+fn top_level_has_the_products_the_harness_the_tests_and_the_docs() {
+    // Files are not listed, because commands such as `anatomy new` write theirs to the current folder.
+    let has_code = |path: &&PathBuf| path.is_dir() && !files(path, ".rs").is_empty();
+    let entries = entries(root());
+    let folders: Vec<_> = entries.iter().filter(has_code).map(|path| name(path)).collect();
+    assert_eq!(folders, ["harness", "mini-apiserver", "mini-etcd", "mini-mesh", "proto", "tests"]);
+}
+
+#[test]
+fn each_crate_uses_exactly_the_crates_of_its_row_in_the_map() {
+    let (packages, page) = (packages(), read(&root().join("ARCHITECTURE.md")));
+    for (folder, manifest) in packages.values().filter(|(folder, _)| !folder.starts_with("tests")) {
+        let row = page.lines().find(|line| line.starts_with(&format!("| `{folder}` |")));
+        let row = row.unwrap_or_else(|| panic!("ARCHITECTURE.md has no row for {folder}"));
+        let listed: BTreeSet<_> = quoted(row.rsplit('|').nth(1).unwrap_or_default()).collect();
+        let dependencies = manifest.get("dependencies").and_then(|all| all.as_table());
+        let used = dependencies.into_iter().flatten().filter_map(|(name, _)| packages.get(name));
+        let used =
+            used.map(|(folder, _)| folder.as_str()).filter(|folder| *folder != "harness/env");
+        assert_eq!(BTreeSet::from_iter(used), listed, "{folder}");
+    }
+}
+
+#[test]
+fn the_two_control_planes_do_not_import_each_other() {
+    let source = root().join("mini-apiserver/src");
+    let parts: Vec<_> = entries(&source).into_iter().filter(|path| path.is_dir()).collect();
+    assert_eq!(
+        Vec::from_iter(parts.iter().map(|path| name(path))),
+        ["cluster", "common", "current", "legacy"]
+    );
+    for part in ["common", "current", "legacy"] {
+        for path in files(&source.join(part), ".rs") {
+            let text = read(&path);
+            // Comments can link to any part, and tests can start a whole cluster.
+            let code = text.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+            let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
+            for (line, after) in
+                lines.flat_map(|line| line.split("crate::").skip(1).map(move |it| (line, it)))
+            {
+                let is_allowed = [part, "common"].iter().any(|allowed| after.starts_with(allowed));
+                assert!(is_allowed || name(&path) == "tests.rs", "{}: {line}", path.display());
+            }
+        }
+    }
+}
+
+fn pages() -> Vec<PathBuf> {
+    let top = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"].map(|page| root().join(page));
+    top.into_iter().chain(files(&root().join("docs"), ".md")).collect()
+}
+
+/// Returns the text of a page without its blocks of code.
+fn prose(page: &Path) -> String {
+    read(page).split("```").step_by(2).collect()
+}
+
+#[test]
+fn links_of_the_docs_lead_to_files_and_headings() {
+    let anchor = |heading: &str| {
+        let kept = heading.trim().chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+        kept.collect::<String>().to_lowercase().replace(' ', "-")
+    };
+    let mut broken = Vec::new();
+    for page in pages() {
+        let text = prose(&page);
+        let links = text.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let has_heading = || {
+                let text = prose(&target);
+                let mut headings = text.lines().filter(|line| line.starts_with('#'));
+                headings.any(|line| anchor(line.trim_start_matches('#')) == heading)
+            };
+            if !target.exists() || !(heading.is_empty() || has_heading()) {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn tests_that_the_docs_name_exist() {
+    let sources = files(root(), ".rs");
+    let sources: Vec<_> = sources.iter().map(|path| read(path)).collect();
+    let words =
+        sources.iter().flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    let words: BTreeSet<_> = words.filter(|word| word.contains('_')).collect();
+    let (packages, mut missing) = (packages(), Vec::new());
+    for page in pages() {
+        for span in quoted(&prose(&page)) {
+            let named =
+                span.split_once(": ").filter(|(package, _)| packages.contains_key(*package));
+            let test = named.map_or(span, |(_, test)| test);
+            let is_name =
+                test.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
+            // The name of a test is a sentence, and shorter names can be those of other programs.
+            if is_name
+                && test.matches('_').count() > if named.is_some() { 0 } else { 4 }
+                && !words.contains(test)
+            {
+                missing.push(format!("{}: {test}", page.display()));
+            }
+        }
+    }
+    assert!(missing.is_empty(), "{}", missing.join("\n"));
+}
