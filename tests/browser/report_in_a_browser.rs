@@ -361,6 +361,22 @@ async fn report_layout_fits_the_window_in_light_and_dark_mode() {
             assert_eq!(browser.ask(sideways).await, json!(true), "horizontal scrolling at {width}");
             assert_eq!(browser.ask(OVERLAPS).await, json!([]), "overlapping text at {width}");
         }
+        let phone = "const frame = document.createElement('iframe');
+            frame.style.cssText = 'width: 400px; height: 800px; border: 0';
+            document.body.append(frame);
+            const page = frame.contentDocument;
+            page.write('<!doctype html>' + document.head.outerHTML + '<body>' +
+                [...document.querySelectorAll('nav, section')].map(one => one.outerHTML).join(''));
+            page.close();
+            const heights = [...page.querySelectorAll('svg text')].map(text => {
+                const { a, b } = text.getScreenCTM();
+                return parseFloat(frame.contentWindow.getComputedStyle(text).fontSize) * Math.hypot(a, b);
+            });
+            const found = [heights.length > 100 && Math.min(...heights) >= 10,
+                page.documentElement.scrollWidth <= 400, page.body.innerText.includes('A simulated run')];
+            frame.remove();
+            return found";
+        assert_eq!(browser.ask(phone).await, json!([true, true, true]), "a screen of 400 pixels");
         let hidden = "return [...document.querySelectorAll('svg text')]
             .filter(text => text.getBoundingClientRect().width === 0).length";
         assert_eq!(browser.ask(hidden).await, json!(0), "labels without width");

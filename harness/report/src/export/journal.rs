@@ -5,56 +5,58 @@
 
 use serde_json::{Value, json};
 
-use super::Run;
+use super::{Period, Run};
 use crate::terminal::duration;
-use harness_scenario::outcome::buckets::{Bucket, MINUTE};
+use harness_scenario::Journey;
+use harness_scenario::outcome::event_kind::STEP_NO_EFFECT;
 use harness_scenario::outcome::{Phase, Severity, TimelineEntry};
 
 /// The version of the journal format (chaostoolkit-lib 1.x).
 const VERSION: &str = "1.0.0";
 
+/// Returns the experiment, which `chaos run` can execute with `anatomy` on the `PATH`.
+pub fn experiment(run: &Run) -> Value {
+    let Run { scenario, outcome, .. } = run;
+    let journeys = scenario.workload.journeys.iter();
+    // Chaos Toolkit refuses an empty title or description.
+    let title = if scenario.title.is_empty() { &scenario.name } else { &scenario.title };
+    json!({
+        "version": VERSION,
+        "title": title,
+        "description": format!("{} A run simulated by anatomy.", scenario.summary).trim(),
+        "tags": ["anatomy", outcome.scenario],
+        "configuration": outcome.settings,
+        // A probe measures a whole run, so no state exists before the method.
+        "runtime": { "hypothesis": { "strategy": "after-method-only" } },
+        "steady-state-hypothesis": {
+            "title": "every journey meets its objective",
+            "probes": journeys.map(|one| probe(run, one, Period::Worst)).collect::<Vec<_>>(),
+        },
+        "method": steps(run).map(|step| activity(run, step)).collect::<Vec<_>>(),
+        "rollbacks": [],
+    })
+}
+
 /// Returns the journal.
 pub fn journal(run: &Run) -> Value {
     let Run { scenario, outcome, .. } = run;
-    let taken = |entry: &&TimelineEntry| {
-        entry.kind.starts_with("step.")
-            && !["step.skipped", "step.withheld"].contains(&entry.kind.as_str())
-    };
-    let steps: Vec<&TimelineEntry> = outcome.timeline.iter().filter(taken).collect();
-    let (first, last) = (outcome.acts.first(), outcome.acts.last());
-    let start = first.map_or(0.0, |act| act.start);
-    let end = last.map_or(0.0, |act| act.end);
+    let (start, end) = times(run);
     json!({
         "chaoslib-version": VERSION,
         "platform": "anatomy",
-        "experiment": {
-            "version": VERSION,
-            "title": scenario.title,
-            "description": scenario.summary.trim(),
-            "tags": ["anatomy", outcome.scenario],
-            "configuration": outcome.settings,
-            "steady-state-hypothesis": {
-                "title": "every journey meets its objective",
-                "probes": scenario.workload.journeys.iter().map(|journey| {
-                    let mut probe = probe(run, &journey.name);
-                    probe["tolerance"] = json!({ "type": "range", "range": [journey.objective, 1.0] });
-                    probe
-                }).collect::<Vec<_>>(),
-            },
-            "method": steps.iter().map(|step| activity(run, step)).collect::<Vec<_>>(),
-            "rollbacks": [],
-        },
+        "node": "simulation",
+        "experiment": experiment(run),
         "start": scenario.calendar.stamp(start),
         "end": scenario.calendar.stamp(end),
         "duration": end - start,
         "status": "completed",
         "deviated": outcome.severity != Severity::Ok,
         "steady_states": {
-            "before": states(run, |buckets| &buckets[..buckets.len().min(MINUTE)]),
-            "after": states(run, |buckets| &buckets[buckets.len().saturating_sub(MINUTE)..]),
-            "during": [],
+            "before": state(run, Period::FirstMinute),
+            "after": state(run, Period::LastMinute),
+            "during": [state(run, Period::Worst)],
         },
-        "run": steps.iter().map(|step| json!({
+        "run": steps(run).map(|step| json!({
             "activity": activity(run, step),
             "status": if step.kind == "step.failed" { "failed" } else { "succeeded" },
             "output": { "text": step.text, "because": step.because },
@@ -66,6 +68,7 @@ pub fn journal(run: &Run) -> Value {
         "anatomy": {
             "severity": outcome.severity.name(),
             "reasons": outcome.reasons,
+            "downtimes": outcome.downtimes.iter().map(|one| one.describe(&scenario.calendar)).collect::<Vec<_>>(),
             "outage": outage(run),
             "digest": outcome.digest,
             "replay": outcome.replay(scenario),
@@ -73,8 +76,22 @@ pub fn journal(run: &Run) -> Value {
     })
 }
 
-/// Returns the command that repeats the whole run. Steps and probes cannot run alone.
-fn provider(run: &Run) -> Value {
+/// Returns the start and the end of the run.
+fn times(run: &Run) -> (f64, f64) {
+    let acts = &run.outcome.acts;
+    (acts.first().map_or(0.0, |act| act.start), acts.last().map_or(0.0, |act| act.end))
+}
+
+/// Returns the entries of the steps that ran.
+fn steps<'r>(run: &Run<'r>) -> impl Iterator<Item = &'r TimelineEntry> {
+    let remarks = ["step.skipped", "step.withheld", STEP_NO_EFFECT];
+    let is_step = move |kind: &str| kind.starts_with("step.") && !remarks.contains(&kind);
+    run.outcome.timeline.iter().filter(move |entry| is_step(&entry.kind))
+}
+
+/// Returns the command that repeats the whole run and prints `output`. Steps and probes cannot run
+/// alone.
+fn provider(run: &Run, output: [&str; 2]) -> Value {
     let Run { scenario, outcome, .. } = run;
     let mut arguments = vec!["run".to_owned(), scenario.found_by.clone()];
     arguments.extend(["--seed".to_owned(), outcome.seed.to_string()]);
@@ -84,37 +101,57 @@ fn provider(run: &Run) -> Value {
     if let Some(act) = &outcome.until {
         arguments.extend(["--until".to_owned(), act.clone()]);
     }
-    arguments.extend(["--json".to_owned(), "-".to_owned()]);
+    arguments.extend(output.map(str::to_owned));
+    // With a configuration, Chaos Toolkit replaces `$name` in arguments.
+    if outcome.settings.iter().next().is_some() {
+        arguments.iter_mut().for_each(|argument| *argument = argument.replace('$', "$$"));
+    }
     json!({ "type": "process", "path": "anatomy", "arguments": arguments })
 }
 
 fn activity(run: &Run, step: &TimelineEntry) -> Value {
     let name = format!("{}: {}", step.actor, step.text);
-    json!({ "type": "action", "name": name, "provider": provider(run) })
+    json!({ "type": "action", "name": name, "provider": provider(run, ["--json", "-"]) })
 }
 
-/// Compares every journey with its objective over one minute.
-fn states(run: &Run, minute: impl Fn(&[Bucket]) -> &[Bucket]) -> Value {
+/// Compares every journey with its objective in a period.
+fn state(run: &Run, period: Period) -> Value {
     let Run { scenario, outcome, .. } = run;
-    let journeys = scenario.workload.journeys.iter();
+    let (start, end) = times(run);
+    let (start, end) = match period {
+        Period::Worst => (start, end),
+        Period::FirstMinute => (start, end.min(start + 60.0)),
+        Period::LastMinute => (start.max(end - 60.0), end),
+    };
     let mut all_met = true;
     let mut probes = Vec::new();
-    for (known, journey) in journeys.zip(&outcome.journeys) {
-        let ratio = Bucket::sum(minute(&journey.buckets)).ratio().unwrap_or(1.0);
+    for (known, journey) in scenario.workload.journeys.iter().zip(&outcome.journeys) {
+        let ratio = period.success_ratio(journey);
         let met = ratio >= known.objective;
         all_met &= met;
         probes.push(json!({
-            "activity": probe(run, &journey.name),
+            "activity": probe(run, known, period),
             "output": ratio,
             "tolerance_met": met,
             "status": "succeeded",
+            "start": scenario.calendar.stamp(start),
+            "end": scenario.calendar.stamp(end),
+            "duration": end - start,
         }));
     }
     json!({ "steady_state_met": all_met, "probes": probes })
 }
 
-fn probe(run: &Run, journey: &str) -> Value {
-    json!({ "type": "probe", "name": journey, "provider": provider(run) })
+fn probe(run: &Run, journey: &Journey, period: Period) -> Value {
+    let measured = format!("{}@{}", journey.name, period.name());
+    // Chaos Toolkit compares the decimal output with the binary bound, so 0.9 would be below 0.9.
+    let lowest = journey.objective.next_down().max(0.0);
+    json!({
+        "type": "probe",
+        "name": journey.name,
+        "provider": provider(run, ["--success-ratio", &measured]),
+        "tolerance": { "type": "range", "target": "stdout", "range": [lowest, 1.0] },
+    })
 }
 
 fn outage(run: &Run) -> String {

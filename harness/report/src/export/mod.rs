@@ -5,17 +5,20 @@
 //! | [`chrome()`]: Trace Event Format, JSON | `chrome://tracing`, Perfetto, Speedscope |
 //! | [`perfetto()`]: Perfetto's protobuf | ui.perfetto.dev, `trace_processor` |
 //! | [`journal()`]: Chaos Toolkit's journal, JSON | `chaos report` |
+//! | [`experiment()`]: the experiment of that journal, JSON | `chaos validate`, `chaos run` |
 
 mod chrome;
 mod journal;
 mod perfetto;
+mod probe;
 #[cfg(test)]
 mod tests;
 mod tracks;
 
 pub use chrome::trace as chrome;
-pub use journal::journal;
+pub use journal::{experiment, journal};
 pub use perfetto::trace as perfetto;
+pub use probe::Period;
 
 use harness_scenario::outcome::Event;
 use harness_scenario::{Outcome, Scenario};

@@ -62,6 +62,7 @@ fn journal_lists_steps_and_the_steady_states() {
     assert_eq!(journal["deviated"], true);
     assert_eq!(journal["steady_states"]["before"]["steady_state_met"], true);
     assert_eq!(journal["steady_states"]["after"]["steady_state_met"], true);
+    assert_eq!(journal["steady_states"]["during"][0]["steady_state_met"], false);
     let run = journal["run"].as_array().expect("a list");
     let method = journal["experiment"]["method"].as_array().expect("a list");
     assert_eq!(run.len(), method.len());

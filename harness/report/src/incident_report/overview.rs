@@ -1,6 +1,6 @@
-//! Describes the outage in five sentences and four figures.
+//! Describes the outage in a few sentences and four figures.
 //!
-//! The sentences state an order of events. The causes are in [`super::causes`].
+//! The sentences state an order of events, and call nothing a cause: see [`super::causes`].
 
 use serde::Serialize;
 
@@ -10,7 +10,9 @@ use super::impact::{self, Impact};
 use crate::terminal::{duration, thousands};
 use harness_explore::counterfactual::latent_timeline::latent_conditions;
 use harness_scenario::outcome::buckets::{Bucket, WIDTH as BUCKET};
-use harness_scenario::outcome::{JourneyOutcome, MissedObjectives, Outage, Severity, StepOutcome};
+use harness_scenario::outcome::{
+    JourneyOutcome, MissedObjectives, Outage, Phase, Severity, StepOutcome, StepResult,
+};
 use harness_scenario::{Action, EtcdctlAction};
 
 /// The time after the start of the outage in which its first journeys fail.
@@ -66,9 +68,30 @@ pub fn overview(report: &Report) -> Overview {
                 recovery(report, missed),
             ],
             (None, None) => vec!["Every journey met its objective.".to_owned()],
-        },
+        }
+        .into_iter()
+        .chain(beyond_journeys(report))
+        .collect(),
         figures: figures(report, &impact, missed.as_ref()),
     }
+}
+
+/// Describes the failures that the success ratios of the journeys do not show.
+fn beyond_journeys(report: &Report) -> impl Iterator<Item = String> {
+    let Report { scenario, outcome, .. } = report;
+    let more = |count: usize| match count {
+        1 => String::new(),
+        count => format!(" (the first of {count})"),
+    };
+    let downtime = outcome.downtimes.first().map(|first| {
+        let (text, more) = (first.describe(&scenario.calendar), more(outcome.downtimes.len()));
+        format!("The control plane was down: {text}{more}.")
+    });
+    let violation = outcome.violations.first().map(|first| {
+        let more = more(outcome.violations.len());
+        format!("The checker “{}” found a violation{more}.", first.checker)
+    });
+    downtime.into_iter().chain(violation)
 }
 
 fn figures(
@@ -96,7 +119,12 @@ fn figures(
         false => "no monitoring".to_owned(),
     };
     let share = impact.failed as f64 / impact.requests.max(1) as f64 * 100.0;
-    let failed = format!("Failed requests, {share:.0} % of all");
+    let share = match share {
+        _ if impact.failed > 0 && share < 1.0 => "< 1".to_owned(),
+        _ if impact.failed < impact.requests && share > 99.0 => "> 99".to_owned(),
+        _ => format!("{share:.0}"),
+    };
+    let failed = format!("Failed requests, {share} % of all");
     let figures = [
         (name, duration(length)),
         ("Time to detect", detected),
@@ -148,7 +176,12 @@ fn start(report: &Report, outage: Outage) -> String {
         [one] => (*one).to_owned(),
         [most @ .., last] => format!("{} and {last}", most.join(", ")),
     };
-    let (began, length) = (outage.began as f64, duration(outage.seconds()));
+    let (began, mut length) = (outage.began as f64, duration(outage.seconds()));
+    let phases = report.outcome.phases.iter().filter(|phase| phase.is_outage());
+    let breaks = outage.seconds() - phases.map(Phase::seconds).sum::<f64>();
+    if breaks > 0.0 {
+        length += &format!(", including {} between its periods", duration(breaks));
+    }
     format!(
         "On {} at {}, requests of {names} began to fail, and the outage lasted {length}.",
         calendar.date(began),
@@ -172,18 +205,28 @@ fn trigger(report: &Report, began: f64) -> String {
             && (one.since - triggered).abs() >= 1.0
             && one.ended.as_ref().is_none_or(|(end, _)| *end > began)
     });
-    let ages: Vec<f64> = existed.map(|one| began - one.since).collect();
-    let oldest = duration(ages.iter().copied().fold(0.0, f64::max));
-    match ages.len() {
+    let step = match existed.count() {
         0 => format!("{step}."),
-        1 => format!("{step}; a latent condition had existed for {oldest}."),
-        n => format!("{step}; {n} latent conditions existed, the oldest for {oldest}."),
+        1 => format!("{step}; a latent condition existed by then."),
+        n => format!("{step}; {n} latent conditions existed by then."),
+    };
+    // The diagram begins with this entry, unless an explanation has ruled it out.
+    let first = outcome.causal_chain.first().filter(|_| !report.is_explained());
+    match first.filter(|first| first.at < triggered - BUCKET as f64) {
+        Some(first) => {
+            let age = duration(began - first.at);
+            format!(
+                "{step} The earliest event that may have mattered was {age} before the failures."
+            )
+        }
+        None => step,
     }
 }
 
 fn detection(report: &Report, after: Option<f64>) -> String {
     match after {
         _ if !impact::is_monitored(report.scenario) => "The system has no monitoring.".to_owned(),
+        Some(after) if after <= 0.0 => "An alert was already firing.".to_owned(),
         Some(after) => format!("The first alert fired after {}.", duration(after)),
         None => "No alert fired.".to_owned(),
     }
@@ -230,15 +273,16 @@ fn mitigation(report: &Report, outage: Outage) -> String {
 fn last_step<'r>(report: &Report<'r>, at: f64) -> Option<(&'r StepOutcome, String)> {
     let Report { scenario, outcome, .. } = report;
     let changes = |step: &StepOutcome| {
-        !matches!(
-            step.action_in(scenario),
-            Some(
-                Action::Report
-                    | Action::Etcdctl(
-                        EtcdctlAction::Put(_) | EtcdctlAction::Get(..) | EtcdctlAction::Audit
-                    )
+        step.result != StepResult::NoEffect
+            && !matches!(
+                step.action_in(scenario),
+                Some(
+                    Action::Report
+                        | Action::Etcdctl(
+                            EtcdctlAction::Put(_) | EtcdctlAction::Get(..) | EtcdctlAction::Audit
+                        )
+                )
             )
-        )
     };
     // The outage begins in the bucket of the step.
     let latest = at + BUCKET as f64;

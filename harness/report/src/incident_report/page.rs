@@ -3,14 +3,15 @@
 use std::sync::OnceLock;
 
 use minijinja::value::Serde;
-use minijinja::{Environment, Value, context};
+use minijinja::{Environment, Error, Output, State, Value, context, escape_formatter};
 
 use super::{
     Report, but_for, causes, cutsets, health, impact, indicators, markdown, overview, policies,
     replay, summary_card, timeline,
 };
+use harness_scenario::{Format, escape};
 
-/// The templates. Minijinja escapes values in files with these extensions.
+/// The templates. Their extensions turn on escaping.
 const TEMPLATES: [(&str, &str); 4] = [
     ("page.html", include_str!("page.html")),
     ("replay.html", include_str!("replay.html")),
@@ -56,7 +57,7 @@ pub fn html(report: &Report) -> String {
             style => asset(include_str!("page.css")),
             script => asset(include_str!("page.js")),
             postmortem => Value::from_safe_string(embedded(&markdown::markdown(report))),
-            outcome => Value::from_safe_string(embedded(report.outcome)),
+            outcome => Value::from_safe_string(embedded(&Format::OUTCOME.stamp(report.outcome))),
             impact => Value::from_safe_string(embedded(&impact::impact(report))),
         },
     )
@@ -86,11 +87,22 @@ fn environment() -> &'static Environment<'static> {
     ENVIRONMENT.get_or_init(|| {
         let mut environment = Environment::new();
         environment.set_undefined_behavior(minijinja::UndefinedBehavior::Strict);
+        environment.set_formatter(escape_markup);
         for (name, text) in TEMPLATES {
             environment.add_template(name, text).expect("a valid template");
         }
         environment
     })
+}
+
+/// Escapes a value for HTML and XML. XML has no notation for control characters, so visible ones
+/// replace them.
+fn escape_markup(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error> {
+    let Some(text) = value.as_str().filter(|_| !value.is_safe()) else {
+        return escape_formatter(out, state, value);
+    };
+    let visible = |c| if matches!(c, '\n' | '\t') { c } else { escape::visible(c) };
+    escape_formatter(out, state, &Value::from(text.chars().map(visible).collect::<String>()))
 }
 
 /// Returns a style sheet or a script, which is inserted as it is.

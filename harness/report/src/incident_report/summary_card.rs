@@ -7,6 +7,7 @@ use super::cause;
 use super::impact::{Impact, impact};
 use crate::terminal::{duration, thousands};
 use harness_analysis::stats::{Curve, wilson};
+use harness_scenario::outcome::{StepOutcome, StepResult};
 
 /// The content of the card.
 #[derive(Serialize)]
@@ -25,6 +26,12 @@ pub struct Card {
     pub changed: Vec<String>,
     /// The settings that public reports do not mention, as `name=value`.
     pub assumptions: Vec<String>,
+    /// The versions that the scenario does not name, if there are any.
+    pub versions: Option<String>,
+    /// The periods in which the control plane was down.
+    pub downtimes: Vec<String>,
+    /// The steps that had no effect, failed or did not finish.
+    pub ineffective: Vec<String>,
     /// The violations that the checkers found.
     pub violations: Vec<String>,
     /// The command that repeats the run.
@@ -46,6 +53,9 @@ pub fn card(report: &Report) -> Card {
             .map(|(name, to)| format!("{name}={to}"))
             .collect(),
         assumptions: outcome.assumptions.clone(),
+        versions: scenario.describe_assumed_versions(),
+        downtimes: outcome.downtimes.iter().map(|one| one.describe(&scenario.calendar)).collect(),
+        ineffective: ineffective(report),
         violations: outcome
             .violations
             .iter()
@@ -53,6 +63,19 @@ pub fn card(report: &Report) -> Card {
             .collect(),
         replay: outcome.replay(scenario),
     }
+}
+
+fn ineffective(report: &Report) -> Vec<String> {
+    let results = [
+        (StepResult::NoEffect, "no effect"),
+        (StepResult::Failed, "failed"),
+        (StepResult::Unfinished, "unfinished"),
+    ];
+    let describe = |step: &StepOutcome| {
+        let (_, result) = results.iter().find(|(result, _)| *result == step.result)?;
+        Some(format!("{result}: {}", step.describe(&report.scenario.calendar)))
+    };
+    report.outcome.steps.iter().filter_map(describe).collect()
 }
 
 fn figures(report: &Report, impact: &Impact) -> Vec<(String, String)> {

@@ -2,7 +2,9 @@
 
 mod arrows;
 mod degradation;
+mod escaping;
 mod numbers;
+mod summary;
 mod text;
 
 use std::collections::BTreeMap;

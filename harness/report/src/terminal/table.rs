@@ -1,5 +1,7 @@
 //! Tables with columns as wide as their content. The last column wraps at the width of the page.
 
+use harness_scenario::escape;
+
 use super::text::{Paint, wrap};
 
 /// A table with a head for each column.
@@ -20,12 +22,12 @@ impl Table {
         Table { heads: heads.to_vec(), rows: Vec::new() }
     }
 
-    /// Adds a row. Cells have no line breaks and no styles.
+    /// Adds a row. Cells are escaped for a terminal.
     ///
     /// # Panics
     /// If the number of cells differs from the number of columns.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        let cells: Vec<String> = cells.into_iter().collect();
+        let cells: Vec<String> = cells.into_iter().map(|cell| escape::terminal(&cell)).collect();
         assert_eq!(cells.len(), self.heads.len(), "a cell for each column");
         self.rows.push(cells);
     }

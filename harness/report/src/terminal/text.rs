@@ -1,8 +1,11 @@
 //! Styles, line breaks and formats of numbers.
+//!
+//! These functions escape their text for a terminal, so it must contain no styles.
 
 use std::fmt::Write as _;
 
 use anstyle::{AnsiColor, Style};
+use harness_scenario::escape;
 
 pub use harness_scenario::describe_duration as duration;
 
@@ -26,21 +29,26 @@ impl Paint {
 
 /// Returns `text` in `style`.
 pub fn paint(style: Style, text: &str) -> String {
-    format!("{style}{text}{style:#}")
+    let lines: Vec<String> = text.split('\n').map(escape::terminal).collect();
+    format!("{style}{}{style:#}", lines.join("\n"))
 }
 
 /// Adds a heading with a line to the right margin.
 pub fn heading(page: &mut String, text: &str) {
     let rule = "─".repeat(super::WIDTH.saturating_sub(text.chars().count() + 4));
-    let text = paint(Paint::HEAD, text);
+    let text = paint(Paint::HEAD, &escape::terminal(text));
     let rule = paint(Paint::DIM, &rule);
     let _ = writeln!(page, "{} {text} {rule}", paint(Paint::DIM, "──"));
 }
 
 /// Breaks `text` into lines of at most `width` columns, between words.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
+    fill(escape::terminal(text).split_whitespace(), width)
+}
+
+fn fill<'a>(words: impl Iterator<Item = &'a str>, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
+    for word in words {
         match lines.last_mut() {
             Some(line) if line.chars().count() + 1 + word.chars().count() <= width => {
                 line.push(' ');
@@ -66,7 +74,16 @@ pub fn paragraph(page: &mut String, first: &str, indent: usize, text: &str) {
 
 /// Adds a command, wrapped with backslashes.
 pub fn command(page: &mut String, indent: usize, text: &str) {
-    let lines = wrap(text, super::WIDTH - indent - 4);
+    // A line break inside quotes would become a part of the argument.
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    let ends_word = |c: char| {
+        is_quoted ^= c == '\'' && !is_escaped;
+        is_escaped = c == '\\' && !is_quoted;
+        c == ' ' && !is_quoted
+    };
+    let text = escape::terminal(text);
+    let lines =
+        fill(text.split(ends_word).filter(|word| !word.is_empty()), super::WIDTH - indent - 4);
     for (n, line) in lines.iter().enumerate() {
         let (more, end) = (if n > 0 { 2 } else { 0 }, if n + 1 < lines.len() { " \\" } else { "" });
         let _ = writeln!(page, "{:1$}{line}{end}", "", indent + more);
@@ -91,5 +108,26 @@ pub fn p_value(p: f64) -> String {
     match p < 0.001 {
         true => "p < 0.001".to_owned(),
         false => format!("p = {p:.3}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn sh_reads_a_wrapped_command_as_it_was(
+            words in prop::collection::vec("[ '\"\\\\$0-9]{0,40}", 1..12),
+        ) {
+            let quoted: Vec<String> = words.iter().map(|word| escape::shell(word)).collect();
+            let mut page = String::new();
+            command(&mut page, 4, &format!("printf '%s\\0' {}", quoted.join(" ")));
+            let output = std::process::Command::new("sh").args(["-c", &page]).output();
+            let output = String::from_utf8(output.expect("sh runs").stdout).expect("UTF-8");
+            prop_assert_eq!(output.split_terminator('\0').collect::<Vec<_>>(), words);
+        }
     }
 }

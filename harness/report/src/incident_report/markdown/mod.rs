@@ -23,7 +23,10 @@ pub fn markdown(report: &Report) -> String {
     let Report { scenario, outcome, .. } = report;
     let card = summary_card::card(report);
     let mut page = String::new();
-    let _ = writeln!(page, "# {}\n\n{}\n", scenario.title, scenario.summary.trim());
+    let _ = writeln!(page, "# {}\n", markup::line(&scenario.title));
+    if !scenario.summary.is_empty() {
+        let _ = writeln!(page, "{}\n", markup::line(&scenario.summary));
+    }
     let _ = writeln!(page, "A simulated run; severity **{}**.\n", card.severity);
     if let Some(cause) = &card.cause {
         let _ = writeln!(page, "{}\n", markup::line(cause));
@@ -35,7 +38,7 @@ pub fn markdown(report: &Report) -> String {
     analyses::fixes(&mut page, report);
     analyses::policies(&mut page, report);
     section(&mut page, "Excluded by constraints", report.analyses.skipped());
-    section(&mut page, "Assumptions", card.assumptions);
+    section(&mut page, "Assumptions", card.assumptions.into_iter().chain(card.versions));
     let steps = outcome.timeline.iter().filter(|entry| entry.kind.starts_with("step."));
     let (faults, actions): (Vec<_>, Vec<_>) =
         steps.partition(|entry| FaultAction::is_reported_by(&entry.kind));
@@ -44,6 +47,7 @@ pub fn markdown(report: &Report) -> String {
     };
     section(&mut page, "Injected faults", described(faults));
     section(&mut page, "Actions and evidence", described(actions));
+    section(&mut page, "Steps without the intended effect", card.ineffective);
     let lessons = lessons_learned::lessons_learned(report, &impact::impact(report));
     section(&mut page, "What went well", lessons.went_well);
     section(&mut page, "What went wrong", lessons.went_wrong);
@@ -63,7 +67,8 @@ pub fn markdown(report: &Report) -> String {
     };
     section(&mut page, "Timeline", outcome.timeline.iter().map(line));
     section(&mut page, "Violations", card.violations);
-    let _ = writeln!(page, "## Reproduction\n\n```\n{}\n```", card.replay);
+    heading(&mut page, "Reproduction");
+    markup::code_block(&mut page, &card.replay);
     page
 }
 
@@ -79,7 +84,7 @@ fn relative(at: f64) -> String {
 }
 
 fn add_impact(page: &mut String, report: &Report, card: &summary_card::Card) {
-    section(page, "Impact", card.reasons.iter().cloned());
+    section(page, "Impact", card.reasons.iter().chain(&card.downtimes).cloned());
     let pair = |(name, value): &(String, String)| vec![name.clone(), value.clone()];
     table(page, &["", ""], card.figures.iter().map(pair));
     let heads = [

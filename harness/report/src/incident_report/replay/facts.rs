@@ -1,14 +1,17 @@
 //! Lists the latent conditions and faults at each time, and the evidence that operators could
 //! observe.
 
+use std::ops::Range;
+
 use serde::Serialize;
 
 use super::super::causes::{brief, when};
 use super::Report;
 use super::clock::ReplayClock;
 use harness_explore::counterfactual::latent_timeline::{LatentCondition, latent_conditions};
-use harness_scenario::Symptom;
-use harness_scenario::outcome::{FaultRecord, StepOutcome};
+use harness_scenario::outcome::buckets::Bucket;
+use harness_scenario::outcome::{FaultRecord, JourneyOutcome, StepOutcome};
+use harness_scenario::{EntryPoint, Symptom};
 
 /// The number of observations of one check.
 const EVIDENCE_MAX: usize = 2;
@@ -90,12 +93,26 @@ fn alerts(report: &Report, clock: &ReplayClock) -> Vec<Fact> {
             facts.push(Fact {
                 from: clock.second(*since),
                 to: if is_open { f64::MAX } else { clock.second(*until) },
-                text: format!("{} fails", journey.name),
+                text: describe_alert(report, journey, *since..*until),
                 source: format!("{} alert", report.scenario.calendar.minute(*since)),
             });
         }
     }
     facts
+}
+
+/// Describes what an alert measured. The monitor counts requests in the cluster, over the last
+/// minute, so the users of the journey can see something else.
+fn describe_alert(report: &Report, journey: &JourneyOutcome, firing: Range<f64>) -> String {
+    let Report { scenario, outcome, .. } = report;
+    let name = &journey.name;
+    let mut known = scenario.workload.journeys.iter();
+    let has_stand_in = outcome.settings.level("standin") == "on"
+        && known.any(|known| known.name == *name && known.entry == EntryPoint::DataCentre);
+    let during = journey.buckets.iter().filter(|bucket| firing.contains(&(bucket.start as f64)));
+    let is_hidden = has_stand_in && Bucket::sum(during).ratio().is_some_and(|ratio| ratio >= 0.5);
+    let users = if is_hidden { "; stand-in answers its users" } else { "" };
+    format!("{name}: most requests to the cluster failed in the minute before{users}")
 }
 
 /// Returns what operators observed when they checked for a symptom. An observation stands until the

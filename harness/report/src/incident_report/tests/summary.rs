@@ -1,0 +1,56 @@
+//! The summary agrees with the rest of the report, and shows what the journeys do not.
+
+use harness_scenario::outcome::{ControlPlanePart, Downtime, Machine, StepOutcome, StepResult};
+
+use super::*;
+
+/// Returns the text of the HTML without its data, and the Markdown.
+fn pages(scenario: &Scenario, outcome: &Outcome, events: &[Event]) -> [String; 2] {
+    let report = Report { scenario, outcome, events, analyses: &Analyses::default(), build: "" };
+    let html = report.html();
+    [html.split("<script").next().expect("the page").to_owned(), report.markdown()]
+}
+
+#[test]
+fn both_pages_name_the_simulation_dead_control_plane_and_idle_steps() {
+    let request = fixtures::request();
+    let mut scenario = (*request.scenario).clone();
+    scenario.versions.clear();
+    let mut outcome = Outcome::of(&request, RunRecord::default());
+    let (part, why) = (ControlPlanePart::Etcd, "etcd has no quorum".to_owned());
+    outcome.downtimes = vec![Downtime { part, start: 60.0, end: None, why }];
+    outcome.steps = vec![StepOutcome {
+        action: "rollback".to_owned(),
+        result: StepResult::NoEffect,
+        why: "it has no earlier version".to_owned(),
+        ..StepOutcome::default()
+    }];
+    let pages = pages(&scenario, &outcome, &[]);
+    for expected in [
+        "A simulated run",
+        "etcd has no quorum from 14:11:00 to the end",
+        "no effect: rollback by",
+        "assumed versions: etcd 3.4",
+    ] {
+        assert!(pages.iter().all(|page| page.contains(expected)), "{expected}");
+    }
+    assert!(pages[0].contains("met its objective. The control plane was down: etcd has"));
+}
+
+#[test]
+fn summary_goes_as_far_back_as_the_causal_chain() {
+    let summary = with_report(|report| overview::overview(report).sentences.join(" "));
+    assert!(summary.contains("may have mattered was 14 d 4 h before the failures"), "{summary}");
+}
+
+#[test]
+fn alert_says_what_it_measured_and_that_stand_in_hides_it() {
+    let request = fixtures::request();
+    let mut outcome = fixtures::outcome(&request);
+    outcome.machines = vec![Machine { name: "etcd-1".to_owned(), zone: "a".to_owned() }];
+    let events = ["card-payment", "current-payment"].map(|name| alert(65.0, "alarm.raised", name));
+    let [html, _] = pages(&request.scenario, &outcome, &events);
+    let measured = "most requests to the cluster failed in the minute before";
+    assert!(html.contains(&format!("card-payment: {measured}; stand-in answers its users<")));
+    assert!(html.contains(&format!("current-payment: {measured}<")));
+}
