@@ -1,6 +1,9 @@
-//! Wrong usage of the program: exit status 2 and one message with the place and the allowed values.
+//! The program with wrong usage (exit status 2, and one message with the place and the allowed
+//! values), with users' files, and with the files of earlier releases.
 
+mod files;
 mod program;
+mod releases;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -126,8 +129,9 @@ fn help_lists_every_command() {
     let output = anatomy(&["--help"]);
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(0));
-    let names =
-        ["list", "run", "replay", "sweep", "verify", "explain", "cutsets", "compare", "cover"];
+    let names = [
+        "list", "new", "run", "replay", "sweep", "verify", "explain", "cutsets", "compare", "cover",
+    ];
     for name in names.into_iter().chain(["fuzz", "report", "export", "merge", "answer"]) {
         assert!(text.contains(name), "{text}");
     }

@@ -11,6 +11,7 @@ use super::value_parsers::{self, Shard};
 use super::verify::VerifyArgs;
 use harness_analysis::cutsets::BarrierSearch;
 use harness_explore::sweep::pool;
+use harness_report::export::Period;
 use harness_scenario::outcome::Severity;
 
 /// Replays production outages on a simulated cluster and explains their causes.
@@ -25,9 +26,11 @@ pub struct Cli {
 pub enum Command {
     /// List the scenarios with their factors and levels
     List(ListArgs),
+    /// Write a scenario file to start from
+    New(NewArgs),
     /// Check a scenario file and its settings without a run
     Check(CheckArgs),
-    /// Run a scenario and print what happened and why (the default without a command)
+    /// Run a scenario and print what happened (the default without a command)
     Run(RunArgs),
     /// Repeat a run and check that it is the same; otherwise print the first different event
     Replay(ReplayArgs),
@@ -63,7 +66,8 @@ pub enum Command {
 /// Options of commands that execute one configuration.
 #[derive(Args, Clone, Default)]
 pub struct RunOptions {
-    /// Set the level of a factor or the value of a number; see `anatomy list`
+    /// Set the level of a factor or the value of a number; see `anatomy list`. `step.3=off` leaves
+    /// out the third step of the file
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
     /// Stop after this act
@@ -100,6 +104,15 @@ pub struct ListArgs {
 }
 
 #[derive(Args)]
+pub struct NewArgs {
+    /// The name of the scenario: the file is NAME.toml, and must not exist
+    pub name: String,
+    /// A built-in scenario or a file to copy [default: a small example]
+    #[arg(long, value_name = "SCENARIO")]
+    pub from: Option<String>,
+}
+
+#[derive(Args)]
 pub struct CheckArgs {
     /// The name of a built-in scenario, or the path of a file
     pub scenario: String,
@@ -129,6 +142,11 @@ pub struct RunArgs {
     /// Print only the verdict
     #[arg(long, short)]
     pub quiet: bool,
+    /// Print only the success ratio of a journey in its `worst` ten seconds (the default), its
+    /// `first-minute` or its `last-minute`
+    #[arg(long, value_name = "JOURNEY[@PERIOD]", conflicts_with_all = ["quiet", "json"],
+          value_parser = value_parsers::journey_period)]
+    pub success_ratio: Option<(String, Period)>,
 }
 
 #[derive(Args)]
@@ -212,7 +230,8 @@ pub struct CutsetsArgs {
     #[arg(long, value_name = "SEVERITY", default_value = "total",
           value_parser = value_parsers::target)]
     pub target: Severity,
-    /// The factors [default: all with two levels]
+    /// The factors, or steps as `step.N` [default: all factors with two levels; without any, all
+    /// steps]
     #[arg(long, value_name = "A,B,..", value_delimiter = ',')]
     pub factors: Option<Vec<String>>,
     /// Human factors whose steps run unconditionally in the second search [default: those in the
@@ -358,6 +377,8 @@ pub enum ExportCommand {
     Trace(ExportArgs),
     /// A journal of Chaos Toolkit (FILE.json)
     Ctk(ExportArgs),
+    /// An experiment of Chaos Toolkit, for `chaos run` (FILE.json)
+    CtkExperiment(ExportArgs),
 }
 
 #[derive(Args)]

@@ -4,7 +4,7 @@ use super::args::CheckArgs;
 use super::error::CliError;
 use super::run_cost::RunCost;
 use super::{output, request};
-use harness_scenario::{Scenario, known_names};
+use harness_scenario::{Scenario, escape, known_names};
 
 /// Checks a scenario and settings, and prints what a run would simulate.
 pub fn check(args: &CheckArgs) -> Result<u8, CliError> {
@@ -13,9 +13,11 @@ pub fn check(args: &CheckArgs) -> Result<u8, CliError> {
     let versions: Vec<String> = known_names::components(scenario.world)
         .map(|name| format!("{name} {}", scenario.version(&request.settings, name)))
         .collect();
+    let assumed = scenario.describe_assumed_versions();
+    let assumed = assumed.map_or(String::new(), |assumed| format!("  {assumed}\n"));
     output::print_result(&format!(
-        "{}: valid\n  {}\n  {}\n  a run takes {}\n",
-        args.scenario,
+        "{}: valid\n  {}\n  {}\n{assumed}  a run takes {}\n",
+        escape::terminal(&args.scenario),
         extent(&scenario),
         versions.join(", "),
         RunCost::of(&request).describe(),

@@ -33,10 +33,10 @@ impl CliError {
             }
             CliError::Scenario(error) => match &**error {
                 FindError::Wrong(wrong) => super::output::print_message(&wrong.render()),
-                other => super::output::print_message(&format!("error: {other}\n")),
+                other => super::output::print_labelled("error", &other.to_string()),
             },
             CliError::Usage(text) | CliError::Failed(text) => {
-                super::output::print_message(&format!("error: {text}\n"));
+                super::output::print_labelled("error", text);
             }
         }
     }

@@ -2,23 +2,26 @@
 
 use std::path::Path;
 
+use super::args::ExportCommand::{Ctk, CtkExperiment, Trace};
 use super::args::{ExportArgs, ExportCommand};
 use super::error::CliError;
-use super::recorded_run;
+use super::{recorded_run, request};
 use harness_report::export::{self, Run};
 use harness_scenario::Runner;
 
 /// Runs a scenario and writes it in the format of another tool.
 pub fn export(command: &ExportCommand, runner: Runner) -> Result<u8, CliError> {
-    let (ExportCommand::Trace(args) | ExportCommand::Ctk(args)) = command;
+    let (Trace(args) | Ctk(args) | CtkExperiment(args)) = command;
     let format = Format::of(command, args)?;
+    let scenario = request::scenario(&args.scenario)?;
     recorded_run::check_writable("--out", &args.out)?;
-    let run = recorded_run::record(&args.scenario, &args.options, args.seed, runner)?;
+    let run = recorded_run::record(scenario, &args.options, args.seed, runner)?;
     let shown = Run { scenario: &run.scenario, outcome: &run.outcome, events: &run.events };
     let bytes = match format {
         Format::Perfetto => export::perfetto(&shown),
         Format::Chrome => export::chrome(&shown).to_string().into_bytes(),
         Format::Journal => format!("{:#}\n", export::journal(&shown)).into_bytes(),
+        Format::Experiment => format!("{:#}\n", export::experiment(&shown)).into_bytes(),
     };
     recorded_run::write("--out", &args.out, &bytes)?;
     if args.json {
@@ -31,17 +34,19 @@ enum Format {
     Perfetto,
     Chrome,
     Journal,
+    Experiment,
 }
 
 impl Format {
     fn of(command: &ExportCommand, args: &ExportArgs) -> Result<Self, CliError> {
-        let extension = args.out.extension().and_then(|extension| extension.to_str());
-        match (command, extension) {
-            (ExportCommand::Trace(_), Some("pftrace")) => Ok(Format::Perfetto),
-            (ExportCommand::Trace(_), Some("json")) => Ok(Format::Chrome),
-            (ExportCommand::Ctk(_), Some("json")) => Ok(Format::Journal),
-            (ExportCommand::Trace(_), _) => Err(wrong_extension(&args.out, ".pftrace or .json")),
-            (ExportCommand::Ctk(_), _) => Err(wrong_extension(&args.out, ".json")),
+        let extension = args.out.extension().unwrap_or_default().to_ascii_lowercase();
+        match (command, extension.to_str()) {
+            (Trace(_), Some("pftrace")) => Ok(Format::Perfetto),
+            (Trace(_), Some("json")) => Ok(Format::Chrome),
+            (Ctk(_), Some("json")) => Ok(Format::Journal),
+            (CtkExperiment(_), Some("json")) => Ok(Format::Experiment),
+            (Trace(_), _) => Err(wrong_extension(&args.out, ".pftrace or .json")),
+            (Ctk(_) | CtkExperiment(_), _) => Err(wrong_extension(&args.out, ".json")),
         }
     }
 }

@@ -6,8 +6,7 @@ use super::args::ListArgs;
 use super::error::CliError;
 use super::{output, request};
 use harness_report::terminal::{Paint, wrap};
-use harness_scenario::BUILT_IN;
-use harness_scenario::Scenario;
+use harness_scenario::{BUILT_IN, Scenario, escape};
 
 /// Lists one scenario, or all built-in ones.
 pub fn list(args: &ListArgs) -> Result<u8, CliError> {
@@ -24,7 +23,7 @@ pub fn list(args: &ListArgs) -> Result<u8, CliError> {
 /// Describes a scenario with its acts, factors, constraints and numbers.
 pub(super) fn describe(page: &mut String, scenario: &Scenario) {
     let (head, dim, warn) = (Paint::HEAD, Paint::DIM, Paint::WARN);
-    let _ = writeln!(page, "{head}{}{head:#}", scenario.name);
+    let _ = writeln!(page, "{head}{}{head:#}", escape::terminal(&scenario.name));
     for line in [&scenario.title, &scenario.summary].into_iter().flat_map(|text| wrap(text, 98)) {
         let _ = writeln!(page, "  {line}");
     }
@@ -35,7 +34,7 @@ pub(super) fn describe(page: &mut String, scenario: &Scenario) {
         let when = format!("{} {}", scenario.calendar.date(at), scenario.calendar.minute(at));
         let assumed = if act.assumption { " assumption" } else { "" };
         let _ = writeln!(page, "    {:22}{when}{warn}{assumed}{warn:#}", act.name);
-        let _ = writeln!(page, "      {dim}{}{dim:#}", act.doc);
+        let _ = writeln!(page, "      {dim}{}{dim:#}", escape::terminal(&act.doc));
     }
     let _ = writeln!(
         page,
@@ -66,6 +65,6 @@ pub(super) fn describe(page: &mut String, scenario: &Scenario) {
     for number in &scenario.numbers {
         let range = format!("{} ({} to {})", number.default, number.min, number.max);
         let _ = writeln!(page, "    {:22}{range}", number.name);
-        let _ = writeln!(page, "      {dim}{}{dim:#}", number.doc);
+        let _ = writeln!(page, "      {dim}{}{dim:#}", escape::terminal(&number.doc));
     }
 }

@@ -19,7 +19,7 @@ use super::analysis::{Clock, LINE_INTERVAL};
 use super::output;
 use super::run_cost::{ExpectedTimes, RunCost};
 use harness_report::terminal::{Paint, WIDTH, duration};
-use harness_scenario::{Calendar, Progress, Request};
+use harness_scenario::{Calendar, Progress, Request, escape};
 
 /// A run that takes longer, in seconds, is announced with its cost.
 const LONG_RUN: f64 = 60.0;
@@ -91,7 +91,7 @@ fn print_lines(state: &Lock<State>, stopped: &Receiver<()>) {
 impl State {
     fn new(request: &Request) -> Self {
         State {
-            name: request.scenario.name.clone(),
+            name: escape::terminal(&request.scenario.name),
             calendar: request.scenario.calendar,
             times: ExpectedTimes::of(request),
             entries: VecDeque::new(),
@@ -107,7 +107,7 @@ impl State {
             let (date, time) = (self.calendar.date(entry.at), self.calendar.time(entry.at));
             let line = format!("{date} {time}  {}: {text}", entry.actor);
             self.entries.truncate(ENTRIES_MAX - 1);
-            self.entries.push_front(shorten(&line));
+            self.entries.push_front(shorten(&escape::terminal(&line)));
         }
     }
 

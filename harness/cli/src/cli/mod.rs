@@ -19,6 +19,7 @@ mod fuzz;
 mod list;
 mod live;
 mod merge;
+mod new;
 mod output;
 mod recorded_run;
 mod replay;
@@ -42,6 +43,9 @@ use error::CliError;
 use harness_explore::runs::Execute;
 use harness_explore::workers::Workers;
 use harness_scenario::Runner;
+
+/// The name of [`value_parsers`] in the first release.
+pub use value_parsers as seeds;
 
 /// Runs the program with the arguments of the process. `runner` executes a run in this process.
 pub fn main(runner: Runner) -> ExitCode {
@@ -82,6 +86,7 @@ fn dispatch(
     };
     match command {
         Command::List(args) => list::list(&args),
+        Command::New(args) => new::new(&args),
         Command::Check(args) => check::check(&args),
         Command::Run(args) => run::run(&args, runner),
         Command::Replay(args) => replay::replay(&args, runner),

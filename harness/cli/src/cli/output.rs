@@ -7,6 +7,7 @@ use std::io::{IsTerminal, Write};
 use std::path::Path;
 use std::time::Duration;
 
+use harness_scenario::escape;
 use indicatif::{ProgressBar, ProgressStyle};
 
 /// Writes a result to standard output.
@@ -19,10 +20,17 @@ pub fn print_message(text: &str) {
     let _ = anstream::stderr().write_all(text.as_bytes());
 }
 
+/// Writes a message without styles to standard error, after a label such as `error`. It can quote
+/// users' text.
+pub fn print_labelled(label: &str, text: &str) {
+    let lines: Vec<String> = text.lines().map(escape::terminal).collect();
+    print_message(&format!("{label}: {}\n", lines.join("\n")));
+}
+
 /// Writes bytes to a file, or to standard output if the path is `-`.
 pub fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     if path.as_os_str() == "-" {
-        print_result(&String::from_utf8_lossy(bytes));
+        let _ = std::io::stdout().write_all(bytes);
         return Ok(());
     }
     std::fs::write(path, bytes)
@@ -47,7 +55,7 @@ fn styled_bar(len: usize, message: &str, template: &str) -> ProgressBar {
     if let Ok(style) = ProgressStyle::with_template(template) {
         bar.set_style(style);
     }
-    bar.set_message(message.to_owned());
+    bar.set_message(escape::terminal(message));
     bar.enable_steady_tick(Duration::from_millis(500));
     bar
 }

@@ -11,7 +11,7 @@ use super::{analysis, output, request};
 use harness_env::Lock;
 use harness_explore::sweep::pool;
 use harness_scenario::outcome::Event;
-use harness_scenario::{EventSink, Outcome, Runner, Scenario};
+use harness_scenario::{EventSink, Outcome, Runner, Scenario, escape};
 
 /// A run and its events.
 pub struct RecordedRun {
@@ -37,14 +37,13 @@ impl EventLog {
     }
 }
 
-/// Runs a scenario, given by name or path.
+/// Runs a scenario.
 pub fn record(
-    scenario: &str,
+    scenario: Arc<Scenario>,
     options: &RunOptions,
     seed: Option<u64>,
     runner: Runner,
 ) -> Result<RecordedRun, CliError> {
-    let scenario = request::scenario(scenario)?;
     let mut request = request::request(&scenario, options, seed)?;
     let events = EventLog::default();
     request.on_event = Some(events.sink());
@@ -69,15 +68,19 @@ pub fn print_summary(run: &RecordedRun, files: &[&Path]) -> Result<(), CliError>
     Ok(())
 }
 
-/// Checks that a file can be written, before a run that takes a minute.
+/// Checks that a file can be written, before a run that takes a minute. Its content stays, in case
+/// the run fails.
 pub fn check_writable(option: &str, path: &Path) -> Result<(), CliError> {
-    let created = File::create(path);
+    if path.as_os_str() == "-" {
+        return Ok(());
+    }
+    let created = File::options().append(true).create(true).open(path);
     created.map(drop).map_err(|error| request::unwritable(option, path, &error))
 }
 
 /// Writes a file and prints its path.
 pub fn write(option: &str, path: &Path, bytes: &[u8]) -> Result<(), CliError> {
     output::write(path, bytes).map_err(|error| request::unwritable(option, path, &error))?;
-    output::print_message(&format!("wrote {}\n", path.display()));
+    output::print_message(&format!("wrote {}\n", escape::terminal(&path.to_string_lossy())));
     Ok(())
 }

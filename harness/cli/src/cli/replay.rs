@@ -8,7 +8,8 @@ use super::{digest_store, output, request};
 use harness_explore::sweep::{RunKey, pool};
 use harness_scenario::Calendar;
 use harness_scenario::outcome::Event;
-use harness_scenario::{Outcome, Runner};
+use harness_scenario::outcome::digest_trace::TraceFile;
+use harness_scenario::{Outcome, Runner, escape};
 
 /// Repeats a run and compares its digest. If it differs, prints the first event that differs from
 /// the stored trace.
@@ -16,7 +17,7 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let mut request = request::request(&scenario, &args.options, Some(args.seed))?;
     let stored = digest_store::find(&digest_store::folder(), &args.digest);
-    request.against = stored.as_ref().map(|file| file.trace.as_slice().into());
+    request.against = stored.iter().flatten().next().map(|file| file.trace.as_slice().into());
     let view = LiveView::start(&mut request);
     let outcome = pool::execute(runner, request.clone());
     drop(view);
@@ -28,21 +29,44 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     let mut page =
         format!("a different run: digest {}, expected {}\n", outcome.digest, args.digest);
     let key = RunKey::of(&request, &request::program_hash());
-    match stored {
-        Some(file) => {
-            page += &different_inputs(&file.header, &key, args.seed);
-            page += &first_difference(&scenario.calendar, &outcome);
-        }
-        None => {
-            page += "no trace is stored for the expected digest, so the first event that differs is \
-                     unknown\n";
-        }
-    }
+    page += &why_different(stored, &key, &scenario.calendar, &outcome);
     if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {
         page += &format!("note: the digest trace is not stored: {error}\n");
     }
     output::print_result(&page);
     Ok(1)
+}
+
+/// Says why a run differs from the expected one, as far as the stored trace shows it.
+fn why_different(
+    stored: Result<Option<TraceFile<Header>>, String>,
+    key: &RunKey,
+    calendar: &Calendar,
+    outcome: &Outcome,
+) -> String {
+    const RULE: &str = "a digest holds only for the build that printed it";
+    let build = &key.build;
+    let header = match stored {
+        Ok(Some(file)) => file.header,
+        missing => {
+            let why = missing.err().map_or("no trace is stored for it".to_owned(), |error| {
+                format!("its trace cannot be read: {}", escape::terminal(&error))
+            });
+            return format!(
+                "the build and the inputs of the expected run are unknown: {why}\n\
+                 {RULE}: if that was not this one ({build}), the builds differ\n"
+            );
+        }
+    };
+    let mut page = different_inputs(&header, key, outcome.seed);
+    if header.key.build != *build {
+        let other = escape::terminal(&header.key.build);
+        page +=
+            &format!("the builds differ: this is {build}, the expected run had {other}\n{RULE}\n");
+    } else if page.is_empty() {
+        page += "the build and all inputs are the same, so determinism is broken\n";
+    }
+    page + &first_difference(calendar, outcome)
 }
 
 /// Lists the inputs in which the stored run differs from this one.
@@ -55,11 +79,15 @@ fn different_inputs(stored: &Header, key: &RunKey, seed: u64) -> String {
     };
     differs("seed", stored.seed != seed);
     differs("scenario", (&stored.key.scenario, &stored.key.text) != (&key.scenario, &key.text));
-    differs("build of this program", stored.key.build != key.build);
     differs("end (--until)", stored.key.until != key.until);
     for (name, setting) in stored.key.settings.iter() {
         let now = key.settings.iter().find(|(known, _)| *known == name).map(|(_, now)| now);
         differs(&format!("setting: {name}={setting}"), now.is_none_or(|now| now != setting));
+    }
+    // The switch of a step is a setting only while it is off.
+    for (name, _) in key.settings.iter() {
+        let is_new = stored.key.settings.iter().all(|(known, _)| known != name);
+        differs(&format!("setting: no {name}"), is_new);
     }
     page
 }
@@ -78,5 +106,44 @@ fn first_difference(calendar: &Calendar, outcome: &Outcome) -> String {
 pub fn describe(calendar: &Calendar, event: &Event) -> String {
     let clock = format!("{} {}", calendar.date(event.at), calendar.time(event.at));
     let millis = (event.at.rem_euclid(1.0) * 1000.0) as u32;
-    format!("event {} at {clock}.{millis:03} on {}", event.index, event.describe())
+    format!(
+        "event {} at {clock}.{millis:03} on {}",
+        event.index,
+        escape::terminal(&event.describe())
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use harness_scenario::outcome::fixtures;
+
+    #[test]
+    fn only_the_same_build_and_inputs_mean_broken_determinism() {
+        let folder = std::env::temp_dir().join(format!("anatomy-replay-{}", std::process::id()));
+        let request = fixtures::request();
+        let outcome = fixtures::outcome(&request);
+        digest_store::save(&folder, &RunKey::of(&request, "one"), &outcome).expect("a trace");
+        let why = |digest: &str, key: RunKey| {
+            why_different(
+                digest_store::find(&folder, digest),
+                &key,
+                &request.scenario.calendar,
+                &outcome,
+            )
+        };
+        let mut fewer = RunKey::of(&request, "one");
+        fewer.settings.set(&request.scenario, "step.1=off").expect("a step");
+        for (page, expected) in [
+            (why(&outcome.digest, RunKey::of(&request, "two")), "the builds differ: this is two"),
+            (why("ffffffff", RunKey::of(&request, "two")), "if that was not this one (two)"),
+            (why(&outcome.digest, fewer), "another setting: no step.1"),
+        ] {
+            assert!(page.contains(expected) && !page.contains("determinism"), "{page}");
+        }
+        assert!(
+            why(&outcome.digest, RunKey::of(&request, "one")).contains("determinism is broken")
+        );
+        std::fs::remove_dir_all(&folder).expect("the folder");
+    }
 }

@@ -20,14 +20,14 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
     let analyses = Analyses::read(&scenario, &request::program_hash(), &dirs)
         .map_err(|error| CliError::Usage(error.to_string()))?;
     for remark in &analyses.remarks {
-        output::print_message(&format!("warning: {remark}\n"));
+        output::print_labelled("warning", remark);
     }
     let out = args.out.clone().unwrap_or_else(temporary_file);
     recorded_run::check_writable("--out", &out)?;
     for (option, path) in [("--picture", &args.picture), ("--markdown", &args.markdown)] {
         path.iter().try_for_each(|path| recorded_run::check_writable(option, path))?;
     }
-    let run = recorded_run::record(&args.scenario, &args.options, args.seed, runner)?;
+    let run = recorded_run::record(scenario, &args.options, args.seed, runner)?;
     let RecordedRun { scenario, outcome, events } = &run;
     let build = request::program_hash();
     let report = Report { scenario, outcome, events, analyses: &analyses, build: &build };

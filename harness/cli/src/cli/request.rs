@@ -15,7 +15,12 @@ use harness_world as world;
 
 /// Finds a scenario by name or path.
 pub fn scenario(name: &str) -> Result<Arc<Scenario>, CliError> {
-    Ok(Arc::new(scenario::find(name)?))
+    let scenario = scenario::find(name)?;
+    if !scenario.found_by.eq_ignore_ascii_case(name) {
+        let text = format!("{name} does not exist; using the built-in `{}`", scenario.name);
+        super::output::print_labelled("note", &text);
+    }
+    Ok(Arc::new(scenario))
 }
 
 /// Builds a request for `seed`, or for the scenario's default seed.
@@ -42,7 +47,7 @@ pub fn request(
         .map_err(|why| CliError::Usage(format!("{origin}: {why}")))?;
     let seed = seed.unwrap_or(scenario.seed);
     let mut request = Request::new(Arc::clone(scenario), settings, seed);
-    request.until.clone_from(&options.until);
+    request.until = options.until.as_ref().and_then(|name| Some(scenario.act(name)?.name.clone()));
     Ok(request)
 }
 

@@ -8,18 +8,25 @@ use std::sync::Arc;
 use super::args::RunArgs;
 use super::error::CliError;
 use super::live::LiveView;
-use super::recorded_run::{EventLog, RecordedRun};
+use super::recorded_run::{EventLog, RecordedRun, check_writable};
 use super::{digest_store, output, report, request};
 use harness_env::Lock;
 use harness_explore::sweep::{RunKey, pool};
 use harness_report::terminal;
 use harness_scenario::outcome::Event;
-use harness_scenario::{Calendar, EventSink, Runner};
+use harness_scenario::{Calendar, EventSink, Format, Runner, suggest};
 
 /// Runs a scenario and prints its result.
 pub fn run(args: &RunArgs, runner: Runner) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let mut request = request::request(&scenario, &args.options, args.seed)?;
+    let journeys = scenario.workload.journeys.iter().map(|journey| journey.name.as_str());
+    if let Some((name, _)) = &args.success_ratio
+        && !journeys.clone().any(|known| known == name)
+    {
+        let help = suggest::allowed(name, journeys);
+        return Err(CliError::Usage(format!("--success-ratio: unknown journey `{name}`; {help}")));
+    }
     let events = args.events.as_deref().map(EventFile::create).transpose()?;
     let log = EventLog::default();
     let sinks = events.iter().map(|file| file.sink(scenario.calendar));
@@ -27,9 +34,7 @@ pub fn run(args: &RunArgs, runner: Runner) -> Result<u8, CliError> {
     if !sinks.is_empty() {
         request.on_event = Some(Arc::new(move |event| sinks.iter().for_each(|sink| sink(event))));
     }
-    if let Some(path) = args.json.as_deref().filter(|path| path.as_os_str() != "-") {
-        File::create(path).map_err(|error| request::unwritable("--json", path, &error))?;
-    }
+    args.json.iter().try_for_each(|path| check_writable("--json", path))?;
 
     let view = LiveView::start(&mut request);
     let result = pool::execute(runner, request.clone());
@@ -40,14 +45,19 @@ pub fn run(args: &RunArgs, runner: Runner) -> Result<u8, CliError> {
         events.finish()?;
     }
     if let Some(path) = &args.json {
-        let mut text = serde_json::to_vec_pretty(&outcome).map_err(|error| {
-            CliError::Failed(format!("cannot write the outcome as JSON: {error}"))
-        })?;
+        let mut text =
+            serde_json::to_vec_pretty(&Format::OUTCOME.stamp(&outcome)).map_err(|error| {
+                CliError::Failed(format!("cannot write the outcome as JSON: {error}"))
+            })?;
         text.push(b'\n');
         output::write(path, &text).map_err(|error| request::unwritable("--json", path, &error))?;
     }
     let to_stdout = args.json.as_ref().is_some_and(|path| path.as_os_str() == "-");
-    if args.quiet && !to_stdout {
+    if let Some((name, period)) = &args.success_ratio {
+        let journey = outcome.journeys.iter().find(|journey| journey.name == *name);
+        let ratio = period.success_ratio(journey.expect("an outcome has every journey"));
+        output::print_result(&format!("{ratio}\n"));
+    } else if args.quiet && !to_stdout {
         output::print_result(&terminal::render_verdict(&scenario, &outcome));
     } else if !to_stdout {
         output::print_result(&terminal::render_run(&scenario, &outcome));

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use harness_analysis::cutsets::BarrierSearch;
+use harness_report::export::Period;
 use harness_scenario::outcome::Severity;
 use harness_scenario::{parse_duration, suggest};
 
@@ -85,7 +86,7 @@ pub fn barrier_search(text: &str) -> Result<BarrierSearch, String> {
         ["safe-sets", "neighbours"],
         ["exhaustive", "every"],
     ];
-    let found = NAMES.iter().position(|names| names.contains(&text));
+    let found = NAMES.iter().position(|names| names.contains(&text.to_lowercase().as_str()));
     let found = found.map(|n| BarrierSearch::ALL[n]);
     found.ok_or_else(|| suggest::allowed(text, NAMES.map(|[name, _]| name)))
 }
@@ -93,10 +94,21 @@ pub fn barrier_search(text: &str) -> Result<BarrierSearch, String> {
 /// Parses a severity above `ok`.
 pub fn target(text: &str) -> Result<Severity, String> {
     let allowed = &Severity::ALL[1..];
-    let found = allowed.iter().find(|severity| severity.name() == text);
+    let found = allowed.iter().find(|severity| severity.name().eq_ignore_ascii_case(text));
     found
         .copied()
         .ok_or_else(|| suggest::allowed(text, allowed.iter().map(|severity| severity.name())))
+}
+
+/// Parses `JOURNEY` or `JOURNEY@PERIOD`.
+pub fn journey_period(text: &str) -> Result<(String, Period), String> {
+    let text = text.to_lowercase();
+    let (journey, name) = text.split_once('@').unwrap_or((&text, Period::Worst.name()));
+    let periods = Period::ALL.iter().copied();
+    match periods.clone().find(|period| period.name() == name) {
+        Some(period) => Ok((journey.to_owned(), period)),
+        None => Err(suggest::allowed(name, periods.map(Period::name))),
+    }
 }
 
 /// Parses a digest or its first digits.

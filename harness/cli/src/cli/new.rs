@@ -1,0 +1,42 @@
+//! `anatomy new`.
+
+use std::fs::File;
+use std::io::{ErrorKind, Write};
+use std::path::Path;
+
+use super::args::NewArgs;
+use super::error::CliError;
+use super::output;
+use harness_scenario::{FindError, Scenario, escape};
+
+const TEMPLATE: &str = include_str!("new.toml");
+
+/// Writes a scenario file to start from, unless the file exists.
+pub fn new(args: &NewArgs) -> Result<u8, CliError> {
+    let name = &args.name;
+    if name.is_empty() || name.ends_with(std::path::MAIN_SEPARATOR) {
+        return Err(CliError::Usage(format!("`{name}` is no name for a file; for example `mine`")));
+    }
+    let extension = Path::new(name).extension().unwrap_or_default();
+    let is_complete = extension.eq_ignore_ascii_case("toml");
+    let path = if is_complete { name.clone() } else { format!("{name}.toml") };
+    let text = args.from.as_deref().map_or(Ok(TEMPLATE.to_owned()), |from| copy(from, &path))?;
+    let written = File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| match error.kind() {
+        ErrorKind::AlreadyExists => CliError::Usage(format!("{path} exists; choose another name")),
+        _ => CliError::Usage(format!("cannot write {path}: {error}")),
+    })?;
+    let (shown, word) = (escape::terminal(&path), escape::terminal(&escape::shell(&path)));
+    output::print_message(&format!("wrote {shown}; run it with: anatomy run {word}\n"));
+    Ok(0)
+}
+
+/// Returns the text of the scenario `from` for a file at `path`. It keeps its comments, unless its
+/// `include` would mean another file there.
+fn copy(from: &str, path: &str) -> Result<String, FindError> {
+    let source = harness_scenario::source(from)?;
+    let scenario = source.parse()?;
+    let moved = Scenario::parse(&source.name, path, &source.text);
+    let is_same = moved.is_ok_and(|moved| moved.hash == scenario.hash);
+    Ok(if is_same { source.text } else { scenario.source })
+}

@@ -1,0 +1,96 @@
+//! Files and programs of earlier releases. Each folder has scenario files for a release and the
+//! outcomes that its `anatomy run --json` wrote; `traces` has their digest traces. Never edit them.
+
+mod first_program;
+
+use std::process::Command;
+
+use anatomy_lab::Outcome;
+use serde_json::Value;
+
+use super::program::anatomy;
+
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
+const RELEASES: [&str; 2] = ["761d643", "c2033d1"];
+
+fn read(file: &str) -> String {
+    std::fs::read_to_string(format!("{FOLDER}/{file}")).expect(file)
+}
+
+/// Checks that `new` has every key and value of `old`.
+fn assert_contains(new: &Value, old: &Value, path: &str) {
+    match (new, old) {
+        (Value::Object(_), Value::Object(old)) => {
+            old.iter()
+                .for_each(|(key, old)| assert_contains(&new[key], old, &format!("{path}.{key}")));
+        }
+        (Value::Array(new), Value::Array(old)) if new.len() == old.len() => {
+            new.iter().zip(old).for_each(|(new, old)| assert_contains(new, old, path));
+        }
+        _ => assert_eq!(new, old, "{path}"),
+    }
+}
+
+#[test]
+fn outcomes_of_earlier_releases_open_whole() {
+    for file in
+        RELEASES.iter().flat_map(|of| [format!("{of}/bank.json"), format!("{of}/etcd.json")])
+    {
+        let text = read(&file);
+        let outcome = Outcome::from_json(&text).expect(&file);
+        let old = serde_json::from_str(&text).expect("JSON");
+        assert_contains(&serde_json::to_value(outcome).expect("JSON"), &old, &file);
+    }
+    let error = Outcome::from_json("{\"format\": 2}").expect_err("a newer format");
+    assert!(error.contains("this outcome has format 2, which is newer"), "{error}");
+}
+
+#[test]
+fn scenario_files_of_earlier_releases_have_the_same_result() {
+    for name in RELEASES.iter().flat_map(|of| [format!("{of}/bank"), format!("{of}/etcd")]) {
+        let output = anatomy(&["run", &format!("{FOLDER}/{name}.toml"), "--json", "-"]);
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.starts_with("{\n  \"format\": 1,"), "{output:?}");
+        let [new, old] = [&*text, &read(&format!("{name}.json"))]
+            .map(|text| Outcome::from_json(text).expect("an outcome"));
+        let steps = |outcome: &Outcome| -> Vec<_> {
+            outcome.steps.iter().map(|step| (step.action.clone(), step.taken)).collect()
+        };
+        assert_eq!((new.severity, steps(&new)), (old.severity, steps(&old)), "{name}");
+    }
+}
+
+#[test]
+fn replay_with_the_digest_of_an_earlier_release_names_the_builds() {
+    let state = format!("{}/earlier-traces", env!("CARGO_TARGET_TMPDIR"));
+    std::fs::create_dir_all(&state).expect("a folder");
+    for release in RELEASES {
+        let old = Outcome::from_json(&read(&format!("{release}/etcd.json"))).expect("an outcome");
+        let trace = format!("{}.trail", old.digest);
+        std::fs::copy(format!("{FOLDER}/traces/{trace}"), format!("{state}/{trace}"))
+            .expect("a copy");
+        // Another seed, because a later build may repeat the run exactly.
+        let output = Command::new(env!("CARGO_BIN_EXE_anatomy"))
+            .args(["replay", &format!("{FOLDER}/{release}/etcd.toml"), "--seed", "1"])
+            .args(["--digest", &old.digest])
+            .env("ANATOMY_STATE", &state)
+            .output();
+        let page = String::from_utf8(output.expect("the program starts").stdout).expect("text");
+        assert!(page.contains("the builds differ: this is"), "{page}");
+        assert!(!page.contains("determinism"), "{page}");
+    }
+}
+
+#[test]
+fn earlier_name_of_an_act_and_path_of_a_scenario_stay_valid() {
+    let output = anatomy(&["check", "scenarios/etcd-chaos.toml", "--until", "harm"]);
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("using the built-in `etcd-chaos`"));
+    let scenario = anatomy_lab::scenario::find("etcd-chaos").expect("a built-in scenario");
+    assert_eq!(scenario.act("harm").map(|act| act.name.as_str()), Some("chaos"));
+}
+
+#[test]
+fn program_for_the_first_library_still_runs() {
+    first_program::main(&format!("{FOLDER}/761d643/etcd.toml")).expect("the program succeeds");
+}
