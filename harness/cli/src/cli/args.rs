@@ -269,9 +269,9 @@ pub struct CompareArgs {
     /// The name of a built-in scenario, or the path of a file
     #[arg(default_value = "monzo-2017")]
     pub scenario: String,
-    /// A folder of files with [[policy]] tables that replace the built-in policies; the others are
-    /// compared with the first one
-    #[arg(long, value_name = "DIR")]
+    /// A file with [[policy]] tables, or a folder of such files, in place of the built-in policies;
+    /// the others are compared with the first one
+    #[arg(long, value_name = "PATH")]
     pub policies: Option<PathBuf>,
     /// The range of seeds; those for which the scenario's rare event does not occur are skipped
     #[arg(long, value_name = "A..B", default_value = "0..40", value_parser = value_parsers::range)]

@@ -112,6 +112,12 @@ fn asset(text: &str) -> Value {
 
 /// Returns JSON for a `script` element. Without `<` it cannot end the element.
 fn embedded(data: &impl serde::Serialize) -> String {
-    let json = serde_json::to_string(data).expect("JSON");
-    json.replace('<', "\\u003c")
+    let mut escaped = String::new();
+    for c in serde_json::to_string(data).expect("JSON").chars() {
+        match c == '<' || escape::visible(c) != c {
+            true => escaped += &format!("\\u{:04x}", u32::from(c)),
+            false => escaped.push(c),
+        }
+    }
+    escaped
 }

@@ -1,7 +1,7 @@
 //! Users' text stays text: a real parser finds the same markup, whatever the text is.
 
 use harness_scenario::escape;
-use harness_scenario::outcome::{Machine, Violation};
+use harness_scenario::outcome::Violation;
 use proptest::prelude::*;
 use pulldown_cmark::{Event as Markdown, Options};
 
@@ -75,7 +75,7 @@ fn render<T>(text: &str, writer: impl FnOnce(&Report) -> T) -> T {
     texts.extend(outcome.timeline.iter_mut().flat_map(|entry| &mut entry.because));
     texts.into_iter().for_each(|place| text.clone_into(place));
     outcome.violations = vec![Violation { text: text.to_owned(), ..Violation::default() }];
-    outcome.machines = vec![Machine { name: "etcd-1".to_owned(), zone: "a".to_owned() }];
+    super::summary::add_machine(&mut outcome);
     let (scenario, outcome, analyses) = (&scenario, &outcome, &Analyses::default());
     writer(&Report { scenario, outcome, events: &[], analyses, build: "" })
 }

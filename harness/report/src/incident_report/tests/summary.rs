@@ -1,8 +1,18 @@
 //! The summary agrees with the rest of the report, and shows what the journeys do not.
 
-use harness_scenario::outcome::{ControlPlanePart, Downtime, Machine, StepOutcome, StepResult};
+use harness_scenario::outcome::{
+    ComponentState, ControlPlanePart, Downtime, Machine, StateChange, StepOutcome, StepResult,
+};
 
 use super::*;
+
+/// Adds an etcd member, because a run without machines has no replay.
+pub(super) fn add_machine(outcome: &mut Outcome) {
+    let (machine, process) = ("etcd-1".to_owned(), "etcd".to_owned());
+    outcome.machines = vec![Machine { name: machine.clone(), zone: "a".to_owned() }];
+    let (at, state) = (outcome.acts[0].start, ComponentState::Running);
+    outcome.state_changes = vec![StateChange { at, machine, process, state }];
+}
 
 /// Returns the text of the HTML without its data, and the Markdown.
 fn pages(scenario: &Scenario, outcome: &Outcome, events: &[Event]) -> [String; 2] {
@@ -47,7 +57,7 @@ fn summary_goes_as_far_back_as_the_causal_chain() {
 fn alert_says_what_it_measured_and_that_stand_in_hides_it() {
     let request = fixtures::request();
     let mut outcome = fixtures::outcome(&request);
-    outcome.machines = vec![Machine { name: "etcd-1".to_owned(), zone: "a".to_owned() }];
+    add_machine(&mut outcome);
     let events = ["card-payment", "current-payment"].map(|name| alert(65.0, "alarm.raised", name));
     let [html, _] = pages(&request.scenario, &outcome, &events);
     let measured = "most requests to the cluster failed in the minute before";
