@@ -5,10 +5,9 @@
 use serde::Serialize;
 
 use super::Report;
-use super::causal_links;
 use super::impact::{self, Impact};
+use super::{causal_links, latent_bands};
 use crate::terminal::{duration, thousands};
-use harness_explore::counterfactual::latent_timeline::latent_conditions;
 use harness_scenario::outcome::buckets::{Bucket, WIDTH as BUCKET};
 use harness_scenario::outcome::{
     JourneyOutcome, MissedObjectives, Outage, Phase, Severity, StepOutcome, StepResult,
@@ -190,7 +189,6 @@ fn start(report: &Report, outage: Outage) -> String {
 }
 
 fn trigger(report: &Report, began: f64) -> String {
-    let Report { scenario, outcome, .. } = report;
     let last = last_step(report, began);
     // The condition that this step created is the trigger, and not latent.
     let triggered = last.as_ref().map_or(began, |(step, _)| step.decided_at());
@@ -198,8 +196,7 @@ fn trigger(report: &Report, began: f64) -> String {
         Some((_, step)) => format!("The last step before it was {step}"),
         None => "No step preceded it".to_owned(),
     };
-    let end = outcome.acts.last().map_or(0.0, |act| act.end);
-    let latent = latent_conditions(scenario, &outcome.timeline, &outcome.steps, end);
+    let latent = latent_bands::latent(report);
     let existed = latent.iter().filter(|one| {
         one.since < began - BUCKET as f64
             && (one.since - triggered).abs() >= 1.0
@@ -211,7 +208,7 @@ fn trigger(report: &Report, began: f64) -> String {
         n => format!("{step}; {n} latent conditions existed by then."),
     };
     // The diagram begins with this entry, unless an explanation has ruled it out.
-    let first = outcome.causal_chain.first().filter(|_| !report.is_explained());
+    let first = report.outcome.causal_chain.first().filter(|_| !report.is_explained());
     match first.filter(|first| first.at < triggered - BUCKET as f64) {
         Some(first) => {
             let age = duration(began - first.at);

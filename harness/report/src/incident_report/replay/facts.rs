@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::super::causes::{brief, when};
 use super::Report;
 use super::clock::ReplayClock;
-use harness_explore::counterfactual::latent_timeline::{LatentCondition, latent_conditions};
+use harness_explore::counterfactual::latent_timeline::LatentCondition;
 use harness_scenario::outcome::buckets::Bucket;
 use harness_scenario::outcome::{FaultRecord, JourneyOutcome, StepOutcome};
 use harness_scenario::{EntryPoint, Symptom};
@@ -42,8 +42,7 @@ pub fn facts(report: &Report, clock: &ReplayClock) -> (Vec<Fact>, Vec<Fact>) {
 /// Returns the latent conditions, and the faults that are not among them.
 fn conditions(report: &Report, clock: &ReplayClock) -> Vec<Fact> {
     let outcome = report.outcome;
-    let end = outcome.acts.last().map_or(0.0, |act| act.end);
-    let latent = latent_conditions(report.scenario, &outcome.timeline, &outcome.steps, end);
+    let latent = super::super::latent_bands::latent(report);
     let fact = |one: &LatentCondition| Fact {
         from: clock.second(one.since),
         to: one.ended.as_ref().map_or(f64::MAX, |(at, _)| clock.second(*at)),
