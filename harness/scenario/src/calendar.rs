@@ -13,8 +13,9 @@ use jiff::tz::Offset;
 
 use super::written_time::WrittenTime;
 
-/// The years of a scenario. The simulated clocks count nanoseconds since 1970 in 63 bits.
-const YEARS: RangeInclusive<i16> = 1970..=2200;
+/// The years of a scenario. The simulated clocks count nanoseconds since 1970 in 63 bits, and
+/// the machines start before the first act.
+const YEARS: RangeInclusive<i16> = 1971..=2200;
 const EXPECTED: &str = "expected a clock time like \"14:10\" or \"14:10:30\", or a date and time \
                         like 2017-10-27T14:10:00+01:00";
 
@@ -148,7 +149,7 @@ mod tests {
 
     #[test]
     fn time_zero_needs_a_date_that_clocks_can_show() {
-        for wrong in ["14:10:00", "1969-12-31", "2201-01-01", "9999-12-31T23:59:59Z"] {
+        for wrong in ["14:10:00", "1970-01-01", "2201-01-01", "9999-12-31T23:59:59Z"] {
             assert!(Calendar::new(wrong).is_err(), "{wrong}");
         }
     }

@@ -30,6 +30,7 @@ pub mod known_names;
 mod library;
 mod limits;
 mod number;
+mod object_names;
 pub mod outcome;
 mod recorded_incident;
 mod request;

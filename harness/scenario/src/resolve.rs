@@ -101,6 +101,7 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
         hash,
     };
     limits::check_totals(file, &scenario)?;
+    super::object_names::check(file, &scenario)?;
     Ok(scenario)
 }
 

@@ -136,3 +136,18 @@ fn growth_to_fewer_members_is_refused_if_that_is_certain() {
         assert!(parse(&(grow(2) + uncertain)).is_ok(), "{uncertain}");
     }
 }
+
+#[test]
+fn name_that_kubernetes_refuses_is_refused_before_the_run() {
+    for (from, to, expected) in [
+        ("\"edge\"", "\"2fa\"", "must begin with a letter"),
+        ("\"edge\"", "\"edge-\"", "ends with a hyphen"),
+        ("\"default\"", "\"shop-\"", "ends with a hyphen"),
+        ("[\"a\"]", "[\"a-\"]", "ends with a hyphen"),
+    ] {
+        let error = parse(&BANK.replace(from, to)).expect_err(to);
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+    let old = BANK.replace("\"edge\"", "\"2fa\"") + "[versions]\nkubernetes = \"1.7\"";
+    assert!(parse(&old).is_ok());
+}
