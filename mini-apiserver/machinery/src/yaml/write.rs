@@ -4,6 +4,9 @@
 use saphyr_parser::ScalarStyle;
 use serde_json::Value;
 
+/// The length of a key that needs no `?` before it. YAML limits how far a parser looks for the colon.
+const IMPLICIT_KEY_BYTES_MAX: usize = 1000;
+
 /// Returns a value as a YAML document.
 pub fn write(value: &Value) -> String {
     let mut out = String::new();
@@ -22,7 +25,10 @@ fn node(value: &Value, indent: usize, out: &mut String) {
         Value::Object(fields) if !fields.is_empty() => {
             for (index, (name, value)) in fields.iter().enumerate() {
                 start(index, out);
-                out.push_str(&inline(name));
+                match inline(name) {
+                    key if key.len() <= IMPLICIT_KEY_BYTES_MAX => out.push_str(&key),
+                    key => out.push_str(&format!("? {key}\n{}", " ".repeat(indent))),
+                }
                 out.push(':');
                 let inner = match value {
                     Value::Array(items) if !items.is_empty() => indent,
@@ -148,6 +154,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn long_key_is_read_back() {
+        let key = "k".repeat(2000);
+        for value in [json!(1), json!("a\nb\n"), json!([1, 2]), json!({ "a": 1, "b": [] })] {
+            let document = json!({ &key: value, "list": [{ &key: value, "z": 1 }] });
+            let text = write(&document);
+            assert_eq!(super::super::parse(text.as_bytes(), &mut Vec::new()), Ok(document));
+        }
+    }
 
     #[test]
     fn document_has_the_form_of_kubernetes() {
