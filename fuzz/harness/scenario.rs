@@ -1,0 +1,29 @@
+//! A scenario file is refused with a line that it has, or its defaults can be used.
+
+#![no_main]
+
+use harness_scenario::Scenario;
+
+libfuzzer_sys::fuzz_target!(|text: &str| {
+    // Another value would make the parser read a file of this machine.
+    if text.replace("include = \"bank\"", "").contains("include") {
+        return;
+    }
+    match Scenario::parse("fuzz", "fuzz.toml", text) {
+        Ok(scenario) => {
+            let settings = scenario.defaults();
+            assert_eq!(settings.to_arguments(&scenario), "", "defaults need no arguments");
+            scenario.forbidden(&settings);
+            assert!(scenario.act(&scenario.main_act().name).is_some());
+        }
+        Err(error) => {
+            // A mistake can also be in an included file.
+            let is_own = error.to_string().starts_with("fuzz.toml,");
+            assert!(
+                !is_own || (1..=text.split(['\n', '\r']).count()).contains(&error.line()),
+                "{error}"
+            );
+            assert!(!error.render().is_empty());
+        }
+    }
+});
