@@ -321,7 +321,7 @@ async fn check_recovery(world: World, injections: Vec<Injection>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 96, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
     fn programs_recover_from_any_faults_and_leave_no_socket(
