@@ -205,20 +205,25 @@ async fn unread_responses_need_little_memory() {
 }
 
 #[tokio::test]
-async fn updates_of_one_object_leave_little_in_memory() {
+async fn memory_levels_off_under_updates_of_one_object() {
+    /// After these updates, the history of watches and the log of etcd are full.
+    const FIRST: usize = 1_000;
     const UPDATES: usize = 3_000;
     const BYTES: usize = 100_000;
     let program = Program::start("updates", &["--no-nodes"]);
     let (_env, client) = program.client().await;
     client.create(MAPS, &json!({ "metadata": { "name": "busy" } })).await.expect("it is valid");
-    let (before, text) = (program.memory(), "x".repeat(BYTES));
-    for number in 0..UPDATES {
+    let (mut before, text) = (0, "x".repeat(BYTES));
+    for number in 0..FIRST + UPDATES {
+        if number == FIRST {
+            before = program.memory();
+        }
         let map = json!({ "metadata": { "name": "busy" }, "data": { "text": text, "n": number.to_string() } });
         client.update(&format!("{MAPS}/busy"), &map).await.expect("it exists");
     }
     let growth = program.memory().saturating_sub(before);
     println!("{growth} bytes for {UPDATES} updates");
-    assert!(growth < UPDATES * BYTES * 2 / 3, "{growth} bytes");
+    assert!(growth < UPDATES * BYTES / 2, "{growth} bytes");
 }
 
 #[tokio::test]
