@@ -20,7 +20,8 @@ pub struct Moment {
 impl fmt::Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.verb, self.object)?;
-        if self.number > 1 { write!(f, "#{}", self.number) } else { Ok(()) }
+        let needs_number = self.number > 1 || self.object.contains('#');
+        if needs_number { write!(f, "#{}", self.number) } else { Ok(()) }
     }
 }
 
@@ -204,6 +205,8 @@ mod tests {
         let schedule: Schedule = text.parse().expect("a schedule");
         assert_eq!(schedule.to_string(), text);
         assert_eq!(schedule.0[1].moment.number, 3);
+        let with_sign = "kill@POST a#2#1";
+        assert_eq!(with_sign.parse::<Schedule>().expect("a schedule").to_string(), with_sign);
         assert_eq!("".parse(), Ok(Schedule::default()));
     }
 
