@@ -1,13 +1,13 @@
 //! Runs the fuzz targets on their seeds, and on each seed with one changed byte. Seeds whose names
 //! begin with `find-` are inputs that once failed; all others are valid.
 
-#[path = "../../../fuzz/etcd/common/mod.rs"]
+#[path = "../../../tests/fuzz/etcd/common/mod.rs"]
 mod targets;
 
 use std::path::Path;
 
 fn check(name: &str, accepts: fn(&[u8]) -> bool) {
-    let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/etcd/seeds").join(name);
+    let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/etcd/seeds").join(name);
     for seed in std::fs::read_dir(seeds).unwrap().map(Result::unwrap) {
         let mut data = std::fs::read(seed.path()).unwrap();
         let is_find = seed.file_name().to_string_lossy().starts_with("find-");
