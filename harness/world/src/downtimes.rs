@@ -25,6 +25,10 @@ const SHORTEST: Duration = Duration::from_secs(10);
 const RECOVERY_MIN: Duration = Duration::from_secs(3);
 /// A leader sends ten heartbeats a second. It has stopped if it does nothing for this time.
 const LEADER_SILENCE: Duration = Duration::from_secs(2);
+/// The longest pause of a working leader, and between two renewals of a lease. A period begins
+/// after it: when a sign of life is missing, and not at the last one, which preceded the fault.
+const HEARTBEAT: Duration = Duration::from_millis(200);
+const RENEWAL: Duration = Duration::from_millis(2500);
 /// A working cluster writes at least this often: it renews leases every 2 s, and takes over the
 /// lease of a lost master after 15 s.
 const WRITE_SILENCE: Duration = Duration::from_secs(30);
@@ -123,7 +127,7 @@ fn time_without_quorum(world: World, etcd: &Etcd, leaders: &Leaders) -> Option<D
         let host = etcd.hosts().iter().position(|host| host.name == leader.machine);
         return (!is_running(world, host.and_then(|n| etcd.process(n)))).then_some(Duration::ZERO);
     }
-    Some(seen.elapsed()).filter(|silence| *silence > LEADER_SILENCE)
+    (seen.elapsed() > LEADER_SILENCE).then(|| seen.elapsed() - HEARTBEAT)
 }
 
 impl Apiservers {
@@ -137,7 +141,8 @@ impl Apiservers {
         } else if !running.any(|(n, _)| self.backends.is_healthy(n)) {
             Some(("the load balancer reaches no apiserver", Duration::ZERO))
         } else {
-            (silence >= WRITE_SILENCE).then_some(("no write of an apiserver reaches etcd", silence))
+            let why = "no write of an apiserver reaches etcd";
+            (silence >= WRITE_SILENCE).then(|| (why, silence - RENEWAL))
         }
     }
 }

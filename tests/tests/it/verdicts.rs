@@ -149,6 +149,7 @@ fn dead_etcd_is_named_although_all_journeys_succeed() {
     assert_eq!(downtimes(&run), [(ControlPlanePart::Etcd, 10, None)]);
     let page = run.page();
     assert!(page.contains("all objectives met, but the control plane was down"), "{page}");
+    assert!(page.contains("etcd has no quorum from 14:00:10 to the end"), "{page}");
     assert!(page.contains("the apiserver of master-1 cannot read from etcd"), "{page}");
     assert!(page.contains("unfinished deploy by ops at 14:01:10"), "{page}");
 }

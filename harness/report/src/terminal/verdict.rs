@@ -8,6 +8,9 @@ use super::text::{Paint, heading, paint, paragraph, thousands};
 use harness_scenario::outcome::{Downtime, Severity, StepResult, TimelineEntry};
 use harness_scenario::{FaultAction, Outcome, Scenario, escape};
 
+/// The number of lines for the periods in which the control plane was down.
+const DOWNTIMES_MAX: usize = 6;
+
 /// Returns the style for the name of a severity.
 pub fn severity_style(severity: Severity) -> Style {
     let style = match severity {
@@ -38,7 +41,12 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
     }
     let calendar = &scenario.calendar;
     let down = |period: &Downtime| format!("control plane: {}", period.describe(calendar));
-    listed(&mut page, "down", Paint::BAD, &outcome.downtimes.iter().map(down).collect::<Vec<_>>());
+    let mut down: Vec<String> = outcome.downtimes.iter().map(down).collect();
+    if down.len() > DOWNTIMES_MAX {
+        let more = down.split_off(DOWNTIMES_MAX - 1).len();
+        down.push(format!("and in {more} later periods, which `--json` lists"));
+    }
+    listed(&mut page, "down", Paint::BAD, &down);
     candidates(&mut page, scenario, outcome);
     let stuck: Vec<String> = outcome
         .stuck_pools()
