@@ -95,8 +95,9 @@ fn fault_that_fails_with_a_part_of_the_seeds_is_reported_with_that_share() {
         let search = &found["families"][0];
         assert_eq!(column(&search["cuts"], "conditions"), json!([["power"]]), "{page}");
         let fresh = &search["cuts"][0]["fresh"];
-        assert_eq!((&search["varies"], &fresh["runs"]), (&json!(true), &json!(20)), "{page}");
-        assert!((4..=16).contains(&fresh["hits"].as_u64().expect("a number")), "{page}");
+        let [hits, runs] = ["hits", "runs"].map(|key| fresh[key].as_u64().expect("a number"));
+        assert!(search["varies"] == true && runs >= 20 && (4..=16).contains(&hits), "{page}");
+        assert!(page.contains("but not sufficient"), "{page}");
         assert_eq!(search["cuts"][0]["held"], "confirmed", "{page}");
         assert!(page.contains("varies between seeds") && !page.contains("irrelevant"), "{page}");
     }

@@ -95,13 +95,14 @@ impl Cause {
         match (self.seeds.len(), self.necessity.runs) {
             (0, _) => text += "; tested with this seed only",
             (seeds, 0) => text += &format!("; none of {seeds} other seeds reaches {target}"),
-            (seeds, _) => {
+            (seeds, reaching) => {
                 let share = self.necessity;
-                text += &format!("; of {seeds} other seeds, this prevents {target} in {share}");
+                text += &format!("; {reaching} of {seeds} other seeds reach {target}, ");
+                text += &format!("and the removal prevents it for {share}");
             }
         }
         if self.pairs.after_only > 0 {
-            text += &format!(", and leads to it in {}", self.pairs.after_only);
+            text += &format!("; it leads to {target} for {}", self.pairs.after_only);
         }
         if self.rare_event_differs {
             text += "; the rare event differs between the two runs, which may be chance";

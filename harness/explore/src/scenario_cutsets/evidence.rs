@@ -17,13 +17,20 @@ impl CutSet {
         }
     }
 
+    /// Describes what its new seeds show.
+    pub fn describe_replication(&self) -> &'static str {
+        match self.replication {
+            Replication::Confirmed if self.fresh.hits < self.fresh.runs => {
+                "confirmed as a risk, but not sufficient: the outcome also depends on the seed"
+            }
+            other => other.name(),
+        }
+    }
+
     /// Describes how often it fails.
     pub fn describe_evidence(&self) -> String {
-        let held = match self.replication {
-            Replication::Undecided => "undecided: it fails with only a part of the seeds",
-            other => other.name(),
-        };
-        format!("fails for {} in the search, and {} of new seeds: {held}", self.seen, self.fresh)
+        let (seen, fresh, held) = (self.seen, self.fresh, self.describe_replication());
+        format!("fails for {seen} in the search, and {fresh} of new seeds: {held}")
     }
 }
 

@@ -272,7 +272,7 @@ fn cut_set_texts(
         order: cut.order,
         share: cut.seen.to_string(),
         fresh: share_bar(&cut.fresh),
-        held: cut.replication.name(),
+        held: cut.describe_replication(),
         since: cut.since.map(|at| calendar.time(at as f64)),
         unproven: condition::all(&cut.unproven),
         timing: timing(calendar, cut),
