@@ -101,7 +101,6 @@ fn run_cache_of_earlier_releases_opens_whole_with_its_trace() {
 #[test]
 fn rows_of_earlier_releases_are_resumed_and_merged() {
     let folder = Folder::new("old-rows");
-    let mut files = Vec::new();
     for release in RELEASES {
         let (text, copy) = (read(stored(release).join("sweep.rows")), folder.0.join(release));
         std::fs::write(&copy, &text).expect("a file");
@@ -110,11 +109,13 @@ fn rows_of_earlier_releases_are_resumed_and_merged() {
         let lines = sweep::open(&copy, &first.key).expect(release).lines;
         assert_eq!(lines.len(), 2);
         text.lines().zip(&lines).for_each(|(text, line)| assert_whole(text, line));
-        files.extend([copy, stored(release).join("cover.rows")]);
     }
-    let (all, merged) = (files.iter().map(read).collect::<String>(), folder.0.join("merged"));
-    sweep::merge(&[&files[..], &files].concat(), &merged).expect("a merged file");
-    assert_eq!(read(merged), all);
+    for name in ["sweep.rows", "cover.rows"] {
+        let files = RELEASES.map(|release| stored(release).join(name));
+        let merged = folder.0.join(name);
+        sweep::merge(&[&files[..], &files[..]].concat(), &merged).expect("a merged file");
+        assert_eq!(read(merged), files.iter().map(read).collect::<String>());
+    }
 }
 
 #[test]
