@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use harness_scenario::outcome::{Severity, fixtures};
-use harness_scenario::{Action, Request};
+use harness_scenario::{Action, Request, Scenario};
 
 use super::{Case, Checker, Law, request, severity};
 
@@ -32,9 +32,10 @@ fn drawn_cases_are_valid_and_have_every_action_key_and_target() {
         let case = cases.find(|case| case.file.contains_key("world") == (system == "etcd"));
         let mut case = case.expect("the range has no end");
         case.file["step"][0]["action"] = "?".into();
-        let message = request(&case, Path::new(PATH)).err().expect("an unknown action");
-        let (_, allowed) = message.rsplit_once("allowed: ").expect(&message);
-        for action in allowed.lines().next().unwrap_or_default().split(", ") {
+        let error = Scenario::parse("case", PATH, &case.text()).expect_err("an unknown action");
+        let (_, allowed) =
+            error.allowed().and_then(|help| help.split_once("allowed: ")).expect("a list");
+        for action in allowed.split(", ") {
             assert!(actions.contains(action), "{action} is never drawn");
         }
     }
