@@ -3,6 +3,7 @@
 //! Binaries and restarts are handled on the machines, changes of the members through the API of
 //! etcd.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, MutexGuard};
@@ -55,6 +56,8 @@ type KnownMembers = Arc<Lock<Vec<usize>>>;
 
 struct State {
     profile: Profile,
+    /// Whether a change of the version has not reached all members.
+    is_mixed: bool,
     /// By index of the host.
     members: BTreeMap<usize, Unit>,
     /// The first host that was never used.
@@ -77,6 +80,7 @@ impl Etcd {
         let all: Vec<usize> = (0..members).collect();
         let state = State {
             profile,
+            is_mixed: false,
             members: BTreeMap::new(),
             next: members,
             uncertain: BTreeSet::new(),
@@ -184,7 +188,13 @@ impl Etcd {
         match action {
             Action::EtcdUpgrade { version } => {
                 let profile = version.parse().map_err(|_| "unknown etcd version".to_owned())?;
-                tracing::info!(kind = "step.etcd-upgrade", because, "upgrades etcd to {version}");
+                let text = match self.common_profile().map(|from| from.cmp(&profile)) {
+                    Some(Ordering::Less) => "upgrades etcd to",
+                    Some(Ordering::Greater) => "downgrades etcd to",
+                    Some(Ordering::Equal) => "restarts the etcd members with the same version,",
+                    None => "restarts the etcd members with version",
+                };
+                tracing::info!(kind = "step.etcd-upgrade", because, "{text} {version}");
                 self.upgrade(env, profile).await?;
                 tracing::info!(kind = "etcd.upgraded", "all etcd members run {version}");
             }
@@ -219,12 +229,22 @@ impl Etcd {
         Ok(())
     }
 
+    /// The version of all members, if they are known to have the same.
+    fn common_profile(&self) -> Option<Profile> {
+        let state = self.state();
+        (!state.is_mixed).then_some(state.profile)
+    }
+
     async fn upgrade(&self, env: &Env, to: Profile) -> Result<(), String> {
+        let is_mixed = self.common_profile() != Some(to);
+        self.state().is_mixed = is_mixed;
         self.state().profile = to;
         for (n, unit) in self.units() {
             let known = KnownMembers::new(Lock::new(self.members()));
             self.restart(env, n, &unit, Some(self.program(n, known, InitialState::New))).await?;
         }
+        let mut state = self.state();
+        state.is_mixed = state.profile != to;
         Ok(())
     }
 

@@ -24,7 +24,7 @@ use super::leaders::Leaders;
 use super::step_results::log_no_effect;
 use super::unit::{SupervisedMachine, Unit};
 use record::{Injection, Record};
-use text::{are, describe_side, format_duration, have};
+use text::{are, describe_partition, describe_sides, format_duration, have};
 
 pub use record::Plan;
 pub use text::join_names;
@@ -103,23 +103,19 @@ impl FaultInjector {
             }
             FaultAction::Partition(from, to, one_way, duration) => {
                 let (from, to) = (on(from), on(to));
-                let (one, other) = (describe_side(&from), describe_side(&to));
-                log(match one_way {
-                    true => format!("a partition drops packets from {one} to {other}"),
-                    false => format!("a partition separates {one} and {other}"),
-                });
+                log(describe_partition(&from, &to, *one_way));
                 self.inject_for(partition(&from, &to, *one_way), *duration).await;
             }
             FaultAction::SlowLink(from, to, by, duration) => {
                 let (from, to) = (on(from), on(to));
-                let (one, other) = (describe_side(&from), describe_side(&to));
-                log(format!("{} more latency between {one} and {other}", format_duration(*by)));
+                let sides = describe_sides(&from, &to);
+                log(format!("{} more latency between {sides}", format_duration(*by)));
                 self.inject_for(slow_link(&from, &to, *by), *duration).await;
             }
             FaultAction::PacketLoss(from, to, rate, duration) => {
                 let (from, to) = (on(from), on(to));
-                let (one, other) = (describe_side(&from), describe_side(&to));
-                log(format!("{rate} of the packets between {one} and {other} are lost"));
+                let sides = describe_sides(&from, &to);
+                log(format!("{rate} of the packets between {sides} are lost"));
                 let rate = rate.probability();
                 let loss = |(from, to)| Fault::Loss { from, to, rate };
                 let pairs = undirected_pairs(&from, &to).map(|(a, b)| (side(a), side(b)));
@@ -127,8 +123,8 @@ impl FaultInjector {
             }
             FaultAction::DropConnections(from, to) => {
                 let (from, to) = (on(from), on(to));
-                let (one, other) = (describe_side(&from), describe_side(&to));
-                log(format!("the connections between {one} and {other} lose all packets"));
+                let sides = describe_sides(&from, &to);
+                log(format!("the connections between {sides} lose all packets"));
                 for (a, b) in undirected_pairs(&from, &to) {
                     self.world.drop_connections(a, b);
                 }

@@ -9,7 +9,12 @@ use harness_sim::Event;
 
 /// Logs that the step of this process changes nothing. `action` is its keyword.
 pub(crate) fn log_no_effect(action: &str, why: &str) {
-    tracing::info!(kind = STEP_NO_EFFECT, why, "{action} has no effect: {why}");
+    tracing::info!(kind = STEP_NO_EFFECT, why, "{}", describe_no_effect(action, why));
+}
+
+/// Returns the text on the timeline for a step that changes nothing.
+pub(crate) fn describe_no_effect(action: &str, why: &str) -> String {
+    format!("{action} has no effect: {why}")
 }
 
 /// What the events and the faults of one step show.

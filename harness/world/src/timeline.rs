@@ -3,16 +3,19 @@
 //! Repetitions are left out: a kind of event of the same actor and subject appears again only after
 //! the pause in its row of [`EventKind`].
 
+mod summaries;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use harness_sim::Event;
 
 use harness_scenario::outcome::event_kind::{self as kinds, EventKind, Repetition};
-use harness_scenario::outcome::{StepOutcome, TimelineEntry};
+use harness_scenario::outcome::{StepOutcome, StepResult, TimelineEntry};
 use harness_scenario::{Calendar, FaultAction};
 
 use super::faults::join_names;
+use super::step_results::describe_no_effect;
 
 /// Returns the entries of the timeline.
 pub fn timeline(
@@ -21,7 +24,21 @@ pub fn timeline(
     calendar: &Calendar,
 ) -> Vec<TimelineEntry> {
     let mut timeline = Timeline::default();
-    events.iter().filter_map(|event| timeline.entry(event, steps, calendar)).collect()
+    let entries = events.iter().filter_map(|event| timeline.entry(event, steps, calendar));
+    summaries::summarize(entries.map(|entry| with_result(entry, steps)).collect(), calendar)
+}
+
+/// Replaces the announcement of a fault that turned out to have no effect.
+fn with_result(mut entry: TimelineEntry, steps: &[StepOutcome]) -> TimelineEntry {
+    if let Some(step) = entry.step.map(|step| &steps[step])
+        && step.result == StepResult::NoEffect
+        && FaultAction::is_injected_by(&entry.kind)
+    {
+        entry.kind = kinds::STEP_NO_EFFECT.to_owned();
+        entry.text = describe_no_effect(step.keyword(), &step.why);
+        entry.fields.insert("why".to_owned(), step.why.clone());
+    }
+    entry
 }
 
 /// An evicted pod. The timeline has one entry for each node instead.

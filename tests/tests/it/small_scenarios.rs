@@ -39,12 +39,19 @@ pub fn etcd(minutes: u32, steps: &[Step]) -> Run {
     run(ETCD, minutes, steps)
 }
 
+/// Runs [`etcd`] with one text of its definition replaced.
+pub fn etcd_with((old, new): (&str, &str), minutes: u32, steps: &[Step]) -> Run {
+    assert!(ETCD.contains(old), "{old}");
+    run(&ETCD.replace(old, new), minutes, steps)
+}
+
 /// Runs the shop for some minutes.
 pub fn shop(minutes: u32, steps: &[Step]) -> Run {
     run(SHOP, minutes, steps)
 }
 
-fn run(system: &str, minutes: u32, steps: &[Step]) -> Run {
+/// Runs the system that a part of a scenario file defines.
+pub fn run(system: &str, minutes: u32, steps: &[Step]) -> Run {
     let step = |(at, action, keys): &Step| {
         let keys = if keys.is_empty() { String::new() } else { format!(", {keys}") };
         format!("{{ act = 'day', at = '+{at}s', actor = 'ops', action = '{action}'{keys} }},\n")

@@ -5,7 +5,7 @@ use harness_scenario::outcome::StepResult::{
 };
 use harness_scenario::outcome::{ControlPlanePart, Severity};
 
-use crate::small_scenarios::{Run, etcd, shop};
+use crate::small_scenarios::{self, Run, etcd, etcd_with, shop};
 
 #[test]
 fn power_on_restores_the_machines_that_the_same_target_cut() {
@@ -173,6 +173,79 @@ fn apiservers_are_down_if_none_runs_is_reachable_or_reaches_etcd() {
         let [down] = &outcome.downtimes[..] else { panic!("{why}: {:?}", outcome.downtimes) };
         assert_eq!((down.part, &down.why[..], down.end), (ControlPlanePart::Apiservers, why, None));
     }
+}
+
+#[test]
+fn timeline_has_each_failure_and_recovery_at_its_time() {
+    let run = etcd(2, &[(20, "pause", "on = 'all', duration = '20s', every = '30s', times = 3")]);
+    for (kind, first) in [("journey.fails", 20), ("journey.well", 40)] {
+        for due in [first, first + 30, first + 60] {
+            let is_soon = |at: &u32| (due..due + 6).contains(at);
+            assert!(run.times(kind).iter().any(is_soon), "{kind} at {due}: {}", run.page());
+        }
+    }
+    assert!(run.page().contains("14:00:20: etcd on"), "a candidate has seconds: {}", run.page());
+}
+
+#[test]
+fn verdict_says_when_requests_are_too_few() {
+    let (off, warning) = ([(30, "power-off", "on = 'all'")], "too few requests to judge writes");
+    assert!(etcd_with(("rate = 4.0", "rate = 0.02"), 2, &off).page().contains(warning));
+    assert!(!etcd(1, &off).page().contains(warning));
+}
+
+#[test]
+fn timeline_does_not_announce_a_fault_without_effect() {
+    let page = etcd(1, &[(30, "power-off", "on = 'member 7'")]).page();
+    assert!(page.contains("power-off has no effect: no program ran"), "{page}");
+    assert!(!page.contains("without power"), "{page}");
+}
+
+#[test]
+fn change_of_the_version_is_named_by_its_direction() {
+    let to = |at, version| (at, "etcd-upgrade", version);
+    let page = etcd(2, &[to(1, "version = '3.4'"), to(70, "version = '3.1.8'")]).page();
+    assert!(page.contains("restarts the etcd members with the same version, 3.4"), "{page}");
+    assert!(page.contains("downgrades etcd to 3.1.8") && !page.contains("upgrades"), "{page}");
+}
+
+#[test]
+fn partition_does_not_separate_a_machine_from_itself() {
+    let one_way = "from = 'member 3', to = 'all members', one-way = true, duration = '5s'";
+    let all = "from = 'all', to = 'all', duration = '5s'";
+    let page = etcd(1, &[(5, "partition", one_way), (30, "partition", all)]).page();
+    assert!(page.contains("drops packets from etcd-3 to (etcd-1, etcd-2)"), "{page}");
+    assert!(page.contains("separates (etcd-1 to etcd-3) from each other"), "{page}");
+}
+
+#[test]
+fn member_that_cannot_store_its_term_is_not_called_the_leader() {
+    let full = [(10, "disk-full", "on = 'all members', duration = '30s'")];
+    let run = etcd_with(("etcd-members = 3", "etcd-members = 1"), 1, &full);
+    let page = run.page();
+    assert!(page.contains("etcd-1 elects itself but stops before it stores term"), "{page}");
+    assert!(matches!(run.times("etcd.leader")[..], [10..15, 40..45]), "{page}");
+}
+
+#[test]
+fn one_way_partition_leaves_no_failure_and_no_old_socket() {
+    let system = "
+        cluster = { zones = ['a', 'b'], namespace = 'default', etcd-members = 1, apiservers = 1 }
+        number = [
+            { name = 'services', default = 2, min = 2, max = 2 },
+            { name = 'workers', default = 2, min = 2, max = 2 },
+        ]
+        service = [{ name = 'edge' }, { name = 'shop', replicas = 1 }]
+        workload.patience = '10s'
+        workload.journey = [
+            { name = 'browse', entry = 'app', path = ['edge', 'shop'], rate = 10.0, objective = 0.99, critical = true },
+        ]";
+    let cut = "from = 'node-2', to = 'node-1', one-way = true, duration = '100s'";
+    let run = small_scenarios::run(system, 5, &[(10, "partition", cut)]);
+    assert!(run.failures_since(0) > 0 && run.failures_since(120) == 0, "{}", run.page());
+    // The partition ended more than three minutes before the run.
+    let sockets = &run.outcome.leftover_sockets;
+    assert!(sockets.iter().all(|socket| socket.age < 180.0), "{sockets:?}");
 }
 
 /// Returns the downtimes with their times, rounded to ten seconds.

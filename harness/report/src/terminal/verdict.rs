@@ -88,7 +88,7 @@ pub fn causal_chain(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
         return Vec::new();
     }
     let describe = |link: &TimelineEntry| {
-        let (date, time) = (scenario.calendar.date(link.at), scenario.calendar.minute(link.at));
+        let (date, time) = (scenario.calendar.date(link.at), scenario.calendar.time(link.at));
         // The text of a fault is a whole sentence.
         let is_step = link.kind.starts_with("step.") && !FaultAction::is_reported_by(&link.kind);
         let actor = if is_step { format!("{} ", link.actor) } else { String::new() };

@@ -46,6 +46,20 @@ pub(super) fn summaries(table: &Table, journeys: &[Journey]) -> Vec<JourneyOutco
     journeys.iter().zip(&table.journeys).map(summary).collect()
 }
 
+/// Describes the journeys that send less than one request a bucket. Buckets without requests do not
+/// count, so the severity can miss their outage.
+pub(super) fn too_sparse(known: &[Journey], outcomes: &[JourneyOutcome]) -> Vec<String> {
+    let sparse = known.iter().zip(outcomes).filter(|(known, _)| known.rate * (WIDTH as f64) < 1.0);
+    let describe = |(_, journey): (_, &JourneyOutcome)| {
+        format!(
+            "too few requests to judge {}: {} in all, at a `rate` below one in {WIDTH} s, so an \
+             outage can be missed",
+            journey.name, journey.requests
+        )
+    };
+    sparse.map(describe).collect()
+}
+
 /// The times at which journeys missed their objectives.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MissedObjectives {

@@ -94,7 +94,7 @@ pub struct Outcome {
     /// The first time of each severity above `ok`.
     #[serde(default)]
     pub reached: Vec<Reached>,
-    /// The reasons for the severity.
+    /// The reasons for the severity, then the journeys with too few requests to judge.
     pub reasons: Vec<String>,
     /// The steps that may have led to the outage and the first failures, in order of time. One run
     /// cannot show which of them are causes: see [`TimelineEntry::tested`].
@@ -155,8 +155,10 @@ impl Outcome {
         let severities = severity::severity_by_bucket(&table, &scenario.workload.journeys);
         let lost = record.violations.iter().any(|violation| violation.data_loss);
         let (journeys, world) = (&scenario.workload.journeys, scenario.world);
-        let (severity, reasons) =
+        let (severity, mut reasons) =
             severity::judge(&table, journeys, &severities, lost, world, &scenario.calendar);
+        let summaries = journeys::summaries(&table, journeys);
+        reasons.extend(journeys::too_sparse(journeys, &summaries));
         let settings = request.settings.clone();
         let assumed = scenario.factors.iter().filter(|factor| factor.assumption);
         Outcome {
@@ -175,7 +177,7 @@ impl Outcome {
             digest: format!("{:032x}", record.digest),
             sim_seconds: record.sim_seconds,
             wall_seconds: 0.0,
-            journeys: journeys::summaries(&table, &scenario.workload.journeys),
+            journeys: summaries,
             phases: phases::phases(&severities),
             acts: record.acts,
             timeline: record.timeline,

@@ -15,8 +15,6 @@ use harness_checkers::durability::StoredValue;
 use harness_checkers::linearizability::kv::Keys;
 use harness_scenario::{EntryPoint, Journey};
 
-/// The minimum time between two log entries on the state of a journey.
-const LOG_AGAIN_AFTER: Duration = Duration::from_secs(30);
 /// One of so many values is larger than a sector, because a power loss tears only larger writes.
 const LARGE_EVERY: u64 = 3;
 const LARGE: usize = 1500;
@@ -39,7 +37,7 @@ pub async fn run(
     let mean = Duration::from_secs_f64(1.0 / journey.rate);
     let requests = env.tasks();
     let name: Arc<str> = journey.name.as_str().into();
-    let logged = Arc::new(Lock::new(None));
+    let logged = Arc::new(Lock::new(Health { is_well: true, since: Instant::now() }));
     for n in 0u64.. {
         sleep(gaps.exponential(mean)).await;
         let (env, session, history, name) =
@@ -56,22 +54,20 @@ pub async fn run(
     Ok(())
 }
 
-/// Logs when a journey starts to fail and when it has recovered.
-fn log_health_change(
-    name: &str,
-    failure: Option<Failure>,
-    began: Instant,
-    logged: &mut Option<(bool, Instant)>,
-) {
-    let (healthy, now) = (failure.is_none(), Instant::now());
-    let is_new = match logged {
-        None => !healthy,
-        Some((was_healthy, at)) => *was_healthy != healthy && now - *at >= LOG_AGAIN_AFTER,
-    };
-    if !is_new {
+/// The state of a journey as it was logged last.
+struct Health {
+    is_well: bool,
+    /// Requests that began earlier say nothing new, although they can end later.
+    since: Instant,
+}
+
+/// Logs each time that a journey starts to fail or recovers.
+fn log_health_change(name: &str, failure: Option<Failure>, began: Instant, logged: &mut Health) {
+    let (is_well, now) = (failure.is_none(), Instant::now());
+    if is_well == logged.is_well || began < logged.since {
         return;
     }
-    *logged = Some((healthy, now));
+    *logged = Health { is_well, since: if is_well { now } else { began } };
     match failure {
         Some(failure) => {
             let (text, after) = (failure.text(), (now - began).as_secs_f64());

@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use super::super::topology::{API_BALANCER, Host, Topology};
 use super::super::unit::Program;
+use super::text::describe_side;
 use super::*;
 use harness_scenario::Scenario;
 use harness_scenario::{self as scenario, Source};

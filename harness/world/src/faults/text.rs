@@ -24,6 +24,34 @@ pub fn join_names(machines: &[String]) -> String {
     }
 }
 
+/// Describes a partition.
+pub(super) fn describe_partition(from: &[String], to: &[String], one_way: bool) -> String {
+    match distinct_sides(from, to) {
+        None => format!("a partition separates {} from each other", describe_side(from)),
+        Some((one, other)) if one_way => format!("a partition drops packets from {one} to {other}"),
+        Some((one, other)) => format!("a partition separates {one} and {other}"),
+    }
+}
+
+/// Describes both sides of a path, after "between".
+pub(super) fn describe_sides(from: &[String], to: &[String]) -> String {
+    match distinct_sides(from, to) {
+        Some((one, other)) => format!("{one} and {other}"),
+        None => format!("any two of {}", describe_side(from)),
+    }
+}
+
+/// Describes each side; none if they are the same. No fault separates a machine from itself, so one
+/// that is a side of its own is left out of the other.
+fn distinct_sides(from: &[String], to: &[String]) -> Option<(String, String)> {
+    let side = |own: &[String], other: &[String]| {
+        let rest = own.iter().filter(|name| other != std::slice::from_ref(*name));
+        describe_side(&rest.cloned().collect::<Vec<_>>())
+    };
+    let is_same = from.len() == to.len() && from.iter().all(|name| to.contains(name));
+    (!is_same).then(|| (side(from, to), side(to, from)))
+}
+
 /// Describes the machines on one side of a path. Three or more with consecutive numbers are a range.
 pub(super) fn describe_side(machines: &[String]) -> String {
     let mut ranges: Vec<Vec<&str>> = Vec::new();
@@ -47,8 +75,8 @@ pub(super) fn describe_side(machines: &[String]) -> String {
         few => few.iter().map(|name| (*name).to_owned()).collect(),
     };
     match ranges.into_iter().flat_map(describe).collect::<Vec<_>>() {
-        // "and" stands between the two sides.
-        parts if parts.len() > 1 => format!("({})", parts.join(", ")),
+        // "and" or "to" stands between the two sides.
+        parts if machines.len() > 1 => format!("({})", parts.join(", ")),
         parts => join_names(&parts),
     }
 }
