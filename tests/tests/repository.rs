@@ -92,7 +92,8 @@ fn the_two_control_planes_do_not_import_each_other() {
             for (line, after) in
                 lines.flat_map(|line| line.split("crate::").skip(1).map(move |it| (line, it)))
             {
-                let is_allowed = [part, "common", "Version"].iter().any(|allowed| after.starts_with(allowed));
+                let is_allowed =
+                    [part, "common", "Version"].iter().any(|allowed| after.starts_with(allowed));
                 assert!(is_allowed || name(&path) == "tests.rs", "{}: {line}", path.display());
             }
         }
