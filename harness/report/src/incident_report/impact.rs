@@ -120,7 +120,13 @@ pub fn detected_after(report: &Report, from: f64) -> Option<f64> {
     Alerts::of(report.events, end).first_firing(from).map(|at| at - from)
 }
 
-fn objective(scenario: &Scenario, journey: &str) -> f64 {
+/// Returns whether the last requests of a journey met its objective.
+pub fn ends_well(buckets: &[Bucket], objective: f64) -> bool {
+    buckets.iter().rev().find_map(Bucket::ratio).is_none_or(|ratio| ratio >= objective)
+}
+
+/// Returns the objective of a journey.
+pub fn objective(scenario: &Scenario, journey: &str) -> f64 {
     let known = scenario.workload.journeys.iter().find(|known| known.name == journey);
     known.map_or(1.0, |known| known.objective)
 }
@@ -204,8 +210,8 @@ fn mitigated(report: &Report, outage: Outage) -> Option<f64> {
     Some((over - outage.began) as f64)
 }
 
-/// Returns the start of the first minute from `from` on that meets the objective; `from` without
-/// requests.
+/// Returns the start of the first minute from `from` on that meets the objective; without later
+/// requests, `from` if the last ones met it.
 fn recovered_at(buckets: &[Bucket], objective: f64, from: i64) -> Option<i64> {
     let later = &buckets[buckets.partition_point(|bucket| bucket.start < from)..];
     let is_met = |n: &usize| {
@@ -214,7 +220,7 @@ fn recovered_at(buckets: &[Bucket], objective: f64, from: i64) -> Option<i64> {
         minute.ok as f64 >= objective * minute.requests as f64
     };
     if later.is_empty() {
-        return Some(from);
+        return ends_well(buckets, objective).then_some(from);
     }
     (0..later.len()).find(is_met).map(|n| later[n].start)
 }

@@ -1,21 +1,20 @@
 //! Describes the outage in a few sentences and four figures.
 //!
-//! The sentences state an order of events, and call nothing a cause: see [`super::causes`].
+//! The sentences name a step only if a run has tested that it is a cause, and never because it is
+//! near in time.
 
 use serde::Serialize;
 
-use super::Report;
 use super::impact::{self, Impact};
-use super::{causal_links, latent_bands};
+use super::{Report, cause};
 use crate::terminal::{duration, thousands};
 use harness_scenario::outcome::buckets::{Bucket, WIDTH as BUCKET};
-use harness_scenario::outcome::{
-    JourneyOutcome, MissedObjectives, Outage, Phase, Severity, StepOutcome, StepResult,
-};
-use harness_scenario::{Action, EtcdctlAction};
+use harness_scenario::outcome::{JourneyOutcome, MissedObjectives, Outage, Phase, Severity};
 
 /// The time after the start of the outage in which its first journeys fail.
 const FIRST_FAILURES: i64 = 300;
+/// The number of causes that the summary names.
+const CAUSES_MAX: usize = 3;
 
 /// The start of the report.
 #[derive(Serialize)]
@@ -54,14 +53,14 @@ pub fn overview(report: &Report) -> Overview {
         sentences: match (outage, &missed) {
             (Some(outage), _) => vec![
                 start(report, outage),
-                trigger(report, began),
+                causes(report, began),
                 detection(report, impact.detected_after),
                 escalation(report, outage),
                 mitigation(report, outage),
             ],
             (None, Some(missed)) => vec![
                 degradation(report, missed),
-                trigger(report, began),
+                causes(report, began),
                 detection(report, impact::detected_after(report, began)),
                 "No critical journey failed for a minute.".to_owned(),
                 recovery(report, missed),
@@ -100,14 +99,14 @@ fn figures(
 ) -> Vec<(String, String)> {
     let (name, length, detected, mitigated) = match missed {
         _ if impact.outage > 0.0 => {
-            ("Duration", impact.outage, impact.detected_after, impact.mitigated_after)
+            ("Outage, start to end", impact.outage, impact.detected_after, impact.mitigated_after)
         }
         Some(missed) => {
-            let mitigated = has_recovered(report, missed.to).then_some(missed.to - missed.from);
+            let mitigated = has_recovered(report, missed).then_some(missed.to - missed.from);
             let detected = impact::detected_after(report, missed.from);
             ("Objective missed", missed.journeys[0].1, detected, mitigated)
         }
-        None => ("Duration", 0.0, None, None),
+        None => ("Outage", 0.0, None, None),
     };
     let after = |after: Option<f64>, never: &str| match length > 0.0 {
         true => after.map_or(never.to_owned(), duration),
@@ -127,15 +126,20 @@ fn figures(
     let figures = [
         (name, duration(length)),
         ("Time to detect", detected),
-        ("Time to mitigate", after(mitigated, "not mitigated")),
+        ("Objectives met again after", after(mitigated, "never")),
         (failed.as_str(), thousands(impact.failed)),
     ];
     figures.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-/// Returns whether the run continued after the last missed objective.
-fn has_recovered(report: &Report, at: f64) -> bool {
-    report.outcome.acts.last().is_some_and(|act| act.end >= at + BUCKET as f64)
+/// Returns whether every journey that missed its objective met it with its last requests. A time
+/// without requests shows no recovery.
+fn has_recovered(report: &Report, missed: &MissedObjectives) -> bool {
+    let journeys = report.outcome.journeys.iter();
+    let mut affected =
+        journeys.filter(|one| missed.journeys.iter().any(|(name, _)| *name == one.name));
+    affected
+        .all(|one| impact::ends_well(&one.buckets, impact::objective(report.scenario, &one.name)))
 }
 
 fn degradation(report: &Report, missed: &MissedObjectives) -> String {
@@ -151,12 +155,12 @@ fn degradation(report: &Report, missed: &MissedObjectives) -> String {
 }
 
 fn recovery(report: &Report, missed: &MissedObjectives) -> String {
-    match has_recovered(report, missed.to) {
+    match has_recovered(report, missed) {
         true => {
             let at = report.scenario.calendar.time(missed.to);
             format!("From {at}, every journey met its objective.")
         }
-        false => "Objectives were still missed when the run ended.".to_owned(),
+        false => "No later request shows that all of them recovered.".to_owned(),
     }
 }
 
@@ -188,35 +192,37 @@ fn start(report: &Report, outage: Outage) -> String {
     )
 }
 
-fn trigger(report: &Report, began: f64) -> String {
-    let last = last_step(report, began);
-    // The condition that this step created is the trigger, and not latent.
-    let triggered = last.as_ref().map_or(began, |(step, _)| step.decided_at());
-    let step = match last {
-        Some((_, step)) => format!("The last step before it was {step}"),
-        None => "No step preceded it".to_owned(),
+/// Names the tested causes or, without an explanation, counts the candidates.
+fn causes(report: &Report, began: f64) -> String {
+    if let Some(found) = cause::explanation(report) {
+        let tested = found.causes.iter().filter(|cause| cause.is_established());
+        let mut named: Vec<String> =
+            tested.map(|one| format!("“{}”", found.describe_cause(one))).collect();
+        let (count, target) = (named.len(), found.target.name());
+        if count > CAUSES_MAX {
+            named.truncate(CAUSES_MAX - 1);
+            named.push(format!("{} more", count - named.len()));
+        }
+        return match count {
+            0 => format!("Repeated runs established no cause of {target}."),
+            1 => format!("Repeated runs show one cause of {target}: {}.", named[0]),
+            _ => format!("Repeated runs show {count} causes of {target}: {}.", named.join(", ")),
+        };
+    }
+    let steps = match report.outcome.candidates().count() {
+        0 => "No run has tested what caused this.".to_owned(),
+        1 => "One step may have mattered; no run has tested it.".to_owned(),
+        count => format!("{count} steps may have mattered; no run has tested them."),
     };
-    let latent = latent_bands::latent(report);
-    let existed = latent.iter().filter(|one| {
-        one.since < began - BUCKET as f64
-            && (one.since - triggered).abs() >= 1.0
-            && one.ended.as_ref().is_none_or(|(end, _)| *end > began)
-    });
-    let step = match existed.count() {
-        0 => format!("{step}."),
-        1 => format!("{step}; a latent condition existed by then."),
-        n => format!("{step}; {n} latent conditions existed by then."),
-    };
-    // The diagram begins with this entry, unless an explanation has ruled it out.
-    let first = report.outcome.causal_chain.first().filter(|_| !report.is_explained());
-    match first.filter(|first| first.at < triggered - BUCKET as f64) {
+    // The diagram begins with this entry.
+    match report.outcome.causal_chain.first().filter(|first| first.at < began - BUCKET as f64) {
         Some(first) => {
             let age = duration(began - first.at);
             format!(
-                "{step} The earliest event that may have mattered was {age} before the failures."
+                "{steps} The earliest event that may have mattered was {age} before the failures."
             )
         }
-        None => step,
+        None => steps,
     }
 }
 
@@ -233,17 +239,13 @@ fn escalation(report: &Report, outage: Outage) -> String {
     let total = report.outcome.phases.iter().find(|phase| phase.name == "total");
     let shared = report.scenario.world.shared_path();
     match total.map(|phase| phase.start) {
-        None => format!("At no time did all journeys {shared} fail for a minute."),
+        None => format!("At no time did every journey {shared} fail for a minute without a break."),
         Some(start) if start == outage.began => {
             format!("Every journey {shared} failed from the beginning.")
         }
         Some(start) => {
             let at = report.scenario.calendar.minute(start as f64);
-            let step =
-                last_step(report, start as f64).map_or("no step".to_owned(), |(_, text)| text);
-            format!(
-                "From {at}, every journey {shared} failed; the last step before that was {step}."
-            )
+            format!("From {at}, every journey {shared} failed.")
         }
     }
 }
@@ -252,47 +254,5 @@ fn mitigation(report: &Report, outage: Outage) -> String {
     let Some(ended) = outage.ended.map(|ended| ended as f64) else {
         return "The outage had not ended when the run ended.".to_owned();
     };
-    let at = report.scenario.calendar.minute(ended);
-    let during = (outage.began + BUCKET) as f64..ended + BUCKET as f64;
-    match last_step(report, ended) {
-        Some((step, text)) if during.contains(&step.decided_at()) => {
-            format!("The outage ended at {at}, after {text}.")
-        }
-        Some((step, text)) if step.ended.is_some_and(|end| during.contains(&end)) => {
-            format!("The outage ended at {at}, after the end of {text}.")
-        }
-        _ => format!("The outage ended at {at}."),
-    }
-}
-
-/// Describes the last step that changed the system and began before `at`. A step that was still
-/// running at `at` takes precedence over steps that had ended.
-fn last_step<'r>(report: &Report<'r>, at: f64) -> Option<(&'r StepOutcome, String)> {
-    let Report { scenario, outcome, .. } = report;
-    let changes = |step: &StepOutcome| {
-        step.result != StepResult::NoEffect
-            && !matches!(
-                step.action_in(scenario),
-                Some(
-                    Action::Report
-                        | Action::Etcdctl(
-                            EtcdctlAction::Put(_) | EtcdctlAction::Get(..) | EtcdctlAction::Audit
-                        )
-                )
-            )
-    };
-    // The outage begins in the bucket of the step.
-    let latest = at + BUCKET as f64;
-    let before = outcome
-        .steps
-        .iter()
-        .enumerate()
-        .filter(|(_, step)| step.taken && step.decided_at() < latest && changes(step));
-    let is_running = |step: &StepOutcome| step.ended.is_none_or(|ended| ended >= at);
-    let (n, step) = before.max_by(|(_, one), (_, other)| {
-        let key = |step: &StepOutcome| (is_running(step), step.decided_at());
-        key(one).partial_cmp(&key(other)).unwrap_or(std::cmp::Ordering::Equal)
-    })?;
-    let text = causal_links::announcement(outcome, n).map(|n| outcome.timeline[n].text.as_str());
-    Some((step, format!("“{}” ({})", text.unwrap_or(step.keyword()), step.actor)))
+    format!("The outage ended at {}.", report.scenario.calendar.minute(ended))
 }

@@ -81,15 +81,18 @@ fn ineffective(report: &Report) -> Vec<String> {
 fn figures(report: &Report, impact: &Impact) -> Vec<(String, String)> {
     let mut figures = Vec::new();
     let mut add = |name: &str, value: String| figures.push((name.to_owned(), value));
-    add("outage", duration(impact.outage));
-    add("total outage", duration(impact.total));
+    // The reasons of the severity have the duration of each period.
+    add("outage, from its start to its final end", duration(impact.outage));
     if impact.outage > 0.0 {
         let after = |after: Option<f64>, never: &str| after.map_or(never.to_owned(), duration);
         if let Some(undetected) = impact.undetected {
             add("time to detect", after(impact.detected_after, "not detected"));
             add("outage without an alert", duration(undetected));
         }
-        add("time to mitigate", after(impact.mitigated_after, "not within the run"));
+        add(
+            "time to mitigate: until the critical journeys meet their objectives",
+            after(impact.mitigated_after, "not within the run"),
+        );
     }
     let (failed, requests) = (thousands(impact.failed), thousands(impact.requests));
     add("failed requests", format!("{failed} of {requests}"));

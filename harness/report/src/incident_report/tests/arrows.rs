@@ -230,12 +230,11 @@ fn overview_describes_the_outage_in_five_sentences_and_four_figures() {
     let sentences = [
         "On Fri 27 Oct 2017 at 14:10, requests of current-payment began to fail, and the outage \
          lasted 1 h 21 min.",
-        "The last step before it was “deploys ledger v2” (on-call); 3 latent conditions existed \
-         by then. The earliest event that may have mattered was 2 h 30 min before the failures.",
+        "No run has tested what caused this. The earliest event that may have mattered was 2 h 30 \
+         min before the failures.",
         "The first alert fired after 1 min 5 s.",
-        "From 15:13, every journey through the mesh failed; the last step before that was “begins \
-         to restart all proxies” (on-call).",
-        "The outage ended at 15:31, after “deletes empty Services” (on-call).",
+        "From 15:13, every journey through the mesh failed.",
+        "The outage ended at 15:31.",
     ];
     assert_eq!(overview.sentences, sentences);
     let figures: Vec<&str> = overview.figures.iter().map(|(_, value)| value.as_str()).collect();

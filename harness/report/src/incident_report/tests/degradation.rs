@@ -58,7 +58,8 @@ fn overview_of_a_degradation_names_the_missed_objectives() {
     let overview = with_degradation(overview::overview);
     let sentences = [
         "On Tue 12 Apr 2016 at 02:19:00, journeys began to miss their objectives: customer-ops for 30 s.",
-        "The last step before it was “separates the nodes” (network).",
+        "No run has tested what caused this. The earliest event that may have mattered was 10 min \
+         before the failures.",
         "No alert fired.",
         "No critical journey failed for a minute.",
         "From 02:19:30, every journey met its objective.",

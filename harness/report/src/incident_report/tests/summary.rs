@@ -1,7 +1,8 @@
 //! The summary agrees with the rest of the report, and shows what the journeys do not.
 
 use harness_scenario::outcome::{
-    ComponentState, ControlPlanePart, Downtime, Machine, StateChange, StepOutcome, StepResult,
+    ActSpan, ComponentState, ControlPlanePart, Downtime, Machine, Sample, StateChange, StepOutcome,
+    StepResult,
 };
 
 use super::*;
@@ -63,4 +64,36 @@ fn alert_says_what_it_measured_and_that_stand_in_hides_it() {
     let measured = "most requests to the cluster failed in the minute before";
     assert!(html.contains(&format!("card-payment: {measured}; stand-in answers its users<")));
     assert!(html.contains(&format!("current-payment: {measured}<")));
+}
+
+#[test]
+fn time_without_requests_is_no_recovery() {
+    let request = fixtures::request();
+    let journey: std::sync::Arc<str> = request.scenario.workload.journeys[0].name.as_str().into();
+    let sample = |(at, ok)| Sample { journey: journey.clone(), at, ok };
+    let record = RunRecord {
+        samples: [(5.0, true), (65.0, false)].map(sample).into(),
+        acts: vec![ActSpan { name: "outage".to_owned(), start: 0.0, end: 600.0 }],
+        ..RunRecord::default()
+    };
+    let [html, _] = pages(&request.scenario, &Outcome::of(&request, record), &[]);
+    assert!(html.contains("No later request shows that all of them recovered."));
+    assert!(html.contains("<dt>Objectives met again after</dt><dd>never</dd>"));
+}
+
+#[test]
+fn summary_names_only_tested_causes() {
+    let request = fixtures::request();
+    let (scenario, outcome) = (&request.scenario, &fixtures::outcome(&request));
+    let summary = |analyses: &Analyses| {
+        let report = Report { scenario, outcome, events: &[], analyses, build: "" };
+        overview::overview(&report).sentences[1].clone()
+    };
+    let mut analyses = found();
+    assert!(summary(&analyses).contains("has tested"), "the explanation is of another run");
+    let explanation = analyses.explanation.as_mut().expect("an explanation");
+    explanation.digest.clone_from(&outcome.digest);
+    explanation.causes.retain(|cause| cause.is_established());
+    let first = explanation.describe_cause(&explanation.causes[0]);
+    assert!(summary(&analyses).contains(&first) && !summary(&analyses).contains("may have"));
 }
