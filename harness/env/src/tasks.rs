@@ -23,7 +23,8 @@ pub struct Tasks {
 #[derive(Default)]
 struct Running {
     next: u64,
-    handles: BTreeMap<u64, AbortHandle>,
+    /// `None` while the task is being started.
+    handles: BTreeMap<u64, Option<AbortHandle>>,
 }
 
 impl Tasks {
@@ -60,7 +61,7 @@ impl Tasks {
 impl Drop for Tasks {
     fn drop(&mut self) {
         let handles = std::mem::take(&mut self.running.lock().handles);
-        for handle in handles.into_values() {
+        for handle in handles.into_values().flatten() {
             handle.abort();
         }
     }
@@ -84,10 +85,13 @@ fn start(
     id: u64,
     future: BoxFuture<'static, ()>,
 ) -> AbortHandle {
-    // The lock keeps a task on another thread from removing itself before it is in the set.
-    let mut running = running.lock();
+    // Without the lock: a runtime that is shutting down drops the future at once, which takes it.
     let handle = host.spawn(future);
-    running.handles.insert(id, handle.clone());
+    let is_kept = running.lock().handles.get_mut(&id).map(|slot| *slot = Some(handle.clone()));
+    if is_kept.is_none() {
+        // The task has ended already, or the set has.
+        handle.abort();
+    }
     handle
 }
 
@@ -101,7 +105,9 @@ impl Done {
     fn new(running: &Arc<Lock<Running>>) -> Self {
         let mut inner = running.lock();
         inner.next += 1;
-        Done { id: inner.next, running: Arc::downgrade(running) }
+        let id = inner.next;
+        inner.handles.insert(id, None);
+        Done { id, running: Arc::downgrade(running) }
     }
 }
 
@@ -148,5 +154,33 @@ where
         if let Some(running) = self.running.upgrade() {
             spawn(&*self.host, &running, future);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// hyper's pool does this when a connection returns to it.
+    struct SpawnsWhenDropped(Arc<Tasks>);
+
+    impl Drop for SpawnsWhenDropped {
+        fn drop(&mut self) {
+            self.0.spawn(async {});
+        }
+    }
+
+    #[test]
+    fn task_that_starts_while_the_runtime_ends_is_dropped() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+        let tasks = runtime.block_on(async {
+            let tasks = Arc::new(crate::real::Machine::new("test", ".").env().tasks());
+            let guard = SpawnsWhenDropped(tasks.clone());
+            tasks.spawn(std::future::pending::<()>().map(move |()| drop(guard)));
+            tasks
+        });
+        assert_eq!(tasks.len(), 1);
+        drop(runtime);
+        assert!(tasks.is_empty());
     }
 }
