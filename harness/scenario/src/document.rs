@@ -30,11 +30,16 @@ pub(super) struct Document<'t> {
 impl<'t> Document<'t> {
     /// Parses a text and checks the version of its format.
     pub fn parse(text: &'t str) -> Result<Self, Problem> {
+        Self::parse_as(text, Format::SCENARIO, &FREE_TEXT)
+    }
+
+    /// Parses a file of any format. The values of the keys `free` keep their spelling.
+    fn parse_as(text: &'t str, expected: Format, free: &[&str]) -> Result<Self, Problem> {
         let mut root = DeTable::parse(text).map_err(|error| syntax(text, &error))?;
-        let is_respelled = respell_table(root.get_mut(), "")?;
+        let is_respelled = respell_table(root.get_mut(), "", free)?;
         if let Some(format) = root.get_ref().get("format") {
             let written = &text[format.span()];
-            let checked = Format::SCENARIO.of_number(written.parse().ok(), written);
+            let checked = expected.of_number(written.parse().ok(), written);
             checked.map_err(|error| problem(format.span(), error.to_string()))?;
         }
         Ok(Document { root, is_respelled })
@@ -45,6 +50,24 @@ impl<'t> Document<'t> {
         let read = T::deserialize(Deserializer::from(self.root.clone()));
         read.map_err(|error| Problem::from_toml(&error))
     }
+}
+
+/// Reads another kind of TOML file with the spellings that scenario files allow. The values of the
+/// keys `free_text` keep their letter case.
+///
+/// # Errors
+/// The first mistake, with its line.
+pub fn read_toml<T: DeserializeOwned>(
+    text: &str,
+    format: Format,
+    free_text: &[&str],
+) -> Result<T, String> {
+    let read = Document::parse_as(text, format, free_text).and_then(|document| document.read());
+    read.map_err(|Problem { span, message, help }| {
+        let line = text.bytes().take(span.start).filter(|byte| *byte == b'\n').count() + 1;
+        let help = help.map_or(String::new(), |help| format!("; {help}"));
+        super::escape::terminal(&format!("line {line}: {message}{help}"))
+    })
 }
 
 /// Converts a syntax error, with help for the characters that word processors insert.
@@ -67,13 +90,13 @@ pub(super) fn keyword(written: &str) -> String {
 }
 
 /// Respells the table under the key `name`. Returns whether it changed.
-fn respell_table(table: &mut DeTable<'_>, name: &str) -> Result<bool, Problem> {
+fn respell_table(table: &mut DeTable<'_>, name: &str, free: &[&str]) -> Result<bool, Problem> {
     let mut is_changed = false;
     for (written, mut value) in std::mem::take(table) {
         let key = keyword(written.get_ref()).replace(['_', ' '], "-");
         is_changed |= key != *written.get_ref();
         let role = if LEVEL_TABLES.contains(&name) { "levels" } else { &key };
-        is_changed |= respell(value.get_mut(), name, role)?;
+        is_changed |= respell(value.get_mut(), name, role, free)?;
         if table.contains_key(key.as_str()) {
             return Err(problem(written.span(), format!("`{key}` is given in two spellings")));
         }
@@ -83,17 +106,22 @@ fn respell_table(table: &mut DeTable<'_>, name: &str) -> Result<bool, Problem> {
 }
 
 /// Respells the value of `key` in `table`. The parser has limited the depth.
-fn respell(value: &mut DeValue<'_>, table: &str, key: &str) -> Result<bool, Problem> {
+fn respell(
+    value: &mut DeValue<'_>,
+    table: &str,
+    key: &str,
+    free: &[&str],
+) -> Result<bool, Problem> {
     let text = match value {
-        DeValue::Table(inner) => return respell_table(inner, key),
+        DeValue::Table(inner) => return respell_table(inner, key, free),
         DeValue::Array(items) => {
             let mut is_changed = false;
             for item in items.iter_mut() {
-                is_changed |= respell(item.get_mut(), table, key)?;
+                is_changed |= respell(item.get_mut(), table, key, free)?;
             }
             return Ok(is_changed);
         }
-        DeValue::String(text) if FREE_TEXT.contains(&key) || keyword(text) == *text => {
+        DeValue::String(text) if free.contains(&key) || keyword(text) == *text => {
             return Ok(false);
         }
         DeValue::String(text) => keyword(text),

@@ -55,6 +55,7 @@ pub use action::Action;
 pub use calendar::Calendar;
 pub use client::{Client, ClientKind};
 pub use constraint::Constraint;
+pub use document::read_toml;
 pub use duration::{describe_duration, format_duration, parse_duration};
 pub use error::Error;
 pub use escape::shell as quoted;

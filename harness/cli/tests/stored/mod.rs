@@ -196,8 +196,9 @@ fn policy_file_as_editors_save_it_gives_the_same_policies_or_names_the_cause() {
     {
         assert_eq!(saved(&text).as_ref(), Ok(&expected));
     }
+    assert_eq!(saved(&clean.replace("name =", "Name =")).as_ref(), Ok(&expected));
     for (text, cause) in [
-        (clean.replacen("name", "Name", 1), "unknown field `Name`"),
+        (clean.replacen("name", "title", 1), "unknown field `title`"),
         (clean.repeat(2), "`hands off` is defined twice"),
     ] {
         let error = saved(&text).expect_err(cause);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::formats;
-use harness_scenario::{Kind, POLICIES, Scenario, Settings, read_text};
+use harness_scenario::{Kind, POLICIES, Scenario, Settings, read_text, read_toml};
 
 /// A rule set for operators.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -149,6 +149,23 @@ fn policy_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
 fn read(path: &str, text: &str) -> Result<Vec<Policy>, PolicyError> {
     let wrong = |error: String| PolicyError::Wrong { path: path.to_owned(), error };
     formats::POLICY_FILE.of_toml(text).map_err(|error| wrong(error.to_string()))?;
-    let file: Result<File, _> = toml::from_str(text);
-    Ok(file.map_err(|error| wrong(error.to_string().trim_end().to_owned()))?.policy)
+    let file: File = read_toml(text, formats::POLICY_FILE, &["name", "doc"]).map_err(wrong)?;
+    Ok(file.policy)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn letter_case_matters_only_in_names_and_descriptions() {
+        let clean = "[[policy]]\nname = 'Early'\ndoc = 'At Once'\nset.my-fix = 'forced@14:01'";
+        let typed = "[[Policy]]\nNAME = 'Early'\nDoc = 'At Once'\nSet.My_Fix = 'Forced@14:01'";
+        let [clean, typed] = [clean, typed].map(|text| read("p.toml", text).expect("a policy"));
+        assert_eq!((&*typed[0].name, &*typed[0].doc), ("Early", "At Once"));
+        assert_eq!(typed, clean);
+        let error = |text| read("p.toml", text).expect_err("a mistake").to_string();
+        assert!(error("[[policy]]\nname = 'a'\nName = 'b'").contains("two spellings"));
+        assert!(error("Format = 2\npolicy = []").contains("policy file"));
+    }
 }
