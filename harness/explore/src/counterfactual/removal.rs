@@ -6,12 +6,17 @@
 use super::opposite_level;
 use crate::runs::{RunSummary, Runs};
 use harness_scenario::outcome::StepOutcome;
-use harness_scenario::{Act, Action, Factor, Kind, Scenario, Step};
+use harness_scenario::{Act, Action, Factor, FaultAction, Kind, Scenario, Step};
 
 /// Returns the steps that can change a run, with their acts. A report changes nothing.
 pub fn removable_steps(scenario: &Scenario) -> impl Iterator<Item = (&Act, &Step)> {
     let steps = scenario.acts.iter().flat_map(|act| act.steps.iter().map(move |step| (act, step)));
     steps.filter(|(_, step)| step.action != Action::Report)
+}
+
+/// Returns whether a step only ends faults.
+pub fn is_repair(step: &Step) -> bool {
+    matches!(step.action, Action::Fault(FaultAction::Heal | FaultAction::PowerOn(_)))
 }
 
 /// Returns the step of the scenario that an outcome belongs to.

@@ -68,6 +68,11 @@ impl CutSetSearchReport {
         if let Some(test) = self.test {
             text += &format!(" {}.", test.bounds());
         }
+        let barriers = self.result.protective.iter().filter_map(|n| self.factors.get(n));
+        let barriers: Vec<&str> = barriers.map(|factor| factor.name.as_str()).collect();
+        if !barriers.is_empty() {
+            text += &format!(" Treated as barriers: {}.", barriers.join(", "));
+        }
         text + " Intervals have 95 % confidence. Inferred cells assume that a further harmful factor \
                 never prevents the failure."
     }

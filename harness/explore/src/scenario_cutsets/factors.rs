@@ -95,6 +95,19 @@ impl FactorSpace {
         numbers.map(|(n, _)| n).collect()
     }
 
+    /// Returns the steps that only repair, and the factors that have no other steps.
+    pub fn repairs(&self, scenario: &Scenario) -> Set {
+        let is_repair = |one: &FactorLevels| {
+            let steps = removal::removable_steps(scenario).map(|(_, step)| step);
+            let mut own = steps
+                .filter(|step| step.switch() == one.name || step.factor.as_ref() == Some(&one.name))
+                .peekable();
+            one.absent == "off" && own.peek().is_some() && own.all(removal::is_repair)
+        };
+        let numbers = self.factors.iter().enumerate().filter(|(_, one)| is_repair(one));
+        numbers.map(|(n, _)| n).collect()
+    }
+
     /// Returns a constraint that every cell violates, if there is one.
     pub fn forbidden<'s>(&self, scenario: &'s Scenario) -> Option<&'s Constraint> {
         let is_searched = |factor: &String| self.factors.iter().any(|one| one.name == *factor);

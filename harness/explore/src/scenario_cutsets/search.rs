@@ -171,7 +171,7 @@ const LIMIT: Limit = Limit { changes: 4, cost: u64::MAX };
 fn options(plan: &Plan, space: &FactorSpace, scenario: &Scenario) -> Options {
     Options {
         budget: plan.budget,
-        protective: space.off_by_default(scenario),
+        protective: space.off_by_default(scenario) | space.repairs(scenario),
         barrier_search: plan.barrier_search,
     }
 }

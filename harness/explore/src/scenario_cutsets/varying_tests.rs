@@ -60,3 +60,13 @@ fn search_without_a_failure_states_a_bound_below_ten_percent() {
     let share = found.weakest_safe_share().expect("a safe set");
     assert!(found.cuts.is_empty() && share.high < 0.1, "{share}");
 }
+
+#[test]
+fn fault_that_a_repair_hides_is_in_a_cut_set_and_in_every_fix() {
+    let found = search(|request| {
+        outcome(request, |[a, b, _, _, repair]| 100 * i64::from(b || (a && !repair)))
+    });
+    assert_eq!(cuts(&found), ["step.2", "step.1 + no step.5"]);
+    assert!(!found.fixes.is_empty() && found.fixes.iter().all(|fix| fix.changes.len() == 2));
+    assert!(found.describe_cells().contains("Treated as barriers: step.5."));
+}

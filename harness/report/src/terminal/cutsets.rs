@@ -124,8 +124,10 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
     for limit in search.describe_limits() {
         paragraph(page, "  ", 4, &limit);
     }
-    let mut safe =
-        Table::new(&["failing seeds", "change, with all other factors at their harmful level"]);
+    let mut safe = Table::new(&[
+        "failing seeds",
+        "change, with other factors present and other barriers absent",
+    ]);
     for one in &search.safe {
         let share = one.seen.map_or("inferred".to_owned(), |share| share.to_string());
         let without_event = one
@@ -135,7 +137,8 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
             Some(condition::describe_changes(&one.without)).filter(|text| !text.is_empty());
         safe.row([share, changes.unwrap_or_else(|| "none".to_owned()) + &without_event]);
     }
-    let mut fixes = Table::new(&["cost", "failing new seeds", "fix (breaks every cut set)"]);
+    let mut fixes =
+        Table::new(&["cost", "failing new seeds", "fix (breaks every cut set that was found)"]);
     for fix in &search.fixes {
         let fresh = fix.fresh.map_or("untested".to_owned(), |fresh| fresh.to_string());
         fixes.row([fix.cost.to_string(), fresh, condition::describe_changes(&fix.changes)]);

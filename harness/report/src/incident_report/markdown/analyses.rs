@@ -100,7 +100,10 @@ pub fn fixes(page: &mut String, report: &Report) {
         return;
     }
     heading(page, "Fixes");
-    let _ = writeln!(page, "Each row is a minimal set of changes that breaks every cut set.\n");
+    let _ = writeln!(
+        page,
+        "Each row is a minimal set of changes that breaks every cut set that was found.\n"
+    );
     for matrix in &matrices {
         let _ = writeln!(page, "### {}\n", line(&matrix.name));
         let heads = ["change", "cost", "outages with the fix and all other factors harmful"];
