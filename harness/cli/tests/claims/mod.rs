@@ -62,8 +62,8 @@ fn harmless_clock_has_neither_an_order_nor_an_effect() {
     assert_eq!(column(&found["causes"], "conditions"), json!([["power"]]), "{page}");
     assert_eq!(column(&found["order"], "controls_reach"), json!([false]), "{page}");
     assert!(!page.contains("the order matters"), "{page}");
-    let latent = found["armed"].to_string();
-    assert!(latent.contains("without power") && !latent.contains("clock"), "{latent}");
+    // The loss of power has symptoms at once, and the run without the clock is the same.
+    assert_eq!(found["armed"], json!([]), "{page}");
 
     let untested = causes_in_report(&folder, &file, &[]);
     assert!(untested.contains("<h2>Untested candidates</h2>"), "{untested}");

@@ -174,11 +174,8 @@ fn compare(
     }
 }
 
-/// The time from a step that does not run to the next packet or event, at most, in seconds.
-const NEXT_EVENT_MAX: f64 = 1.0;
-
-/// Replaces the text of the first difference if the other run omits a step at that time. An omitted step
-/// without a symptom logs nothing, so the text would describe an unrelated packet or event.
+/// Replaces the first difference by the first step that the other run has omitted until then. An
+/// omitted step without a symptom logs nothing, so the next packet or event can be much later.
 fn name_omitted_step(
     first: &Difference,
     base: &[StepOutcome],
@@ -187,12 +184,14 @@ fn name_omitted_step(
     let runs_in_base = |step: &StepOutcome| {
         base.iter().any(|same| same.taken && same.act == step.act && same.index == step.index)
     };
-    let omitted = other.iter().find(|step| {
-        let is_close = (0.0..NEXT_EVENT_MAX).contains(&(first.at - step.decided_at()));
-        is_close && !step.taken && step.symptom.is_none() && runs_in_base(step)
+    let omitted = other.iter().filter(|step| {
+        step.decided_at() <= first.at && !step.taken && step.symptom.is_none() && runs_in_base(step)
     });
-    let text = omitted.map(|step| format!("{}: {} does not run", step.actor, step.keyword()));
-    Difference { text: text.unwrap_or_else(|| first.text.clone()), ..*first }
+    let Some(step) = omitted.min_by(|a, b| a.decided_at().total_cmp(&b.decided_at())) else {
+        return first.clone();
+    };
+    let text = format!("{}: {} does not run", step.actor, step.keyword());
+    Difference { index: first.index, at: step.decided_at(), text }
 }
 
 /// Returns whether the rare event occurs in only one of two runs.
@@ -239,6 +238,9 @@ mod tests {
         assert_eq!(first(5.0, [true, true], [false, true]), "cloud: pause does not run");
         assert_eq!(first(5.001, [false, true], [false, false]), "cloud: kill does not run");
         assert_eq!(first(5.0, [false, false], [false, true]), "next");
-        assert_eq!([4.9, 9.0].map(|at| first(at, [true, true], [false, true])), ["next"; 2]);
+        assert_eq!(first(4.9, [true, true], [false, true]), "next");
+        let packet = Difference { index: 0, at: 9.0, text: "next".to_owned() };
+        let named = name_omitted_step(&packet, &steps([true, true]), &steps([false, true]));
+        assert_eq!((named.at, named.text.as_str()), (5.0, "cloud: pause does not run"));
     }
 }

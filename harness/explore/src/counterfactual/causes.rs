@@ -86,7 +86,8 @@ impl Cause {
         let mut text = match self.conditions.len() {
             1 => format!("without it: {severity}"),
             n => format!(
-                "redundant, {target} remains with any one of the {n}; without all: {severity}"
+                "redundant, {target} remains with any one of the {n} while all other steps and \
+                 factors stay; without all {n}: {severity}"
             ),
         };
         if self.undecided {

@@ -9,7 +9,7 @@ use super::causes::{self, Cause};
 use super::latent_timeline::{LatentCondition, Removal, tested_latent_conditions};
 use super::necessity::{Necessity, necessity};
 use super::redundancy::{apply, redundant_sets};
-use super::removal::{planned, taken_steps};
+use super::removal::{is_repair, planned, taken_steps};
 use super::role::{self, Role};
 use super::step_order::{Swap, order};
 use super::windows::{Window, windows};
@@ -17,7 +17,7 @@ use crate::assumptions::assumptions;
 use crate::runs::summary::Impact;
 use crate::runs::{Extent, RunQuery, RunStats, RunSummary, Runs, Seeds};
 use harness_scenario::outcome::{Severity, StepOutcome};
-use harness_scenario::{Action, FaultAction, Scenario, Settings, Step};
+use harness_scenario::{Scenario, Settings, Step};
 
 /// The run to explain, and the extent of the analysis.
 #[derive(Clone, Debug)]
@@ -210,21 +210,18 @@ fn may_be_redundant(
     let of_factor = taken.iter().filter(|step| step.factor.as_ref() == Some(&change.factor));
     let own = scenario.switched_step(&change.factor).map(|(_, step)| step);
     let steps: Vec<&Step> = of_factor.copied().chain(own).collect();
-    let is_repair = |step: &&Step| {
-        matches!(step.action, Action::Fault(FaultAction::Heal | FaultAction::PowerOn(_)))
-    };
     // Its factor is a cause already, and removes it together with the other steps.
     let is_part_of_cause = own.is_some_and(|step| {
         found.but_for.iter().any(|one| Some(&one.factor) == step.factor.as_ref() && !one.reaches)
     });
     // The steps of a factor with several are candidates one by one.
     steps.len() <= 1
-        && !steps.iter().any(is_repair)
+        && !steps.iter().any(|step| is_repair(step))
         && !is_part_of_cause
         && role::by_impact(change, base.severity, base.lost_seconds()) != Role::Worsens
 }
 
-/// Returns the latent conditions. The runs without a step decide which events are its effects.
+/// Returns the latent conditions. The run without a step decides which events are its effects.
 fn latent_conditions(
     runs: &Runs,
     base: &RunSummary,
@@ -234,12 +231,8 @@ fn latent_conditions(
     let removal = |step: &StepOutcome| -> Result<Option<Removal>, String> {
         let change = planned(scenario, step).and_then(|step| found.removal_of(step));
         let Some(change) = change.filter(|_| step.taken) else { return Ok(None) };
-        let mut rows = vec![run_without(runs, base, &[change])?];
-        for cause in found.causes.iter().filter(|one| one.conditions.contains(&change.factor)) {
-            let set = found.changes().filter(|one| cause.conditions.contains(&one.factor));
-            rows.push(run_without(runs, base, &set.collect::<Vec<_>>())?);
-        }
-        Ok(Some(Removal { rows, changes_outcome: change.role != Role::Unchanged }))
+        let timeline = run_without(runs, base, &[change])?.timeline.clone();
+        Ok(Some(Removal { timeline, role: change.role }))
     };
     let removals: Vec<Option<Removal>> =
         base.steps.iter().map(removal).collect::<Result<_, _>>()?;

@@ -1,18 +1,22 @@
 //! Finds the latent conditions of a run: when each started, had its first effect and was noticed.
 //!
+//! A condition is *latent* if it starts a substantial time before the outage, still exists when that
+//! begins, and users see no symptom in that time. In a run without failures it must last until the
+//! end. A step is none if the run without it is no better.
+//!
 //! The timeline alone shows an order of events. An event counts as a tested effect of a step only if
-//! the run without the step lacks it. Conditions that ended without an effect and without being
-//! noticed are left out. [`super::latent_kind`] assigns timeline entries to conditions.
-
-use std::sync::Arc;
+//! the run without that step alone lacks it. [`super::latent_kind`] assigns timeline entries to
+//! conditions.
 
 use serde::{Deserialize, Serialize};
 
 use super::latent_kind::LatentKind;
+use super::role::Role;
 use crate::runs::RunSummary;
-use harness_scenario::Scenario;
-use harness_scenario::outcome::event_kind::ETCD_LEADER;
-use harness_scenario::outcome::{StepOutcome, TimelineEntry};
+use harness_scenario::outcome::buckets::WIDTH;
+use harness_scenario::outcome::event_kind::{ALARM_RAISED, ETCD_LEADER, JOURNEY_FAILS};
+use harness_scenario::outcome::{Outage, Reached, StepOutcome, TimelineEntry};
+use harness_scenario::{Outcome, Scenario};
 
 /// A latent condition of a run. Times are seconds from the scenario's zero.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -24,7 +28,13 @@ pub struct LatentCondition {
     /// When it started.
     #[serde(rename = "armed")]
     pub since: f64,
-    /// Whether a run without its step has tested `revealed`.
+    /// When users saw the first symptom after that, if they did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_symptom: Option<f64>,
+    /// The role of its step; none if no run has removed the condition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<Role>,
+    /// Whether the run without its step lacks `revealed`.
     #[serde(default)]
     pub tested: bool,
     /// Its first effect or, if that is untested, the first event that may be one.
@@ -41,54 +51,100 @@ impl LatentCondition {
     pub fn relation(&self) -> &'static str {
         if self.tested { "effect" } else { "followed by" }
     }
+
+    /// Returns the remark for a condition that no run has shown to matter, with a space before it.
+    pub fn caveat(&self) -> &'static str {
+        match self.role {
+            None => " (untested)",
+            Some(Role::Undecided) => " (undecided)",
+            Some(_) => "",
+        }
+    }
+
+    /// Returns when it ceased to be latent, if it did. Files of earlier releases have only its
+    /// first effect.
+    pub fn latent_until(&self) -> Option<f64> {
+        self.first_symptom.or(self.revealed.as_ref().map(|(at, _)| *at))
+    }
 }
 
-/// The runs without a step.
+/// The run without one step.
 pub(super) struct Removal {
-    /// The run without it alone, and those without a set of redundant causes that contains it.
-    pub rows: Vec<Arc<RunSummary>>,
-    /// Whether the step changes the severity or the lost time.
-    pub changes_outcome: bool,
+    pub timeline: Vec<TimelineEntry>,
+    /// The role of the step.
+    pub role: Role,
 }
+
+/// The shortest time without symptoms that makes a condition latent, in seconds.
+const LATENT_MIN: f64 = 15.0;
 
 /// How far an event can move between two runs and still be the same, in seconds.
 const SHIFT_MAX: f64 = 30.0;
 
 impl Removal {
-    /// Returns whether a run without the step lacks an entry.
+    /// Returns whether the run lacks an entry.
     fn prevents(&self, entry: &TimelineEntry) -> bool {
         let is_same = |other: &TimelineEntry| {
             other.kind == entry.kind
                 && other.field("journey") == entry.field("journey")
                 && (other.at - entry.at).abs() <= SHIFT_MAX
         };
-        self.rows.iter().any(|row| !row.timeline.iter().any(is_same))
+        !self.timeline.iter().any(is_same)
     }
 }
 
 /// The end of a condition with a limited duration.
 const EXPIRED: &str = "its duration ended";
 
-/// Returns the latent conditions of a run that ended at `until`, in the order of their start.
-pub fn latent_conditions(
+/// When the requests of a run began to fail. The timeline shows that late, or not at all.
+struct Failures {
+    /// When the run first reached each severity.
+    reached: Vec<f64>,
+    /// The start of the outage or, if the run is only degraded, that of its failures.
+    began: Option<f64>,
+}
+
+impl Failures {
+    fn of(reached: &[Reached], outage: Option<Outage>) -> Self {
+        let reached: Vec<f64> = reached.iter().filter_map(|one| Some(one.at? as f64)).collect();
+        let first = reached.iter().copied().reduce(f64::min);
+        Failures { began: outage.map(|outage| outage.began as f64).or(first), reached }
+    }
+}
+
+/// Returns the untested latent conditions of a run, in the order of their start.
+pub fn untested_latent_conditions(scenario: &Scenario, outcome: &Outcome) -> Vec<LatentCondition> {
+    let (timeline, steps) = (&outcome.timeline, &outcome.steps);
+    let until = outcome.acts.last().map_or(0.0, |act| act.end);
+    let failures = Failures::of(&outcome.reached, outcome.outage());
+    Run { scenario, timeline, steps, until, removals: &[] }.latent(&failures)
+}
+
+/// Returns the conditions of a run that ended at `until`, latent or not, in the order of their
+/// start. Those that ended without an effect and without being noticed are left out.
+pub fn lasting_conditions(
     scenario: &Scenario,
     timeline: &[TimelineEntry],
     steps: &[StepOutcome],
     until: f64,
 ) -> Vec<LatentCondition> {
-    let run = Run { scenario, timeline, steps, until, removals: &[] };
-    (0..timeline.len()).filter_map(|n| run.track(n)).collect()
+    let mut all = Run { scenario, timeline, steps, until, removals: &[] }.conditions();
+    all.retain(|one| one.revealed.is_some() || one.ended.is_none() || one.noticed.is_some());
+    all
 }
 
-/// As [`latent_conditions`], with the runs without each of the steps of `base`.
+/// The former name.
+pub use lasting_conditions as latent_conditions;
+
+/// As [`untested_latent_conditions`], with the run without each of the steps of `base`.
 pub(super) fn tested_latent_conditions(
     scenario: &Scenario,
     base: &RunSummary,
     removals: &[Option<Removal>],
 ) -> Vec<LatentCondition> {
     let (timeline, steps) = (&base.timeline, &base.steps);
-    let run = Run { scenario, timeline, steps, until: base.ended(), removals };
-    (0..timeline.len()).filter_map(|n| run.track(n)).collect()
+    let failures = Failures::of(&base.reached, base.outage);
+    Run { scenario, timeline, steps, until: base.ended(), removals }.latent(&failures)
 }
 
 struct Run<'a> {
@@ -101,6 +157,30 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
+    fn conditions(&self) -> Vec<LatentCondition> {
+        (0..self.timeline.len()).filter_map(|n| self.track(n)).collect()
+    }
+
+    /// Returns the conditions that meet the definition of this module.
+    fn latent(&self, failures: &Failures) -> Vec<LatentCondition> {
+        let began = failures.began.unwrap_or(self.until);
+        // A request that gets no answer is logged only after the patience.
+        let shortest = LATENT_MIN + self.scenario.workload.patience.as_secs_f64();
+        let if_latent = |one: LatentCondition| {
+            let logged = self.timeline.iter().filter(|entry| is_symptom(entry));
+            let logged = logged.map(|entry| entry.at).filter(|at| *at >= one.since);
+            // These times are rounded down.
+            let measured = failures.reached.iter().filter(|at| **at + WIDTH as f64 > one.since);
+            let first_symptom = logged.chain(measured.copied()).chain(failures.began);
+            let first_symptom = first_symptom.reduce(f64::min);
+            let is_latent = first_symptom.unwrap_or(self.until) - one.since >= shortest
+                && one.ended.as_ref().is_none_or(|(at, _)| *at > began)
+                && !matches!(one.role, Some(Role::Unchanged | Role::Worsens));
+            is_latent.then_some(LatentCondition { first_symptom, ..one })
+        };
+        self.conditions().into_iter().filter_map(if_latent).collect()
+    }
+
     /// Follows the condition that entry `n` starts, if any.
     fn track(&self, n: usize) -> Option<LatentCondition> {
         let entry = &self.timeline[n];
@@ -109,7 +189,7 @@ impl Run<'_> {
         let expires = kind.duration().map(|duration| entry.at + duration.as_secs_f64());
         let expires = expires.filter(|end| *end <= self.until);
         let mut ended = expires.map(|end| (end, EXPIRED.to_owned()));
-        let (mut active, mut revealed, mut reported) = (kind.clone(), None, None);
+        let (mut active, mut next, mut effect) = (kind.clone(), None, None);
         for (m, later) in self.timeline.iter().enumerate().skip(n + 1) {
             if ended.as_ref().is_some_and(|(end, _)| later.at > *end) {
                 break;
@@ -118,14 +198,13 @@ impl Run<'_> {
                 ended = Some((later.at, later.text.clone()));
                 break;
             }
-            if revealed.is_none()
-                && active.is_revealed_by(later, leader(&self.timeline[..m]))
-                && removal.is_none_or(|removal| removal.prevents(later))
-            {
-                revealed = Some((later.at, later.text.clone()));
-                reported = report(later);
+            if effect.is_none() && active.is_revealed_by(later, leader(&self.timeline[..m])) {
+                next = next.or(Some(later));
+                effect = removal.is_some_and(|removal| removal.prevents(later)).then_some(later);
             }
         }
+        let revealed = effect.or(next).map(|later| (later.at, later.text.clone()));
+        let reported = effect.or(next).and_then(report);
         let end = ended.as_ref().map_or(f64::INFINITY, |(end, _)| *end);
         let mut due =
             self.steps.iter().filter(|step| (entry.at..=end).contains(&step.decided_at()));
@@ -137,14 +216,23 @@ impl Run<'_> {
             Some((step.decided_at(), format!("{}: {text}", step.actor)))
         };
         let noticed = reported.or_else(|| due.find_map(seen));
-        let is_harmless = removal.is_some_and(|removal| !removal.changes_outcome);
-        if revealed.is_none() && (is_harmless || (ended.is_some() && noticed.is_none())) {
-            return None;
-        }
-        let (what, on) = (entry.text.clone(), entry.actor.clone());
-        let (since, tested) = (entry.at, removal.is_some());
-        Some(LatentCondition { what, on, since, tested, revealed, noticed, ended })
+        Some(LatentCondition {
+            what: entry.text.clone(),
+            on: entry.actor.clone(),
+            since: entry.at,
+            first_symptom: None,
+            role: removal.map(|removal| removal.role),
+            tested: effect.is_some(),
+            revealed,
+            noticed,
+            ended,
+        })
     }
+}
+
+/// Returns whether users see an entry.
+fn is_symptom(entry: &TimelineEntry) -> bool {
+    matches!(entry.kind.as_str(), JOURNEY_FAILS | ALARM_RAISED)
 }
 
 /// Returns what an operator reports, if an entry is a report.

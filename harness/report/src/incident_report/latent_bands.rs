@@ -5,12 +5,14 @@ use serde::Serialize;
 use super::axis::{Axis, round};
 use super::{Report, cause};
 use crate::terminal::duration;
-use harness_explore::counterfactual::latent_timeline::{LatentCondition, latent_conditions};
+use harness_explore::counterfactual::latent_timeline::{
+    LatentCondition, untested_latent_conditions,
+};
 
 /// A period in a row.
 #[derive(Serialize)]
 pub struct Band {
-    /// `latent`: before the first effect of a condition. `revealed`: after it. `window`: the times
+    /// `latent`: before the first symptom. `revealed`: after it and the first effect. `window`: the times
     /// at which a step leads to the explained severity.
     pub class: &'static str,
     pub row: usize,
@@ -29,10 +31,8 @@ const LABEL_CHARACTERS: usize = 90;
 /// Returns the latent conditions: those of the explanation of the run, whose effects are tested, or
 /// else those that the timeline suggests.
 pub fn latent(report: &Report) -> Vec<LatentCondition> {
-    let outcome = report.outcome;
-    let end = outcome.acts.last().map_or(0.0, |act| act.end);
     cause::explanation(report).map_or_else(
-        || latent_conditions(report.scenario, &outcome.timeline, &outcome.steps, end),
+        || untested_latent_conditions(report.scenario, report.outcome),
         |found| found.latent_conditions.clone(),
     )
 }
@@ -51,8 +51,8 @@ pub fn bands(report: &Report, axis: &Axis) -> Vec<Band> {
     for one in latent(report).into_iter().take(CONDITIONS_MAX) {
         let when = |at: f64| format!("{} {}", calendar.date(at), calendar.time(at));
         let end = one.ended.as_ref().map_or(end, |(at, _)| *at);
-        let until = one.revealed.as_ref().map_or(end, |(at, _)| *at);
-        let start = format!("{}: {}", one.on, one.what);
+        let until = one.latent_until().unwrap_or(end);
+        let start = format!("{}{}: {}", one.on, one.caveat(), one.what);
         let noticed = one.noticed.as_ref();
         let noticed =
             noticed.map_or(String::new(), |(at, text)| format!("; noticed {}: {text}", when(*at)));
@@ -66,7 +66,7 @@ pub fn bands(report: &Report, axis: &Axis) -> Vec<Band> {
         band(row, "latent", one.since, until, text, label);
         if let Some((at, effect)) = &one.revealed {
             let text = format!("{} {}: {effect}{noticed}", one.relation(), when(*at));
-            band(row, "revealed", *at, end, text, String::new());
+            band(row, "revealed", at.max(until), end, text, String::new());
         }
         row += 1;
     }

@@ -58,10 +58,9 @@ fn went_wrong(report: &Report, impact: &Impact) -> Vec<String> {
         lessons.push(format!("No alert fired for {} of the outage.", duration(undetected)));
     }
     for one in latent_bands::latent(report).into_iter().take(LATENT_MAX) {
-        let Some((revealed, _)) = one.revealed else { continue };
-        let latent = duration(revealed - one.since);
-        let untested = if one.tested { "" } else { " (effect untested)" };
-        lessons.push(format!("Latent for {latent}{untested}: {}: {}", one.on, one.what));
+        let Some(until) = one.latent_until() else { continue };
+        let (latent, caveat) = (duration(until - one.since), one.caveat());
+        lessons.push(format!("Latent for {latent}{caveat}: {}: {}", one.on, one.what));
     }
     if let Some(found) = cause::explanation(report) {
         for one in found.changes().filter(|one| one.role.is_cause() && one.kind == Kind::Human) {

@@ -73,7 +73,7 @@ fn latent(page: &mut String, scenario: &Scenario, found: &Explanation) {
     heading(page, "Latent conditions");
     for one in &found.latent_conditions {
         let first = format!("  {:19}  ", clock(scenario, one.since));
-        paragraph(page, &first, 23, &format!("{}: {}", one.on, one.what));
+        paragraph(page, &first, 23, &format!("{}: {}{}", one.on, one.what, one.caveat()));
         let moments =
             [(one.relation(), &one.revealed), ("noticed", &one.noticed), ("ended", &one.ended)];
         for (word, moment) in moments {

@@ -62,7 +62,7 @@ fn found(
     let End::At(end) = scenario.main_act().end else { panic!("the main act has an end") };
     let mut steps = steps.to_vec();
     let timeline = assigned(timeline, &mut steps);
-    latent_conditions(scenario, &timeline, &steps, scenario.calendar.offset_of(end))
+    lasting_conditions(scenario, &timeline, &steps, scenario.calendar.offset_of(end))
 }
 
 /// When a condition started, had its first effect, and was noticed.
@@ -284,4 +284,45 @@ fn service_is_latent_after_scaling_to_zero_until_it_is_deleted() {
     source.text = source.text.replacen("replicas = 0", "replicas = 1", 1);
     let with_one_pod = source.parse().expect("a valid scenario");
     assert_eq!(times(&with_one_pod, &timeline, &steps), NONE);
+}
+
+/// Returns the latent conditions of `zone-loss-9`, with the same run without each step, if any.
+fn latent(
+    timeline: &[TimelineEntry],
+    without: Option<(&[TimelineEntry], Role)>,
+) -> Vec<LatentCondition> {
+    let scenario = find("zone-loss-9").expect("a built-in scenario");
+    let mut steps = steps(&scenario, &[]);
+    let timeline = assigned(timeline, &mut steps);
+    let removal = |_| without.map(|(timeline, role)| Removal { timeline: timeline.to_vec(), role });
+    let removals: Vec<_> = steps.iter().map(removal).collect();
+    let (scenario, timeline, steps, removals) = (&scenario, &timeline, &steps, &removals);
+    let failures = Failures { reached: vec![90.0], began: Some(90.0) };
+    Run { scenario, timeline, steps, until: 300.0, removals }.latent(&failures)
+}
+
+#[test]
+fn only_a_condition_with_a_long_time_without_symptoms_is_latent() {
+    let starts = |timeline: &[TimelineEntry]| -> Vec<f64> {
+        latent(timeline, None).iter().map(|one| one.since).collect()
+    };
+    let mut timeline = power_losses();
+    assert_eq!(starts(&timeline), [30.0, 60.0]);
+    timeline.insert(2, entry(32.0, "writes on clients", JOURNEY_FAILS, &[]));
+    assert_eq!(starts(&timeline), [60.0]);
+    // Only the requests show this outage.
+    timeline.retain(|entry| !is_symptom(entry));
+    assert_eq!(starts(&timeline), [30.0, 60.0]);
+    assert_eq!(latent(&timeline, None)[0].latent_until(), Some(90.0));
+}
+
+#[test]
+fn refuted_step_is_not_latent_and_an_effect_needs_a_run_that_lacks_it() {
+    let timeline = power_losses();
+    let first =
+        |without| latent(&timeline, without).first().map(|one| (one.relation(), one.caveat()));
+    assert_eq!(first(None), Some(("followed by", " (untested)")));
+    assert_eq!(first(Some((&timeline[..4], Role::Cause))), Some(("effect", "")));
+    assert_eq!(first(Some((&timeline[..], Role::RedundantCause))), Some(("followed by", "")));
+    assert_eq!(first(Some((&timeline[..4], Role::Unchanged))), None);
 }

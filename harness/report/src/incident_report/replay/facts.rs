@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::super::causes::{brief, when};
 use super::Report;
 use super::clock::ReplayClock;
-use harness_explore::counterfactual::latent_timeline::LatentCondition;
+use harness_explore::counterfactual::latent_timeline::{LatentCondition, lasting_conditions};
 use harness_scenario::outcome::buckets::Bucket;
 use harness_scenario::outcome::{FaultRecord, JourneyOutcome, StepOutcome};
 use harness_scenario::{EntryPoint, Symptom};
@@ -39,19 +39,20 @@ pub fn facts(report: &Report, clock: &ReplayClock) -> (Vec<Fact>, Vec<Fact>) {
     (actual, observed)
 }
 
-/// Returns the latent conditions, and the faults that are not among them.
+/// Returns the lasting conditions, and the faults that are not among them.
 fn conditions(report: &Report, clock: &ReplayClock) -> Vec<Fact> {
     let outcome = report.outcome;
-    let latent = super::super::latent_bands::latent(report);
+    let end = outcome.acts.last().map_or(0.0, |act| act.end);
+    let lasting = lasting_conditions(report.scenario, &outcome.timeline, &outcome.steps, end);
     let fact = |one: &LatentCondition| Fact {
         from: clock.second(one.since),
         to: one.ended.as_ref().map_or(f64::MAX, |(at, _)| clock.second(*at)),
         text: brief(&one.what).to_owned(),
         source: format!("{} {}", when(report, one.since), one.on),
     };
-    let is_latent = |fault: &FaultRecord| latent.iter().any(|one| one.what == fault.step);
-    let lasting = |fault: &&FaultRecord| !fault.targets.is_empty() && !is_latent(fault);
-    let faults: Vec<&FaultRecord> = outcome.faults.iter().filter(lasting).collect();
+    let is_listed = |fault: &FaultRecord| lasting.iter().any(|one| one.what == fault.step);
+    let is_other = |fault: &&FaultRecord| !fault.targets.is_empty() && !is_listed(fault);
+    let faults: Vec<&FaultRecord> = outcome.faults.iter().filter(is_other).collect();
     let is_same_step = |one: &&FaultRecord, other: &&FaultRecord| {
         (&one.step, &one.kind, one.start, one.end)
             == (&other.step, &other.kind, other.start, other.end)
@@ -65,7 +66,7 @@ fn conditions(report: &Report, clock: &ReplayClock) -> Vec<Fact> {
         },
         source: when(report, faults[0].start),
     };
-    latent.iter().map(fact).chain(faults.chunk_by(is_same_step).map(fault)).collect()
+    lasting.iter().map(fact).chain(faults.chunk_by(is_same_step).map(fault)).collect()
 }
 
 /// Describes faults without a step. A fault of links has a record for each pair of machines.

@@ -1,7 +1,7 @@
 //! Tests of the arrows between timeline entries.
 
 use super::*;
-use harness_explore::counterfactual::latent_timeline::latent_conditions;
+use harness_explore::counterfactual::latent_timeline::lasting_conditions;
 use harness_scenario::outcome::StepOutcome;
 
 fn entry(at: f64, actor: &str, kind: &str, text: &str, fields: &[(&str, &str)]) -> TimelineEntry {
@@ -144,7 +144,7 @@ fn arrows_and_latent_conditions_do_not_depend_on_texts() {
     let request = fixtures::request();
     let (scenario, analyses) = (&request.scenario, Analyses::default());
     let drawn = |outcome: &Outcome| {
-        let latent = latent_conditions(scenario, &outcome.timeline, &outcome.steps, 5700.0);
+        let latent = lasting_conditions(scenario, &outcome.timeline, &outcome.steps, 5700.0);
         let at = |moment: Option<(f64, String)>| moment.map(|(at, _)| at);
         let latent = latent.into_iter();
         let times = latent.map(|one| (one.since, at(one.revealed), at(one.noticed), at(one.ended)));
