@@ -120,7 +120,7 @@ impl FaultInjector {
         self.leaders.leader()
     }
 
-    /// The index in [`Etcd::hosts`] of a machine with a member.
+    /// The index in `Etcd::hosts` of a machine with a member.
     pub fn host_index(&self, machine: &str) -> Option<usize> {
         self.etcd.members().into_iter().find(|n| self.etcd.hosts()[*n].name == machine)
     }
