@@ -1,6 +1,6 @@
 //! Resets a stream of HTTP/2 whose response waits too long for flow control.
 //!
-//! hyper asks a body for its next frame only when the client has room for the last one, and tells nobody that it
+//! hyper asks a body for its next frame only when the client has room for the last one, and does not report that it
 //! waits. So the body notes each frame, and the task of the stream measures the time until the next one.
 
 use std::cell::Cell;
