@@ -1,0 +1,1 @@
+//! Runs an unchanged Linux program as a child process in virtual time.
