@@ -44,6 +44,24 @@ pub async fn check(
     Ok(found)
 }
 
+/// Checks a changed object against the policies of its namespace. Returns warnings.
+///
+/// # Errors
+/// 403 if a policy forbids the change.
+pub async fn check_update(
+    server: &Server,
+    target: &Target,
+    old: &Value,
+    new: &Value,
+) -> Result<Vec<String>, Status> {
+    if target.resource.id() == ("", "persistentvolumeclaims") && old["spec"] != new["spec"] {
+        let ranges = limit_ranges(server, &target.namespace);
+        let why = limits::refusal(&limits_of(&ranges), &target.resource.plural, new);
+        why.map_or(Ok(()), |why| Err(forbidden(&target.resource, new, &why)))?;
+    }
+    Ok(Vec::new())
+}
+
 async fn check_security(
     server: &Server,
     target: &Target,
