@@ -18,7 +18,8 @@ use crate::packet_digest::PacketDigest;
 use crate::process_task;
 use crate::record::{StepDescription, StepTime};
 use crate::state::{State, with_state};
-use crate::tcp::removal::{Cause, remove_silently};
+use crate::tcp::probe::remove_silently;
+use crate::tcp::removal::Cause;
 use crate::tcp::{close, expiry, probe, segment};
 
 /// The number of times that the driver waits for busy tasks before it collects packets anyway.

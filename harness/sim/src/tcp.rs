@@ -9,6 +9,7 @@
 
 pub(crate) mod close;
 mod connection;
+mod establish;
 pub(crate) mod expiry;
 pub(crate) mod leftover;
 pub(crate) mod probe;
@@ -17,3 +18,4 @@ pub(crate) mod segment;
 pub(crate) mod slot;
 pub(crate) mod socket;
 pub(crate) mod table;
+mod transfer;

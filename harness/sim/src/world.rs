@@ -26,7 +26,7 @@ use crate::process_state::{Exit, ProcessId, ProcessState, RunState, Series};
 use crate::record::ComponentState;
 use crate::state::{State, disk_key, empty_disk, with_state};
 use crate::tcp::leftover::{self, LeftoverSocket};
-use crate::tcp::removal::purge_connections;
+use crate::tcp::probe::purge_connections;
 
 type Program = Box<dyn FnOnce(Env) -> BoxFuture<'static, Result<(), String>> + Send>;
 

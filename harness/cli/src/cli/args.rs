@@ -8,7 +8,6 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 
 use super::value_parsers::{self, Shard};
-use super::verify::VerifyArgs;
 use harness_analysis::cutsets::BarrierSearch;
 use harness_explore::sweep::pool;
 use harness_report::export::Period;
@@ -147,6 +146,28 @@ pub struct RunArgs {
     #[arg(long, value_name = "JOURNEY[@PERIOD]", conflicts_with_all = ["quiet", "json"],
           value_parser = value_parsers::journey_period)]
     pub success_ratio: Option<(String, Period)>,
+}
+
+#[derive(Args)]
+pub struct VerifyArgs {
+    /// The name of a built-in scenario, or the path of a file
+    #[arg(default_value = "monzo-2017")]
+    pub scenario: String,
+    /// The number of seeds from 0, or the seeds from A up to, but not including, B
+    #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B", required_unless_present = "random",
+          value_parser = value_parsers::count_or_range)]
+    pub seeds: Option<Range<u64>>,
+    /// Instead, draw this many scenarios, or those from A to B, and check the laws of every run
+    #[arg(long, value_name = "N|A..B", conflicts_with_all = ["scenario", "set", "until"],
+          value_parser = value_parsers::count_or_range)]
+    pub random: Option<Range<u64>>,
+    /// The folder for the random scenarios that break a law
+    #[arg(long, value_name = "DIR", default_value = ".anatomy/laws", requires = "random")]
+    pub out: PathBuf,
+    #[command(flatten)]
+    pub workers: WorkerArgs,
+    #[command(flatten)]
+    pub options: RunOptions,
 }
 
 #[derive(Args)]

@@ -7,41 +7,15 @@
 mod random;
 
 use std::collections::BTreeMap;
-use std::ops::Range;
-use std::path::PathBuf;
 
-use clap::Args;
-
-use super::args::{RunOptions, WorkerArgs};
+use super::args::VerifyArgs;
 use super::error::CliError;
 use super::replay::describe;
-use super::{output, request, value_parsers};
+use super::{output, request};
 use harness_explore::runs::Execute;
 use harness_explore::sweep::pool;
 use harness_scenario::outcome::digest_trace;
 use harness_scenario::{Outcome, Request, Runner};
-
-#[derive(Args)]
-pub struct VerifyArgs {
-    /// The name of a built-in scenario, or the path of a file
-    #[arg(default_value = "monzo-2017")]
-    pub scenario: String,
-    /// The number of seeds from 0, or the seeds from A up to, but not including, B
-    #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B", required_unless_present = "random",
-          value_parser = value_parsers::count_or_range)]
-    pub seeds: Option<Range<u64>>,
-    /// Instead, draw this many scenarios, or those from A to B, and check the laws of every run
-    #[arg(long, value_name = "N|A..B", conflicts_with_all = ["scenario", "set", "until"],
-          value_parser = value_parsers::count_or_range)]
-    pub random: Option<Range<u64>>,
-    /// The folder for the random scenarios that break a law
-    #[arg(long, value_name = "DIR", default_value = ".anatomy/laws", requires = "random")]
-    pub out: PathBuf,
-    #[command(flatten)]
-    pub workers: WorkerArgs,
-    #[command(flatten)]
-    pub options: RunOptions,
-}
 
 /// The process of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -214,6 +214,29 @@ fn changed(base: &RunSummary, other: &RunSummary) -> (Vec<String>, Vec<String>) 
     (old.difference(&new).cloned().collect(), new.difference(&old).cloned().collect())
 }
 
+/// Smaller differences in lost time count as noise: an election or a retry shifts by that much.
+const NOISE_SECONDS: f64 = 20.0;
+/// The same as a share of the lost time of the run.
+const NOISE_SHARE: f64 = 0.05;
+
+/// Returns whether a change removes something that the run has.
+pub(super) fn is_removal(scenario: &Scenario, change: &ButFor) -> bool {
+    let factor = scenario.factors.iter().find(|factor| factor.name == change.factor);
+    factor.is_none_or(|factor| opposite_level::absent_level(factor) == Some(change.to.as_str()))
+}
+
+/// Compares a change with the severity and the lost time of the run.
+pub(super) fn by_impact(change: &ButFor, severity: Severity, lost_seconds: f64) -> Role {
+    let noise = NOISE_SECONDS.max(NOISE_SHARE * lost_seconds);
+    match change.lost_seconds - lost_seconds {
+        _ if change.severity > severity => Role::Worsens,
+        _ if change.severity < severity => Role::Improves,
+        more if more > noise => Role::Worsens,
+        more if more < -noise => Role::Improves,
+        _ => Role::Unchanged,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::but_for::{ButFor, but_for, but_for_steps, rare_event_differs};
+use super::but_for::{ButFor, but_for, but_for_steps, by_impact, is_removal, rare_event_differs};
 use super::causes::{self, Cause};
 use super::latent_timeline::{LatentCondition, Removal, tested_latent_conditions};
 use super::necessity::{Necessity, necessity};
 use super::redundancy::{apply, redundant_sets};
 use super::removal::{is_repair, planned, taken_steps};
-use super::role::{self, Role};
+use super::role::Role;
 use super::step_order::{Swap, order};
 use super::windows::{Window, windows};
 use crate::assumptions::assumptions;
@@ -168,7 +168,7 @@ fn find_causes(
     found: &Explanation,
 ) -> Result<(Vec<Cause>, bool), String> {
     let scenario = runs.scenario();
-    let removals = found.changes().filter(|one| role::is_removal(scenario, one));
+    let removals = found.changes().filter(|one| is_removal(scenario, one));
     let (preventing, mut others): (Vec<_>, Vec<_>) = removals.partition(|one| !one.reaches);
     let taken = taken_steps(scenario, base);
     others.retain(|one| may_be_redundant(scenario, base, found, &taken, one));
@@ -218,7 +218,7 @@ fn may_be_redundant(
     steps.len() <= 1
         && !steps.iter().any(|step| is_repair(step))
         && !is_part_of_cause
-        && role::by_impact(change, base.severity, base.lost_seconds()) != Role::Worsens
+        && by_impact(change, base.severity, base.lost_seconds()) != Role::Worsens
 }
 
 /// Returns the latent conditions. The run without a step decides which events are its effects.

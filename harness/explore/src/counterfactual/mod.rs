@@ -5,7 +5,7 @@
 //! * [`but_for`]: the severity without each factor, and the first event that differs
 //! * [`removal`]: the steps that can be left out one by one
 //! * [`causes`], [`redundancy`]: the removals that prevent the severity, alone or together
-//! * [`role`]: what each change shows
+//! * [`role`], [`findings`]: what each change shows
 //! * [`pinned_steps`]: the same while operators repeat the steps of the run
 //! * [`necessity`]: probabilities of necessity and sufficiency over many seeds
 //! * [`step_order`]: pairs of steps whose order matters
@@ -15,6 +15,7 @@
 pub mod but_for;
 pub mod causes;
 pub mod explain;
+mod findings;
 pub mod latent_kind;
 pub mod latent_timeline;
 pub mod necessity;

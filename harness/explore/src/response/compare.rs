@@ -11,13 +11,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::evaluate_variants::VariantResult;
+use super::evaluate_variants::{VariantResult, loss_interval};
 use super::policy::Policy;
 use crate::assumptions::assumptions;
 use crate::runs::{Extent, RunQuery, RunStats, RunSummary, Runs, conditioned_seeds};
 use harness_analysis::stats::{
     Curve, Interval, LogRank, Observation, Pairs, benjamini_hochberg, describe_ratio, log_rank,
-    ratio_interval, sign_flip, wilson,
+    sign_flip, wilson,
 };
 use harness_scenario::Settings;
 use harness_scenario::outcome::Severity;
@@ -195,15 +195,6 @@ fn choose(
 /// Returns the mean loss of the runs, in seconds.
 fn mean_lost(rows: &[Arc<RunSummary>]) -> f64 {
     rows.iter().map(|row| row.lost_seconds()).sum::<f64>() / rows.len() as f64
-}
-
-/// Returns the confidence interval of the ratio of the losses, over the same seeds.
-pub(super) fn loss_interval(
-    rows: &[Arc<RunSummary>],
-    reference: &[Arc<RunSummary>],
-) -> Option<(f64, f64)> {
-    let pairs = rows.iter().zip(reference).map(|(a, b)| (a.lost_seconds(), b.lost_seconds()));
-    ratio_interval(&pairs.collect::<Vec<_>>())
 }
 
 /// Returns the difference in loss for each seed.

@@ -6,11 +6,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::compare::loss_interval;
 use super::unsafe_action::UnsafeControlAction;
 use super::variants::{Variant, variants};
 use crate::runs::{Extent, RunQuery, RunSummary, Runs};
-use harness_analysis::stats::{Interval, describe_ratio, wilson};
+use harness_analysis::stats::{Interval, describe_ratio, ratio_interval, wilson};
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, Settings};
 use harness_scenario::{Source, quoted};
@@ -133,4 +132,13 @@ pub fn evaluate_variants<'m>(
 
 fn describe(variant: &Variant) -> String {
     format!("{} {}: {}", variant.factor, variant.control_action.name(), variant.what)
+}
+
+/// Returns the confidence interval of the ratio of the losses, over the same seeds.
+pub(super) fn loss_interval(
+    rows: &[Arc<RunSummary>],
+    reference: &[Arc<RunSummary>],
+) -> Option<(f64, f64)> {
+    let pairs = rows.iter().zip(reference).map(|(a, b)| (a.lost_seconds(), b.lost_seconds()));
+    ratio_interval(&pairs.collect::<Vec<_>>())
 }

@@ -11,12 +11,27 @@
 
 use std::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
+
+use super::condition::Condition;
 use super::factors::FactorSpace;
+use super::plan::Plan;
 use super::run_evaluator::RunEvaluator;
-use super::search::{Plan, WithdrawnCutSet};
 use crate::runs::Runs;
 use harness_analysis::cutsets::{Cut, CutSetSearchResult, Options, Replication, SearchEnd, Set};
-use harness_analysis::stats::{Finding, Sprt, Verdict};
+use harness_analysis::stats::{Finding, Interval, Sprt, Verdict};
+
+/// A cut set of the search that new seeds have refuted.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WithdrawnCutSet {
+    /// Its conditions.
+    pub conditions: Vec<Condition>,
+    /// The share of failures in the search.
+    pub seen: Interval,
+    /// The share of failures with new seeds.
+    pub fresh: Interval,
+}
 
 /// The new seeds of a maximal safe set. With two of the search, no failure means at most 33 %.
 const SAFE_SEEDS: usize = 6;

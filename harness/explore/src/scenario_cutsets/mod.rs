@@ -12,6 +12,7 @@ pub mod condition;
 mod confirmation;
 pub mod evidence;
 pub mod factors;
+mod plan;
 pub mod run_evaluator;
 pub mod search;
 

@@ -1,6 +1,5 @@
 //! One search for cut sets, with the evidence and the fixes for its report.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -13,39 +12,14 @@ use crate::counterfactual::step_order::{Swap, order};
 use crate::counterfactual::windows::{Window, windows};
 use crate::runs::{Extent, RunQuery, RunSummary, Runs, conditioned_seeds};
 use harness_analysis::cutsets::{
-    BarrierSearch, Cut, CutSetSearchResult, Forecast, Literal, Literals, Options, Replication, Set,
-    moebius,
+    Cut, CutSetSearchResult, Forecast, Literal, Literals, Options, Replication, Set, moebius,
 };
 use harness_analysis::fixes::{self, Limit};
 use harness_analysis::stats::{Interval, Sprt, Verdict};
-use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, Settings};
 
-/// The parameters of an analysis.
-#[derive(Clone, Debug)]
-pub struct Plan {
-    /// The settings of everything that is not a factor of the search.
-    pub settings: Settings,
-    /// The severity that counts as failure.
-    pub target: Severity,
-    /// The factors, or `None` for all.
-    pub factors: Option<Vec<String>>,
-    /// The human factors that the second search forces, or `None` for those in the cut sets of the
-    /// first.
-    pub force: Option<Vec<String>>,
-    /// The sequential test for a cell.
-    pub test: Sprt,
-    /// The maximal number of evaluations in each search.
-    pub budget: usize,
-    /// How thoroughly to search for undeclared barriers.
-    pub barrier_search: BarrierSearch,
-    /// The minimal number of new seeds that confirm a result.
-    pub fresh: usize,
-    /// The cost to change a factor, or `None` if it cannot be changed. The default is 1.
-    pub costs: BTreeMap<String, Option<u64>>,
-    /// Whether to search for the time windows of the steps in cut sets.
-    pub timing: bool,
-}
+pub use super::confirmation::WithdrawnCutSet;
+pub use super::plan::Plan;
 
 /// A cut set with its evidence.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -74,18 +48,6 @@ pub struct CutSet {
     pub swaps: Vec<Swap>,
     /// The time windows in which the steps cause the failure.
     pub windows: Vec<Window>,
-}
-
-/// A cut set of the search that new seeds have refuted.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct WithdrawnCutSet {
-    /// Its conditions.
-    pub conditions: Vec<Condition>,
-    /// The share of failures in the search.
-    pub seen: Interval,
-    /// The share of failures with new seeds.
-    pub fresh: Interval,
 }
 
 /// A maximal safe set with its evidence.

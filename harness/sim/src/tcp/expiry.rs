@@ -15,7 +15,8 @@ use tokio::time::Instant;
 use turmoil_net::NetstatEntry;
 use turmoil_net::NetstatState::{Closing, FinWait1, FinWait2, LastAck, SynReceived, SynSent};
 
-use super::removal::{Cause, remove_silently};
+use super::probe::remove_silently;
+use super::removal::Cause;
 use super::table::Side;
 use crate::ends::{Ends, connections_of};
 use crate::fabric::Timer;

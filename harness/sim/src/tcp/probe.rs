@@ -2,13 +2,14 @@
 //!
 //! While the peer answers, such a packet has no effect, so the fabric does not carry it.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use tokio::time::Instant;
 use turmoil_net::NetstatState::{Closing, FinWait1, LastAck, SynReceived};
 
-use super::removal::{Cause, remove, remove_silently};
-use crate::ends::Ends;
+use super::removal::{Cause, remove};
+use crate::ends::{Ends, connections_of};
 use crate::fabric::Timer;
 use crate::fault::FaultId;
 use crate::net::wake_driver;
@@ -52,6 +53,24 @@ pub(crate) fn keep_alive(now: Instant, ends: Ends, interval: Duration, mut unans
     }
     let timer = Timer::Keepalive { ends: Box::new(ends), interval, unanswered };
     with_state(|state| state.fabric.schedule(now + interval, timer));
+}
+
+/// Removes a side without a reset for its peer, which finds out when it next sends.
+pub(crate) fn remove_silently(ends: Ends, cause: Cause) {
+    remove(ends, cause);
+    if with_state(|state| state.is_local(ends)) == Some(true) {
+        remove(ends.reversed(), Cause::PeerGone);
+    } else {
+        with_state(|state| start_retransmission(state, ends.reversed()));
+    }
+}
+
+/// Removes all connections of a machine on one of `ips`, without sending a packet.
+pub(crate) fn purge_connections(ips: &[IpAddr]) {
+    let Some(first) = ips.first() else { return };
+    for (ends, _) in connections_of(*first).filter(|(ends, _)| ips.contains(&ends.local.ip())) {
+        remove_silently(ends, Cause::Reset);
+    }
 }
 
 /// Starts the retransmissions of a side whose peer is gone, if it waits for an answer. The fabric itself repeats only

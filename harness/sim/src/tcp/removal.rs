@@ -3,17 +3,15 @@
 //! `turmoil-net` has no call for this, so the side gets a reset that never was on a link.
 
 use std::io::ErrorKind;
-use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
 
 use turmoil_net::NetstatState::{CloseWait, Closing, LastAck, SynReceived};
 use turmoil_net::{NetstatState, TcpFlags};
 
 use super::connection::Ending;
-use super::probe;
 use super::slot::AcceptQueue;
 use super::table::Side;
-use crate::ends::{Ends, connections_of};
+use crate::ends::Ends;
 use crate::net::{deliver, wake_driver};
 use crate::state::with_state;
 
@@ -77,23 +75,5 @@ fn ending(state: Option<NetstatState>, cause: Cause) -> Ending {
         error,
         has_fin: matches!(state, None | Some(CloseWait | LastAck | Closing)),
         accepts_write: state == Some(CloseWait) && cause == Cause::PeerGone,
-    }
-}
-
-/// Removes a side without a reset for its peer, which finds out when it next sends.
-pub(crate) fn remove_silently(ends: Ends, cause: Cause) {
-    remove(ends, cause);
-    if with_state(|state| state.is_local(ends)) == Some(true) {
-        remove(ends.reversed(), Cause::PeerGone);
-    } else {
-        with_state(|state| probe::start_retransmission(state, ends.reversed()));
-    }
-}
-
-/// Removes all connections of a machine on one of `ips`, without sending a packet.
-pub(crate) fn purge_connections(ips: &[IpAddr]) {
-    let Some(first) = ips.first() else { return };
-    for (ends, _) in connections_of(*first).filter(|(ends, _)| ips.contains(&ends.local.ip())) {
-        remove_silently(ends, Cause::Reset);
     }
 }

@@ -1,0 +1,96 @@
+//! The roles of the changes of an explanation, and their descriptions.
+
+use super::but_for::{ButFor, by_impact, is_removal};
+use super::causes::Cause;
+use super::explain::Explanation;
+use super::role::Role;
+use harness_scenario::{Scenario, Step};
+
+impl Explanation {
+    /// Returns the changes of all factors, and then those of single steps.
+    pub fn changes(&self) -> impl Iterator<Item = &ButFor> {
+        self.but_for.iter().chain(&self.steps)
+    }
+
+    /// Returns the change that leaves out a step: its own, or else that of its factor.
+    pub fn removal_of(&self, step: &Step) -> Option<&ButFor> {
+        let switch = step.switch();
+        let of_factor =
+            |one: &&ButFor| Some(&one.factor) == step.factor.as_ref() && one.to == "off";
+        let own = self.steps.iter().find(|one| one.factor == switch);
+        own.or_else(|| self.but_for.iter().find(of_factor))
+    }
+
+    /// Describes a condition of a cause: `linkerd=0.9.1`, or a step with its time and action.
+    pub fn describe_condition(&self, name: &str) -> String {
+        match self.changes().find(|one| one.factor == name) {
+            Some(one) if one.what.is_empty() => format!("{name}={}", one.from),
+            Some(one) => format!("{name}, {}", one.what),
+            None => name.to_owned(),
+        }
+    }
+
+    /// Describes the conditions of a cause.
+    pub fn describe_cause(&self, cause: &Cause) -> String {
+        let conditions = cause.conditions.iter().map(|name| self.describe_condition(name));
+        conditions.collect::<Vec<_>>().join("; or ")
+    }
+
+    /// Returns the sentences that limit the list of causes, or explain why it is empty.
+    pub fn describe_limits(&self) -> Vec<String> {
+        let target = self.target.name();
+        if !self.reaches {
+            return vec![format!(
+                "The run does not reach {target}, so there is nothing to explain."
+            )];
+        }
+        let none = self
+            .causes
+            .iter()
+            .all(|cause| !cause.tested)
+            .then(|| format!("No tested removal of steps or factors prevents {target}."));
+        let open =
+            "Not all sets of steps and factors were removed, so redundant causes may be missing.";
+        none.into_iter().chain((!self.redundancy_searched).then(|| open.to_owned())).collect()
+    }
+
+    /// Describes the role of a change.
+    pub fn describe_role(&self, change: &ButFor) -> String {
+        let (target, is_off) = (self.target.name(), change.to == "off");
+        match change.role {
+            Role::Cause => format!("cause: the change prevents {target}"),
+            Role::RedundantCause => "redundant cause".to_owned(),
+            Role::Undecided => format!("undecided: prevents {target}, perhaps by chance"),
+            Role::Barrier => format!("the change prevents {target}"),
+            Role::Worsens if change.reaches && !self.reaches => format!("leads to {target}"),
+            Role::Worsens if is_off => "limits the outage, which is worse without it".to_owned(),
+            Role::Worsens => "the change makes it worse".to_owned(),
+            Role::Improves if is_off => "only adds to the outage".to_owned(),
+            Role::Improves => "the change makes it milder".to_owned(),
+            Role::Unchanged => "same outcome".to_owned(),
+        }
+    }
+
+    /// Adds the causes that follow from single changes, and gives each change its role. Files of
+    /// earlier releases have neither.
+    pub fn assign_roles(&mut self, scenario: &Scenario) {
+        let (reaches, severity) = (self.reaches, self.severity);
+        let lost: f64 = self.impact.iter().map(|impact| impact.lost_seconds).sum();
+        for change in self.but_for.iter_mut().chain(&mut self.steps) {
+            let prevents = reaches && !change.reaches;
+            let contains = |cause: &&Cause| cause.conditions.contains(&change.factor);
+            let is_listed = self.causes.iter().any(|cause| contains(&cause));
+            if prevents && !is_listed && is_removal(scenario, change) {
+                self.causes.push(Cause::single(change));
+            }
+            let tested = self.causes.iter().filter(contains).filter(|cause| cause.tested);
+            change.role = match tested.min_by_key(|cause| cause.undecided) {
+                Some(cause) if cause.undecided => Role::Undecided,
+                Some(cause) if cause.conditions.len() > 1 => Role::RedundantCause,
+                Some(_) => Role::Cause,
+                None if prevents => Role::Barrier,
+                None => by_impact(change, severity, lost),
+            };
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Reads and writes of one side of a connection, before and after its end.
+//!
+//! A read empties the kernel's buffer. `turmoil-net` announces a reopened window only after a read
+//! of at least half of the buffer, so small reads would stall the sender forever.
+
+use std::io::{self, ErrorKind};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf, Bytes};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::connection::{Connection, READ_CHUNK, SCRATCH};
+use super::table::Close;
+use crate::net::{collections, wake_driver};
+use crate::state::with_state;
+
+impl Connection {
+    pub fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if !self.unread.is_empty() {
+            let n = self.unread.len().min(buf.remaining());
+            buf.put_slice(&self.unread[..n]);
+            self.unread.advance(n);
+            return Poll::Ready(Ok(()));
+        }
+        let Some(stream) = &mut self.stream else {
+            let error = self.ending.error.take_if(|_| !self.ending.has_fin);
+            return Poll::Ready(error.map_or(Ok(()), |kind| Err(kind.into())));
+        };
+        let read = SCRATCH.with_borrow_mut(|scratch| {
+            let mut all = ReadBuf::new(scratch);
+            ready!(Pin::new(stream.get()).poll_read(cx, &mut all))?;
+            let all = all.filled();
+            let (now, later) = all.split_at(all.len().min(buf.remaining()));
+            buf.put_slice(now);
+            // Assigning an empty `Bytes` costs more than the rest of this function.
+            if !later.is_empty() {
+                self.unread = Bytes::copy_from_slice(later);
+            }
+            // Only a read of this size makes the kernel announce a reopened window.
+            if all.len() >= READ_CHUNK / 2 {
+                wake_driver();
+            }
+            Poll::Ready(Ok(()))
+        });
+        read.map_err(|error| self.report_once(error))
+    }
+
+    pub fn poll_write(&mut self, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let Some(stream) = &mut self.stream else {
+            if self.ending.accepts_write {
+                self.ending.accepts_write = buf.is_empty();
+                return Poll::Ready(Ok(buf.len().min(READ_CHUNK)));
+            }
+            return Poll::Ready(Err(self
+                .ending
+                .error
+                .take()
+                .unwrap_or(ErrorKind::BrokenPipe)
+                .into()));
+        };
+        let written = Pin::new(stream.get()).poll_write(cx, buf);
+        wake_driver();
+        match written {
+            Poll::Pending => self.writer = Some(cx.waker().clone()),
+            Poll::Ready(Ok(1..)) if self.is_local => self.record_local_write(),
+            Poll::Ready(_) => {}
+        }
+        written.map_err(|error| self.report_once(error))
+    }
+
+    /// Lets a peer that has closed its socket answer the data with a reset.
+    fn record_local_write(&mut self) {
+        self.written_at = Some(collections());
+        let peer = self.ends.reversed();
+        with_state(|state| {
+            if state.sockets.is_closed(peer) {
+                state.sockets.closes.push(Close::Reset(peer, None));
+            }
+        });
+    }
+
+    /// Ends the connection if the kernel reports a reset of its own, which it would repeat in each call. That is
+    /// the reset of a listener on the same machine that closes.
+    fn report_once(&mut self, error: io::Error) -> io::Error {
+        if error.kind() == ErrorKind::ConnectionReset {
+            with_state(|state| state.sockets.sides.remove(&self.ends));
+            self.stream = None;
+        }
+        error
+    }
+}
