@@ -74,7 +74,9 @@ pub fn causal_chain(
 ) -> Vec<TimelineEntry> {
     let failures = Failures::of(outcome, scenario);
     let steps = outcome.steps.iter().enumerate();
-    let steps = steps.filter(|(_, step)| may_have_mattered(step, &failures, scenario));
+    let steps = steps.filter(|(_, step)| {
+        may_have_mattered(step, &failures, scenario) && !only_prevents(step, events)
+    });
     let mut chain: Vec<_> = steps.map(|(n, step)| candidate(n, step, &outcome.timeline)).collect();
     let observed = first_failures(events, faults, &failures, scenario).into_iter();
     chain.extend(observed.map(|event| entry(event, &outcome.steps, &scenario.calendar)));
@@ -90,6 +92,14 @@ fn may_have_mattered(step: &StepOutcome, failures: &Failures, scenario: &Scenari
         _ => failures.end,
     };
     step.result.may_matter() && step.decided_at() < latest
+}
+
+/// Whether a step is a `heal` that ended faults before their first effect. It changed nothing that
+/// a program had seen.
+fn only_prevents(step: &StepOutcome, events: &[Event]) -> bool {
+    let is_own = |event: &&Event| event.process_id == step.process_id && event.kind == "step.heal";
+    step.action == FaultAction::Heal.name()
+        && events.iter().filter(is_own).all(|event| event.fields.contains_key("only_prevents"))
 }
 
 /// Returns the entry of the step `n`.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use harness_env::Env;
 use harness_sim::World;
 use mini_apiserver::apiserver;
+use mini_apiserver::cluster::Description;
 use mini_apiserver::controllers::{self, LeaderLock};
 use mini_apiserver::scheduler;
 use tokio::time::{Duration, sleep};
@@ -20,8 +21,8 @@ use super::unit::{Program, StopSignal, SupervisedMachine, Unit, stop_requested};
 /// Settings of all masters.
 #[derive(Clone)]
 pub struct Config {
-    /// The settings of the apiservers.
-    pub apiserver: apiserver::Config,
+    /// The settings of the apiservers and the controllers.
+    pub cluster: Description,
     /// The kind of object that holds the lock of the leader elections.
     pub leader_lock: LeaderLock,
 }
@@ -61,7 +62,7 @@ impl ControlPlane {
                 unit.start();
                 unit
             };
-            let api = config.apiserver.clone();
+            let api = config.cluster.apiserver.clone();
             let apiserver = unit(
                 APISERVER,
                 until_stopped(move |env| {
@@ -74,13 +75,15 @@ impl ControlPlane {
                 server: local,
                 leader_lock: config.leader_lock,
                 identity: master.name.clone(),
-                version: config.apiserver.version,
+                version: config.cluster.apiserver.version,
             };
+            let mut housekeeping = config.cluster.housekeeping();
+            housekeeping.server = local;
             let manager = unit(
                 "kube-controller-manager",
                 until_stopped(move |env| {
-                    let manager = manager.clone();
-                    async move { controllers::run(env, manager).await.map_err(|e| e.to_string()) }
+                    let running = controllers::run_with(env, manager.clone(), housekeeping.clone());
+                    async move { running.await.map_err(|e| e.to_string()) }
                 }),
             );
             let scheduling = scheduler::Config {

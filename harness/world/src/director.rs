@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use harness_env::Env;
 use harness_sim::World;
+use mini_apiserver::Version;
+use mini_apiserver::cluster::Description;
 use mini_apiserver::controllers::LeaderLock;
-use mini_apiserver::{Version, apiserver};
 use mini_etcd::server;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -81,8 +82,11 @@ pub async fn run_scenario(
     };
     let etcd = Arc::new(Etcd::start(world, &topology.etcd, members, profile, config_override));
     let listed = (0..members).map(|n| topology.etcd_client(n)).collect();
+    let address = topology.api_balancer.port(port::APISERVER);
+    let mut cluster = Description::new(address).release(version).etcd_servers(listed);
+    cluster.apiserver.etcd_client = generation;
     let config = control_plane::Config {
-        apiserver: apiserver::Config::new(port::APISERVER, listed, generation, version),
+        cluster,
         leader_lock: match settings.level("leader-lock") {
             _ if version >= Version::V1_35 => LeaderLock::Leases,
             "endpoints" => LeaderLock::Endpoints,
@@ -124,7 +128,8 @@ pub async fn run_scenario(
         move |env, actor: &str| operators::BankOperator::new(env, context.clone(), actor)
     };
     let downtimes = Downtimes::watch(world, etcd, leaders, Some(apiservers));
-    let state = run_acts(request, &runner, &external.history.samples, operator).await;
+    let state =
+        run_acts(request, &runner, &context.faults, &external.history.samples, operator).await;
     external.drain_requests().await;
     let state = end_scenario(state, &runner, &downtimes, &context.faults);
     if state.complete {
@@ -150,7 +155,7 @@ pub(super) fn end_scenario(
     };
     let state = DirectorState {
         steps: runner.log.close(),
-        downtimes: downtimes.during(&state),
+        downtimes: downtimes.during(&state.acts, &state.ends),
         leftover_sockets: runner.world.leftover_sockets().into_iter().map(leftover).collect(),
         ..state
     };
@@ -192,12 +197,14 @@ fn balance(world: World, topology: &Topology, applications: &[manifests::Applica
 pub(super) async fn run_acts<D: Operator>(
     request: &Request,
     runner: &StepRunner,
+    faults: &FaultInjector,
     samples: &Samples,
     operator: impl Fn(Env, &str) -> D + Clone + Send + 'static,
 ) -> DirectorState {
     let (world, calendar) = (runner.world, &request.scenario.calendar);
     let mut state = DirectorState::default();
     for act in &request.scenario.acts {
+        faults.skip(Duration::from_nanos((act.starts.0 - world.wall().0).try_into().unwrap_or(0)));
         world.jump_wall(act.starts);
         tokio::select! {
             biased;

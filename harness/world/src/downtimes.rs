@@ -7,12 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
-use harness_scenario::outcome::{ControlPlanePart, Downtime};
+use harness_scenario::outcome::{ActSpan, ControlPlanePart, Downtime};
 use harness_sim::{Process, World};
 use tokio::time::sleep;
 
 use super::balancer::Backends;
-use super::director::DirectorState;
 use super::etcd::Etcd;
 use super::leaders::Leaders;
 use super::unit::Unit;
@@ -93,14 +92,14 @@ impl Downtimes {
         }
     }
 
-    /// Returns the part of each period that lies in each act.
-    pub fn during(&self, state: &DirectorState) -> Vec<Downtime> {
+    /// Returns the part of each period that lies in each act. `ends` has their ends in virtual time.
+    pub fn during(&self, acts: &[ActSpan], ends: &[(String, Duration)]) -> Vec<Downtime> {
         let (periods, mut found) = (self.0.lock(), Vec::new());
-        for (n, (act, (_, ends))) in state.acts.iter().zip(&state.ends).enumerate() {
+        for (n, (act, (_, ends))) in acts.iter().zip(ends).enumerate() {
             let time = |at: Duration| act.end - (ends.as_secs_f64() - at.as_secs_f64());
             for period in periods.iter().filter(|period| period.to - period.from >= SHORTEST) {
                 let (start, end) = (time(period.from).max(act.start), time(period.to).min(act.end));
-                let lasts = n + 1 == state.acts.len() && period.to + POLL > *ends;
+                let lasts = n + 1 == acts.len() && period.to + POLL > *ends;
                 if start < end {
                     let (part, why) = (period.part, period.why.to_owned());
                     found.push(Downtime { part, start, end: (!lasts).then_some(end), why });

@@ -62,10 +62,6 @@ impl FaultInjector {
     /// `fault` is `Chaos`, which only the simulation of etcd alone executes.
     pub async fn inject(&self, fault: &FaultAction, because: &str) -> Result<(), String> {
         if let Some(why) = self.obstacle(fault) {
-            if *fault == FaultAction::Heal {
-                // Faults that have had no effect so far end too.
-                self.heal();
-            }
             log_no_effect(Action::Fault(fault.clone()).keyword(), &why);
             return Ok(());
         }
@@ -157,7 +153,12 @@ impl FaultInjector {
                 self.inject_for(machines.into_iter().map(skew).collect(), *duration).await;
             }
             FaultAction::Heal => {
-                log("all faults end, and all machines have power".to_owned());
+                if self.needs_healing() {
+                    log("all faults end, and all machines have power".to_owned());
+                } else {
+                    let text = "all faults end, before they have affected anything";
+                    tracing::info!(kind, because, only_prevents = true, "{text}");
+                }
                 self.heal();
             }
             FaultAction::Chaos(_) => return Err(format!("{} is not a fault", fault.name())),
@@ -171,7 +172,9 @@ impl FaultInjector {
         let sides: Vec<Vec<String>> =
             action.targets_mut().into_iter().map(|target| self.machines(target)).collect();
         let why = match (fault, &sides[..]) {
-            (FaultAction::Heal, _) if !self.needs_healing() => "no fault affects anything".into(),
+            (FaultAction::Heal, _) if !self.needs_healing() && !self.has_active_faults() => {
+                "no fault is active".into()
+            }
             (FaultAction::PowerOn(target), _) if !self.to_power_on(target).is_empty() => {
                 return None;
             }

@@ -2,7 +2,7 @@
 
 use harness_scenario::outcome::{ComponentState, StepResult};
 
-use crate::small_scenarios::{Run, etcd, shop};
+use crate::small_scenarios::{Run, etcd, etcd_in_two_acts, shop};
 
 /// Every fault with every key, each in a form that outlasts the scenario.
 const FAULTS: &[(&str, &str)] = &[
@@ -99,4 +99,25 @@ fn repair_for_the_final_checks_does_not_look_like_a_recovery() {
     let last = outcome.state_changes.iter().rfind(|change| change.machine == "etcd-1");
     assert_eq!(last.map(|change| change.state), Some(ComponentState::PoweredOff));
     assert_eq!(outcome.violations, []);
+}
+
+#[test]
+fn heal_before_the_first_effect_of_a_fault_has_an_effect_and_is_no_candidate() {
+    let (idle, outage) = (
+        (9, "packet-loss", "from = 'etcd-1', to = 'etcd-2', amount = '0.1%'"),
+        (20, "power-off", "on = 'all members'"),
+    );
+    let run = etcd(1, &[idle, (10, "heal", ""), (11, "heal", ""), outage]);
+    use StepResult::{Effect, NoEffect};
+    assert_eq!(run.results(), [NoEffect, Effect, NoEffect, Effect], "{}", run.page());
+    assert_eq!(run.candidates(), [3]);
+}
+
+#[test]
+fn gap_between_two_acts_counts_towards_a_duration() {
+    let end_of = |duration: &str| {
+        let keys = format!("from = 'etcd-1', to = 'etcd-2', duration = '{duration}'");
+        etcd_in_two_acts(&[(30, "partition", &keys)]).outcome.faults[0].end.map(f64::round)
+    };
+    assert_eq!(["20s", "30m", "1h"].map(end_of), [50.0, 3600.0, 3630.0].map(Some));
 }

@@ -45,6 +45,12 @@ pub fn etcd_with((old, new): (&str, &str), minutes: u32, steps: &[Step]) -> Run 
     run(&ETCD.replace(old, new), minutes, steps)
 }
 
+/// Runs [`etcd`] for a minute, and for another one at 15:00.
+pub fn etcd_in_two_acts(steps: &[Step]) -> Run {
+    let later = "{ name = 'later', starts = 2024-05-14T15:00:00Z, ends = 2024-05-14T15:01:00Z }";
+    run_acts(ETCD, 1, later, steps)
+}
+
 /// Runs the shop for some minutes.
 pub fn shop(minutes: u32, steps: &[Step]) -> Run {
     run(SHOP, minutes, steps)
@@ -52,6 +58,10 @@ pub fn shop(minutes: u32, steps: &[Step]) -> Run {
 
 /// Runs the system that a part of a scenario file defines.
 pub fn run(system: &str, minutes: u32, steps: &[Step]) -> Run {
+    run_acts(system, minutes, "", steps)
+}
+
+fn run_acts(system: &str, minutes: u32, later_acts: &str, steps: &[Step]) -> Run {
     let step = |(at, action, keys): &Step| {
         let keys = if keys.is_empty() { String::new() } else { format!(", {keys}") };
         format!("{{ act = 'day', at = '+{at}s', actor = 'ops', action = '{action}'{keys} }},\n")
@@ -61,7 +71,7 @@ pub fn run(system: &str, minutes: u32, steps: &[Step]) -> Run {
         "title = 'A test'
          time-zero = 2024-05-14T14:00:00Z
          {system}
-         act = [{{ name = 'day', starts = 2024-05-14T14:00:00Z, ends = 2024-05-14T14:{minutes:02}:00Z }}]
+         act = [{{ name = 'day', starts = 2024-05-14T14:00:00Z, ends = 2024-05-14T14:{minutes:02}:00Z }}, {later_acts}]
          step = [{steps}]"
     );
     let scenario = Scenario::parse("test", "test.toml", &text);

@@ -117,7 +117,7 @@ pub async fn run_scenario(
         move |env, _: &str| EtcdOperator { env, context: context.clone() }
     };
     let downtimes = Downtimes::watch(world, context.etcd.clone(), observers.leaders.clone(), None);
-    let state = run_acts(request, &runner, &history.samples, operator).await;
+    let state = run_acts(request, &runner, &context.faults, &history.samples, operator).await;
     sleep(scenario.workload.patience).await;
     let state = end_scenario(state, &runner, &downtimes, &context.faults);
     let zero = scenario.calendar.zero();

@@ -1,11 +1,12 @@
 //! The record of everything that steps have injected or will inject. `heal` ends all of it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use harness_scenario::{FaultDuration, ResolvedTarget};
 use harness_sim::{FaultId, Process};
-use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout_at};
 
 use super::FaultInjector;
 
@@ -21,8 +22,8 @@ pub(super) enum Injection {
 /// dropped connections.
 #[derive(Default)]
 pub(super) struct Record {
-    /// Dropping the sender wakes the step that waits for the end.
-    active: BTreeMap<u64, (Injection, oneshot::Sender<()>)>,
+    /// The step that waits for the end receives the gaps between acts. Dropping the sender wakes it.
+    active: BTreeMap<u64, (Injection, mpsc::UnboundedSender<Duration>)>,
     next: u64,
     /// The machines without power, with the target that selected each.
     pub cut: Vec<(ResolvedTarget, String)>,
@@ -54,7 +55,7 @@ impl FaultInjector {
 
     /// Records faults that have begun. Returns when they have ended, or at once without a duration.
     pub(super) async fn hold(&self, injection: Injection, duration: FaultDuration) {
-        let (sender, healed) = oneshot::channel();
+        let (sender, mut gaps) = mpsc::unbounded_channel();
         let key = {
             let mut record = self.record.lock();
             record.next += 1;
@@ -62,10 +63,20 @@ impl FaultInjector {
             record.active.insert(key, (injection, sender));
             key
         };
-        if let Some(duration) = duration
-            && timeout(duration, healed).await.is_err()
-        {
-            self.end(key);
+        let Some(duration) = duration else { return };
+        let mut ends = Instant::now() + duration;
+        while let Ok(gap) = timeout_at(ends, gaps.recv()).await {
+            let Some(gap) = gap else { return };
+            ends -= gap.min(ends.saturating_duration_since(Instant::now()));
+        }
+        self.end(key);
+    }
+
+    /// Counts the gap between two acts towards the durations of the active faults.
+    pub fn skip(&self, gap: Duration) {
+        for (_, step) in self.record.lock().active.values() {
+            // Nothing waits for the end of a fault without a duration.
+            let _ = step.send(gap);
         }
     }
 
@@ -117,7 +128,7 @@ impl FaultInjector {
         !self.fault_ids().is_empty() || self.is_anything_stopped()
     }
 
-    /// Whether a fault is planned, or one is active that has had an effect.
+    /// Whether a fault is planned, or one is active that has had an effect so far.
     pub(super) fn needs_healing(&self) -> bool {
         let ids = self.fault_ids();
         let is_planned = self.record.lock().plans.receiver_count() > 0;
