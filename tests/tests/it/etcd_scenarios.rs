@@ -131,9 +131,11 @@ fn run_ends_although_a_removal_never_gets_an_answer() {
 
 #[test]
 fn digest_is_equal_for_equal_seeds_and_differs_for_others() {
-    let digests = [0, 1].map(|_| run("member-replace", &[], Some(3)).digest);
-    assert_eq!(digests[0], digests[1]);
-    assert_ne!(digests[0], run("member-replace", &[], Some(4)).digest);
+    for (name, set) in [("member-replace", &[][..]), ("zone-loss-9", &["two-more=off"])] {
+        let [first, second, other] = [3, 3, 4].map(|seed| run(name, set, Some(seed)).digest);
+        assert_eq!(first, second, "{name}");
+        assert_ne!(first, other, "{name}");
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use harness_scenario::outcome::{Severity, digest_trace};
 use harness_scenario::{Outcome, Request};
 
 use crate::shared_runs::{default_run, run_without_mesh_restart, shared_run};
-use crate::short_incident::{MESH_RESTART, first_minutes, request, short_incident};
+use crate::short_incident::{MESH_RESTART, request, short_incident};
 
 /// The factors of operator steps.
 const HUMAN_FACTORS: [&str; 4] =
@@ -25,9 +25,9 @@ fn short_request(set: &[&str]) -> Request {
 /// The etcd client that never loses its quota. With it, no operator step runs.
 const FIXED_CLIENT: &str = "etcd-client=grpc-1.0.5";
 
-/// Returns a run without an outage. All operator steps are due in its first minutes.
+/// Returns a run without an outage.
 fn quiet_run(set: &[&str]) -> &'static Outcome {
-    shared_run(first_minutes(), set, short_incident().seed)
+    shared_run(short_incident(), set, short_incident().seed)
 }
 
 /// Returns the settings that set every factor of an operator step to `level`.
@@ -44,8 +44,7 @@ fn disabling_operator_steps_that_never_run_keeps_every_event() {
     let off = human_factors("off");
     let mut set: Vec<&str> = off.iter().map(String::as_str).collect();
     set.push(FIXED_CLIENT);
-    let [reactive, off] =
-        [&[FIXED_CLIENT], &set[..]].map(|set| request(first_minutes(), set, short_incident().seed));
+    let [reactive, off] = [&[FIXED_CLIENT], &set[..]].map(short_request);
     let (other, quiet) = (execute(&off), quiet_run(&[FIXED_CLIENT]));
     assert_eq!(quiet.severity, Severity::Ok);
     assert!(quiet.digest_trace == other.digest_trace, "the digest traces differ");
@@ -116,9 +115,16 @@ fn run_with_a_stop_condition_is_a_prefix_of_the_full_run() {
     }
 }
 
-/// Runs etcd alone, which takes a second: both kinds of scenarios use the same stop condition.
 #[test]
-fn unreached_stop_condition_keeps_the_digest() {
+fn unreached_stop_condition_keeps_the_digest_of_the_bank() {
+    let mut request = short_request(&[FIXED_CLIENT]);
+    request.goal = Some(Severity::Partial);
+    let outcome = execute(&request);
+    assert_eq!((outcome.stopped_at, &outcome.digest), (None, &quiet_run(&[FIXED_CLIENT]).digest));
+}
+
+#[test]
+fn unreached_stop_condition_keeps_the_digest_of_etcd_alone() {
     let scenario = harness_scenario::find("member-replace").expect("a built-in scenario");
     let seed = scenario.seed;
     let mut request = request(scenario, &[], seed);

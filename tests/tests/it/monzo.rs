@@ -11,9 +11,7 @@ use harness_scenario::Outcome;
 use harness_scenario::outcome::Severity;
 
 use crate::shared_runs::{run_without_mesh_restart, shared_run};
-use crate::short_incident::{
-    APISERVER_RESTART, DELETION, MESH_RESTART, first_minutes, run, short_incident,
-};
+use crate::short_incident::{APISERVER_RESTART, DELETION, MESH_RESTART, run, short_incident};
 
 const MINUTE: i64 = 60;
 
@@ -27,13 +25,6 @@ fn counterfactual(set: &[&str]) -> &'static Outcome {
 /// in the race; some seeds restore that result.
 fn counterfactual_with_seed(seed: u64, set: &[&str]) -> &'static Outcome {
     let outcome = shared_run(short_incident(), set, seed);
-    assert_eq!(outcome.violations, [], "{set:?}");
-    outcome
-}
-
-/// As [`counterfactual`], but the run ends a few minutes after the deploy.
-fn after_the_deploy(set: &[&str]) -> &'static Outcome {
-    let outcome = shared_run(first_minutes(), set, short_incident().seed);
     assert_eq!(outcome.violations, [], "{set:?}");
     outcome
 }
@@ -123,7 +114,7 @@ fn short_incident_has_the_same_phases_as_the_full_one() {
 
 #[test]
 fn fixed_etcd_client_keeps_its_quota_and_prevents_the_outage() {
-    let outcome = after_the_deploy(&["etcd-client=grpc-1.0.5"]);
+    let outcome = counterfactual(&["etcd-client=grpc-1.0.5"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
     assert_eq!(outcome.severity, Severity::Ok);
     assert!(!has_event(outcome, "step.rollback") && !has_event(outcome, "step.restart-mesh"));
@@ -131,14 +122,14 @@ fn fixed_etcd_client_keeps_its_quota_and_prevents_the_outage() {
 
 #[test]
 fn no_quota_is_lost_without_the_etcd_upgrade() {
-    let outcome = after_the_deploy(&["etcd-upgrade=off"]);
+    let outcome = counterfactual(&["etcd-upgrade=off"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
     assert_eq!(outcome.severity, Severity::Ok);
 }
 
 #[test]
 fn no_quota_is_lost_without_a_restart_of_etcd_members() {
-    let outcome = after_the_deploy(&["etcd-restart=off"]);
+    let outcome = counterfactual(&["etcd-restart=off"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
     assert_eq!(outcome.severity, Severity::Ok);
 }
@@ -146,8 +137,7 @@ fn no_quota_is_lost_without_a_restart_of_etcd_members() {
 #[test]
 fn endpoints_client_keeps_quota_with_three_members_or_endpoints_lock() {
     for (set, seed) in [("etcd-resize=off", 76), ("leader-lock=endpoints", 103)] {
-        let outcome = shared_run(first_minutes(), &[set], seed);
-        assert_eq!(outcome.violations, [], "{set}");
+        let outcome = counterfactual_with_seed(seed, &[set]);
         let resources = lost_quotas(outcome);
         assert!(resources.contains(&"secrets"), "the race occurs with {set}: {resources:?}");
         assert!(!resources.contains(&"endpoints"), "{set}");
@@ -173,7 +163,7 @@ fn proxies_do_not_start_and_outage_stays_partial_without_apiserver_restart() {
 
 #[test]
 fn lost_quota_has_no_effect_without_the_deploy() {
-    let outcome = after_the_deploy(&["ledger-deploy=off"]);
+    let outcome = counterfactual(&["ledger-deploy=off"]);
     assert!(lost_quotas(outcome).contains(&"endpoints"), "the latent condition exists");
     assert_eq!(outcome.severity, Severity::Ok);
     assert!(!has_event(outcome, "step.restart-mesh"));
@@ -204,14 +194,13 @@ fn outage_is_partial_with_an_apiserver_that_never_writes_null() {
     let resources = lost_quotas(outcome);
     assert!(resources.contains(&"endpoints") && resources.contains(&"secrets"), "{resources:?}");
     assert_eq!(outcome.severity, Severity::Partial);
-    // Half of the few requests in the first ten seconds can still succeed.
-    assert!(matches!(start_of(outcome, "partial"), Some(0 | 10)));
+    assert_eq!(start_of(outcome, "partial"), Some(0));
     assert!(is_ended_by(APISERVER_RESTART, outcome), "{:?}", phases(outcome));
 }
 
 #[test]
 fn null_in_watch_events_breaks_the_mesh_without_a_lost_quota() {
-    let outcome = after_the_deploy(&["kubernetes=1.8", "etcd-client=grpc-1.0.5"]);
+    let outcome = counterfactual(&["kubernetes=1.8", "etcd-client=grpc-1.0.5"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
     let morning = outcome.acts.iter().find(|act| act.name == "morning").expect("an act");
     let frozen = outcome.timeline.iter().filter(|entry| entry.kind == "mesh.namer.frozen");
@@ -266,7 +255,7 @@ fn restart_of_a_healthy_mesh_causes_a_total_outage() {
 
 #[test]
 fn card_payments_fail_with_the_ledger_without_stand_in() {
-    let outcome = after_the_deploy(&["standin=off"]);
+    let outcome = counterfactual(&["standin=off"]);
     // The ratio includes the acts before the deploy. With the stand-in, it is 1.
-    assert!(success_ratio(outcome, "card-payment") < 0.85);
+    assert!(success_ratio(outcome, "card-payment") < 0.7);
 }

@@ -1,5 +1,5 @@
 //! A shorter version of the scenario `monzo-2017`, for tests that need many runs: operators act a
-//! few minutes apart, the earlier acts have shorter pauses, and the bank has fewer customers.
+//! few minutes apart, and the earlier acts have shorter pauses.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,20 +15,8 @@ pub const MESH_RESTART: i64 = 3 * 60;
 pub const APISERVER_RESTART: i64 = 6 * 60;
 pub const DELETION: i64 = 10 * 60;
 
-/// The services and journeys. Their requests are half of the cost of a run.
-const BANK: &str = include_str!("../../../harness/scenario/builtin/include/bank.toml");
-
 /// Returns the scenario. The restart of the mesh takes two minutes instead of 36.
 pub fn short_incident() -> Scenario {
-    with_times("short-incident", ["14:16:00", "14:19:30", "14:20:00", "14:21:00"])
-}
-
-/// Returns a version that ends soon after the restart of the mesh is due, for tests of the deploy.
-pub fn first_minutes() -> Scenario {
-    with_times("first-minutes", ["14:13:10", "14:13:15", "14:13:20", "14:13:30"])
-}
-
-fn with_times(file: &str, [apiservers, report, deletion, end]: [&str; 4]) -> Scenario {
     let (name, text) = BUILT_IN[0];
     let step = |from, to| [from, to].map(|at: &str| format!("at = \"{at}\"\nactor"));
     let first =
@@ -39,24 +27,22 @@ fn with_times(file: &str, [apiservers, report, deletion, end]: [&str; 4]) -> Sce
         step("+5m", "+1m"),
         first("+1m", "+0s", "\"accounts-team"),
         step("+4m", "+30s"),
-        ["include = \"bank\"", ""].map(str::to_owned),
         ["14:07:00", "14:09:00"].map(|at| format!("starts = 2017-10-27T{at}")),
         step("14:18:00", "14:12:30"),
         step("14:26:00", "14:13:00"),
         ["36m", "2m"].map(|time| format!("within = \"{time}\"")),
-        step("14:37:00", apiservers),
-        step("15:27:00", report),
-        step("15:31:00", deletion),
-        ["15:35:00", end].map(|at| format!("ends = 2017-10-27T{at}")),
+        step("14:37:00", "14:16:00"),
+        step("15:27:00", "14:19:30"),
+        step("15:31:00", "14:20:00"),
+        ["15:35:00", "14:21:00"].map(|at| format!("ends = 2017-10-27T{at}")),
     ];
-    let file = format!("{file}.toml");
+    let file = "short-incident.toml";
     let text = replacements.iter().fold(text.to_owned(), |text, [from, to]| {
         assert_eq!(text.matches(from).count(), 1, "{from}");
         text.replace(from, to)
     });
-    let text = text + &BANK.replace("rate = 2.0", "rate = 0.5").replace("rate = 1.0", "rate = 0.5");
-    let scenario = Scenario::parse(name, &file, &text);
-    let found_by = save(&file, &text).display().to_string();
+    let scenario = Scenario::parse(name, file, &text);
+    let found_by = save(file, &text).display().to_string();
     Scenario { found_by, ..scenario.expect("the shorter file is valid") }
 }
 

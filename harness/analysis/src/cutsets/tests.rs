@@ -172,7 +172,7 @@ proptest! {
 
 proptest! {
     // A case consists of three searches with noise.
-    #![proptest_config(ProptestConfig::with_cases(16))]
+    #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
     fn result_does_not_depend_on_the_number_of_concurrent_runs(key in any::<u64>(), shape in shape()) {
