@@ -61,7 +61,7 @@ pub struct Flags {
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = true, action = ArgAction::Set)]
     strict_reconfig_check: bool,
-    /// Size of the store in bytes at which writes are rejected: 0 for 2 GiB or an eighth of
+    /// Size of the store in bytes at which writes are rejected: 0 for 2 GiB or a sixteenth of
     /// `ulimit -v`, negative for no limit
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     quota_backend_bytes: i64,
@@ -144,12 +144,6 @@ fn member(text: &str) -> Result<(String, SocketAddr), String> {
     Ok((name.to_owned(), url(peer)?))
 }
 
-/// Lowers the default quota under `ulimit -v`, so that writes are refused before the memory ends. The
-/// store is in memory, and a snapshot needs several times its size.
-fn within_address_space(quota: u64) -> u64 {
-    rlimit::Resource::AS.get_soft().map_or(quota, |bytes| quota.min(bytes / 8))
-}
-
 /// Parses a Go duration such as `1h30m`, `10s` or `1.5h`.
 fn duration(text: &str) -> Option<Duration> {
     Duration::try_from(text.parse::<SignedDuration>().ok()?).ok()
@@ -201,10 +195,10 @@ impl Flags {
         config.pre_vote = self.pre_vote.unwrap_or(config.pre_vote);
         config.snapshot_count = self.snapshot_count;
         config.strict_reconfig_check = self.strict_reconfig_check;
-        config.quota_bytes = match self.quota_backend_bytes {
-            0 => config.quota_bytes.map(within_address_space),
-            bytes => u64::try_from(bytes).ok(),
-        };
+        match self.quota_backend_bytes {
+            0 => config.fit_quota_to_address_space(),
+            bytes => config.quota_bytes = u64::try_from(bytes).ok(),
+        }
         config.auto_compaction = self.auto_compaction()?;
         config.max_txn_ops = self.max_txn_ops;
         config.max_request_bytes = self.max_request_bytes;

@@ -52,6 +52,8 @@ impl KeyIndex {
     pub fn restore(&mut self, created: i64, version: i64, at: Revision) {
         let generation =
             Generation { created, changes: version, revisions: vec![at], deleted: false };
+        // Most keys never get a second generation, and `push` would make room for four.
+        self.generations.reserve_exact(usize::from(self.generations.is_empty()));
         self.generations.push(generation);
     }
 

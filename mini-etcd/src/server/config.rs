@@ -82,6 +82,14 @@ pub enum AutoCompaction {
 }
 
 impl Config {
+    /// Lowers the quota under this process's `ulimit -v`, so that writes are refused before the memory
+    /// ends. The store is in memory, where a short key takes eight times the bytes that the quota counts.
+    pub fn fit_quota_to_address_space(&mut self) {
+        if let (Some(quota), Ok(bytes)) = (&mut self.quota_bytes, rlimit::Resource::AS.get_soft()) {
+            *quota = (*quota).min(bytes / 16);
+        }
+    }
+
     /// Returns the configuration of a member with etcd's defaults: heartbeat 100 ms, election
     /// timeout 1 s, a snapshot every 10,000 entries, 128 operations per transaction, requests of
     /// 1.5 MiB, a store of 2 GiB (etcd 3.2 embed/config.go, etcdserver/server.go,
