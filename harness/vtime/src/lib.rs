@@ -1,1 +1,49 @@
 //! Runs an unchanged Linux program as a child process in virtual time.
+//!
+//! The clock of a [`Child`] stands still while it computes. [`Child::advance`] sets the clock and runs the program
+//! and its subprocesses until all their threads wait, so an hour of sleep takes no time.
+//!
+//! A seccomp filter (`calls`) sends each wait to this process, where the `scheduler` parks the thread and releases
+//! one thread at a time. The program reads the clock from its rewritten `vdso`. None of this needs root or stops
+//! by ptrace, and none of it is a security boundary. Only `kernel` has `unsafe` code.
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use harness_vtime::{Clock, Event, Launch};
+//!
+//! # fn main() -> Result<(), harness_vtime::Error> {
+//! let isolation = harness_vtime::probe()?;
+//! let mut child = Launch::new(["sh", "-c", "sleep 3600; date -u +%R"], &isolation)?.spawn()?;
+//! let at = |elapsed| Clock { elapsed, wall: elapsed };
+//! let deadline = child.advance(at(Duration::ZERO))?.deadline;
+//! assert_eq!(deadline, Some(Duration::from_secs(3600)));
+//! let rest = child.advance(at(Duration::from_secs(3600)))?;
+//! assert_eq!(rest.events, [Event::Line("01:00".to_owned())]);
+//! # Ok(())
+//! # }
+//! ```
+
+#![deny(unsafe_code)]
+
+mod calls;
+mod child;
+mod clock;
+mod error;
+mod event;
+#[allow(unsafe_code, reason = "system calls that no library wraps")]
+mod kernel;
+mod launch;
+mod network;
+mod output;
+mod probe;
+mod process;
+mod scheduler;
+mod vdso;
+
+pub use child::{Child, Exit, Rest};
+pub use clock::Clock;
+pub use error::Error;
+pub use event::{Connection, Event};
+pub use launch::{Isolation, Launch};
+pub use probe::probe;

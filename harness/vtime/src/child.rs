@@ -1,0 +1,186 @@
+//! A running program.
+
+use std::fmt;
+use std::io;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions};
+use tempfile::TempDir;
+
+use crate::clock::Clock;
+use crate::error::{Context, Error};
+use crate::event::{Connection, Event};
+use crate::kernel;
+use crate::network::Network;
+use crate::output::Output;
+use crate::scheduler::Scheduler;
+
+/// The capacity of a pipe, so that one read empties it.
+const BUFFER_SIZE: usize = 64 * 1024;
+
+/// A program and its subprocesses, in virtual time.
+///
+/// They are killed when this is dropped, when the first process ends, and when the thread that started them ends.
+pub struct Child {
+    // The processes are killed first: without the scheduler, their calls would fail.
+    pub(crate) life: Life,
+    pub(crate) scheduler: Scheduler,
+    network: Network,
+    output: Output,
+    buffer: Vec<u8>,
+    is_terminating: bool,
+}
+
+/// The state of a program whose threads all wait.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Rest {
+    /// Its actions since the last rest.
+    pub events: Vec<Event>,
+    /// The next [`Clock::elapsed`] at which a wait ends by itself.
+    pub deadline: Option<Duration>,
+    /// The end of the first process, if it has ended.
+    pub exit: Option<Exit>,
+}
+
+/// The end of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exit {
+    /// It has exited with this status.
+    Status(i32),
+    /// This signal has killed it.
+    Signal(i32),
+}
+
+impl fmt::Display for Exit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Exit::Status(status) => write!(f, "exit status {status}"),
+            Exit::Signal(libc::SIGSYS) => f.write_str("signal SIGSYS: is it built for x86-64?"),
+            Exit::Signal(signal) => write!(f, "signal {signal}"),
+        }
+    }
+}
+
+impl Child {
+    pub(crate) fn new(life: Life, scheduler: Scheduler, network: Network, output: Output) -> Self {
+        Child {
+            life,
+            scheduler,
+            network,
+            output,
+            buffer: vec![0; BUFFER_SIZE],
+            is_terminating: false,
+        }
+    }
+
+    /// Sets the clock, delivers what was sent, and runs the program until all its threads wait.
+    ///
+    /// # Errors
+    /// The program cannot go on in virtual time. [`Child::last_lines`] has what it wrote before.
+    pub fn advance(&mut self, clock: Clock) -> Result<Rest, Error> {
+        self.scheduler.set_clock(clock);
+        if std::mem::take(&mut self.is_terminating) {
+            let _ = process::pidfd_send_signal(&self.life.pidfd, Signal::TERM);
+            self.scheduler.disturb();
+        }
+        self.network.write();
+        let deadline = loop {
+            let deadline = self.scheduler.settle()?;
+            // Each of these can wake a thread.
+            let has_output = self.output.read(&mut self.buffer);
+            let has_input = self.network.read(&mut self.buffer).to("read from the program")?;
+            if !(has_output | has_input | self.network.write() || self.network.flush()) {
+                break deadline;
+            }
+        };
+        let exit = self.life.exit();
+        if exit.is_some() {
+            self.output.end_line();
+        }
+        let lines = self.output.take_lines().map(Event::Line);
+        Ok(Rest { events: lines.chain(self.network.take_events()).collect(), deadline, exit })
+    }
+
+    /// Returns the lines that no [`Rest`] has had, after an error.
+    pub fn last_lines(&mut self) -> Vec<String> {
+        self.output.read(&mut self.buffer);
+        self.output.end_line();
+        self.output.take_lines().collect()
+    }
+
+    /// Connects to a port of the program's loopback interface.
+    ///
+    /// # Errors
+    /// As `connect(2)`.
+    pub fn connect(&mut self, port: u16) -> io::Result<Connection> {
+        let socket = match self.life.guard {
+            Some(_) => kernel::tcp()?,
+            None => kernel::socket_beside(self.life.pidfd.as_fd())?,
+        };
+        self.network.connect(socket, port)
+    }
+
+    /// Queues bytes for the program. Those for a connection that has ended are dropped.
+    pub fn send(&mut self, connection: Connection, bytes: &[u8]) {
+        self.network.send(connection, bytes);
+    }
+
+    /// Closes a connection after the bytes that are queued.
+    pub fn close(&mut self, connection: Connection) {
+        self.network.close(connection);
+    }
+
+    /// Queues `SIGTERM` for the first process. In namespaces it has the number 1, as in a container, so the signal
+    /// has no effect without a handler.
+    pub fn terminate(&mut self) {
+        self.is_terminating = true;
+    }
+}
+
+/// Kills the processes of a program when it is dropped.
+pub(crate) struct Life {
+    pid: i32,
+    pub pidfd: OwnedFd,
+    /// Only without namespaces: with them, the kernel kills all processes with the first one.
+    guard: Option<(std::process::Child, TempDir)>,
+}
+
+impl Life {
+    /// `folder` has the files of a program that runs without namespaces.
+    pub fn new(pid: i32, pidfd: OwnedFd, folder: Option<TempDir>) -> io::Result<Self> {
+        let mut life = Life { pid, pidfd, guard: None };
+        if let Some(folder) = folder {
+            // If this process dies, the input of the shell ends.
+            let mut guard = Command::new("/bin/sh");
+            guard.args(["-c", r#"read -r _; kill -s KILL -- "-$0"; rm -rf -- "$1""#]);
+            guard.arg(pid.to_string()).arg(folder.path()).process_group(0);
+            guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+            life.guard = Some((guard.spawn()?, folder));
+        }
+        Ok(life)
+    }
+
+    fn exit(&self) -> Option<Exit> {
+        // The number stays reserved for the group until this is dropped.
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let status = process::waitid(WaitId::PidFd(self.pidfd.as_fd()), options).ok()??;
+        status.exit_status().map(Exit::Status).or(status.terminating_signal().map(Exit::Signal))
+    }
+}
+
+impl Drop for Life {
+    fn drop(&mut self) {
+        if let Some(group) = Pid::from_raw(self.pid) {
+            let _ = process::kill_process_group(group, Signal::KILL);
+        }
+        let _ = process::pidfd_send_signal(&self.pidfd, Signal::KILL);
+        if let Some((guard, _)) = &mut self.guard {
+            let _ = guard.kill().and_then(|()| guard.wait());
+        }
+        kernel::reap(self.pidfd.as_fd());
+    }
+}

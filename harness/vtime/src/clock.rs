@@ -1,0 +1,36 @@
+//! The time that a program reads.
+
+use std::time::Duration;
+
+/// The monotonic clock at the time zero. Programs subtract durations from it. It is small enough for Python, whose
+/// `float` has to resolve a nanosecond.
+pub(crate) const UPTIME: Duration = Duration::from_secs(100_000);
+
+/// A moment of virtual time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Clock {
+    /// The time since any fixed moment. It never decreases, and deadlines refer to it.
+    pub elapsed: Duration,
+    /// The time since 1970.
+    pub wall: Duration,
+}
+
+impl Clock {
+    /// Returns the reading of a clock of `clock_gettime(2)`, or `None` for a clock of CPU time.
+    pub(crate) fn read(self, id: i32) -> Option<Duration> {
+        match id {
+            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(self.wall),
+            libc::CLOCK_REALTIME_ALARM | libc::CLOCK_TAI => Some(self.wall),
+            libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_RAW => Some(UPTIME + self.elapsed),
+            libc::CLOCK_MONOTONIC_COARSE | libc::CLOCK_BOOTTIME => Some(UPTIME + self.elapsed),
+            libc::CLOCK_BOOTTIME_ALARM => Some(UPTIME + self.elapsed),
+            _ => None,
+        }
+    }
+}
+
+/// Returns the real monotonic time. It bypasses the C library, whose clock a simulator may have replaced.
+pub(crate) fn real_time() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
+    time.try_into().unwrap_or_default()
+}

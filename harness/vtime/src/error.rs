@@ -1,0 +1,128 @@
+//! The reasons why a program cannot run in virtual time.
+
+use std::io;
+use std::time::Duration;
+
+/// The reason why a program cannot start or go on. It prints one sentence.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The kernel lacks a feature or withholds a permission.
+    #[error("virtual time needs {feature}, which this machine refuses ({cause}): {remedy}")]
+    Kernel {
+        /// The feature.
+        feature: &'static str,
+        /// The answer of the kernel.
+        cause: io::Error,
+        /// What the user can do.
+        remedy: &'static str,
+    },
+    /// The command cannot be executed.
+    #[error("cannot start `{program}`: {cause}")]
+    Start {
+        /// The first word of the command.
+        program: String,
+        /// The reason.
+        cause: String,
+    },
+    /// The program has made a call that would wait in real time.
+    #[error(
+        "`{program}` calls {call}, which would wait in real time: in virtual time, a program can wait \
+         with sleeps, futexes, epoll, poll and select"
+    )]
+    RealTime {
+        /// The name of the process.
+        program: String,
+        /// The system call.
+        call: String,
+    },
+    /// The program waits for the clock in a loop.
+    #[error(
+        "`{program}` spins on the clock: it has read the time {reads} times without waiting, and virtual \
+         time passes only while every thread waits"
+    )]
+    Spin {
+        /// The name of the process.
+        program: String,
+        /// The number of readings in a row.
+        reads: u32,
+    },
+    /// The program does not come to rest.
+    #[error(
+        "`{program}` has been busy for {} s without waiting, and virtual time passes only while every \
+         thread waits",
+        time.as_secs()
+    )]
+    Busy {
+        /// The name of the process.
+        program: String,
+        /// The limit that it has exceeded.
+        time: Duration,
+    },
+    /// Another system call has failed.
+    #[error("cannot {action}: {cause}")]
+    System {
+        /// The purpose of the call.
+        action: &'static str,
+        /// The answer of the kernel.
+        cause: io::Error,
+    },
+}
+
+/// Adds the purpose of a system call to its error.
+pub(crate) trait Context<T> {
+    /// Converts the error to [`Error::System`].
+    fn to(self, action: &'static str) -> Result<T, Error>;
+
+    /// Converts the error to [`Error::Kernel`].
+    fn needs(self, requirement: Requirement) -> Result<T, Error>;
+}
+
+impl<T, E: Into<io::Error>> Context<T> for Result<T, E> {
+    fn to(self, action: &'static str) -> Result<T, Error> {
+        self.map_err(|cause| Error::System { action, cause: cause.into() })
+    }
+
+    fn needs(self, Requirement { feature, remedy }: Requirement) -> Result<T, Error> {
+        self.map_err(|cause| Error::Kernel { feature, cause: cause.into(), remedy })
+    }
+}
+
+/// A feature of the kernel, and the way to get it.
+#[derive(Clone, Copy)]
+pub(crate) struct Requirement {
+    feature: &'static str,
+    remedy: &'static str,
+}
+
+impl Requirement {
+    pub const PLATFORM: Self =
+        Self { feature: "Linux 5.8 or later on x86-64", remedy: "use a virtual machine" };
+    pub const NAMESPACES: Self = Self {
+        feature: "user namespaces",
+        remedy: "in Docker, add `--security-opt seccomp=unconfined --security-opt \
+                 apparmor=unconfined`; on Ubuntu, run `sysctl \
+                 kernel.apparmor_restrict_unprivileged_userns=0`; elsewhere, check `sysctl \
+                 user.max_user_namespaces kernel.unprivileged_userns_clone`",
+    };
+    pub const SECCOMP: Self = Self {
+        feature: "a seccomp filter with user notification",
+        remedy: "use a kernel with CONFIG_SECCOMP_FILTER, outside of sandboxes that use such a filter \
+                 themselves or emulate the kernel (LXD, gVisor, qemu-user)",
+    };
+    pub const MEMORY: Self = Self {
+        feature: "write access to /proc/PID/mem of its child",
+        remedy: "run `sysctl kernel.yama.ptrace_scope=1`, boot with `proc_mem.force_override=always`, \
+                 and make the program readable",
+    };
+    pub const DESCRIPTORS: Self = Self {
+        feature: "the system call pidfd_getfd",
+        remedy: "in Docker, add `--cap-add SYS_PTRACE`; elsewhere, run `sysctl \
+                 kernel.yama.ptrace_scope=1`",
+    };
+    pub const THREADS: Self = Self {
+        feature: "the files `children` and `syscall` in /proc/PID/task",
+        remedy: "mount /proc, with a kernel that has CONFIG_PROC_CHILDREN",
+    };
+    pub const VDSO: Self = Self { feature: "the vDSO", remedy: "boot without `vdso=0`" };
+}

@@ -1,0 +1,46 @@
+//! Calls a function in a new process that shares our memory and descriptors, as `posix_spawn` does.
+//!
+//! `fork` would copy the page tables of a large process, and make every thread fault on its next writes. With shared
+//! descriptors, the sockets that the helper creates in another namespace are ours at once.
+
+use std::ffi::{c_int, c_void};
+use std::io;
+use std::mem::MaybeUninit;
+use std::os::fd::{FromRawFd, OwnedFd};
+
+const STACK_SIZE: usize = 256 * 1024;
+
+/// Calls `work` in a new process with these further flags of `clone(2)`, and waits until that process executes a
+/// program or ends. Returns its number and its pidfd. All signals are blocked in it.
+///
+/// # Safety
+/// `work` runs on the thread-local storage of this thread, beside our other threads. It must not panic, allocate or
+/// take a lock.
+pub(super) unsafe fn in_helper(
+    flags: c_int,
+    mut work: &mut dyn FnMut(),
+) -> io::Result<(i32, OwnedFd)> {
+    extern "C" fn enter(work: *mut c_void) -> c_int {
+        // SAFETY: this is the pointer from below, whose owner is suspended.
+        unsafe { (*work.cast::<&mut dyn FnMut()>())() };
+        // The C library then calls `exit` of the kernel, which runs no destructor.
+        0
+    }
+    let shared = libc::CLONE_VM | libc::CLONE_VFORK | libc::CLONE_FILES | libc::CLONE_PIDFD;
+    // The type gives the alignment of a stack.
+    let mut stack = Vec::<u128>::with_capacity(STACK_SIZE / size_of::<u128>());
+    let top = stack.spare_capacity_mut().as_mut_ptr_range().end;
+    let (mut all, mut previous) = (MaybeUninit::uninit(), MaybeUninit::uninit());
+    let mut pidfd: c_int = -1;
+    // SAFETY: `CLONE_VFORK` suspends this thread for as long as the helper uses the stack and `work`. No handler of
+    // ours runs in the helper, because signals are blocked. `CLONE_PIDFD` writes a new descriptor.
+    unsafe {
+        libc::sigfillset(all.as_mut_ptr());
+        libc::pthread_sigmask(libc::SIG_SETMASK, all.as_ptr(), previous.as_mut_ptr());
+        let flags = flags | shared | libc::SIGCHLD;
+        let pid = libc::clone(enter, top.cast(), flags, (&raw mut work).cast(), &raw mut pidfd);
+        let error = io::Error::last_os_error();
+        libc::pthread_sigmask(libc::SIG_SETMASK, previous.as_ptr(), std::ptr::null_mut());
+        if pid < 0 { Err(error) } else { Ok((pid, OwnedFd::from_raw_fd(pidfd))) }
+    }
+}

@@ -1,0 +1,22 @@
+//! The system calls that no library wraps, behind safe functions. The crate has no other `unsafe` code.
+
+mod helper;
+mod notification;
+mod spawn;
+mod stub;
+
+use std::os::fd::{AsRawFd, BorrowedFd};
+
+pub(crate) use notification::{Listener, Notification, Reply};
+pub(crate) use spawn::{Namespaces, Plan, Spawned, Stage, listen, reap, socket_beside, spawn, tcp};
+pub(crate) use stub::{STUB_ENTRIES, STUB_ENTRY_SIZE, stub};
+
+/// Returns the number of bytes that a TCP socket has accepted and not sent yet.
+pub(crate) fn unsent_bytes(socket: BorrowedFd<'_>) -> i32 {
+    /// From linux/sockios.h.
+    const SIOCOUTQNSD: libc::Ioctl = 0x894B;
+    let mut count: libc::c_int = 0;
+    // SAFETY: the request writes one `int`, or nothing if it fails.
+    unsafe { libc::ioctl(socket.as_raw_fd(), SIOCOUTQNSD, &raw mut count) };
+    count
+}

@@ -1,0 +1,249 @@
+//! Starts a program under the filter, in namespaces of its own.
+//!
+//! The steps between `clone` and `execve` run in a [helper](super::helper), so they only make system calls on data
+//! that a [`Plan`] has prepared.
+
+use std::ffi::{CStr, CString, c_char, c_int};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::ptr::null;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{Mode, OFlags};
+use rustix::io::Errno;
+use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
+use rustix::process::{self, PidfdFlags, Signal, WaitId, WaitIdOptions};
+use rustix::thread::{ThreadNameSpaceType, move_into_thread_name_spaces};
+
+use super::Listener;
+use super::helper::in_helper;
+
+const BACKLOG: i32 = 1024;
+const SIGNAL_MAX: c_int = 64;
+
+/// All that the start of a program needs.
+pub(crate) struct Plan<'a> {
+    pub program: CString,
+    pub arguments: Vec<CString>,
+    pub environment: Vec<CString>,
+    pub directory: Option<CString>,
+    /// Standard input, output and error.
+    pub streams: [BorrowedFd<'a>; 3],
+    pub filter: Vec<libc::sock_filter>,
+    pub namespaces: Option<Namespaces>,
+}
+
+/// The content of new namespaces.
+pub(crate) struct Namespaces {
+    pub hostname: String,
+    /// The folder that an empty file system hides.
+    pub private: &'static CStr,
+    /// Folders in it, each after its parent.
+    pub folders: Vec<CString>,
+    pub files: Vec<(CString, Vec<u8>)>,
+    /// The file that replaces /etc/hosts.
+    pub hosts: CString,
+    /// Ports of the loopback interface to listen on.
+    pub ports: Vec<u16>,
+}
+
+/// A program that has started.
+pub(crate) struct Spawned {
+    pub pid: i32,
+    pub pidfd: OwnedFd,
+    pub listener: Listener,
+    /// A socket for each of [`Namespaces::ports`].
+    pub sockets: Vec<OwnedFd>,
+}
+
+/// The step that has failed.
+#[derive(Clone, Copy)]
+pub(crate) enum Stage {
+    Process,
+    Namespaces,
+    Filter,
+    Directory,
+    Program,
+}
+
+/// Starts a program. It is killed when the calling thread ends.
+pub(crate) fn spawn(plan: &Plan<'_>) -> Result<Spawned, (Stage, io::Error)> {
+    let pointers = |strings: &[CString]| -> Vec<*const c_char> {
+        strings.iter().map(|string| string.as_ptr()).chain([null()]).collect()
+    };
+    let (arguments, environment) = (pointers(&plan.arguments), pointers(&plan.environment));
+    let ids = [process::geteuid().as_raw(), process::getegid().as_raw()];
+    let maps = ids.map(|id| format!("{id} {id} 1"));
+    let parent = process::pidfd_open(process::getpid(), PidfdFlags::empty())
+        .map_err(|error| (Stage::Process, error.into()))?;
+    let mut sockets = Vec::with_capacity(plan.namespaces.as_ref().map_or(0, |it| it.ports.len()));
+    let (mut listener, mut failure) = (None, None);
+    let mut start = || -> Result<(), (Stage, Errno)> {
+        if let Some(namespaces) = &plan.namespaces {
+            furnish(namespaces, &maps, &mut sockets).map_err(|error| (Stage::Namespaces, error))?;
+        }
+        detach(parent.as_fd()).map_err(|error| (Stage::Process, error))?;
+        if let Some(directory) = &plan.directory {
+            process::chdir(directory.as_c_str()).map_err(|error| (Stage::Directory, error))?;
+        }
+        // A call that the filter reports would wait forever from here on, because its receiver is
+        // suspended. So the filter reports neither `execve` nor `exit`.
+        listener = Some(install(&plan.filter).map_err(|error| (Stage::Filter, error))?);
+        redirect(plan.streams).map_err(|error| (Stage::Process, error))?;
+        reset_signals();
+        // SAFETY: the arrays end with a null pointer, and `plan` has their strings.
+        unsafe { libc::execve(plan.program.as_ptr(), arguments.as_ptr(), environment.as_ptr()) };
+        Err((Stage::Program, last_error()))
+    };
+    let (flags, stage) = match plan.namespaces {
+        Some(_) => {
+            let flags = libc::CLONE_NEWUSER | libc::CLONE_NEWPID | libc::CLONE_NEWNET;
+            (flags | libc::CLONE_NEWNS | libc::CLONE_NEWUTS, Stage::Namespaces)
+        }
+        None => (0, Stage::Process),
+    };
+    // SAFETY: `start` only makes system calls, and `sockets` has the capacity for all that it adds.
+    let started = unsafe { in_helper(flags, &mut || failure = start().err()) };
+    let (pid, pidfd) = started.map_err(|error| (stage, error))?;
+    match (failure, listener) {
+        (None, Some(fd)) => Ok(Spawned { pid, pidfd, listener: Listener::new(fd), sockets }),
+        (failure, _) => {
+            reap(pidfd.as_fd());
+            // Without a failure, a filter around this process has killed the helper.
+            let (stage, error) = failure.unwrap_or((stage, Errno::PERM));
+            Err((stage, error.into()))
+        }
+    }
+}
+
+/// Returns a new TCP socket in the namespaces of a process.
+pub(crate) fn socket_beside(pidfd: BorrowedFd<'_>) -> io::Result<OwnedFd> {
+    let mut socket = Err(Errno::PERM);
+    let kinds = ThreadNameSpaceType::USER | ThreadNameSpaceType::NETWORK;
+    // A process with several threads cannot enter a user namespace.
+    let mut create = || socket = move_into_thread_name_spaces(pidfd, kinds).and_then(|()| tcp());
+    // SAFETY: `create` only makes system calls.
+    let (_, helper) = unsafe { in_helper(0, &mut create) }?;
+    reap(helper.as_fd());
+    Ok(socket?)
+}
+
+/// Returns a TCP socket that does not block.
+pub(crate) fn tcp() -> Result<OwnedFd, Errno> {
+    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+    net::socket_with(AddressFamily::INET, SocketType::STREAM, flags, None)
+}
+
+/// Listens on a port of the loopback interface.
+pub(crate) fn listen(port: u16) -> Result<OwnedFd, Errno> {
+    let socket = tcp()?;
+    net::bind(&socket, &SocketAddrV4::new(Ipv4Addr::LOCALHOST, port))?;
+    net::listen(&socket, BACKLOG)?;
+    Ok(socket)
+}
+
+/// Waits for the end of a child.
+pub(crate) fn reap(pidfd: BorrowedFd<'_>) {
+    let _ =
+        rustix::io::retry_on_intr(|| process::waitid(WaitId::PidFd(pidfd), WaitIdOptions::EXITED));
+}
+
+/// Sets up the namespaces that this process has just entered.
+fn furnish(plan: &Namespaces, maps: &[String; 2], sockets: &mut Vec<OwnedFd>) -> Result<(), Errno> {
+    write(c"/proc/self/setgroups", b"deny")?;
+    write(c"/proc/self/uid_map", maps[0].as_bytes())?;
+    write(c"/proc/self/gid_map", maps[1].as_bytes())?;
+    rustix::system::sethostname(plan.hostname.as_bytes())?;
+    mount(c"tmpfs", plan.private, c"tmpfs", 0)?;
+    for folder in &plan.folders {
+        rustix::fs::mkdir(folder.as_c_str(), Mode::RWXU)?;
+    }
+    for (path, content) in &plan.files {
+        write(path, content)?;
+    }
+    // Few programs need these two, and a container that hides parts of /proc refuses the first.
+    let _ = mount(c"proc", c"/proc", c"proc", libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC);
+    let _ = mount(&plan.hosts, c"/etc/hosts", c"", libc::MS_BIND);
+    raise_loopback()?;
+    for port in &plan.ports {
+        sockets.push(listen(*port)?);
+    }
+    Ok(())
+}
+
+fn write(path: &CStr, mut content: &[u8]) -> Result<(), Errno> {
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::CLOEXEC;
+    let file = rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR)?;
+    while !content.is_empty() {
+        content = content.get(rustix::io::write(&file, content)?..).unwrap_or_default();
+    }
+    Ok(())
+}
+
+fn mount(source: &CStr, target: &CStr, kind: &CStr, flags: libc::c_ulong) -> Result<(), Errno> {
+    // SAFETY: the strings end with a zero, and there are no options.
+    check(unsafe { libc::mount(source.as_ptr(), target.as_ptr(), kind.as_ptr(), flags, null()) })
+}
+
+fn raise_loopback() -> Result<(), Errno> {
+    let socket = tcp()?;
+    // SAFETY: zero is valid for each field.
+    let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
+    [request.ifr_name[0], request.ifr_name[1]] = b"lo".map(|letter| letter as c_char);
+    request.ifr_ifru.ifru_flags = libc::IFF_UP as i16;
+    // SAFETY: the request reads one structure of this type.
+    check(unsafe { libc::ioctl(socket.as_raw_fd(), libc::SIOCSIFFLAGS as _, &raw const request) })
+}
+
+/// Separates this process from the terminal, ties its life to the parent's, and fixes its addresses.
+fn detach(parent: BorrowedFd<'_>) -> Result<(), Errno> {
+    process::setsid()?;
+    process::set_parent_process_death_signal(Some(Signal::KILL))?;
+    if poll(&mut [PollFd::new(&parent, PollFlags::IN)], Some(&Timespec::default()))? > 0 {
+        return Err(Errno::SRCH);
+    }
+    // SAFETY: the argument is a number. Docker refuses the call; runs may then differ, which callers check.
+    unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as _) };
+    Ok(())
+}
+
+fn install(filter: &[libc::sock_filter]) -> Result<OwnedFd, Errno> {
+    rustix::thread::set_no_new_privs(true)?;
+    let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
+    let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+    let operation = libc::c_ulong::from(libc::SECCOMP_SET_MODE_FILTER);
+    // SAFETY: the kernel copies the program, and returns a new descriptor.
+    unsafe {
+        let fd = libc::syscall(libc::SYS_seccomp, operation, flags, &raw const program) as c_int;
+        check(fd).map(|()| OwnedFd::from_raw_fd(fd))
+    }
+}
+
+/// Stops sharing descriptors with the parent, and sets the standard streams.
+fn redirect(streams: [BorrowedFd<'_>; 3]) -> Result<(), Errno> {
+    // SAFETY: only the helper's own copy of the table changes, and it drops no `OwnedFd` afterwards.
+    unsafe {
+        check(libc::unshare(libc::CLONE_FILES))?;
+        (0..).zip(streams).try_for_each(|(target, fd)| check(libc::dup2(fd.as_raw_fd(), target)))
+    }
+}
+
+/// Removes our handlers, and the ignored and blocked signals that a program would inherit.
+fn reset_signals() {
+    // SAFETY: the helper has its own copy of the handlers, and zero is the empty set.
+    unsafe {
+        for signal in 1..=SIGNAL_MAX {
+            libc::signal(signal, libc::SIG_DFL);
+        }
+        libc::sigprocmask(libc::SIG_SETMASK, &std::mem::zeroed(), std::ptr::null_mut());
+    }
+}
+
+fn check(result: c_int) -> Result<(), Errno> {
+    if result < 0 { Err(last_error()) } else { Ok(()) }
+}
+
+fn last_error() -> Errno {
+    Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO)
+}

@@ -1,0 +1,72 @@
+//! The machine code that replaces the functions of a child's vDSO. It is data in this process.
+//!
+//! It begins with three words that the scheduler stores: the monotonic time and the wall time in nanoseconds, and
+//! whether each reading has to be a system call. Entries follow, one jump for each function.
+
+/// The functions in the order of their entries.
+pub(crate) const STUB_ENTRIES: [&str; 4] =
+    ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time", "__vdso_getrandom"];
+/// The size of an entry. The first one begins after the words.
+pub(crate) const STUB_ENTRY_SIZE: usize = 8;
+const SIZE: usize = 320;
+
+#[cfg(target_arch = "x86_64")]
+std::arch::global_asm!(
+    ".pushsection .rodata",
+    ".balign 8",
+    ".globl harness_vtime_stub",
+    ".hidden harness_vtime_stub",
+    "harness_vtime_stub:",
+    ".Lvtime_monotonic: .quad 0",
+    ".Lvtime_wall: .quad 0",
+    ".Lvtime_is_traced: .quad 0",
+    "jmp .Lvtime_clock_gettime; .balign 8",
+    "jmp .Lvtime_gettimeofday; .balign 8",
+    "jmp .Lvtime_time; .balign 8",
+    // getrandom: ENOSYS makes the caller use the system call.
+    "mov $-38, %rax; ret",
+    //
+    ".Lvtime_clock_gettime:",
+    "cmpq $0, .Lvtime_is_traced(%rip); jne 3f",
+    // Clocks 2 and 3 count CPU time, and those after 7 are rare.
+    "cmp $7, %edi; ja 3f; cmp $2, %edi; je 3f; cmp $3, %edi; je 3f",
+    "mov .Lvtime_wall(%rip), %rax; test %edi, %edi; je 2f; cmp $5, %edi; je 2f",
+    "mov .Lvtime_monotonic(%rip), %rax",
+    "2: xor %edx, %edx; mov $1000000000, %ecx; div %rcx",
+    "mov %rax, (%rsi); mov %rdx, 8(%rsi); xor %eax, %eax; ret",
+    "3: mov $228, %eax; syscall; ret",
+    //
+    ".Lvtime_gettimeofday:",
+    "cmpq $0, .Lvtime_is_traced(%rip); jne 3f; test %rsi, %rsi; jne 3f; test %rdi, %rdi; je 3f",
+    "mov .Lvtime_wall(%rip), %rax; xor %edx, %edx; mov $1000, %ecx; div %rcx",
+    "xor %edx, %edx; mov $1000000, %ecx; div %rcx",
+    "mov %rax, (%rdi); mov %rdx, 8(%rdi); xor %eax, %eax; ret",
+    "3: mov $96, %eax; syscall; ret",
+    //
+    ".Lvtime_time:",
+    "cmpq $0, .Lvtime_is_traced(%rip); jne 3f",
+    "mov .Lvtime_wall(%rip), %rax; xor %edx, %edx; mov $1000000000, %ecx; div %rcx",
+    "test %rdi, %rdi; je 2f; mov %rax, (%rdi)",
+    "2: ret",
+    "3: mov $201, %eax; syscall; ret",
+    // Fails to assemble if the code is longer.
+    ".org harness_vtime_stub + {size}",
+    ".popsection",
+    size = const SIZE,
+    options(att_syntax),
+);
+
+/// Returns the code, or `None` if there is none for this processor.
+pub(crate) fn stub() -> Option<&'static [u8; SIZE]> {
+    #[cfg(target_arch = "x86_64")]
+    {
+        // SAFETY: the assembly above defines this symbol, with this size, in a section that is never written.
+        unsafe extern "C" {
+            #[link_name = "harness_vtime_stub"]
+            safe static STUB: [u8; SIZE];
+        }
+        Some(&STUB)
+    }
+    #[cfg(not(target_arch = "x86_64"))]
+    None
+}

@@ -1,0 +1,267 @@
+//! The preparation of a program: its command, environment, files and ports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{CStr, CString, OsStr, OsString};
+use std::fs::{self, File};
+use std::io;
+use std::net::SocketAddrV4;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::fs::Access;
+use rustix::pipe::{PipeFlags, pipe_with};
+use tempfile::TempDir;
+
+use crate::calls;
+use crate::child::{Child, Life};
+use crate::error::{Context, Error, Requirement};
+use crate::kernel::{self, Namespaces, Plan, Spawned, Stage};
+use crate::network::Network;
+use crate::output::Output;
+use crate::scheduler::{Scheduler, Settings};
+use crate::vdso::Patch;
+
+/// The private folder in namespaces. It hides the sockets of the machine's services, and `/var/run` leads to it.
+const PRIVATE: &CStr = c"/run";
+/// The folders and files that every program has in its private folder.
+const TEMPORARY: &str = "tmp";
+const HOSTS: &str = "hosts";
+const BUSY_LIMIT: Duration = Duration::from_secs(30);
+
+/// How a program is separated from the machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Isolation {
+    /// It has its own network, process numbers, host name and `/run`.
+    Namespaces,
+    /// It shares them, so it can reach the real network, and its ports can be in use.
+    None {
+        /// A sentence on why, with the remedy.
+        reason: String,
+    },
+}
+
+/// A program that is about to start. It inherits the environment, with a `TMPDIR` of its own.
+pub struct Launch {
+    command: Vec<OsString>,
+    environment: BTreeMap<OsString, OsString>,
+    directory: Option<PathBuf>,
+    hostname: String,
+    seed: u64,
+    busy_limit: Duration,
+    /// The private folder of a program without namespaces.
+    shared: Option<TempDir>,
+    files: BTreeMap<PathBuf, Vec<u8>>,
+    /// In namespaces, the sockets do not exist yet.
+    ports: BTreeMap<u16, Option<OwnedFd>>,
+}
+
+impl Launch {
+    /// Prepares a command: the program and its arguments.
+    ///
+    /// # Errors
+    /// The private folder cannot be created.
+    pub fn new(
+        command: impl IntoIterator<Item: Into<OsString>>,
+        isolation: &Isolation,
+    ) -> Result<Self, Error> {
+        let shared = (*isolation != Isolation::Namespaces).then(|| TempDir::with_prefix("anatomy"));
+        let mut launch = Launch {
+            command: command.into_iter().map(Into::into).collect(),
+            environment: std::env::vars_os().collect(),
+            directory: None,
+            hostname: "localhost".to_owned(),
+            seed: 0,
+            busy_limit: BUSY_LIMIT,
+            shared: shared.transpose().to("create a temporary folder")?,
+            files: BTreeMap::new(),
+            ports: BTreeMap::new(),
+        };
+        launch.env("TMPDIR", launch.temporary_folder());
+        Ok(launch)
+    }
+
+    /// Sets an environment variable.
+    pub fn env(&mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> &mut Self {
+        self.environment.insert(name.into(), value.into());
+        self
+    }
+
+    /// Removes an environment variable.
+    pub fn env_remove(&mut self, name: impl AsRef<OsStr>) -> &mut Self {
+        self.environment.remove(name.as_ref());
+        self
+    }
+
+    /// Sets the working directory, to which also the path of the program refers.
+    pub fn directory(&mut self, path: impl Into<PathBuf>) -> &mut Self {
+        self.directory = Some(path.into());
+        self
+    }
+
+    /// Sets the host name that the program has in namespaces.
+    pub fn hostname(&mut self, name: impl Into<String>) -> &mut Self {
+        self.hostname = name.into();
+        self
+    }
+
+    /// Sets the seed of `getrandom`.
+    pub fn seed(&mut self, seed: u64) -> &mut Self {
+        self.seed = seed;
+        self
+    }
+
+    /// Sets the CPU time that the program may use without waiting. Default: 30 s.
+    pub fn busy_limit(&mut self, limit: Duration) -> &mut Self {
+        self.busy_limit = limit;
+        self
+    }
+
+    /// Returns the program's `TMPDIR`.
+    pub fn temporary_folder(&self) -> PathBuf {
+        self.private().join(TEMPORARY)
+    }
+
+    /// Adds a file, and returns the path that the program sees. A relative path is in the private folder, which in
+    /// namespaces is `/run`; an absolute one has to be in it.
+    pub fn file(&mut self, path: impl AsRef<Path>, content: impl Into<Vec<u8>>) -> PathBuf {
+        let path = self.private().join(path);
+        self.files.insert(path.clone(), content.into());
+        path
+    }
+
+    /// Listens on the program's loopback interface. Returns the port: `preferred` in namespaces, otherwise a free one.
+    ///
+    /// # Errors
+    /// No port is free.
+    pub fn listen(&mut self, preferred: u16) -> Result<u16, Error> {
+        let bind = || -> io::Result<_> {
+            let socket = kernel::listen(0)?;
+            let address = SocketAddrV4::try_from(rustix::net::getsockname(&socket)?)?;
+            Ok((address.port(), Some(socket)))
+        };
+        let (port, socket) = match self.shared {
+            Some(_) => bind().to("listen on the loopback interface")?,
+            None => (preferred, None),
+        };
+        self.ports.insert(port, socket);
+        Ok(port)
+    }
+
+    /// Checks that the program exists, and returns its path.
+    ///
+    /// # Errors
+    /// It is not found, or not executable.
+    pub fn find_program(&self) -> Result<PathBuf, Error> {
+        let name = Path::new(self.command.first().map_or(OsStr::new(""), |name| name));
+        let check = |path: PathBuf| {
+            let seen = self.directory.clone().unwrap_or_default().join(&path);
+            if fs::metadata(&seen)?.is_dir() {
+                return Err(io::Error::from(io::ErrorKind::IsADirectory));
+            }
+            rustix::fs::access(&seen, Access::EXEC_OK)?;
+            Ok(path)
+        };
+        if name.as_os_str().as_bytes().contains(&b'/') {
+            return check(name.to_owned()).map_err(|error| self.cannot_start(error));
+        }
+        let folders = self.environment.get(OsStr::new("PATH")).cloned().unwrap_or_default();
+        let found = std::env::split_paths(&folders).find_map(|it| check(it.join(name)).ok());
+        found.ok_or_else(|| match check(name.to_owned()) {
+            Ok(_) => {
+                self.cannot_start(format!("it is not on the PATH; write ./{}", name.display()))
+            }
+            Err(_) => self.cannot_start("it is not on the PATH"),
+        })
+    }
+
+    /// Starts the program. It waits at its first system call of interest for [`Child::advance`].
+    ///
+    /// # Errors
+    /// The program cannot be executed, or the kernel refuses a step.
+    pub fn spawn(mut self) -> Result<Child, Error> {
+        let patch = Patch::new()?;
+        let (output, writer) = pipe_with(PipeFlags::CLOEXEC).to("create a pipe")?;
+        rustix::io::ioctl_fionbio(&output, true).to("create a pipe")?;
+        let input = File::open("/dev/null").to("open /dev/null")?;
+        let hosts = format!("127.0.0.1 localhost {}\n::1 ip6-localhost\n", self.hostname);
+        self.file(HOSTS, hosts);
+        let variables = self.environment.iter().map(|(name, value)| {
+            self.c_string([name.as_os_str(), value.as_os_str()].join(OsStr::new("=")))
+        });
+        let plan = Plan {
+            program: self.c_string(self.find_program()?)?,
+            arguments: self.command.iter().map(|it| self.c_string(it)).collect::<Result<_, _>>()?,
+            environment: variables.collect::<Result<_, _>>()?,
+            directory: self.directory.as_ref().map(|it| self.c_string(it)).transpose()?,
+            streams: [input.as_fd(), writer.as_fd(), writer.as_fd()],
+            filter: calls::filter(),
+            namespaces: self.prepare_files()?,
+        };
+        let Spawned { pid, pidfd, listener, sockets } =
+            kernel::spawn(&plan).or_else(|(stage, error)| match stage {
+                Stage::Namespaces => Err(error).needs(Requirement::NAMESPACES),
+                Stage::Filter => Err(error).needs(Requirement::SECCOMP),
+                Stage::Process => Err(error).to("create a process"),
+                Stage::Directory => Err(error).to("change to the directory of the program"),
+                Stage::Program if error.kind() == io::ErrorKind::NotFound => {
+                    Err(self.cannot_start("its interpreter or loader does not exist"))
+                }
+                Stage::Program => Err(self.cannot_start(error)),
+            })?;
+        let keeps_group = self.shared.is_some();
+        let life = Life::new(pid, pidfd, self.shared).to("start /bin/sh")?;
+        let mut sockets = sockets.into_iter();
+        let ports = self.ports.into_iter();
+        let listeners =
+            ports.filter_map(|(port, own)| Some((port, own.or_else(|| sockets.next())?)));
+        let network = Network::new(listeners.collect()).to("watch the sockets of the program")?;
+        let settings =
+            Settings { patch, seed: self.seed, busy_limit: self.busy_limit, keeps_group };
+        let root = life.pidfd.try_clone().to("watch the program")?;
+        Ok(Child::new(
+            life,
+            Scheduler::new(listener, pid, root, settings),
+            network,
+            Output::new(output),
+        ))
+    }
+
+    fn private(&self) -> &Path {
+        let in_namespaces = Path::new(OsStr::from_bytes(PRIVATE.to_bytes()));
+        self.shared.as_ref().map_or(in_namespaces, TempDir::path)
+    }
+
+    /// Writes the files, or returns the namespaces that will have them.
+    fn prepare_files(&self) -> Result<Option<Namespaces>, Error> {
+        let (private, temporary) = (self.private(), self.temporary_folder());
+        let parents = self.files.keys().flat_map(|path| path.ancestors().skip(1));
+        let inner = parents.filter(|folder| folder.starts_with(private) && *folder != private);
+        let folders: BTreeSet<&Path> = inner.chain([&*temporary]).collect();
+        if self.shared.is_some() {
+            let write = |(path, content)| fs::write(path, content);
+            let created = folders.into_iter().try_for_each(fs::create_dir);
+            let written = created.and_then(|()| self.files.iter().try_for_each(write));
+            return written.map(|()| None).to("write the files of the program");
+        }
+        let file = |(path, content): (_, &Vec<u8>)| Ok((self.c_string(path)?, content.clone()));
+        Ok(Some(Namespaces {
+            hostname: self.hostname.clone(),
+            private: PRIVATE,
+            folders: folders.into_iter().map(|it| self.c_string(it)).collect::<Result<_, _>>()?,
+            files: self.files.iter().map(file).collect::<Result<_, Error>>()?,
+            hosts: self.c_string(private.join(HOSTS))?,
+            ports: self.ports.keys().copied().collect(),
+        }))
+    }
+
+    fn c_string(&self, text: impl AsRef<OsStr>) -> Result<CString, Error> {
+        CString::new(text.as_ref().as_bytes()).map_err(|error| self.cannot_start(error))
+    }
+
+    fn cannot_start(&self, cause: impl ToString) -> Error {
+        let program = self.command.first().map(|it| it.to_string_lossy().into_owned());
+        Error::Start { program: program.unwrap_or_default(), cause: cause.to_string() }
+    }
+}

@@ -1,0 +1,148 @@
+//! Follows the changes of threads that no call announces: they begin, block in the kernel, wake there, and end.
+
+use std::collections::btree_map::Entry;
+use std::os::fd::AsFd;
+use std::time::Duration;
+
+use rustix::process::{WaitId, WaitIdOptions, waitid};
+
+use super::Scheduler;
+use super::thread::{State, Thread};
+use crate::calls::Call;
+use crate::kernel::Notification;
+use crate::process::{Process, Task};
+
+/// The real time after which we look why a running thread has made no call.
+const PATIENCE: Duration = Duration::from_millis(2);
+/// The same for a thread that is likely to block. It is doubled up to [`PATIENCE`].
+const PATIENCE_MIN: Duration = Duration::from_micros(50);
+
+impl Scheduler {
+    /// Returns the index of a thread, and adds it if it is new. Returns `None` if it has ended.
+    pub(super) fn register(&mut self, tid: i32) -> Option<usize> {
+        if let Some(index) = self.index(tid) {
+            return Some(index);
+        }
+        let task = Task::open(tid)?;
+        let pid = task.status()?.pid;
+        let words = self.words();
+        if let Entry::Vacant(entry) = self.processes.entry(pid) {
+            // A copy of its parent needs a clock of its own. In the middle of an `exec` this fails, and
+            // the new program gets its clock at `arch_prctl`.
+            let _ = entry.insert(Process::open(pid)?).attach(&self.settings.patch, &words);
+        }
+        self.threads.push(Thread::new(task, pid));
+        Some(self.threads.len() - 1)
+    }
+
+    /// Waits a little for a call of a running thread. Without one, finds those that have blocked or ended.
+    pub(super) fn wait_for_call(&mut self) {
+        let may_block = self.threads.iter().any(|thread| thread.is_running() && thread.may_block);
+        let mut timeout = if may_block { PATIENCE_MIN } else { PATIENCE };
+        while timeout <= PATIENCE && self.threads.iter().any(Thread::is_running) {
+            if let Some(call) = self.listener.receive(timeout) {
+                return self.accept(call);
+            }
+            for index in (0..self.threads.len()).rev() {
+                if self.threads[index].is_running() {
+                    self.inspect(index);
+                }
+            }
+            timeout *= 2;
+        }
+        // A thread whose call we have not received yet looks blocked too.
+        while let Some(call) = self.listener.receive(Duration::ZERO) {
+            self.accept(call);
+            if self.threads.iter().any(Thread::is_running) {
+                return;
+            }
+        }
+    }
+
+    /// Returns whether every thread still waits. Otherwise marks those that run.
+    pub(super) fn take_census(&mut self) -> bool {
+        let mut is_quiet = true;
+        let is_disturbed = std::mem::take(&mut self.is_disturbed);
+        for thread in &mut self.threads {
+            let is_asleep = |task: &Task| task.status().is_some_and(|status| status.state == 'S');
+            let has_woken = match &thread.state {
+                State::Blocked { switches } => thread
+                    .task
+                    .status()
+                    .is_none_or(|it| it.state == 'R' || it.switches != *switches),
+                // The state comes first: a thread that has woken withdraws its call before it sleeps again.
+                State::Calling(call) | State::Parked(super::Parked { call, .. })
+                    if is_disturbed =>
+                {
+                    !(is_asleep(&thread.task) && self.listener.is_waiting(call.id))
+                }
+                _ => false,
+            };
+            if has_woken {
+                thread.interrupt(State::Running);
+                thread.may_block = true;
+                is_quiet = false;
+            }
+        }
+        if !is_quiet {
+            self.is_disturbed |= is_disturbed;
+            return false;
+        }
+        if is_disturbed {
+            self.wake_changed_futexes();
+        }
+        let count = self.threads.len();
+        for creator in std::mem::take(&mut self.creators) {
+            let Some(index) = self.index(creator) else { continue };
+            let mut tids = self.process(index).threads();
+            tids.extend(self.threads[index].task.children().unwrap_or_default());
+            for tid in tids {
+                self.register(tid);
+            }
+        }
+        self.threads.len() == count
+    }
+
+    fn accept(&mut self, call: Notification) {
+        let Some(index) = self.register(call.tid) else { return };
+        self.threads[index].children = None;
+        self.threads[index].interrupt(State::Calling(call));
+        // Whether a reading of the clock is a call depends on real time, so it must not change the order.
+        if let Some(reply) = self.read_clock(index, call) {
+            self.threads[index].state = State::Running;
+            self.listener.reply(call.id, reply);
+        }
+    }
+
+    /// Looks at a running thread that has made no call.
+    fn inspect(&mut self, index: usize) {
+        let thread = &mut self.threads[index];
+        let Some(status) = thread.task.status() else { return self.remove(index) };
+        let call = || thread.task.blocking_call().ok().flatten();
+        let is_blocked = match status.state {
+            'S' | 'T' => call().is_some(),
+            // This is usually a wait for a disk, which ends by itself. After `vfork`, it is one for the child.
+            'D' => thread.children.as_ref().is_some_and(|before| {
+                let call = call().and_then(Call::from_number);
+                matches!(call, Some(Call::vfork | Call::clone | Call::clone3))
+                    && thread.task.children().is_ok_and(|now| now != *before)
+            }),
+            _ => false,
+        };
+        if is_blocked {
+            thread.state = State::Blocked { switches: status.switches };
+            thread.may_block = true;
+        }
+    }
+
+    fn remove(&mut self, index: usize) {
+        let pid = self.threads.remove(index).pid;
+        if self.threads.iter().all(|thread| thread.pid != pid) {
+            self.processes.remove(&pid);
+        }
+        // The kernel marks a process as ended before it wakes the parent, under a lock that `waitid` takes.
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let _ = waitid(WaitId::PidFd(self.root.as_fd()), options);
+        self.is_disturbed = true;
+    }
+}

@@ -1,0 +1,93 @@
+//! `futex(2)`, on which locks, condition variables and the sleeps of runtimes are built.
+
+use rustix::io::Errno;
+
+use super::Scheduler;
+use super::dispatch::{CONTINUE, Effect, NANOS};
+use super::thread::{Futex, Parked, State, Wait};
+use crate::kernel::Reply;
+
+const ANY: u32 = u32::MAX;
+
+impl Scheduler {
+    pub(super) fn futex(&mut self, index: usize, arguments: [u64; 6]) -> Result<Effect, Errno> {
+        let [address, operation, value, limit, target, third] = arguments;
+        let (operation, value, third) = (operation as i32, value as u32, third as u32);
+        let is_shared = operation & libc::FUTEX_PRIVATE_FLAG == 0;
+        let command = operation & libc::FUTEX_CMD_MASK;
+        let has_mask = matches!(command, libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET);
+        let mask = if has_mask { third } else { ANY };
+        let process = self.process(index);
+        let expect = |value| match process.read_u32(address)? == value {
+            true => Ok(()),
+            false => Err(Errno::AGAIN),
+        };
+        let count = match command {
+            libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => {
+                let time = process.read_time(limit, NANOS)?;
+                expect(value)?;
+                let deadline = match (has_mask, operation & libc::FUTEX_CLOCK_REALTIME) {
+                    (false, _) => self.after(time),
+                    (true, 0) => self.at(libc::CLOCK_MONOTONIC, time),
+                    (true, _) => self.at(libc::CLOCK_REALTIME, time),
+                };
+                let futex = Futex { address, mask, shared: is_shared.then_some(value) };
+                return Ok(Effect::Park(Wait::Futex(futex), deadline));
+            }
+            libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => self.wake(index, address, mask, value),
+            // Waking the threads has the same effect as moving them: each has to expect a wake-up without cause.
+            libc::FUTEX_REQUEUE => self.wake(index, address, ANY, u32::MAX),
+            libc::FUTEX_CMP_REQUEUE => {
+                expect(third)?;
+                self.wake(index, address, ANY, u32::MAX)
+            }
+            // The kernel changes the value, and all threads here look at it again.
+            libc::FUTEX_WAKE_OP => {
+                self.wake(index, address, ANY, value);
+                self.wake(index, target, ANY, u32::MAX);
+                return Ok(CONTINUE);
+            }
+            // Locks with priority inheritance work in the kernel alone.
+            libc::FUTEX_UNLOCK_PI | libc::FUTEX_TRYLOCK_PI => return Ok(CONTINUE),
+            libc::FUTEX_LOCK_PI | libc::FUTEX_LOCK_PI2 if limit == 0 => return Ok(CONTINUE),
+            _ => return Ok(Effect::Refuse(format!("futex with the operation {command}"))),
+        };
+        if is_shared {
+            // Another process has the futex at another address.
+            let pid = self.threads[index].pid;
+            self.wake_where(u32::MAX, |_, of, futex| of != pid && futex.shared.is_some());
+        }
+        Ok(Effect::Reply(Reply::Return(count as i64)))
+    }
+
+    /// Wakes the threads whose shared futex the kernel has changed. It does so when a thread ends.
+    pub(super) fn wake_changed_futexes(&mut self) {
+        self.wake_where(u32::MAX, |this, pid, futex| {
+            futex.shared.is_some_and(|it| this.processes[&pid].read_u32(futex.address) != Ok(it))
+        });
+    }
+
+    fn wake(&mut self, index: usize, address: u64, mask: u32, count: u32) -> usize {
+        let pid = self.threads[index].pid;
+        self.wake_where(count.max(1), |_, of, futex| {
+            (of, futex.address) == (pid, address) && futex.mask & mask != 0
+        })
+    }
+
+    /// Wakes up to `count` threads, those that have waited longest. `is_woken` gets the process of each.
+    fn wake_where(&mut self, count: u32, is_woken: impl Fn(&Self, i32, &Futex) -> bool) -> usize {
+        let waiting = self.parked().filter(|(index, parked)| {
+            matches!(&parked.wait, Wait::Futex(it) if is_woken(self, self.threads[*index].pid, it))
+        });
+        let mut woken: Vec<_> = waiting.map(|(index, parked)| (parked.turn, index)).collect();
+        woken.sort_unstable();
+        woken.truncate(count as usize);
+        for (_, index) in &woken {
+            let next = self.next_turn();
+            if let State::Parked(Parked { wait, turn, .. }) = &mut self.threads[*index].state {
+                (*wait, *turn) = (Wait::Over(Reply::Return(0)), next);
+            }
+        }
+        woken.len()
+    }
+}

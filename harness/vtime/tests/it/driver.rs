@@ -1,0 +1,69 @@
+//! Moves the clock of a program from one deadline to the next.
+
+use std::time::Duration;
+
+use harness_vtime::{Child, Clock, Error, Event, Exit, Isolation, Launch};
+
+/// The wall time at the start: 14 July 2017, 02:40 UTC.
+const EPOCH: Duration = Duration::from_secs(1_500_000_000);
+
+pub fn at(elapsed: Duration) -> Clock {
+    Clock { elapsed, wall: EPOCH + elapsed }
+}
+
+pub fn launch(command: &[&str]) -> Launch {
+    Launch::new(command, &harness_vtime::probe().unwrap()).unwrap()
+}
+
+pub fn without_namespaces() -> Isolation {
+    Isolation::None { reason: "the test".to_owned() }
+}
+
+/// Prepares a function of `programs.py`.
+pub fn python(function: &str) -> Launch {
+    launch(&["python3", "-u", &source("programs.py"), function])
+}
+
+pub fn source(name: &str) -> String {
+    format!("{}/tests/programs/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Returns whether a requirement is met. If not, the test is skipped, unless `ANATOMY_EXECUTABLES=required`.
+pub fn is_met(is_met: bool, requirement: &str) -> bool {
+    let is_required = std::env::var("ANATOMY_EXECUTABLES").is_ok_and(|value| value == "required");
+    assert!(is_met || !is_required, "this test needs {requirement}");
+    if !is_met {
+        // Bypasses the capture of the test's output.
+        let note = format!("skipped: this test needs {requirement}\n");
+        std::io::Write::write_all(&mut std::io::stderr(), note.as_bytes()).unwrap();
+    }
+    is_met
+}
+
+pub fn has_namespaces() -> bool {
+    is_met(harness_vtime::probe().unwrap() == Isolation::Namespaces, "user namespaces")
+}
+
+/// Runs a program until it ends. Returns its lines, each after the whole seconds at which it was written.
+pub fn run(launch: Launch) -> Result<Vec<String>, Error> {
+    let (lines, exit) = finish(&mut launch.spawn()?, Duration::ZERO)?;
+    assert_eq!(exit, Some(Exit::Status(0)), "{lines:#?}");
+    Ok(lines)
+}
+
+/// Runs a program until it ends or waits forever.
+pub fn finish(child: &mut Child, mut now: Duration) -> Result<(Vec<String>, Option<Exit>), Error> {
+    let mut lines = Vec::new();
+    loop {
+        let rest = child.advance(at(now))?;
+        for event in rest.events {
+            if let Event::Line(line) = event {
+                lines.push(format!("{} {line}", now.as_secs()));
+            }
+        }
+        match (rest.exit, rest.deadline) {
+            (None, Some(deadline)) => now = deadline,
+            _ => return Ok((lines, rest.exit)),
+        }
+    }
+}

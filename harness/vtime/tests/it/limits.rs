@@ -1,0 +1,113 @@
+//! A program never hangs its test, and never outlives it.
+
+use std::io::{BufRead, BufReader, Read};
+use std::os::unix::fs::OpenOptionsExt;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use harness_vtime::{Child, Isolation, Launch};
+
+use crate::driver::*;
+
+fn error(launch: Launch) -> String {
+    run(launch).unwrap_err().to_string()
+}
+
+#[test]
+fn spin_on_the_clock_is_named() {
+    assert!(error(python("spin")).starts_with("`python3` spins on the clock"));
+}
+
+#[test]
+fn endless_computation_ends_at_the_limit() {
+    let mut launch = launch(&["sh", "-c", "while :; do :; done"]);
+    launch.busy_limit(Duration::from_secs(1));
+    assert!(error(launch).starts_with("`sh` has been busy for 1 s"));
+}
+
+#[test]
+fn timers_of_the_kernel_are_refused_by_name() {
+    for call in ["alarm", "setitimer", "rt_sigtimedwait", "setsockopt"] {
+        let mut launch = python("real_time");
+        launch.env("CALL", call);
+        let error = error(launch);
+        assert!(error.starts_with(&format!("`python3` calls {call}")), "{error}");
+    }
+}
+
+#[test]
+fn command_that_cannot_start_has_its_cause() {
+    let folder = tempfile::tempdir().unwrap();
+    let script = folder.path().join("wrapper");
+    // Another process writes the file: one that a thread here starts could inherit it while it is open.
+    let write = r#"echo '#!/no/such/shell' > "$0"; chmod +x "$0""#;
+    assert!(Command::new("sh").args(["-c", write]).arg(&script).status().unwrap().success());
+    for (program, cause) in [
+        ("no-such-program", "it is not on the PATH"),
+        ("wrapper", "it is not on the PATH; write ./wrapper"),
+        ("./wrapper", "its interpreter or loader does not exist"),
+        ("./", "is a directory"),
+        ("/etc/passwd", "Permission denied (os error 13)"),
+    ] {
+        let mut launch = launch(&[program]);
+        launch.directory(folder.path());
+        assert_eq!(error(launch), format!("cannot start `{program}`: {cause}"));
+    }
+}
+
+/// Starts a program with a daemon, which keeps the named pipe open for as long as it lives.
+fn start_daemon(pipe: &str, isolation: &Isolation) -> Child {
+    let script = r#"(setsid sleep 1000 > "$0" &); sleep 1000"#;
+    let mut child = Launch::new(["sh", "-c", script, pipe], isolation).unwrap().spawn().unwrap();
+    child.advance(at(Duration::ZERO)).unwrap();
+    child
+}
+
+/// Calls `start` with a named pipe, and `end` with its result. Returns when no process has the pipe open.
+fn assert_daemon_ends<T>(start: impl FnOnce(&str) -> T, end: impl FnOnce(T)) {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("pipe");
+    assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
+    let mut options = std::fs::File::options();
+    let mut pipe = options.read(true).custom_flags(libc::O_NONBLOCK).open(&path).unwrap();
+    let started = start(path.to_str().unwrap());
+    assert_eq!(pipe.read(&mut [0]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+    end(started);
+    rustix::io::ioctl_fionbio(&pipe, false).unwrap();
+    assert_eq!(pipe.read(&mut [0]).unwrap(), 0);
+}
+
+#[test]
+fn dropped_child_leaves_no_process() {
+    for isolation in [harness_vtime::probe().unwrap(), without_namespaces()] {
+        assert_daemon_ends(|pipe| start_daemon(pipe, &isolation), drop);
+    }
+}
+
+#[test]
+fn killed_parent_leaves_no_process() {
+    if let Ok(pipe) = std::env::var("PIPE_OF_DAEMON") {
+        let is_shared = std::env::var("IS_SHARED").unwrap() == "true";
+        let isolation =
+            if is_shared { without_namespaces() } else { harness_vtime::probe().unwrap() };
+        let _child = start_daemon(&pipe, &isolation);
+        println!("\nstarted");
+        let _ = std::io::stdin().read(&mut [0]);
+        return;
+    }
+    for is_shared in [false, true] {
+        let start = |pipe: &str| {
+            let mut command = Command::new(std::env::current_exe().unwrap());
+            command.args(["--exact", "limits::killed_parent_leaves_no_process", "--nocapture"]);
+            command.env("PIPE_OF_DAEMON", pipe).env("IS_SHARED", is_shared.to_string());
+            let mut parent = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+            let mut lines = BufReader::new(parent.stdout.take().unwrap()).lines();
+            assert!(lines.any(|line| line.unwrap() == "started"));
+            parent
+        };
+        assert_daemon_ends(start, |mut parent| {
+            parent.kill().unwrap();
+            parent.wait().unwrap();
+        });
+    }
+}

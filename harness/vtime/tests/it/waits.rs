@@ -1,0 +1,86 @@
+//! The waits of runtimes end at their virtual time.
+
+use std::time::Duration;
+
+use harness_vtime::{Exit, Launch};
+
+use crate::driver::*;
+
+#[test]
+fn subprocesses_of_a_shell_share_its_clock() {
+    let script =
+        "(sleep 7200; echo late) & sleep 60 | cat; date -u +%FT%R; wait; echo $(sleep 5; echo end)";
+    for isolation in [harness_vtime::probe().unwrap(), without_namespaces()] {
+        let lines = run(Launch::new(["sh", "-c", script], &isolation).unwrap()).unwrap();
+        assert_eq!(lines, ["60 2017-07-14T02:41", "7200 late", "7205 end"]);
+    }
+}
+
+#[test]
+fn each_wait_of_python_takes_its_virtual_time() {
+    let waits =
+        ["sleep", "lock", "select", "poll", "epoll", "asyncio", "join", "subprocess", "semaphore"];
+    let expected: Vec<_> =
+        (1..).zip(waits).map(|(n, wait)| format!("{} {wait}", n * 100)).collect();
+    assert_eq!(run(python("waits")).unwrap(), expected);
+}
+
+#[test]
+fn ready_descriptor_ends_a_wait_before_its_limit() {
+    assert_eq!(run(python("ready")).unwrap(), ["10 select 1", "20 poll 1", "30 epoll 1"]);
+}
+
+#[test]
+fn thread_that_yields_in_a_loop_lets_the_clock_advance() {
+    assert_eq!(run(python("yields")).unwrap(), ["2 done"]);
+}
+
+#[test]
+fn order_of_threads_and_random_numbers_depend_only_on_the_seed() {
+    let with_seed = |seed| {
+        let mut launch = python("race");
+        launch.seed(seed);
+        run(launch).unwrap()
+    };
+    let first = with_seed(1);
+    assert_eq!(first.len(), 40);
+    assert_eq!(with_seed(1), first);
+    assert_ne!(with_seed(2), first);
+}
+
+#[test]
+fn sigterm_runs_the_handler_of_a_parked_thread() {
+    let mut child = python("graceful").spawn().unwrap();
+    let now = Duration::from_secs(10);
+    for now in [Duration::ZERO, now] {
+        assert_eq!(child.advance(at(now)).unwrap().deadline, Some(Duration::from_secs(1000)));
+    }
+    child.terminate();
+    let expected = (vec!["15 stopped".to_owned()], Some(Exit::Status(3)));
+    assert_eq!(finish(&mut child, now).unwrap(), expected);
+}
+
+#[test]
+fn output_beyond_the_capacity_of_a_pipe_is_complete() {
+    let lines = run(launch(&["sh", "-c", "seq -f %0100.0f 5000; printf 'no end'"])).unwrap();
+    assert_eq!((lines.len(), lines[5000].as_str()), (5001, "0 no end"));
+}
+
+#[test]
+fn timers_workers_and_subprocesses_of_node_take_virtual_time() {
+    let launch = launch(&["node", &source("timers.js")]);
+    if is_met(launch.find_program().is_ok(), "node") {
+        let expected = ["100 subprocess", "200 worker", "3600 2017-07-14T03:40"];
+        assert_eq!(run(launch).unwrap(), expected);
+    }
+}
+
+#[test]
+fn sleeps_monitors_executors_and_selectors_of_java_take_virtual_time() {
+    let mut launch = launch(&["java", "-XX:TieredStopAtLevel=1", &source("Waits.java")]);
+    launch.env_remove("JAVA_TOOL_OPTIONS");
+    if is_met(launch.find_program().is_ok(), "java") {
+        let expected = ["10 sleep", "20 monitor", "30 executor", "40 selector"];
+        assert_eq!(run(launch).unwrap(), expected);
+    }
+}

@@ -1,0 +1,143 @@
+"""Programs for the tests. The argument is the name of a function."""
+
+import asyncio
+import multiprocessing
+import os
+import random
+import select
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable
+
+
+def waits() -> None:
+    """Waits for 100 s in each way."""
+    idle, _writer = os.pipe()
+    lock = threading.Lock()
+    lock.acquire()
+    poll, epoll = select.poll(), select.epoll()
+    poll.register(idle, select.POLLIN)
+    epoll.register(idle, select.EPOLLIN)
+    thread = threading.Thread(target=time.sleep, args=[100])
+    semaphore = multiprocessing.Semaphore(0)
+
+    def join() -> None:
+        thread.start()
+        thread.join()
+
+    def release_in_another_process() -> None:
+        if os.fork() == 0:
+            time.sleep(100)
+            semaphore.release()
+            os._exit(0)
+        assert semaphore.acquire(timeout=500)
+
+    ways: dict[str, Callable[[], object]] = {
+        "sleep": lambda: time.sleep(100),
+        "lock": lambda: lock.acquire(timeout=100),
+        "select": lambda: select.select([idle], [], [], 100)[0],
+        "poll": lambda: poll.poll(100_000),
+        "epoll": lambda: epoll.poll(100),
+        "asyncio": lambda: asyncio.run(asyncio.sleep(100)),
+        "join": join,
+        "subprocess": lambda: subprocess.check_output(["sleep", "100"]),
+        "semaphore": release_in_another_process,
+    }
+    for name, wait in ways.items():
+        assert not wait()
+        print(name)
+
+
+def ready() -> None:
+    """Waits in each way for a pipe to which another thread writes after 10 s."""
+    reader, writer = os.pipe()
+    poll, epoll = select.poll(), select.epoll()
+    poll.register(reader, select.POLLIN)
+    epoll.register(reader, select.EPOLLIN)
+    ways: dict[str, Callable[[], int]] = {
+        "select": lambda: len(select.select([reader], [], [], 100)[0]),
+        "poll": lambda: len(poll.poll(100_000)),
+        "epoll": lambda: len(epoll.poll(100)),
+    }
+    for name, wait in ways.items():
+        threading.Timer(10, os.write, [writer, b"x"]).start()
+        print(name, wait())
+        os.read(reader, 1)
+
+
+def yields() -> None:
+    end = time.monotonic() + 2
+    while time.monotonic() < end:
+        os.sched_yield()
+    print("done")
+
+
+def race() -> None:
+    def work(name: int) -> None:
+        for _ in range(5):
+            time.sleep(random.randrange(2))
+            print(name, os.urandom(4).hex(), hash("text"))
+
+    for name in range(8):
+        threading.Thread(target=work, args=[name]).start()
+
+
+def graceful() -> None:
+    def stop(*_: object) -> None:
+        time.sleep(5)
+        print("stopped")
+        sys.exit(3)
+
+    signal.signal(signal.SIGTERM, stop)
+    time.sleep(1000)
+
+
+def client() -> None:
+    connection = socket.create_connection(("127.0.0.1", int(os.environ["PORT"])), 60)
+    for _ in range(30):
+        connection.sendall(b"head")
+        connection.sendall(b"body")
+        connection.recv(1)
+    print(len(connection.makefile("rb").read()))
+
+
+def server() -> None:
+    listener = socket.create_server(("", 8080))
+    while True:
+        with listener.accept()[0] as connection:
+            connection.sendall(socket.gethostname().encode())
+
+
+def outside() -> None:
+    try:
+        socket.create_connection(("127.0.0.1", int(os.environ["PORT"])))
+    except ConnectionRefusedError:
+        print("refused")
+
+
+def spin() -> None:
+    end = time.time() + 1
+    while time.time() < end:
+        pass
+
+
+def real_time() -> None:
+    limit = struct.pack("qq", 1, 0)
+    calls: dict[str, Callable[[], object]] = {
+        "alarm": lambda: signal.alarm(1),
+        "setitimer": lambda: signal.setitimer(signal.ITIMER_REAL, 1),
+        "rt_sigtimedwait": lambda: signal.sigtimedwait([signal.SIGUSR1], 1),
+        "setsockopt": lambda: socket.socket().setsockopt(
+            socket.SOL_SOCKET, socket.SO_RCVTIMEO, limit
+        ),
+    }
+    calls[os.environ["CALL"]]()
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]]()
