@@ -2,5 +2,6 @@
 
 pub mod apiserver;
 pub mod housekeeping;
+pub mod selection;
 mod unreadable;
 pub mod workloads;

@@ -1,5 +1,7 @@
 //! Warnings about valid objects that probably do not do what their author wants.
 
+mod ignored;
+
 use std::collections::BTreeSet;
 
 use serde_json::Value;
@@ -7,6 +9,7 @@ use serde_json::Value;
 use super::items;
 use crate::bounds::{FAULTS_MAX, warn};
 use crate::{Resource, text_of};
+pub use ignored::IGNORED;
 
 /// Labels of nodes that have a successor, with the release that deprecated them.
 const NODE_LABELS: [(&str, &str, &str); 5] = [
@@ -50,7 +53,13 @@ pub fn create(resource: &Resource, object: &Value) -> Vec<String> {
         let names = items(&object["metadata"]["finalizers"]).filter_map(Value::as_str);
         warnings.extend(names.filter_map(finalizer).take(FAULTS_MAX));
     }
+    warnings.extend(update(resource, object));
     warnings
+}
+
+/// Returns the warnings about a changed object: one for each of its fields that has no behaviour here.
+pub fn update(resource: &Resource, object: &Value) -> Vec<String> {
+    ignored::find(resource, object, pod_spec(resource, object))
 }
 
 /// Returns a warning if the name of a finalizer has no domain, so that names can collide.

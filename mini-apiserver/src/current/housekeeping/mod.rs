@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use harness_env::Env;
 
+use super::selection::{Controller, Controllers};
 use crate::common::rest_client::{Client, Identity};
 use defaults::Template;
 use inventory::Inventory;
@@ -53,33 +54,87 @@ impl Config {
     }
 }
 
+/// The controllers that [`run`] starts.
+const CONTROLLERS: [Controller; 12] = [
+    Controller::ClaimProtection,
+    Controller::ClusterRoleAggregation,
+    Controller::Disruption,
+    Controller::GarbageCollector,
+    Controller::Namespace,
+    Controller::ResourceQuota,
+    Controller::RootCertificatePublisher,
+    Controller::ServiceAccount,
+    Controller::TtlAfterFinished,
+    Controller::VolumeBinder,
+    Controller::VolumeExpander,
+    Controller::VolumeProtection,
+];
+const NAMESPACES: &str = "namespace-controller";
+const COLLECTOR: &str = "generic-garbage-collector";
+
+/// Returns the client of a controller, with the rate limit that it has in Kubernetes.
+pub fn limited_client(env: &Env, server: SocketAddr, name: &str) -> Client {
+    let factor = match name {
+        NAMESPACES => 20,
+        COLLECTOR => 2,
+        _ => 1,
+    };
+    let user = Identity::User("system:kube-controller-manager".to_string());
+    Client::new(env, &format!("kube-controller-manager/{name}"), server, user)
+        .with_rate_limit(QPS * f64::from(factor), BURST * factor)
+}
+
 /// Runs the controllers forever.
 pub async fn run(env: Env, config: Config) -> Infallible {
-    // Kubernetes multiplies the limits of some controllers by a factor.
-    let client = |name: &str, factor: u32| {
-        let user = Identity::User("system:kube-controller-manager".to_string());
-        let name = format!("kube-controller-manager/{name}");
-        Client::new(&env, &name, config.server, user)
-            .with_rate_limit(QPS * f64::from(factor), BURST * factor)
-    };
+    let server = config.server;
+    run_selected(env.clone(), config, Controllers::ALL, |name| limited_client(&env, server, name))
+        .await
+}
+
+/// Runs those of the controllers that are in `selected`, forever. `client` returns the client for the
+/// name of a controller, so `config.server` has no effect.
+pub async fn run_selected(
+    env: Env,
+    config: Config,
+    selected: Controllers,
+    client: impl Fn(&str) -> Client + Send,
+) -> Infallible {
+    if !selected.has_any(&CONTROLLERS) {
+        return std::future::pending().await;
+    }
     let tasks = env.tasks();
     let inventory = Arc::new(Inventory::default());
-    let content = client("namespace-controller", 20);
-    namespaces::start(&env, &tasks, &content, &inventory, config.namespace_delay);
-    let accounts = client("service-account-controller", 1);
-    defaults::start(&tasks, &accounts, &inventory, Template::service_account());
-    if let Some(certificate) = &config.root_certificate {
-        let publisher = client("root-ca-cert-publisher", 1);
+    if selected.has(Controller::Namespace) {
+        namespaces::start(&env, &tasks, &client(NAMESPACES), &inventory, config.namespace_delay);
+    }
+    if selected.has(Controller::ServiceAccount) {
+        let accounts = client("service-account-controller");
+        defaults::start(&tasks, &accounts, &inventory, Template::service_account());
+    }
+    if let Some(certificate) = &config.root_certificate
+        && selected.has(Controller::RootCertificatePublisher)
+    {
+        let publisher = client("root-ca-cert-publisher");
         defaults::start(&tasks, &publisher, &inventory, Template::root_certificate(certificate));
     }
-    budgets::start(&env, &tasks, &client("disruption-controller", 1), &inventory);
-    quotas::start(&env, &tasks, &client("resourcequota-controller", 1), &inventory);
-    expiry::start(&env, &tasks, &client("ttl-after-finished-controller", 1), &inventory);
-    let binder = client("persistent-volume-binder", 1);
+    if selected.has(Controller::Disruption) {
+        budgets::start(&env, &tasks, &client("disruption-controller"), &inventory);
+    }
+    if selected.has(Controller::ResourceQuota) {
+        quotas::start(&env, &tasks, &client("resourcequota-controller"), &inventory);
+    }
+    if selected.has(Controller::TtlAfterFinished) {
+        expiry::start(&env, &tasks, &client("ttl-after-finished-controller"), &inventory);
+    }
+    let binder = client("persistent-volume-binder");
     volumes::start(&env, &tasks, &binder, &inventory);
-    // The collector starts the inventory. It comes last, so that the others receive every change.
-    garbage::start(&env, &tasks, &client("generic-garbage-collector", 2), &inventory);
-    if config.has_default_storage_class {
+    // The inventory starts last, so that all controllers receive every change.
+    if selected.has(Controller::GarbageCollector) {
+        garbage::start(&env, &tasks, &client(COLLECTOR), &inventory);
+    } else {
+        inventory.follow(&env, &tasks, &client(COLLECTOR), drop);
+    }
+    if config.has_default_storage_class && selected.has(Controller::VolumeBinder) {
         volumes::create_default_class(&binder).await;
     }
     std::future::pending().await

@@ -14,12 +14,14 @@ use crate::common::rest_client::informer::{Change, Informer};
 use crate::common::rest_client::throttle::Throttle;
 use crate::common::rest_client::{Client, Error, accessors};
 use crate::common::storage::names::random_suffix;
+use crate::current::selection::Controllers;
 
 /// The state that the controllers share.
 pub(super) struct Context {
     pub(super) env: Env,
     pub(super) client: Client,
     pub(super) tasks: Tasks,
+    pub(super) selected: Controllers,
     pub(super) events: Recorder,
     pub(super) pods: Informer,
     pub(super) nodes: Informer,
@@ -42,7 +44,7 @@ pub(super) struct Context {
 
 impl Context {
     /// Starts the informers and waits for their first lists.
-    pub(super) async fn start(env: &Env, client: &Client) -> Arc<Self> {
+    pub(super) async fn start(env: &Env, client: &Client, selected: Controllers) -> Arc<Self> {
         let tasks = env.tasks();
         let follow = |path: &str| Informer::start(env, &tasks, client, path);
         let context = Context {
@@ -66,6 +68,7 @@ impl Context {
             names: Lock::new(env.rng("names of pods")),
             throttle: Throttle::default(),
             tasks,
+            selected,
         };
         let context = Arc::new(context);
         for informer in context.informers() {

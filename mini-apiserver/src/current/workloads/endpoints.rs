@@ -11,6 +11,7 @@ use super::template;
 use crate::common::controller::queue::Queue;
 use crate::common::rest_client::informer::Change;
 use crate::common::rest_client::{Error, accessors, ignore_not_found};
+use crate::current::selection::Controller;
 
 /// `--concurrent-service-endpoint-syncs`.
 const WORKERS: usize = 5;
@@ -86,9 +87,13 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
             pods.push(pod);
         }
     }
-    write_endpoints(&context, &service, &groups).await?;
+    if context.selected.has(Controller::Endpoints) {
+        write_endpoints(&context, &service, &groups).await?;
+    }
     // The informer lags behind: without this check, the controller could create a slice twice.
-    if context.expectations.is_satisfied(accessors::uid(&service)) {
+    if context.selected.has(Controller::EndpointSlice)
+        && context.expectations.is_satisfied(accessors::uid(&service))
+    {
         write_slices(&context, &service, &groups).await?;
     }
     Ok(None)

@@ -18,25 +18,47 @@ mod stateful_set;
 pub(crate) mod template;
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use harness_env::Env;
 
+use super::selection::{Controller, Controllers};
 use crate::common::rest_client::Client;
 use context::Context;
 
-/// The number of controllers that [`run`] starts.
+/// The number of clients of kube-controller-manager whose rate limits the one of [`run`] combines.
 pub(crate) const CONTROLLERS: u32 = 8;
+
+type Start = fn(&Arc<Context>);
+
+/// The functions that start the controllers. One of them can serve several names.
+const STARTS: [(&[Controller], Start); 8] = [
+    (&[Controller::Deployment], deployment::start),
+    (&[Controller::ReplicaSet], replica_set::start),
+    (&[Controller::StatefulSet], stateful_set::start),
+    (&[Controller::DaemonSet], daemon_set::start),
+    (&[Controller::Job], job::start),
+    (&[Controller::CronJob], cron_job::start),
+    (
+        &[Controller::Endpoints, Controller::EndpointSlice, Controller::EndpointSliceMirroring],
+        endpoints::start,
+    ),
+    (&[Controller::NodeLifecycle], nodes::start),
+];
 
 /// Runs the controllers forever.
 pub async fn run(env: Env, client: Client) -> Infallible {
-    let context = Context::start(&env, &client).await;
-    deployment::start(&context);
-    replica_set::start(&context);
-    stateful_set::start(&context);
-    daemon_set::start(&context);
-    job::start(&context);
-    cron_job::start(&context);
-    endpoints::start(&context);
-    nodes::start(&context);
+    run_selected(env, client, Controllers::ALL).await
+}
+
+/// Runs those of the controllers that are in `selected`, forever.
+pub async fn run_selected(env: Env, client: Client, selected: Controllers) -> Infallible {
+    let starts = STARTS.iter().filter(|(names, _)| selected.has_any(names));
+    let starts: Vec<Start> = starts.map(|(_, start)| *start).collect();
+    if starts.is_empty() {
+        return std::future::pending().await;
+    }
+    let context = Context::start(&env, &client, selected).await;
+    starts.iter().for_each(|start| start(&context));
     std::future::pending().await
 }
