@@ -14,4 +14,4 @@ pub use dial::dial;
 pub use http2::SharedConnection;
 pub use peek::{PREFACE, peek};
 pub use pool::{Connection, Pool};
-pub use serve::{Limits, serve, serve_within, try_serve};
+pub use serve::{Limits, accept, serve, serve_stream, serve_within, try_serve};

@@ -90,30 +90,70 @@ pub async fn serve_within<S, F, B, E>(
     B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
     E: Into<BoxError> + 'static,
 {
-    let service: Service = Arc::new(move |request| {
-        let boxed = |body: B| body.map_err(Into::into).boxed_unsync();
-        Box::pin(service(request).map(move |result| Ok(result.map_err(Into::into)?.map(boxed))))
-    });
+    let service = erase(service);
     loop {
-        let stream = match listener.accept().await {
-            Ok(stream) => stream,
+        serve_connection(tasks, accept(&*listener).await, limits, service.clone());
+    }
+}
+
+/// Waits for the next connection, and outlasts errors.
+pub async fn accept(listener: &dyn Listener) -> Box<dyn Stream> {
+    loop {
+        match listener.accept().await {
+            Ok(stream) => return stream,
             Err(error) => {
                 tracing::debug!(kind = "http.accept-failed", "accept: {error}");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
             }
-        };
-        serve_connection(tasks, stream, limits, service.clone());
+        }
     }
+}
+
+/// Serves one connection until it ends, as [`serve_within`] does. The requests of HTTP/2 run on
+/// `executor`.
+pub fn serve_stream<S, F, B, E>(
+    executor: Executor,
+    stream: Box<dyn Stream>,
+    limits: Limits,
+    service: S,
+) -> BoxFuture<'static, ()>
+where
+    S: Fn(Request<Incoming>) -> F + Send + Sync + 'static,
+    F: Future<Output = Result<Response<B>, E>> + Send + 'static,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+    E: Into<BoxError> + 'static,
+{
+    serve_any(executor, stream, limits, erase(service))
+}
+
+fn erase<S, F, B, E>(service: S) -> Service
+where
+    S: Fn(Request<Incoming>) -> F + Send + Sync + 'static,
+    F: Future<Output = Result<Response<B>, E>> + Send + 'static,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+    E: Into<BoxError> + 'static,
+{
+    Arc::new(move |request| {
+        let boxed = |body: B| body.map_err(Into::into).boxed_unsync();
+        Box::pin(service(request).map(move |result| Ok(result.map_err(Into::into)?.map(boxed))))
+    })
 }
 
 /// Not generic, so that all programs share one compiled server.
 fn serve_connection(tasks: &Tasks, stream: Box<dyn Stream>, limits: Limits, service: Service) {
+    tasks.spawn(serve_any(tasks.executor(), stream, limits, service));
+}
+
+fn serve_any(
+    executor: Executor,
+    stream: Box<dyn Stream>,
+    limits: Limits,
+    service: Service,
+) -> BoxFuture<'static, ()> {
     if !limits.accepts_http2 {
-        return tasks.spawn(serve_http1(stream, limits, service));
+        return Box::pin(serve_http1(stream, limits, service));
     }
-    let executor = tasks.executor();
-    tasks.spawn(async move {
+    Box::pin(async move {
         let peeked = match limits.idle_time {
             Some(limit) => timeout(limit, peek(stream)).await.unwrap_or(Ok(None)),
             None => peek(stream).await,
@@ -126,7 +166,7 @@ fn serve_connection(tasks: &Tasks, stream: Box<dyn Stream>, limits: Limits, serv
             Ok(Some((stream, false))) => serve_http1(stream, limits, service).await,
             Ok(None) | Err(_) => {}
         }
-    });
+    })
 }
 
 /// Serves a connection until it ends. After an error, the client sees the end too.
