@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::Profile;
+use crate::server::config::{AutoCompaction, parse_url};
+use crate::server::{Config, InitialState};
 use clap::{ArgAction, Parser, ValueEnum};
 use jiff::SignedDuration;
-use mini_etcd::Profile;
-use mini_etcd::server::config::{AutoCompaction, parse_url};
-use mini_etcd::server::{Config, InitialState};
 
 /// A small etcd. The flags are etcd's; URLs hold IP addresses (or `localhost`), without TLS.
 #[derive(Parser)]
@@ -89,7 +89,7 @@ pub struct Flags {
     /// Enable a defect, to test checkers (can be repeated)
     #[cfg(feature = "defects")]
     #[arg(long)]
-    defect: Vec<mini_etcd::defects::Defect>,
+    defect: Vec<crate::defects::Defect>,
     /// Not supported: only `false` is accepted
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = false, action = ArgAction::Set)]
@@ -150,7 +150,10 @@ fn duration(text: &str) -> Option<Duration> {
 }
 
 impl Flags {
-    /// Returns the configuration of the member, or why the flags contradict each other.
+    /// Returns the configuration of the member.
+    ///
+    /// # Errors
+    /// The flags contradict each other.
     pub fn config(&self) -> Result<Config, String> {
         let (heartbeat, election) = (self.heartbeat_interval, self.election_timeout);
         if 5 * heartbeat > election {

@@ -10,8 +10,10 @@
 
 pub mod client;
 pub mod defects;
+pub mod flags;
 mod former_names;
 pub mod lease;
+pub mod logging;
 pub mod mvcc;
 mod profile;
 pub mod raft;

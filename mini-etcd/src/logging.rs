@@ -8,13 +8,16 @@ use tracing::span::{Attributes, Id, Record};
 
 use crate::flags::{Level, Logger};
 
-/// Prints events of `level` and above.
-struct LogLayer {
+/// Prints the events that `is_logged` selects.
+struct LogLayer<F> {
     logger: Logger,
-    level: tracing::Level,
+    is_logged: F,
 }
 
-/// Starts the logging of this process.
+/// Starts the logging of a member.
+///
+/// # Panics
+/// As [`start_with`].
 pub fn start(logger: Logger, level: Level) {
     let level = match level {
         Level::Debug => tracing::Level::DEBUG,
@@ -22,13 +25,26 @@ pub fn start(logger: Logger, level: Level) {
         Level::Warn => tracing::Level::WARN,
         Level::Error | Level::Panic | Level::Fatal => tracing::Level::ERROR,
     };
-    let set = tracing::subscriber::set_global_default(LogLayer { logger, level });
+    start_with(logger, move |event| {
+        event.target().starts_with("mini_etcd") && *event.level() <= level
+    });
+}
+
+/// Starts the logging of the events that `is_logged` selects.
+///
+/// # Panics
+/// If the process already logs.
+pub fn start_with(
+    logger: Logger,
+    is_logged: impl Fn(&tracing::Metadata<'_>) -> bool + Send + Sync + 'static,
+) {
+    let set = tracing::subscriber::set_global_default(LogLayer { logger, is_logged });
     set.expect("main sets the only subscriber");
 }
 
-impl tracing::Subscriber for LogLayer {
+impl<F: Fn(&tracing::Metadata<'_>) -> bool + 'static> tracing::Subscriber for LogLayer<F> {
     fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
-        metadata.target().starts_with("mini_etcd") && *metadata.level() <= self.level
+        (self.is_logged)(metadata)
     }
     fn new_span(&self, _: &Attributes<'_>) -> Id {
         Id::from_u64(1)

@@ -1,13 +1,11 @@
 //! Runs a member on a real machine.
 
-mod flags;
-mod logging;
-
 use std::process::ExitCode;
 
 use clap::Parser;
-use flags::Flags;
 use harness_env::real::Machine;
+use mini_etcd::flags::Flags;
+use mini_etcd::logging;
 use mini_etcd::server::{Config, run};
 
 async fn stopped() {
