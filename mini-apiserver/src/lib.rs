@@ -19,8 +19,8 @@ pub mod legacy;
 
 pub use cluster::{control_plane, controllers};
 pub use common::version::{UnknownVersion, Version};
-pub use common::{election, kubelet, rest_client, scheduler};
-pub use current::{apiserver as generic, housekeeping, workloads};
+pub use common::{election, kubelet, rest_client, scheduler, tls};
+pub use current::{apiserver as generic, housekeeping, rbac, workloads};
 pub use legacy::{cacher, objects, registry, status};
 
 /// The start of an apiserver of any release, and the parts of that of 1.2 to 1.10.

@@ -35,6 +35,8 @@ pub struct Description {
     /// The settings of the apiserver: its release, the members of etcd, and whether pods need a
     /// service account.
     pub apiserver: apiserver::Config,
+    /// The settings that only the apiserver of 1.35 has: authorization, tokens, admission plugins.
+    pub settings: apiserver::Settings,
     /// The cluster's own etcd member; `None` if others run etcd.
     pub etcd: Option<server::Config>,
     /// The number of simulated nodes.
@@ -64,6 +66,7 @@ impl Description {
         Description {
             address,
             apiserver,
+            settings: apiserver::Settings::default(),
             etcd: Some(server::Config::new("etcd", at(2379), at(2380), Profile::V3_4)),
             nodes: 0,
             has_controllers: true,
@@ -124,6 +127,14 @@ impl Description {
         }
     }
 
+    /// Returns the settings with which the apiserver starts.
+    pub(super) fn apiserver_settings(&self) -> apiserver::Settings {
+        let mut settings = self.settings.clone();
+        let certificate = self.root_certificate.clone().unwrap_or_default();
+        settings.token_secrets = self.has_controllers.then_some(certificate);
+        settings
+    }
+
     /// Returns all programs, in the order of their start.
     pub fn programs(&self) -> Vec<Program> {
         let mut programs = Vec::from_iter(self.etcd_program());
@@ -151,13 +162,13 @@ impl Description {
 
     /// Returns the program `kube-apiserver`. It can run on several machines.
     pub fn apiserver_program(&self) -> Program {
-        let config = self.apiserver.clone();
+        let (config, settings) = (self.apiserver.clone(), self.apiserver_settings());
         Program::new("kube-apiserver", move |env| {
-            let config = config.clone();
+            let (config, settings) = (config.clone(), settings.clone());
             async move {
                 let listener = apiserver::listen(&env, config.port).await;
                 let listener = listener.map_err(|error| error.to_string())?;
-                let served = apiserver::serve_and_compact(env, config, listener);
+                let served = apiserver::serve_and_compact(env, config, settings, listener, None);
                 served.await.map_err(|error| error.to_string())
             }
         })

@@ -16,9 +16,10 @@ use harness_env::local::LocalNet;
 use harness_env::{Listener, Stream};
 use mini_etcd::{Profile, server};
 
-use super::apiserver;
+use super::apiserver::{self, SecurePort};
 use super::description::Description;
 use super::stored::{self, Choice};
+use crate::Version;
 
 /// The address of the control plane's own machine in its network.
 const MASTER: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
@@ -58,6 +59,7 @@ pub enum Error {
     Program(String),
 }
 
+type Ports = (Option<Box<dyn Listener>>, Option<SecurePort>);
 type Prepare<'a> = Box<dyn FnOnce(Choice, &mut Description) -> Result<(), String> + Send + 'a>;
 
 impl Default for Local {
@@ -102,13 +104,27 @@ impl Local {
         prepare: impl FnOnce(Choice, &mut Description) -> Result<(), String> + Send + 'a,
         stop: impl Future<Output = ()> + Send + 'a,
     ) -> BoxFuture<'a, Result<(), Error>> {
-        self.run_boxed(listener, Box::new(prepare), Box::pin(stop))
+        self.run_on(Some(listener), None, prepare, stop)
+    }
+
+    /// As [`Local::run_with`], on a plain port, a port with TLS, or both.
+    ///
+    /// # Errors
+    /// As [`Local::run_with`]; also if a release before 1.35 gets a port with TLS.
+    pub fn run_on<'a>(
+        self,
+        plain: Option<Box<dyn Listener>>,
+        secure: Option<SecurePort>,
+        prepare: impl FnOnce(Choice, &mut Description) -> Result<(), String> + Send + 'a,
+        stop: impl Future<Output = ()> + Send + 'a,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        self.run_boxed((plain, secure), Box::new(prepare), Box::pin(stop))
     }
 
     /// Not generic, so that other crates do not compile the programs again.
     fn run_boxed<'a>(
         self,
-        listener: Box<dyn Listener>,
+        ports: Ports,
         prepare: Prepare<'a>,
         stop: BoxFuture<'a, ()>,
     ) -> BoxFuture<'a, Result<(), Error>> {
@@ -132,7 +148,7 @@ impl Local {
             // etcd listens before its clients connect.
             biased;
             stopped = etcd => Ok(stopped?),
-            stopped = self.run_on_etcd(&net, listener, prepare) => stopped,
+            stopped = self.run_on_etcd(&net, ports, prepare) => stopped,
             }
         })
     }
@@ -140,18 +156,26 @@ impl Local {
     async fn run_on_etcd(
         self,
         net: &LocalNet,
-        outside: Box<dyn Listener>,
+        (plain, secure): Ports,
         prepare: Prepare<'_>,
     ) -> Result<(), Error> {
         let master = self.cluster.address.ip();
         let env = net.env("apiserver", master, None);
         let wanted = (!self.follows_data).then_some(self.cluster.apiserver.version);
         let choice = stored::claim(&env, &self.cluster.apiserver.etcd, wanted).await?;
+        if secure.is_some() && choice.release < Version::V1_35 {
+            let release = choice.release;
+            return Err(Error::Program(format!("Kubernetes {release} has no TLS here; 1.35 has")));
+        }
         let mut cluster = self.cluster.release(choice.release);
         prepare(choice, &mut cluster).map_err(Error::Program)?;
         let inside = apiserver::listen(&env, cluster.address.port()).await?;
-        let listener = Box::new(Both { inside, outside });
-        let apiserver = apiserver::serve_and_compact(env, cluster.apiserver.clone(), listener);
+        let listener = match plain {
+            Some(outside) => Box::new(Both { inside, outside }),
+            None => inside,
+        };
+        let (config, settings) = (cluster.apiserver.clone(), cluster.apiserver_settings());
+        let apiserver = apiserver::serve_and_compact(env, config, settings, listener, secure);
         let clients = cluster.clients().into_iter().map(|program| {
             let ip = program.node.map_or(master, |number| IpAddr::from([10, 0, 1, number]));
             program.run(net.env(program.name, ip, None))

@@ -8,4 +8,5 @@ pub mod rest_client;
 pub mod scheduler;
 pub mod server;
 pub mod storage;
+pub mod tls;
 pub mod version;

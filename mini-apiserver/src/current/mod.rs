@@ -2,6 +2,7 @@
 
 pub mod apiserver;
 pub mod housekeeping;
+pub mod rbac;
 pub mod selection;
 mod unreadable;
 pub mod workloads;

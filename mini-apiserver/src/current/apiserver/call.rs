@@ -1,13 +1,19 @@
 //! A request as its handler receives it.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use http::HeaderMap;
 
 use super::form::Form;
 use super::request::{Query, Target};
+use crate::current::rbac::User;
 
 /// A request for an object or a collection.
+#[derive(Clone)]
 pub struct Call {
+    /// The user as whom the request acts.
+    pub user: Arc<User>,
     /// The object or the collection.
     pub target: Target,
     /// The parameters.

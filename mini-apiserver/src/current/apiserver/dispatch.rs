@@ -6,18 +6,23 @@ use std::time::Duration;
 use apimachinery::Status;
 use bytes::Bytes;
 use harness_env::host::BoxFuture;
+use http::request::Parts;
 use http::{HeaderMap, Method, Request};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
 
+use super::auth::Peer;
 use super::call::Call;
 use super::form::Form;
 use super::request::{Query, Target, Verb, find_target, find_verb};
+use super::request_log::Entry;
 use super::respond::{self, Response, with_warnings};
 use super::server::Server;
 use super::{
-    accept, auth, delete, discovery, inventory, origin, patch, read, subresources, watch, write,
+    accept, auth, builtin_roles, delete, discovery, inventory, origin, patch, read, subresources,
+    watch, write,
 };
+use crate::current::rbac::{self, Attributes, User};
 
 /// The limit on all requests except watches.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,20 +30,46 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const BODY_MAX: usize = 3 << 20;
 
 /// Answers a request.
-pub async fn respond(server: &Arc<Server>, request: Request<Incoming>) -> Response {
+pub async fn respond(server: &Arc<Server>, peer: &Peer, request: Request<Incoming>) -> Response {
     let prefers_yaml = accept::prefers_yaml(request.headers());
-    let response = answer(server, request).await;
+    let (head, body) = request.into_parts();
+    let mut entry = Entry::begin(&head);
+    let response = match admit(server, peer, &head, &mut entry).await {
+        Ok(user) => answer(server, user, head, body).await,
+        Err(status) => respond::failure(&status),
+    };
+    entry.end(response.status());
     if prefers_yaml { respond::to_yaml(response).await } else { response }
 }
 
-async fn answer(server: &Arc<Server>, request: Request<Incoming>) -> Response {
-    let (head, body) = request.into_parts();
+/// Returns the user of a request that may pass.
+async fn admit(
+    server: &Server,
+    peer: &Peer,
+    head: &Parts,
+    entry: &mut Entry,
+) -> Result<Arc<User>, Status> {
+    // A web page has no credentials, and only the plain port needs none.
+    if matches!(peer, Peer::Plain) {
+        origin::check(&head.headers)?;
+    }
+    let user = auth::authenticate(server, peer, &head.headers).await?;
+    entry.identify(&user);
+    if !user.is_administrator() {
+        let uri = head.uri.path_and_query().map_or("/", |uri| uri.as_str());
+        let action = Attributes::of_request(head.method.as_str(), uri);
+        auth::require(server, &user, &action).await?;
+        if action.group == rbac::GROUP && !head.method.is_safe() {
+            // The user may have created the role that it binds now.
+            Box::pin(auth::catch_up(server)).await;
+        }
+    }
+    Ok(user)
+}
+
+async fn answer(server: &Arc<Server>, user: Arc<User>, head: Parts, body: Incoming) -> Response {
     let query = Query::parse(head.uri.query().unwrap_or_default());
     let path = head.uri.path();
-    let allowed = origin::check(&head.headers).and_then(|()| auth::check(server, &head.headers));
-    if let Err(status) = allowed {
-        return respond::failure(&status);
-    }
     let target = match find_target(path, &server.catalog()) {
         Ok(Some(target)) => target,
         Ok(None) if path == inventory::PATH => {
@@ -56,7 +87,7 @@ async fn answer(server: &Arc<Server>, request: Request<Incoming>) -> Response {
         kind = "apiserver.request", verb = %head.method, path, "{} {path}", head.method
     );
     let deprecation = target.resource.deprecation.clone();
-    let result = dispatch(server, &head.method, target, query, head.headers, body).await;
+    let result = dispatch(server, user, &head.method, target, query, head.headers, body).await;
     let response = result.unwrap_or_else(|status| respond::failure(&status));
     match deprecation {
         Some(warning) => with_warnings(response, &[warning]),
@@ -66,6 +97,7 @@ async fn answer(server: &Arc<Server>, request: Request<Incoming>) -> Response {
 
 async fn dispatch(
     server: &Arc<Server>,
+    user: Arc<User>,
     method: &Method,
     target: Target,
     query: Query,
@@ -74,8 +106,10 @@ async fn dispatch(
 ) -> Result<Response, Status> {
     let verb = find_verb(method, &target, &query)?;
     let form = Form::accepted(&headers, &query, server.env.wall().unix())?;
+    let mut call = Call { user, target, query, headers, body: Bytes::new(), form };
     if verb == Verb::Watch {
-        return watch::watch(server, &target, &query, form).await;
+        builtin_roles::prepare(server, &call, verb).await?;
+        return watch::watch(server, &call.target, &call.query, form).await;
     }
     let limit = if verb.is_mutating() { &server.writes } else { &server.reads };
     let Some(permit) = limit.acquire() else {
@@ -86,8 +120,8 @@ async fn dispatch(
     };
     let work = async move {
         // Bodies of requests that are refused need no memory.
-        let body = read_body(body).await?;
-        let call = Call { target, query, headers, body, form };
+        call.body = read_body(body).await?;
+        builtin_roles::prepare(server, &call, verb).await?;
         if let Some(response) = subresources::handle(server, &call, verb).await {
             return response;
         }

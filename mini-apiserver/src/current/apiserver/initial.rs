@@ -1,5 +1,8 @@
 //! The objects of a new cluster.
 
+use std::net::Ipv4Addr;
+
+use apimachinery::Status;
 use apimachinery::apply::managed;
 use serde_json::{Value, json};
 
@@ -32,9 +35,10 @@ pub async fn create_objects(server: &Server, port: u16) {
     }
     let labels = json!({ "component": "apiserver", "provider": "kubernetes" });
     let ports = json!([{ "name": "https", "port": 443, "targetPort": port }]);
+    let address = Ipv4Addr::from(server.settings().service_range.first().to_bits() + 1);
     let service = json!({
         "metadata": { "name": "kubernetes", "labels": labels },
-        "spec": { "clusterIP": "10.96.0.1", "ports": ports },
+        "spec": { "clusterIP": address.to_string(), "ports": ports },
     });
     create(server, "", "services", "default", service).await;
     let ip = server.env.ip().to_string();
@@ -55,12 +59,27 @@ pub async fn create_objects(server: &Server, port: u16) {
     create(server, "discovery.k8s.io", "endpointslices", "default", slice).await;
 }
 
-async fn create(server: &Server, group: &str, plural: &str, namespace: &str, mut object: Value) {
+async fn create(server: &Server, group: &str, plural: &str, namespace: &str, object: Value) {
+    // If etcd fails, requests fail too.
+    let _ = try_create(server, group, plural, namespace, object).await;
+}
+
+/// Creates an object of the server's own, unless it exists or a policy of the users forbids it.
+///
+/// # Errors
+/// 500 if etcd fails.
+pub async fn try_create(
+    server: &Server,
+    group: &str,
+    plural: &str,
+    namespace: &str,
+    mut object: Value,
+) -> Result<(), Status> {
     let catalog = server.catalog();
-    let Some(resource) = catalog.find(group, "v1", plural) else { return };
+    let resource = catalog.find(group, "v1", plural).expect("a built-in resource");
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     if server.cache.get(&resource.key(namespace, name)).is_some() {
-        return;
+        return Ok(());
     }
     let target = Target {
         resource: resource.clone(),
@@ -69,10 +88,11 @@ async fn create(server: &Server, group: &str, plural: &str, namespace: &str, mut
         subresource: String::new(),
         is_watch: false,
     };
-    if write::conform(resource, &mut object, &mut Vec::new()).is_ok() {
-        let writer = writer::named(server, "kube-apiserver".to_string(), "");
-        managed::update(resource, &writer, None, &mut object);
-        // Another apiserver may have created it. If etcd fails, requests fail too.
-        let _ = write::insert(server, &target, object, false).await;
+    write::conform(resource, &mut object, &mut Vec::new()).map_err(Status::internal)?;
+    let writer = writer::named(server, "kube-apiserver".to_string(), "");
+    managed::update(resource, &writer, None, &mut object);
+    match write::insert(server, &target, object, false).await {
+        Err(status) if status.code >= 500 => Err(status),
+        _ => Ok(()),
     }
 }

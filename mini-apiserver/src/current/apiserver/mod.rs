@@ -9,6 +9,7 @@ mod admission;
 mod allocate;
 mod auth;
 mod body;
+mod builtin_roles;
 mod cache;
 mod call;
 mod catalog;
@@ -30,13 +31,18 @@ mod patch_format;
 mod policy;
 mod read;
 mod request;
+mod request_log;
 mod respond;
 mod revisions;
 mod server;
+mod settings;
+mod signature;
 mod store;
 mod stored;
 mod strategy;
 mod subresources;
+mod token_file;
+mod token_secrets;
 mod watch;
 mod write;
 mod writer;
@@ -52,17 +58,55 @@ use mini_etcd::client;
 use crate::common::server::config::{Config, Error};
 use crate::common::storage::compactor::Compactor;
 use crate::common::storage::etcd_client::EtcdClient;
+use crate::common::tls::{Acceptor, Chain, Roots};
+use auth::Peer;
 use server::Server;
+pub use settings::{Authorization, ServiceRange, Settings};
+pub use signature::TokenKeys;
+pub use token_file::TokenFile;
 
 /// `keepaliveTime` and `keepaliveTimeout` in `storagebackend/factory/etcd3.go`.
 const ETCD_PINGS: client::Pings =
     client::Pings { interval: Duration::from_secs(30), timeout: Duration::from_secs(10) };
+
+/// A port with TLS. Its clients need credentials and permissions.
+#[non_exhaustive]
+pub struct SecurePort {
+    /// The listener.
+    pub listener: Box<dyn Listener>,
+    /// The certificate of the server.
+    pub acceptor: Acceptor,
+    /// The authorities of the certificates of clients (`--client-ca-file`).
+    pub clients: Roots,
+}
+
+impl SecurePort {
+    /// Returns a port.
+    pub fn new(listener: Box<dyn Listener>, acceptor: Acceptor, clients: Roots) -> Self {
+        SecurePort { listener, acceptor, clients }
+    }
+}
 
 /// Runs an apiserver on `listener`; `config.port` is ignored.
 ///
 /// # Errors
 /// None at present.
 pub async fn serve(env: Env, config: Config, listener: Box<dyn Listener>) -> Result<(), Error> {
+    serve_with(env, config, Settings::default(), listener, None).await
+}
+
+/// As [`serve`], with further settings and optionally a port with TLS. The server trusts the clients
+/// of `listener`.
+///
+/// # Errors
+/// None at present.
+pub async fn serve_with(
+    env: Env,
+    config: Config,
+    settings: Settings,
+    listener: Box<dyn Listener>,
+    secure: Option<SecurePort>,
+) -> Result<(), Error> {
     let tasks = env.tasks();
     let endpoints = config.etcd.clone();
     let client = client::Config { endpoints, generation: config.etcd_client };
@@ -71,9 +115,12 @@ pub async fn serve(env: Env, config: Config, listener: Box<dyn Listener>) -> Res
     let etcd = compactor.meter(EtcdClient(client.clone()));
     tasks.spawn(compactor.run(client));
     let address = listener.local_addr();
-    let server = Arc::new(Server::start(&env, &tasks, &config, etcd));
+    let server = Arc::new(Server::start(&env, &tasks, &config, settings, etcd));
     initial::create_objects(&server, config.port).await;
     tasks.spawn(definitions::run(server.clone()));
+    if let Some(certificate) = &server.settings().token_secrets {
+        tasks.spawn(token_secrets::run(server.clone(), certificate.clone()));
+    }
     tracing::info!(
         kind = "apiserver.started",
         version = %config.version,
@@ -82,10 +129,20 @@ pub async fn serve(env: Env, config: Config, listener: Box<dyn Listener>) -> Res
     );
     let limits =
         Limits { buffer: respond::CHUNK, idle_time: config.idle_time, accepts_http2: true };
-    harness_http::serve_within(&tasks, listener, limits, move |request| {
+    let service = move |peer: Peer| {
         let server = server.clone();
-        async move { Ok::<_, Infallible>(dispatch::respond(&server, request).await) }
-    })
-    .await;
+        move |request| {
+            let (server, peer) = (server.clone(), peer.clone());
+            async move { Ok::<_, Infallible>(dispatch::respond(&server, &peer, request).await) }
+        }
+    };
+    let plain = harness_http::serve_within(&tasks, listener, limits, service(Peer::Plain));
+    match secure {
+        None => plain.await,
+        Some(SecurePort { listener, acceptor, clients }) => {
+            let open = move |chain: Chain| service(Peer::of(&chain, &clients, env.wall().unix()));
+            tokio::join!(plain, acceptor.serve(&tasks, listener, limits, open));
+        }
+    }
     Ok(())
 }

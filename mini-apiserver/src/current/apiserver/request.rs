@@ -11,6 +11,7 @@ use serde_json::json;
 use super::catalog::Catalog;
 pub use crate::common::server::request::Verb;
 use crate::common::server::request::decode;
+use crate::current::rbac::attributes::is_set;
 
 /// An object, a collection, or a subresource of an object.
 #[derive(Clone, Debug)]
@@ -115,7 +116,7 @@ impl Query {
 
     /// Whether a flag is set, by Go's rules: everything but `0`, `false` and absence.
     pub fn flag(&self, name: &str) -> bool {
-        !matches!(self.get(name), "" | "0" | "false" | "False" | "f" | "F")
+        is_set(self.get(name))
     }
 
     /// Returns an integer.

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use harness_env::{Env, Lock, Rng, Tasks};
 use jiff::Timestamp;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
 
 use super::cache::{Cache, DEFINITIONS};
 use super::catalog::Catalog;
+use super::settings::Settings;
+use super::signature::Signatures;
 use super::store::Store;
 use crate::common::server::config::Config;
 use crate::common::server::in_flight::InFlightLimit;
@@ -28,24 +30,38 @@ pub struct Server {
     pub reads: InFlightLimit,
     /// The limit on writes in flight.
     pub writes: InFlightLimit,
+    /// Signs and verifies tokens.
+    pub signatures: Signatures,
+    /// Set when this server has written the built-in roles to etcd.
+    pub builtin_roles: OnceCell<()>,
     /// The served resources, and the revision of the definitions from which they come.
     catalog: Lock<(Arc<Catalog>, i64)>,
     config: Config,
+    settings: Settings,
     rng: Lock<Rng>,
 }
 
 impl Server {
     /// Starts a server: its cache follows etcd on `tasks`.
-    pub fn start(env: &Env, tasks: &Tasks, config: &Config, etcd: Arc<dyn Etcd>) -> Self {
+    pub fn start(
+        env: &Env,
+        tasks: &Tasks,
+        config: &Config,
+        settings: Settings,
+        etcd: Arc<dyn Etcd>,
+    ) -> Self {
         let cache = Cache::new();
         tasks.spawn(cache.clone().follow(etcd.clone()));
         Server {
             env: env.clone(),
+            signatures: Signatures::new(settings.token_keys.clone(), etcd.clone()),
+            builtin_roles: OnceCell::new(),
             store: Store::new(etcd, cache.clone(), tasks.executor()),
             cache,
             quotas: Mutex::default(),
             catalog: Lock::new((Arc::new(Catalog::new([])), 0)),
             config: config.clone(),
+            settings,
             rng: Lock::new(env.rng("apiserver")),
             reads: InFlightLimit::new(config.max_in_flight),
             writes: InFlightLimit::new(config.max_mutating_in_flight),
@@ -70,6 +86,11 @@ impl Server {
     /// Returns the settings.
     pub fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// Returns the settings that only this release has.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
     }
 
     /// Calls `draw` with the server's random generator.

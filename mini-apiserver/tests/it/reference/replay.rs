@@ -92,6 +92,8 @@ fn start_apiserver(world: &World, admits_service_accounts: bool) -> Process {
     let mut cluster = bare(world, "master");
     cluster.apiserver.admits_service_accounts = admits_service_accounts;
     cluster.apiserver.issuer = "https://issuer.example".to_string();
+    // The recorded server ran in this mode.
+    cluster.settings.authorization = mini_apiserver::cluster::apiserver::Authorization::AlwaysAllow;
     start(world, "master", cluster.apiserver_program())
 }
 

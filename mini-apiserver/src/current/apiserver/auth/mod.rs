@@ -1,0 +1,13 @@
+//! Decides who has sent a request, and whether that user may do so.
+
+mod admit;
+mod authenticate;
+mod authorize;
+mod impersonate;
+mod peer;
+pub mod tokens;
+
+pub use admit::{admit, check_create};
+pub use authenticate::authenticate;
+pub use authorize::{authorize, bindings, catch_up, describe_missing, require};
+pub use peer::Peer;
