@@ -1,16 +1,24 @@
-//! Decodes protobuf bodies to JSON, with the field numbers of `data/types.txt`.
+//! Converts between protobuf bodies and JSON, with the field numbers of `data/types.txt`.
 //!
-//! kubectl and helm send some objects as protobuf and do not fall back to JSON. The result has the
-//! empty strings and zeros that Go writes; [`decode::conform`](crate::decode::conform) removes them.
+//! kubectl and helm send some objects as protobuf and do not fall back to JSON. The result of [`decode`]
+//! has the empty strings and zeros that Go writes; [`conform`] removes them.
+
+mod encode;
+mod union;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
+pub use self::encode::{begin, encode, event, from_json, head};
+use self::union::Union;
 use crate::bounds::ObjectCount;
+use crate::decode::conform;
 use crate::schema::{Field, Schema, Struct, Type};
 
+/// The media type of bodies.
+pub const MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";
 /// The first bytes of every body.
 const MAGIC: [u8; 4] = *b"k8s\0";
 /// The deepest accepted nesting of messages. Objects are stored as JSON, whose parser accepts 127
@@ -64,12 +72,67 @@ pub fn open(body: &[u8]) -> Result<Envelope<'_>, String> {
 pub fn decode(schema: &Schema, ty: &Type, raw: &[u8]) -> Result<Value, String> {
     let Type::Struct(index) = ty else { return Err("proto: not a message".to_string()) };
     let mut object = Map::new();
-    let decoder = &mut Decoder { schema, objects: ObjectCount::default() };
+    let decoder = &mut Decoder { union: None, schema, objects: ObjectCount::default() };
     message(decoder, schema.get(*index), &mut Vec::new(), raw, &mut object, 0)?;
     Ok(object.into())
 }
 
+/// Decodes a body with an object or a list of a built-in kind, as the JSON that Kubernetes would write.
+///
+/// # Errors
+/// The body is no protobuf message of Kubernetes, or its kind is unknown.
+pub fn to_json(body: &[u8]) -> Result<Value, String> {
+    let (Envelope { api_version, kind, raw }, schema) = (open(body)?, Schema::builtin());
+    let read = |ty: &Type, raw: &[u8]| {
+        let mut object = decode(&schema, ty, raw)?;
+        conform(&schema, ty, &mut object, &mut Vec::new()).map(|()| object)
+    };
+    let builtin = |name| schema.find(name).expect("a built-in type");
+    let read_kind = |kind: &str, raw: &[u8]| match find_type(&schema, &api_version, kind) {
+        Some(ty) => read(&ty, raw),
+        None if kind == "PartialObjectMetadata" => {
+            let metadata = messages(raw, 1)?.pop().unwrap_or_default();
+            Ok(json!({ "metadata": read(&builtin("meta.v1.ObjectMeta"), metadata)? }))
+        }
+        None => Err(format!("no kind {kind:?} is registered for version {api_version:?}")),
+    };
+    let mut document = match kind.strip_suffix("List") {
+        Some(item) => {
+            let metadata = messages(raw, 1)?.pop().unwrap_or_default();
+            let items = messages(raw, 2)?.into_iter().map(|raw| read_kind(item, raw));
+            let items = items.collect::<Result<Value, String>>()?;
+            json!({ "metadata": read(&builtin("meta.v1.ListMeta"), metadata)?, "items": items })
+        }
+        None => read_kind(&kind, raw)?,
+    };
+    (document["apiVersion"], document["kind"]) = (api_version.as_str().into(), kind.into());
+    Ok(document)
+}
+
+/// Returns the type of a built-in kind. Kinds such as `Status` belong to every group.
+fn find_type(schema: &Schema, api_version: &str, kind: &str) -> Option<Type> {
+    let (group, version) = api_version.split_once('/').unwrap_or(("core", api_version));
+    let package = group.split('.').next().unwrap_or_default();
+    let own = schema.find(&format!("{package}.{version}.{kind}"));
+    own.or_else(|| schema.find(&format!("meta.v1.{kind}")))
+}
+
+/// Returns the values of a field that holds messages or strings.
+fn messages(message: &[u8], number: u32) -> Result<Vec<&[u8]>, String> {
+    let mut found = Vec::new();
+    for field in Fields(message) {
+        if let (at, Wire::Bytes(bytes)) = field?
+            && at == number
+        {
+            found.push(bytes);
+        }
+    }
+    Ok(found)
+}
+
 struct Decoder<'a> {
+    /// The message of the current field, if the table does not have it.
+    union: Option<Union>,
     schema: &'a Schema,
     objects: ObjectCount,
 }
@@ -156,6 +219,7 @@ fn message(
         path.push(number);
         let is_exact = |field: &&Field| field.numbers == *path;
         if let Some(field) = ty.fields.iter().find(is_exact) {
+            decoder.union = Union::of(ty, field);
             add(decoder, field, wire, object, depth)?;
         } else if ty.fields.iter().any(|field| field.numbers.starts_with(path))
             && let Wire::Bytes(embedded) = wire
@@ -215,6 +279,9 @@ fn value(
         (Type::Time | Type::MicroTime, Wire::Bytes(bytes)) => time(bytes)?,
         (Type::Quantity, Wire::Bytes(bytes)) => text_of(bytes, 1)?.into(),
         (Type::IntOrString, Wire::Bytes(bytes)) => int_or_string(bytes)?,
+        (Type::Any, Wire::Bytes(bytes)) if decoder.union.is_some() => {
+            either(decoder, bytes, depth)?
+        }
         (Type::Any | Type::Object, Wire::Bytes(bytes)) => match text_of(bytes, 1)?.as_str() {
             "" => Value::Null,
             json => serde_json::from_str(json).map_err(|error| error.to_string())?,
@@ -234,19 +301,32 @@ fn value(
     })
 }
 
+/// Decodes the message of a [`Union`].
+fn either(decoder: &mut Decoder<'_>, message: &[u8], depth: usize) -> Result<Value, String> {
+    let (union, props) = (decoder.union, Union::schema_type(decoder.schema));
+    let mut read = |number, ty: &Type| -> Result<Vec<Value>, String> {
+        let found = messages(message, number)?.into_iter();
+        found.map(|bytes| value(decoder, ty, Wire::Bytes(bytes), depth)).collect()
+    };
+    Ok(match union {
+        Some(Union::OrBool) => read(2, &props)?.pop().unwrap_or_else(|| {
+            Fields(message).any(|field| matches!(field, Ok((1, Wire::Varint(1..))))).into()
+        }),
+        Some(Union::OrSchemas | Union::OrStrings) => match read(1, &props)?.pop() {
+            Some(schema) => schema,
+            None if union == Some(Union::OrSchemas) => read(2, &props)?.into(),
+            None => read(2, &Type::String)?.into(),
+        },
+        Some(Union::Empty) | None => json!({}),
+    })
+}
+
 fn utf8(bytes: &[u8]) -> Result<String, String> {
     String::from_utf8(bytes.to_vec()).map_err(|_| "proto: invalid UTF-8".to_string())
 }
 
 fn text_of(message: &[u8], number: u32) -> Result<String, String> {
-    for field in Fields(message) {
-        if let (found, Wire::Bytes(text)) = field?
-            && found == number
-        {
-            return utf8(text);
-        }
-    }
-    Ok(String::new())
+    utf8(messages(message, number)?.pop().unwrap_or_default())
 }
 
 /// Go writes nothing for the zero time.
@@ -281,10 +361,8 @@ fn int_or_string(message: &[u8]) -> Result<Value, String> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use serde_json::json;
 
     use super::*;
-    use crate::decode::conform;
 
     fn convert(body: &str) -> (String, Value) {
         let body = STANDARD.decode(body).unwrap();
@@ -306,6 +384,51 @@ mod tests {
         let body = "azhzAAoTCgJ2MRINRGVsZXRlT3B0aW9ucxIMIgpCYWNrZ3JvdW5kGgAiAA==";
         let options = json!({ "propagationPolicy": "Background" });
         assert_eq!(convert(body), ("DeleteOptions".to_string(), options));
+    }
+
+    #[test]
+    fn documents_survive_their_encoding() {
+        let text = json!({ "type": "string", "default": "a", "enum": ["a", { "b": 1 }] });
+        let properties = json!({
+            "list": { "type": "array", "items": text, "maxItems": 3 },
+            "map": { "type": "object", "additionalProperties": text },
+            "closed": { "additionalProperties": false, "maximum": 1.5, "dependencies": { "a": ["b"] } },
+        });
+        let version = json!({
+            "name": "v1", "served": true, "storage": true, "subresources": { "status": {} },
+            "schema": { "openAPIV3Schema": { "properties": properties } },
+        });
+        let port = json!({ "port": 80, "targetPort": "http" });
+        let volume = json!({ "name": "v", "configMap": { "name": "c", "optional": false } });
+        let spec = json!({ "volumes": [volume], "overhead": { "cpu": "1m" }, "priority": -5 });
+        let time = "2030-01-02T03:04:05.000006Z";
+        for (version, kind, mut document) in [
+            (
+                "apiextensions.k8s.io/v1",
+                "CustomResourceDefinition",
+                json!({ "spec": { "versions": [version] } }),
+            ),
+            (
+                "v1",
+                "Service",
+                json!({ "spec": { "ports": [port, { "port": 81, "targetPort": 8 }] } }),
+            ),
+            ("v1", "Pod", json!({ "spec": spec })),
+            ("v1", "Secret", json!({ "data": { "a": "AAEC", "long": "A".repeat(400) } })),
+            ("coordination.k8s.io/v1", "Lease", json!({ "spec": { "renewTime": time } })),
+            (
+                "authorization.k8s.io/v1",
+                "SubjectAccessReview",
+                json!({ "spec": { "extra": { "a": ["b", "c"] } } }),
+            ),
+            ("v1", "Status", json!({ "code": 404, "details": { "causes": [{ "field": "a" }] } })),
+        ] {
+            (document["apiVersion"], document["kind"]) = (version.into(), kind.into());
+            let schema = Schema::builtin();
+            let ty = find_type(&schema, version, kind).unwrap();
+            conform(&schema, &ty, &mut document, &mut Vec::new()).unwrap();
+            assert_eq!(to_json(&from_json(&document).unwrap()), Ok(document));
+        }
     }
 
     #[test]
