@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use cel::Value as Cel;
 use cel::objects::{Key, Map};
 use serde_json::Value;
 
-use super::cel::parse;
+use super::cel::{escape, is_reserved, parse};
 use super::structural::Structural;
 
 /// Converts a value for an expression: with the types of its schema, and without fields that the
@@ -24,6 +26,7 @@ pub fn convert(schema: &Structural, value: &Value, is_resource: bool) -> Cel {
                 Some("date") => parse("timestamp", &format!("{text}T00:00:00Z")),
                 Some("date-time") => parse("timestamp", text),
                 Some("duration") => parse("duration", text),
+                Some("byte") => Cel::Bytes(Arc::new(STANDARD.decode(text).unwrap_or_default())),
                 _ => Cel::String(Arc::new(text.clone())),
             }
         }
@@ -40,6 +43,7 @@ pub fn convert(schema: &Structural, value: &Value, is_resource: bool) -> Cel {
                     return Some((name.clone(), meta));
                 }
                 let (name, schema) = match schema.properties.get(name) {
+                    Some(schema) if is_reserved(name) => (name.clone(), schema),
                     Some(schema) => (escape(name)?, schema),
                     None => (name.clone(), schema.additional.as_deref()?),
                 };
@@ -70,42 +74,4 @@ fn convert_meta(name: &str, value: &Value) -> Option<Cel> {
         }
         _ => None,
     }
-}
-
-/// Returns the name under which expressions see a field (apiserver 1.35 `cel.Escape`); `None` if they
-/// do not see it.
-fn escape(name: &str) -> Option<String> {
-    const RESERVED: [&str; 21] = [
-        "as",
-        "break",
-        "const",
-        "continue",
-        "else",
-        "false",
-        "for",
-        "function",
-        "if",
-        "import",
-        "in",
-        "let",
-        "loop",
-        "namespace",
-        "null",
-        "package",
-        "return",
-        "true",
-        "var",
-        "void",
-        "while",
-    ];
-    if RESERVED.contains(&name) {
-        return Some(format!("__{name}__"));
-    }
-    if name.starts_with(|c: char| c.is_ascii_digit()) {
-        return None;
-    }
-    let escaped = name.replace("__", "__underscores__");
-    let escaped =
-        escaped.replace('.', "__dot__").replace('-', "__dash__").replace('/', "__slash__");
-    escaped.chars().all(|c| c.is_ascii_alphanumeric() || c == '_').then_some(escaped)
 }

@@ -7,7 +7,7 @@
 use serde_json::Value;
 
 use super::names::is_true;
-use super::{limits, schema};
+use super::{conversion, limits, schema};
 use crate::bounds::is_full;
 use crate::decode::At;
 use crate::validate::formats;
@@ -28,13 +28,30 @@ const COLUMN_FORMATS: &str = "binary,byte,date,date-time,double,float,int32,int6
 
 /// Adds a cause for each fault of a definition. `old` is the definition that it replaces.
 pub fn check(definition: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
-    let (spec, metadata) = (&definition["spec"], &definition["metadata"]);
-    if old.is_some_and(|old| old["spec"] == *spec) {
+    if old.is_some_and(|old| old["spec"] == definition["spec"]) {
         return;
     }
-    if let Some(cause) = limits::check(spec) {
+    let old_spec = old.map_or(&Value::Null, |old| &old["spec"]);
+    if let Some(cause) = limits::check(&definition["spec"], old_spec) {
         return causes.push(cause);
     }
+    let mut found = Vec::new();
+    check_all(definition, old, &mut found);
+    // A definition that an earlier release has accepted may keep its faults.
+    if let Some(old) =
+        old.filter(|_| !found.is_empty() && limits::check(old_spec, old_spec).is_none())
+    {
+        let mut known = Vec::new();
+        check_all(old, Some(old), &mut known);
+        if !is_full(&found) {
+            found.retain(|cause| !known.contains(cause));
+        }
+    }
+    causes.append(&mut found);
+}
+
+fn check_all(definition: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
+    let (spec, metadata) = (&definition["spec"], &definition["metadata"]);
     let name = format!("{}.{}", text(&spec["names"], "plural"), text(spec, "group"));
     if old.is_none() && metadata["name"] != name {
         let why = "must be spec.names.plural+\".\"+spec.group";
@@ -50,6 +67,7 @@ pub fn check(definition: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
             check_part(part, value, &versions, &At::Field(&at, shared), causes);
         }
     }
+    conversion::check(&spec["conversion"], causes);
     if let Some(old) = old {
         check_changes(spec, old, causes);
     }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::cel::Rule;
+use super::rule_check;
 use crate::bounds::is_full;
 use crate::decode::At;
 use crate::{Cause, items};
@@ -71,7 +71,7 @@ pub fn check(schema: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
         }
     }
     check_list(schema, at, causes);
-    check_rules(schema, at, causes);
+    rule_check::check_fields(schema, at, causes);
     if schema["items"].is_object() {
         check(&schema["items"], &At::Field(at, "items"), causes);
     }
@@ -129,38 +129,4 @@ fn check_list(schema: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
             causes.push(Cause::required(At::Field(&at, "default").to_string(), why));
         }
     }
-}
-
-fn check_rules(schema: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
-    let at = At::Field(at, "x-kubernetes-validations");
-    let definitions = items(&schema["x-kubernetes-validations"]);
-    for (index, (rule, definition)) in Rule::read(schema).iter().zip(definitions).enumerate() {
-        if is_full(causes) {
-            return;
-        }
-        let at = At::Index(&at, index);
-        let at = At::Field(&at, "rule").to_string();
-        if rule.text.is_empty() {
-            causes.push(Cause::required(at, "rule is not specified"));
-        } else if let Err(why) = &rule.expression {
-            let mut cause = Cause::invalid(at, &Value::Null, "");
-            cause.message = format!("Invalid value: {}: {why}", show(definition));
-            causes.push(cause);
-        }
-    }
-}
-
-/// Returns a rule as Go writes it.
-fn show(rule: &Value) -> String {
-    let text = |name: &str| Value::from(rule[name].as_str().unwrap_or_default());
-    format!(
-        "{{\"Rule\":{},\"Message\":{},\"MessageExpression\":{},\"Reason\":{},\"FieldPath\":{},\
-         \"OptionalOldSelf\":{}}}",
-        text("rule"),
-        text("message"),
-        text("messageExpression"),
-        rule["reason"],
-        text("fieldPath"),
-        rule["optionalOldSelf"],
-    )
 }

@@ -6,12 +6,16 @@ use serde_json::Value;
 use super::pattern::{self, Patterns};
 use crate::bounds::text_bytes;
 use crate::nesting::DEPTH_MAX;
-use crate::{Cause, items};
+use crate::{Cause, items, text_of};
 
 /// The number of versions.
 const VERSIONS_MAX: usize = 256;
 /// The number of rules in all versions.
 const RULES_MAX: usize = 10_000;
+/// The length of all rules and their message expressions, in bytes.
+const RULE_BYTES_MAX: usize = 512 << 10;
+/// The number of printer columns of a version. Each of them can visit a whole object.
+pub const COLUMNS_MAX: usize = 100;
 /// The size of the compiled regular expressions of all versions. Equal ones count once per version.
 const PATTERN_BYTES_MAX: usize = 128 << 20;
 /// The length of the names on the path to a field, in bytes.
@@ -19,8 +23,16 @@ const PATH_BYTES_MAX: usize = 2048;
 /// The length of the names and the defaults of a list's keys, in bytes.
 const KEY_BYTES_MAX: usize = 1024;
 
-/// Returns the first limit that the specification of a definition exceeds.
-pub fn check(spec: &Value) -> Option<Cause> {
+/// Returns the first limit that the specification of a definition exceeds. If it replaces `old`, it may
+/// have as many columns and as long rules as that has.
+pub fn check(spec: &Value, old: &Value) -> Option<Cause> {
+    let columns = |version: &Value| items(&version["additionalPrinterColumns"]).count();
+    let columns_max = items(&old["versions"]).map(columns).fold(COLUMNS_MAX, usize::max);
+    if rule_bytes(spec) > RULE_BYTES_MAX.max(rule_bytes(old)) {
+        let why =
+            format!("the validation rules must have at most {} KiB of text", RULE_BYTES_MAX >> 10);
+        return Some(Cause::forbidden("spec.versions", &why));
+    }
     if items(&spec["versions"]).count() > VERSIONS_MAX {
         let why = format!("must have at most {VERSIONS_MAX} versions");
         return Some(Cause::forbidden("spec.versions", &why));
@@ -35,10 +47,22 @@ pub fn check(spec: &Value) -> Option<Cause> {
             let why = format!("a path must have at most {DEPTH_MAX} fields");
             return Some(fault("subresources.scale", why));
         }
+        if columns(version) > columns_max {
+            let why = format!("must have at most {COLUMNS_MAX} columns");
+            return Some(fault("additionalPrinterColumns", why));
+        }
         usage.patterns = Patterns::default();
         let why = usage.add(&version["schema"]["openAPIV3Schema"], 0).err()?;
         Some(fault("schema.openAPIV3Schema", why))
     })
+}
+
+/// Returns the length of the rules in a value.
+fn rule_bytes(value: &Value) -> usize {
+    let length = |rule| text_of(rule, "rule").len() + text_of(rule, "messageExpression").len();
+    let own: usize = items(&value["x-kubernetes-validations"]).map(length).sum();
+    let fields = value.as_object().into_iter().flat_map(|fields| fields.values());
+    own + fields.chain(items(value)).map(rule_bytes).sum::<usize>()
 }
 
 #[derive(Default)]

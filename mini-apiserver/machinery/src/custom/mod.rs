@@ -1,13 +1,16 @@
 //! Custom resources: converts a CustomResourceDefinition to [`Resource`]s, and validates both.
 
+mod access;
 #[cfg_attr(not(feature = "cel"), path = "without_cel.rs")]
 mod cel;
 #[cfg(feature = "cel")]
 mod cel_input;
 pub mod check;
 pub mod coerce;
+mod conversion;
 pub mod definition;
 mod embedded;
+pub mod expression;
 mod extensions;
 mod formats;
 mod limits;
@@ -15,6 +18,7 @@ mod lists;
 pub mod names;
 mod pattern;
 pub(crate) mod properties;
+mod rule_check;
 #[cfg(feature = "cel")]
 mod rules;
 mod schema;
@@ -41,7 +45,11 @@ const VERBS: [&str; 8] =
 impl Custom {
     /// Converts a stored object to the version `api_version`. Returns `None` if it needs no change.
     pub fn to_served(&self, api_version: &str, object: &Value) -> Option<Value> {
-        if object["apiVersion"] == api_version && !self.storage.has_old_objects {
+        // A create drops the status after the defaults were added.
+        let status =
+            self.schema.properties.get("status").filter(|_| object.get("status").is_none());
+        let lacks_default = status.is_some_and(|status| status.default.is_some());
+        if object["apiVersion"] == api_version && !self.storage.has_old_objects && !lacks_default {
             return None;
         }
         let mut served = object.clone();
@@ -195,8 +203,10 @@ fn columns(version: &Value) -> Vec<PrinterColumn> {
             path: JsonPath::parse(path).ok()?,
         })
     };
-    let columns: Vec<PrinterColumn> =
-        items(&version["additionalPrinterColumns"]).filter_map(column).collect();
+    let columns: Vec<PrinterColumn> = items(&version["additionalPrinterColumns"])
+        .take(limits::COLUMNS_MAX)
+        .filter_map(column)
+        .collect();
     if !columns.is_empty() {
         return columns;
     }

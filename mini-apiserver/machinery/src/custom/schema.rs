@@ -57,8 +57,13 @@ pub fn check(schema: &Value, has_status: bool, at: &At<'_>, causes: &mut Vec<Cau
     if faults.is_empty() {
         check_defaults(schema, None, true, at, patterns, &mut faults);
     }
+    extensions::check(schema, at, &mut faults);
+    // The types of rules follow from a valid schema only.
+    #[cfg(feature = "cel")]
+    if faults.is_empty() {
+        super::rule_check::check_types(schema, at, &mut faults);
+    }
     causes.append(&mut faults);
-    extensions::check(schema, at, causes);
 }
 
 fn text<'a>(schema: &'a Value, name: &str) -> &'a str {

@@ -1,6 +1,7 @@
 //! Tests of custom resources and their definitions.
 
 mod large;
+mod rules;
 
 use serde_json::{Value, json};
 

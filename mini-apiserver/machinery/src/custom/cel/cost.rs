@@ -39,7 +39,7 @@ const QUALIFIED: [(&str, &[&str]); 6] = [
     ("format", &["named"]),
     ("ip", &["isCanonical"]),
     ("lists", &["range"]),
-    ("optional", &["none", "of", "ofNonZeroValue"]),
+    ("optional", &["none", "of", "ofNonZeroValue", "unwrap"]),
     ("sets", &["contains", "equivalent", "intersects"]),
     ("strings", &["quote"]),
 ];

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use cel::common::functions::Function;
-use cel::common::types::{CelBool, CelInt, CelList, DYN_TYPE, LIST_TYPE};
+use cel::common::types::{CelBool, CelInt, CelList, CelOptional, DYN_TYPE, LIST_TYPE};
 use cel::common::value::{CowVal, Val};
 use cel::{DeclarationError, Env, ExecutionError, add_overload};
 
@@ -12,8 +12,16 @@ use super::value::{Opaque, fail};
 
 /// Declares the functions.
 pub fn extension(env: &mut Env) -> Result<(), DeclarationError> {
-    let unary: [(&str, Function); 4] =
-        [("isSorted", is_sorted), ("sum", sum), ("min", min), ("max", max)];
+    let unary: [(&str, Function); 7] = [
+        ("isSorted", is_sorted),
+        ("sum", sum),
+        ("min", min),
+        ("max", max),
+        ("first", first),
+        ("last", last),
+        ("unwrapOpt", unwrap),
+    ];
+    env.add_overload("optional.unwrap", "optional.unwrap(list)", vec![LIST_TYPE], unwrap)?;
     for (name, function) in unary {
         env.add_member_overload(name, &format!("list.{name}()"), LIST_TYPE, vec![], function)?;
     }
@@ -93,6 +101,26 @@ fn extreme<'b, 'v>(
         }
     }
     Ok(CowVal::Owned(found.clone_as_boxed()))
+}
+
+fn first<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Result<CowVal<'b, 'v>, ExecutionError> {
+    let item = elements(args[0].as_ref())?.first().map(|item| item.clone_as_boxed());
+    Ok(CowVal::owned(CelOptional::from(item)))
+}
+
+fn last<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Result<CowVal<'b, 'v>, ExecutionError> {
+    let item = elements(args[0].as_ref())?.last().map(|item| item.clone_as_boxed());
+    Ok(CowVal::owned(CelOptional::from(item)))
+}
+
+/// Returns the values that a list of optional ones has.
+fn unwrap<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Result<CowVal<'b, 'v>, ExecutionError> {
+    let mut values = Vec::new();
+    for item in elements(args[0].as_ref())? {
+        let item = item.downcast_ref::<CelOptional>().ok_or_else(|| fail("no such overload"))?;
+        values.extend(item.inner().map(|value| value.clone_as_boxed()));
+    }
+    Ok(CowVal::owned(CelList::from(values)))
 }
 
 fn index_of<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Result<CowVal<'b, 'v>, ExecutionError> {

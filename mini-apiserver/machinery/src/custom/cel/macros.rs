@@ -4,11 +4,12 @@
 //! Each becomes a macro with one variable over the entries of its range.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
-use cel::common::ast::{ComprehensionExpr, Expr, ListExpr, LiteralValue, operators};
+use cel::common::ast::{CallExpr, ComprehensionExpr, Expr, ListExpr, LiteralValue, operators};
 use cel::common::types::{CelInt, CelList, CelMap, CelMapKey, DYN_TYPE, LIST_TYPE};
 use cel::common::value::{CowVal, Val};
-use cel::parser::{Expression, Macro, Parser};
+use cel::parser::{Expression, Parser};
 use cel::{DeclarationError, Env, ExecutionError};
 
 use super::lists::elements;
@@ -37,38 +38,46 @@ const MACROS: [(&str, usize, &str); 10] = [
     ("transformMapEntry", 4, "entries.map(entry, filter, body)"),
 ];
 
-/// Declares the macros.
+/// Declares the functions that the macros call.
 pub fn extension(env: &mut Env) -> Result<(), DeclarationError> {
     env.add_overload(ENTRIES, ENTRIES, vec![DYN_TYPE], entries)?;
-    env.add_overload(TO_MAP, TO_MAP, vec![LIST_TYPE], to_map)?;
-    for (name, count, template) in MACROS {
-        let template = Parser::new().parse(template).expect("an expression of this program");
-        env.add_macro(Macro::receiver(name, count, move |helper, target, args| {
-            let mut variables = Vec::new();
-            for variable in &args[..2] {
-                let Expr::Ident(name) = &variable.expr else {
-                    return Err(helper.new_error(variable.id, "argument must be a simple name"));
-                };
-                variables.push(name.clone());
-            }
-            let mut argument = || bind_entry(&variables, args.pop().expect("the macro has it"));
-            let body = argument();
-            let filter = if count == 4 { argument() } else { Expression::default() };
-            let range = call(ENTRIES, target.take().into_iter().collect());
-            let mut expression = template.clone();
-            let entry = node(Expr::Ident(ENTRY.to_string()));
-            let mut values = BTreeMap::from([
-                ("entries", range),
-                ("entry", entry),
-                ("filter", filter),
-                ("body", body),
-            ]);
-            fill(&mut expression, &mut values);
-            let is_map = name.starts_with("transformMap");
-            Ok(Some(if is_map { call(TO_MAP, vec![expression]) } else { expression }))
-        }))?;
+    env.add_overload(TO_MAP, TO_MAP, vec![LIST_TYPE], to_map)
+}
+
+/// Returns the index of the macro that a call uses.
+fn find(call: &CallExpr) -> Option<usize> {
+    call.target.as_ref()?;
+    MACROS.iter().position(|(name, count, _)| *name == call.func_name && *count == call.args.len())
+}
+
+/// Returns the names of the two variables, if a call uses one of the macros.
+pub fn variables(call: &CallExpr) -> Option<[&str; 2]> {
+    find(call)?;
+    match [&call.args[0].expr, &call.args[1].expr] {
+        [Expr::Ident(key), Expr::Ident(value)] => Some([key, value]),
+        _ => None,
     }
-    Ok(())
+}
+
+/// Replaces the calls of the macros. The parser leaves them alone, so that the type checker sees them.
+pub fn expand(expression: &mut Expression) {
+    static TEMPLATES: LazyLock<[Expression; MACROS.len()]> = LazyLock::new(|| {
+        MACROS.map(|(.., text)| Parser::new().parse(text).expect("an expression of this program"))
+    });
+    parts(expression).into_iter().for_each(expand);
+    let Expr::Call(called) = &mut expression.expr else { return };
+    let Some((index, variables)) = find(called).zip(variables(called)) else { return };
+    let variables = variables.map(str::to_string);
+    let mut argument = || bind_entry(&variables, called.args.pop().expect("the macro has it"));
+    let body = argument();
+    let filter = if MACROS[index].1 == 4 { argument() } else { Expression::default() };
+    let range = call(ENTRIES, called.target.take().map(|range| *range).into_iter().collect());
+    let entry = node(Expr::Ident(ENTRY.to_string()));
+    let values = [("entries", range), ("entry", entry), ("filter", filter), ("body", body)];
+    let mut filled = TEMPLATES[index].clone();
+    fill(&mut filled, &mut BTreeMap::from(values));
+    let is_map = called.func_name.starts_with("transformMap");
+    *expression = if is_map { call(TO_MAP, vec![filled]) } else { filled };
 }
 
 /// Replaces the variables of a template. Only the entry occurs twice; the others are moved, since a

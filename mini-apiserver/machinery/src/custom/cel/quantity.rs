@@ -62,6 +62,7 @@ impl Quantity {
 pub fn extension(env: &mut Env) -> Result<(), DeclarationError> {
     add_overload!(env, fn quantity: (CelString) -> Result<Opaque<Quantity>>)?;
     add_overload!(env, fn is_quantity: (CelString) -> CelBool)?;
+    add_overload!(env, fn sign: (Opaque<Quantity>) -> CelInt)?;
     add_member_overload!(env, fn sign: (Opaque<Quantity>) -> CelInt)?;
     add_member_overload!(env, fn is_integer: (Opaque<Quantity>) -> CelBool)?;
     add_member_overload!(env, fn as_integer: (Opaque<Quantity>) -> Result<CelInt>)?;

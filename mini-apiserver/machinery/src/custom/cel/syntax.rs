@@ -5,10 +5,12 @@
 
 use std::thread::{Builder, scope};
 
+use cel::common::ast::SourceInfo;
 use cel::parser::{Expression, ParseErrors};
 
-use super::ENV;
+use super::budget::Budget;
 use super::tree::is_deeper;
+use super::{ENV, macros};
 
 /// The length of an expression in code points (`expressionSizeCodePointLimit`).
 const LENGTH_MAX: usize = 100_000;
@@ -25,15 +27,27 @@ const ERRORS_MAX: usize = 30;
 /// The length of a text that errors quote, in bytes.
 const QUOTED_BYTES_MAX: usize = 4096;
 
-/// Parses an expression, and returns whether it reads `oldSelf`.
+/// The operations for the regular expressions that are checked when their expressions are written.
+const LITERAL_OPERATIONS: i64 = 500_000;
+
+/// Returns the budget for the regular expressions of one schema or one expression.
+pub fn literal_budget() -> Budget {
+    Budget::new(LITERAL_OPERATIONS)
+}
+
+/// Parses an expression, passes it to `check`, expands its macros and passes it to `finish`.
 ///
 /// It does so on a thread of its own. The parser keeps caches for the whole process, so it creates
 /// fewer hash maps for later expressions, and every new map changes the keys of the next one on its
 /// thread. On the thread of a simulated run, the order of other maps would depend on earlier runs.
 ///
 /// # Errors
-/// The text is no expression, or it exceeds a limit.
-pub fn parse(text: &str) -> Result<(Expression, bool), String> {
+/// The text is no expression, it exceeds a limit, or `check` finds errors.
+pub fn parse<T: Send, U: Send>(
+    text: &str,
+    check: impl FnOnce(&Expression) -> Result<T, Vec<(u64, String)>> + Send,
+    finish: impl FnOnce(Expression) -> U + Send,
+) -> Result<(U, T), String> {
     let length = text.chars().count();
     if length > LENGTH_MAX {
         return Err(format!(
@@ -44,13 +58,18 @@ pub fn parse(text: &str) -> Result<(Expression, bool), String> {
     if links > LINKS_MAX {
         return Err(format!("expression has more than {LINKS_MAX} operators"));
     }
+    let check_depth = |expression: &mut Expression| match is_deeper(expression, DEPTH_MAX) {
+        true => Err(format!("max recursion depth exceeded: the limit is {DEPTH_MAX}")),
+        false => Ok(()),
+    };
     let parse = || {
-        let mut expression = ENV.parser().parse(text).map_err(|errors| describe(errors, text))?;
-        if is_deeper(&mut expression, DEPTH_MAX) {
-            return Err(format!("max recursion depth exceeded: the limit is {DEPTH_MAX}"));
-        }
-        let uses_old = expression.references().has_variable("oldSelf");
-        Ok((expression, uses_old))
+        let parsed = ENV.parser().parse_with_source_info(text);
+        let (mut expression, source) = parsed.map_err(|errors| describe(errors, text))?;
+        check_depth(&mut expression)?;
+        let checked = check(&expression).map_err(|errors| locate(errors, &source))?;
+        macros::expand(&mut expression);
+        check_depth(&mut expression)?;
+        Ok((finish(expression), checked))
     };
     with_stack(links * LINK_STACK_BYTES, parse)?
 }
@@ -61,6 +80,24 @@ fn describe(mut errors: ParseErrors, text: &str) -> String {
         errors.errors.iter_mut().for_each(|error| error.source_info = None);
     }
     errors.to_string()
+}
+
+/// Returns the errors of the type checker with their lines, as cel-go writes them.
+fn locate(mut errors: Vec<(u64, String)>, source: &SourceInfo) -> String {
+    let start = |id: u64| source.offset_for(id).map_or(0, |(start, _)| start as usize);
+    errors.sort_by_key(|(id, _)| start(*id));
+    let show = |(id, why): &(u64, String)| {
+        let before = source.source.get(..start(*id)).unwrap_or_default();
+        let line = before.matches('\n').count();
+        let column = before.rsplit('\n').next().unwrap_or_default().chars().count();
+        let mut error = format!("ERROR: <input>:{}:{}: {why}", line + 1, column + 1);
+        let quoted = source.source.split('\n').nth(line).unwrap_or_default();
+        if quoted.len() <= QUOTED_BYTES_MAX {
+            error += &format!("\n | {}\n | {}^", quoted.replace('\t', " "), ".".repeat(column));
+        }
+        error
+    };
+    errors.iter().take(ERRORS_MAX).map(show).collect::<Vec<_>>().join("\n")
 }
 
 /// Does work on a thread with a stack for the deepest expression, and with `more_bytes` of it.

@@ -1,6 +1,8 @@
 //! Evaluates the documented examples of the libraries (apiserver 1.35 `pkg/cel/library`).
 
-use super::{Budget, Cel, Compiled, Failure, Input, Old};
+use cel::Value as Cel;
+
+use super::{Budget, Compiled, Failure, Input, Old};
 
 fn evaluate(text: &str) -> Result<Cel, Failure> {
     evaluate_within(text, 1_000_000)
