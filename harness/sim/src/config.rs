@@ -15,6 +15,7 @@ pub struct Config {
     pub(crate) epoch: WallTime,
     pub(crate) preemption: f64,
     pub(crate) allows_tokio_spawn: bool,
+    pub(crate) allows_signals: bool,
     pub(crate) digest_trace: bool,
     pub(crate) compare_with: Option<Arc<[u16]>>,
     pub(crate) on_event: Option<EventSink>,
@@ -30,11 +31,20 @@ impl Config {
             epoch: WallTime::from_unix(1_483_228_800),
             preemption: 0.0,
             allows_tokio_spawn: true,
+            allows_signals: false,
             digest_trace: false,
             compare_with: None,
             on_event: None,
             on_progress: None,
         }
+    }
+
+    /// Lets programs wait for signals with `tokio::signal`. No signal ever comes. The runtime then needs its driver of
+    /// I/O, which costs a system call for each poll.
+    #[must_use]
+    pub fn allow_signals(mut self) -> Self {
+        self.allows_signals = true;
+        self
     }
 
     /// Adds a machine.

@@ -216,6 +216,51 @@ mod interposed {
         Socket c"socket" socket(domain: c_int, kind: c_int, protocol: c_int) -1;
     }
 
+    /// A handler of a simulated program would take Ctrl-C from the real process, so it is not installed.
+    #[unsafe(no_mangle)]
+    unsafe extern "C" fn sigaction(
+        signal: c_int,
+        new: Pointer,
+        old: *mut libc::sigaction,
+    ) -> c_int {
+        // A thread that a program may start installs these two.
+        if current::process().is_none() || [libc::SIGSEGV, libc::SIGBUS].contains(&signal) {
+            return real!(
+                c"sigaction",
+                fn(c_int, Pointer, *mut libc::sigaction) -> c_int,
+                signal,
+                new,
+                old
+            );
+        }
+        if !old.is_null() {
+            // SAFETY: the caller passes a valid pointer, and all zeros are the default action.
+            unsafe { old.write_bytes(0, 1) };
+        }
+        0
+    }
+
+    /// This call cannot end only the simulated process: it must not return or unwind, and std lets only one thread of
+    /// a real process make it. So the test ends, but with a reason.
+    #[unsafe(no_mangle)]
+    unsafe extern "C" fn exit(mut status: c_int) -> ! {
+        if current::process().is_some() {
+            let (_, caller) = super::find_caller(&Backtrace::force_capture().to_string());
+            let text = format!(
+                "\nerror: the tested program calls `process::exit({status})` at {caller}, which would end every test of \
+                 this process. Return an error from the tested function instead, or test the executable with `anatomy \
+                 test`, which restarts it as a pod\n"
+            );
+            // The test harness captures `eprint!`, and would not live to show it.
+            let _ = std::io::Write::write_all(&mut std::io::stderr(), text.as_bytes());
+            status = FAILED_TEST;
+        }
+        real!(c"exit", fn(c_int) -> !, status)
+    }
+
+    /// The exit status of a failed `cargo test`.
+    const FAILED_TEST: c_int = 101;
+
     #[unsafe(no_mangle)]
     unsafe extern "C" fn pthread_create(
         thread: *mut libc::pthread_t,

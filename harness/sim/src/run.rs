@@ -112,12 +112,16 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
         foreign_task::refuse(&mut builder);
         own_task::install(&mut builder);
     }
+    if config.allows_signals {
+        // `enable_io` exists only if a crate of the program has turned on a feature of tokio that needs it.
+        builder.enable_all();
+    }
     let runtime = builder
         .enable_time()
         .start_paused(true)
         .rng_seed(tokio::runtime::RngSeed::from_bytes(&config.seed.to_le_bytes()))
         .build()
-        .expect("a runtime without I/O always builds");
+        .expect("the operating system has room for a runtime");
     let body = async {
         net::install(state::build(&config));
         let driver = own_task::spawn(Driver::new());
