@@ -43,6 +43,8 @@ pub struct ClusterConfig {
     nodes: u8,
     machines: Vec<String>,
     is_bare: bool,
+    lacks_controllers: bool,
+    allows_signals: bool,
 }
 
 impl ClusterConfig {
@@ -65,6 +67,18 @@ impl ClusterConfig {
     pub fn bare(mut self) -> Self {
         self.is_bare = true;
         self
+    }
+
+    /// Leaves out the controllers, for a program that replaces them.
+    #[must_use]
+    pub fn without_controllers(mut self) -> Self {
+        self.lacks_controllers = true;
+        self
+    }
+
+    /// See [`Config::allow_signals`].
+    pub(crate) fn allow_signals(self, allows_signals: bool) -> Self {
+        ClusterConfig { allows_signals, ..self }
     }
 
     /// Adds a machine for other programs.
@@ -93,6 +107,7 @@ impl ClusterConfig {
         let config = names
             .chain(self.machines.iter().cloned())
             .fold(Config::new(seed), |config, name| config.machine(MachineSpec::new(name)));
+        let config = if self.allows_signals { config.allow_signals() } else { config };
         harness_sim::run(config, move |world| async move {
             seeds::seed_thread(seed);
             let cluster = Cluster::start(world, &settings).await;
@@ -105,6 +120,7 @@ impl ClusterConfig {
 #[derive(Clone)]
 pub struct Cluster {
     world: World,
+    description: Arc<Description>,
     /// The program of every apiserver.
     program: Program,
     apiserver: Arc<Lock<Process>>,
@@ -115,6 +131,7 @@ impl Cluster {
         let address = SocketAddr::new(world.ip(CONTROL_PLANE), APISERVER_PORT);
         let mut description = Description::new(address).nodes(config.nodes);
         description.has_scheduler = config.nodes > 0;
+        description.has_controllers = !config.lacks_controllers;
         if config.is_bare {
             description = description.bare();
         }
@@ -125,7 +142,7 @@ impl Cluster {
             apiserver = apiserver.or((one.name == program.name).then_some(process));
         }
         let apiserver = Arc::new(Lock::new(apiserver.expect("a cluster has an apiserver")));
-        let cluster = Cluster { world, program, apiserver };
+        let cluster = Cluster { world, description: Arc::new(description), program, apiserver };
         cluster.wait_until_ready(address).await;
         cluster
     }
@@ -161,13 +178,29 @@ impl Cluster {
         server
     }
 
-    /// Waits until pods can be created: the namespace `default` has its service account.
+    /// Switches a node off. Returns the function that starts it again; `None` if there is no such running node.
+    pub(crate) fn stop_node(&self, name: &str) -> Option<impl FnOnce() + Send + use<>> {
+        let (world, name) = (self.world, name.to_owned());
+        let number = (1..=self.description.nodes)
+            .find(|it| node_name(*it) == name && world.has_power(&name))?;
+        let kubelet = self.description.kubelet_program(number);
+        world.power_off(&name);
+        Some(move || {
+            world.power_on(&name);
+            start(world, &name, &kubelet);
+        })
+    }
+
+    /// Waits until pods can be created: the namespace `default` has the service account that a controller gives it.
     async fn wait_until_ready(&self, server: SocketAddr) {
+        let path = match self.description.has_controllers {
+            true => "/api/v1/namespaces/default/serviceaccounts/default",
+            false => "/api/v1/namespaces/default",
+        };
         let probe = self.world.start(CONTROL_PLANE, "readiness-probe", move |env| async move {
             let user = Identity::User("system:readiness-probe".to_owned());
             let client = Client::new(&env, "readiness-probe", server, user);
-            let account = "/api/v1/namespaces/default/serviceaccounts/default";
-            while client.get(account).await.is_err() {
+            while client.get(path).await.is_err() {
                 sleep(READY_INTERVAL).await;
             }
             Ok(())

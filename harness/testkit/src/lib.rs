@@ -4,7 +4,8 @@
 //! run without faults, each further run injects a fault at one moment: the operator is killed after its
 //! third write, the answer to a request is lost, a watch expires. Every run has to reach the same end state.
 //!
-//! [`programs`] does the same for clients of etcd and for services. `operator` needs the feature `kube`.
+//! `operator` needs the feature `kube`; [`operator_with`] works with any release of `kube`. [`programs`] does the same
+//! for clients of etcd and for services.
 //!
 //! To choose the faults yourself, start a cluster with [`ClusterConfig`] and use its [`World`]. [`Connector`]
 //! connects clients that use hyper or tonic. [`run()`] simulates machines without a cluster.
@@ -13,12 +14,11 @@ mod cluster;
 mod connector;
 #[cfg(feature = "kube")]
 mod kube_client;
-#[cfg(feature = "kube")]
 mod operator;
 mod program;
-#[cfg_attr(not(feature = "kube"), allow(unused, reason = "tests of operators use it"))]
 mod search;
 mod seeds;
+mod service;
 
 /// The messages and clients of etcd's gRPC API.
 pub use anatomy_proto as proto;
@@ -33,9 +33,13 @@ pub use harness_sim::{
     MachineSpec, Process, ProgressSink, Report, Side, StateChange, Step, StepDescription, World,
     run,
 };
+/// The requests and answers of stand-ins and webhooks.
+pub use http;
 #[cfg(feature = "kube")]
 pub use kube_client::kube_client;
 #[cfg(feature = "kube")]
-pub use operator::{OperatorTest, operator};
+pub use operator::operator;
+pub use operator::{Connections, Manifests, Objects, OperatorTest, operator_with};
 pub use program::{ProgramTest, Servers, programs};
-pub use search::{Failure, Outcome, Summary, Test};
+pub use search::{Coverage, Failure, Outcome, Passed, Plan, Remedy, Summary, Test};
+pub use service::{ClientSettings, HttpService};

@@ -4,109 +4,103 @@
 //! a fault causes it, even if the program creates the object again: its data can be lost.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
-use std::sync::Arc;
 
-use anatomy_proto::etcdserverpb::WatchCreateRequest;
-use anatomy_proto::mvccpb::KeyValue;
-use harness_env::{Env, Lock, Tasks};
-use mini_etcd::client::Client;
 use serde_json::Value;
 
-use super::names::{PREFIX, PREFIX_END, stable_key};
-use crate::search::{Entry, Kind};
+use super::checks::{self, DELETIONS};
+use super::end_state::EndState;
+use super::mirror::Change;
+use super::objects::without_group;
+use super::tolerance::Tolerance;
+use crate::search::{Entry, Remedy, Violation};
 
-/// A change of an object in etcd.
-struct Change {
-    key: String,
-    /// The object after the change, unless it was removed.
-    object: Option<Value>,
-}
+/// For each group of objects that a run has written, how often the program deleted one whose owner lived.
+pub(crate) type Deletions = BTreeMap<String, usize>;
 
-/// All changes of objects since the start of the cluster. etcd does not keep them: the apiserver compacts it.
-pub(crate) struct Changes {
-    /// The changes so far, or the reason why they are not complete.
-    seen: Arc<Lock<Result<Vec<KeyValue>, String>>>,
-    _watch: Tasks,
-}
-
-impl Changes {
-    /// Starts to follow a cluster that has not been compacted yet.
-    pub fn follow(env: &Env, etcd: Client) -> Self {
-        let (seen, tasks) = (Arc::new(Lock::new(Ok(Vec::new()))), env.tasks());
-        let shared = seen.clone();
-        tasks.spawn(async move {
-            let Err(error) = watch(&etcd, &shared).await;
-            *shared.lock() = Err(format!("etcd: {error}"));
-        });
-        Changes { seen, _watch: tasks }
-    }
-
-    /// Returns how often the program deleted each object whose owner lived. The cluster must be at rest.
-    pub fn count(&self, history: &[Entry]) -> Result<BTreeMap<String, usize>, String> {
-        let requests = history.iter().filter_map(|entry| match &entry.kind {
-            Kind::Request(request) => Some(&request.deleted),
-            Kind::Event => None,
-        });
-        let deleted: BTreeSet<&str> = requests.flatten().map(String::as_str).collect();
-        if deleted.is_empty() {
-            return Ok(BTreeMap::new());
-        }
-        let change = |kv: &KeyValue| Change {
-            key: String::from_utf8_lossy(&kv.key).into_owned(),
-            // The value of a removed key is empty.
-            object: serde_json::from_slice(&kv.value).ok(),
-        };
-        let changes: Vec<_> = self.seen.lock().as_ref()?.iter().map(change).collect();
-        Ok(count_in(&changes, &deleted))
-    }
-}
-
-async fn watch(
-    etcd: &Client,
-    seen: &Lock<Result<Vec<KeyValue>, String>>,
-) -> Result<Infallible, String> {
-    let request = WatchCreateRequest {
-        key: PREFIX.into(),
-        range_end: PREFIX_END.into(),
-        start_revision: 1,
-        ..Default::default()
+/// Counts the deletions of a run.
+pub(crate) fn count(
+    changes: &[Change],
+    history: &[Entry],
+    state: &EndState,
+    tolerance: &Tolerance,
+) -> Deletions {
+    let deleted = history.iter().filter_map(Entry::api).flat_map(|api| &api.deleted);
+    let names = state.names(tolerance);
+    let group = |change: &Change| {
+        names.replace(&tolerance.stable_key(&change.key, change.object().value()))
     };
-    let mut events = etcd.watch(request).await.map_err(|error| error.to_string())?;
-    loop {
-        let response = events.next().await.ok_or("the watch has ended")?;
-        let response = response.map_err(|error| error.to_string())?;
-        if let Ok(seen) = &mut *seen.lock() {
-            seen.extend(response.events.into_iter().filter_map(|event| event.kv));
-        }
-    }
+    let changed: BTreeSet<_> = changes.iter().map(|change| &change.key).collect();
+    let installed = state.objects.stored.iter().filter(|(key, _)| !changed.contains(key));
+    let deleted: BTreeSet<_> = deleted.map(String::as_str).collect();
+    let living = installed.filter(|_| !deleted.is_empty()).filter_map(|(_, it)| it.uid()).collect();
+    let mut counts: Deletions = changes.iter().map(|change| (group(change), 0)).collect();
+    counts.extend(count_in(changes, &deleted, living, group));
+    counts
 }
 
-/// Counts the objects in `deleted` that are removed or marked for deletion while an owner lives.
-fn count_in(changes: &[Change], deleted: &BTreeSet<&str>) -> BTreeMap<String, usize> {
-    let mut objects: BTreeMap<&str, &Value> = BTreeMap::new();
-    // The uids of objects that are not marked for deletion.
-    let mut living: BTreeSet<&str> = BTreeSet::new();
-    let mut counts = BTreeMap::new();
-    for Change { key, object } in changes {
-        let previous = match object {
-            Some(object) => objects.insert(key, object),
-            None => objects.remove(key.as_str()),
+/// Finds a group with more deletions than `expected`. A group that runs without faults never have is not needed.
+pub(crate) fn find(
+    actual: &Deletions,
+    expected: &Deletions,
+    history: &[Entry],
+    tolerance: &Tolerance,
+) -> Option<Violation> {
+    let surplus = actual.iter().filter(|(group, _)| !tolerance.ignores_object(group)).filter_map(
+        |(group, count)| {
+            let allowed = expected.get(group)? + unknown_creations(group, history);
+            (*count > allowed).then(|| {
+                (group.as_str(), format!("{group}: deletions: {count}, expected: {allowed}"))
+            })
+        },
+    );
+    let (groups, details): (Vec<_>, Vec<_>) = surplus.unzip();
+    let title = "the program deletes an object whose owner exists";
+    let violation =
+        checks::about(DELETIONS, title, details, groups.iter().map(|group| (*group, None)));
+    // To ignore the objects would also leave them out of the end state.
+    (!groups.is_empty())
+        .then(|| Violation { remedies: vec![Remedy::SkipCheck(DELETIONS.into())], ..violation })
+}
+
+/// Counts the objects with generated names of which the program could not know that they exist: the answer was
+/// lost, or a second replica created them. It can only delete the surplus, as the ReplicaSet controller does.
+fn unknown_creations(group: &str, history: &[Entry]) -> usize {
+    let Some(prefix) = without_group(group).strip_suffix('*') else { return 0 };
+    let is_creation = |it: &&Entry| {
+        it.moment.verb == "POST" && it.moment.object == prefix && it.is_accepted_write()
+    };
+    let creations: Vec<_> = history.iter().filter(is_creation).collect();
+    let is_unknown = |entry: &&&Entry| {
+        entry.fault.is_some_and(|fault| fault.loses_answer() || fault.false_answer().is_some())
+            || entry.sender.replica != creations[0].sender.replica
+    };
+    creations.iter().filter(is_unknown).count()
+}
+
+/// Counts the objects in `deleted` that are removed or marked for deletion while an owner lives. `living` are the
+/// uids of the objects without changes.
+fn count_in<'a>(
+    changes: &'a [Change],
+    deleted: &BTreeSet<&str>,
+    mut living: BTreeSet<&'a str>,
+    group: impl Fn(&Change) -> String,
+) -> Deletions {
+    let is_alive = |object: &Value| object["metadata"]["deletionTimestamp"].is_null();
+    let mut counts = Deletions::new();
+    for change in changes {
+        let Some(uid) = change.object().uid() else { continue };
+        if change.after.as_ref().is_some_and(|after| is_alive(after.value())) {
+            living.insert(uid);
+            continue;
+        }
+        living.remove(uid);
+        let before = change.before.as_ref().map(|before| before.value());
+        let Some(before) = before.filter(|before| is_alive(before) && deleted.contains(uid)) else {
+            continue;
         };
-        let current = object.as_ref().filter(|it| it["metadata"]["deletionTimestamp"].is_null());
-        if let Some(current) = current {
-            living.extend(current["metadata"]["uid"].as_str());
-            continue;
-        }
-        let Some(previous) = previous else { continue };
-        let meta = &previous["metadata"];
-        let uid = meta["uid"].as_str().unwrap_or_default();
-        if !living.remove(uid) || !deleted.contains(uid) {
-            continue;
-        }
-        let mut owners = meta["ownerReferences"].as_array().into_iter().flatten();
+        let mut owners = before["metadata"]["ownerReferences"].as_array().into_iter().flatten();
         if owners.any(|owner| owner["uid"].as_str().is_some_and(|uid| living.contains(uid))) {
-            *counts.entry(stable_key(key, previous)).or_default() += 1;
+            *counts.entry(group(change)).or_default() += 1;
         }
     }
     counts
@@ -116,25 +110,36 @@ fn count_in(changes: &[Change], deleted: &BTreeSet<&str>) -> BTreeMap<String, us
 mod tests {
     use serde_json::json;
 
+    use super::super::objects::Stored;
     use super::*;
 
-    fn put(key: &str, uid: &str, owner: &str, is_marked: bool) -> Change {
+    /// A key, and its object unless it is removed.
+    type Write = (&'static str, Option<Value>);
+
+    fn put(key: &'static str, uid: &str, owner: &str, is_marked: bool) -> Write {
         let mut meta = json!({ "uid": uid, "ownerReferences": [{ "uid": owner }] });
         if is_marked {
             meta["deletionTimestamp"] = "2017-10-27T14:10:00Z".into();
         }
-        Change { key: format!("{PREFIX}{key}"), object: Some(json!({ "metadata": meta })) }
+        (key, Some(json!({ "metadata": meta })))
     }
 
-    fn remove(key: &str) -> Change {
-        Change { key: format!("{PREFIX}{key}"), object: None }
+    fn remove(key: &'static str) -> Write {
+        (key, None)
     }
 
     /// Returns the deletions of a child by the program.
-    fn deletions(end: impl IntoIterator<Item = Change>) -> BTreeMap<String, usize> {
-        let mut changes = vec![put("owner", "1", "", false), put("child", "2", "1", false)];
-        changes.extend(end);
-        count_in(&changes, &BTreeSet::from(["2", "4"]))
+    fn deletions(end: impl IntoIterator<Item = Write>) -> BTreeMap<String, usize> {
+        let writes =
+            [put("owner", "1", "", false), put("child", "2", "1", false)].into_iter().chain(end);
+        let mut objects = BTreeMap::new();
+        let changes = writes.map(|(key, object)| {
+            let after = object.map(|object| Stored::of_value(object, None));
+            let before = objects.insert(key, after.clone()).flatten();
+            Change { at: Default::default(), key: key.to_owned(), before, after }
+        });
+        let (changes, deleted): (Vec<_>, _) = (changes.collect(), BTreeSet::from(["2", "4"]));
+        count_in(&changes, &deleted, BTreeSet::new(), |change| change.key.clone())
     }
 
     #[test]

@@ -1,28 +1,226 @@
-//! Installs custom resources.
+//! Installs the operator's manifests, and applies and deletes those of the workload.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use mini_apiserver::rest_client::Client;
-use serde_json::Value;
+use apimachinery::Resource;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
-const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+use super::api::{Api, Refusal, items, text};
+
+const DEFINITION: &str = "CustomResourceDefinition";
 /// The interval at which the installer asks whether a resource is served.
 const INTERVAL: Duration = Duration::from_millis(100);
 const ATTEMPTS: usize = 100;
 
-/// Creates a CustomResourceDefinition and waits until the apiserver serves it.
-pub(crate) async fn install(client: &Client, definition: &Value) -> Result<(), String> {
-    client.create(DEFINITIONS, definition).await.map_err(|error| error.to_string())?;
-    let name = definition["metadata"]["name"].as_str().unwrap_or_default();
-    for _ in 0..ATTEMPTS {
-        let path = format!("{DEFINITIONS}/{name}");
-        let object = client.get(&path).await.map_err(|error| error.to_string())?;
-        let conditions = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
-        if conditions.iter().any(|it| it["type"] == "Established" && it["status"] == "True") {
-            return Ok(());
-        }
-        sleep(INTERVAL).await;
+/// A service account: its namespace and its name.
+pub(crate) type Account = (String, String);
+
+/// Returns the namespace of an object, if it is of a kind that has one.
+fn namespace(object: &Value) -> &str {
+    Some(text(object, "/metadata/namespace")).filter(|it| !it.is_empty()).unwrap_or("default")
+}
+
+fn describe(object: &Value) -> String {
+    format!(
+        "{} {}{}",
+        text(object, "/kind"),
+        text(object, "/metadata/name"),
+        text(object, "/metadata/generateName")
+    )
+}
+
+/// Returns whether an object runs the operator, which the test does itself.
+fn runs_operator(object: &Value) -> bool {
+    object["apiVersion"] == "apps/v1"
+        && matches!(text(object, "/kind"), "Deployment" | "StatefulSet")
+}
+
+/// Returns the account of the operator: that of its Deployment, or else the one to which the manifests bind roles.
+///
+/// # Errors
+/// There are several.
+pub(crate) fn find_account(objects: &[Value]) -> Result<Option<Account>, String> {
+    let bindings = objects.iter().filter(|it| text(it, "/kind").ends_with("RoleBinding"));
+    let bound = bindings.flat_map(|binding| {
+        let accounts =
+            items(&binding["subjects"]).filter(|subject| subject["kind"] == "ServiceAccount");
+        accounts
+            .map(|it| (it["namespace"].as_str().unwrap_or(namespace(binding)), text(it, "/name")))
+    });
+    let bound: BTreeSet<_> = bound.collect();
+    let running = objects.iter().filter(|it| runs_operator(it)).filter_map(|it| {
+        let name =
+            it["spec"]["template"]["spec"]["serviceAccountName"].as_str().unwrap_or("default");
+        // The output of `helm template` often names the namespace only in the bindings.
+        let own = it["metadata"]["namespace"].as_str();
+        bound
+            .iter()
+            .find(|(namespace, other)| *other == name && own.is_none_or(|own| own == *namespace))
+            .copied()
+    });
+    let running: BTreeSet<_> = running.collect();
+    let accounts = Vec::from_iter(if running.is_empty() { bound } else { running });
+    if accounts.len() > 1 {
+        let names: Vec<_> =
+            accounts.iter().map(|(namespace, name)| format!("{namespace}/{name}")).collect();
+        return Err(format!(
+            "the manifests have several service accounts ({}); name the operator's",
+            names.join(", ")
+        ));
     }
-    Err(format!("{name} is not established after 10 s"))
+    Ok(accounts.first().map(|(namespace, name)| ((*namespace).to_owned(), (*name).to_owned())))
+}
+
+/// Gives the objects without a namespace that of the operator, as `helm install --namespace` does.
+pub(crate) fn set_namespace(objects: &mut [Value], namespace: &str) {
+    for object in objects.iter_mut().filter(|it| text(it, "/metadata/namespace").is_empty()) {
+        if builtin(object).is_some_and(|resource| resource.is_namespaced) {
+            object["metadata"]["namespace"] = namespace.into();
+        }
+    }
+}
+
+fn builtin(object: &Value) -> Option<&'static Resource> {
+    let mut resources = Resource::builtin().iter().map(|resource| &**resource);
+    resources.find(|it| object["kind"] == it.kind && object["apiVersion"] == it.api_version())
+}
+
+/// Returns the path of the collection of an object; `None` if the cluster does not serve its kind.
+async fn collection(api: &Api, object: &Value) -> Result<Option<String>, Refusal> {
+    if let Some(resource) = builtin(object) {
+        let path = resource.path(if resource.is_namespaced { namespace(object) } else { "" }, "");
+        return Ok(Some(path.trim_end_matches('/').to_owned()));
+    }
+    let root = format!("/apis/{}", text(object, "/apiVersion"));
+    let served = match api.get(&root).await {
+        Err(Refusal { status: Some(404), .. }) => return Ok(None),
+        served => served?,
+    };
+    let mut resources = items(&served["resources"]).filter(|it| !text(it, "/name").contains('/'));
+    Ok(resources.find(|it| it["kind"] == object["kind"]).map(|it| match it["namespaced"] == true {
+        true => format!("{root}/namespaces/{}/{}", namespace(object), text(it, "/name")),
+        false => format!("{root}/{}", text(it, "/name")),
+    }))
+}
+
+fn not_served(object: &Value) -> String {
+    let (kind, version) = (text(object, "/kind"), text(object, "/apiVersion"));
+    format!("no CustomResourceDefinition for the kind {kind} of {version} is installed")
+}
+
+/// Returns the objects in the order in which a cluster accepts them.
+fn ordered(objects: &[Value]) -> Vec<&Value> {
+    let mut objects: Vec<_> = objects.iter().collect();
+    objects.sort_by_key(|object| match text(object, "/kind") {
+        "Namespace" => 0,
+        DEFINITION => 1,
+        // The operator does not run yet.
+        kind if kind.ends_with("WebhookConfiguration") => 3,
+        _ => 2,
+    });
+    objects
+}
+
+/// Creates the operator's objects, and the namespaces that they need. Returns warnings about objects that are left
+/// out.
+pub(crate) async fn install(api: &Api, objects: &[Value]) -> Result<Vec<String>, String> {
+    let (mut warnings, mut definitions) = (Vec::new(), Vec::new());
+    let mut namespaces = BTreeSet::from(["default"]);
+    for object in ordered(objects).into_iter().filter(|object| !runs_operator(object)) {
+        let failed = |error: Refusal| match object["kind"] == DEFINITION {
+            true => format!("the custom resource is not served: {error}"),
+            false => format!("{} cannot be installed: {error}", describe(object)),
+        };
+        if object["kind"] != DEFINITION {
+            wait_until_served(api, std::mem::take(&mut definitions)).await?;
+        }
+        let Some(collection) = collection(api, object).await.map_err(failed)? else {
+            warnings.push(format!("{} is left out: {}", describe(object), not_served(object)));
+            continue;
+        };
+        if collection.contains("/namespaces/") && namespaces.insert(namespace(object)) {
+            let wanted = json!({ "metadata": { "name": namespace(object) } });
+            match api.create("/api/v1/namespaces", &wanted).await {
+                Ok(_) | Err(Refusal { status: Some(409), .. }) => {}
+                Err(error) => return Err(failed(error)),
+            }
+        }
+        let path = format!("{collection}/{}", text(object, "/metadata/name"));
+        // A create costs much less than an apply, and each run repeats it.
+        match api.create(&collection, object).await {
+            Err(Refusal { status: Some(409), .. }) => api.apply(&path, object).await,
+            created => created,
+        }
+        .map_err(failed)?;
+        definitions.extend((object["kind"] == DEFINITION).then_some(path));
+    }
+    wait_until_served(api, definitions).await.map(|()| warnings)
+}
+
+async fn wait_until_served(api: &Api, definitions: Vec<String>) -> Result<(), String> {
+    let failed = |why: String| format!("the custom resource is not served: {why}");
+    for path in definitions {
+        for attempt in 1.. {
+            let object = api.get(&path).await.map_err(|error| failed(error.message))?;
+            if items(&object["status"]["conditions"])
+                .any(|it| it["type"] == "Established" && it["status"] == "True")
+            {
+                break;
+            }
+            if attempt == ATTEMPTS {
+                return Err(failed(format!(
+                    "{} is not established after 10 s",
+                    text(&object, "/metadata/name")
+                )));
+            }
+            sleep(INTERVAL).await;
+        }
+    }
+    Ok(())
+}
+
+/// Applies or deletes objects as a user.
+pub(crate) async fn change(api: &Api, objects: &[Value], is_deletion: bool) -> Result<(), String> {
+    for object in if is_deletion { objects.iter().collect() } else { ordered(objects) } {
+        let failed = |error: Refusal| format!("{}: {error}", describe(object));
+        let collection =
+            collection(api, object).await.map_err(failed)?.ok_or_else(|| not_served(object))?;
+        let name = text(object, "/metadata/name");
+        let path = format!("{collection}/{name}");
+        match (is_deletion, name.is_empty()) {
+            (true, true) => {
+                return Err(format!("{} has no name, so it cannot be deleted", describe(object)));
+            }
+            (true, false) => api.delete(&path).await,
+            (false, true) => api.create(&collection, object).await,
+            (false, false) => api.apply(&path, object).await,
+        }
+        .map_err(failed)?;
+        if object["kind"] == DEFINITION && !is_deletion {
+            wait_until_served(api, vec![path]).await?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn account_is_that_of_the_deployment_or_the_only_bound_one() {
+        let binding = |name: &str| json!({ "kind": "RoleBinding", "subjects": [{ "kind": "ServiceAccount", "name": name, "namespace": "n" }] });
+        let spec = json!({ "template": { "spec": { "serviceAccountName": "b" } } });
+        let deployment = json!({ "apiVersion": "apps/v1", "kind": "Deployment", "spec": spec });
+        let account = |name: &str| Ok(Some(("n".to_owned(), name.to_owned())));
+        assert_eq!(find_account(std::slice::from_ref(&deployment)), Ok(None));
+        assert_eq!(find_account(&[binding("a"), binding("a")]), account("a"));
+        assert_eq!(find_account(&[binding("a"), binding("b"), deployment]), account("b"));
+        assert!(
+            find_account(&[binding("a"), binding("b")])
+                .is_err_and(|error| error.contains("n/a, n/b"))
+        );
+    }
 }

@@ -1,25 +1,52 @@
 //! Tests Kubernetes operators.
 //!
-//! The [`search`](crate::search) executes a [`single_run`] for each schedule of faults. During a run, the
-//! [`gateway`](crate::search::gateway) finds the moments of the faults. The [`end_state`] must equal that of the run without faults.
+//! The [`search`](crate::search) executes a [`single_run`] for each schedule of faults. A [`host`] runs the operator
+//! on a [`stage`], and the [`director`] waits until the cluster is at [`rest`] in the [`end_state`] of the run without
+//! faults. Runs with other timing show which [`variation`] of that state is harmless.
 
+mod api;
+mod builder;
+mod case;
+mod checks;
+mod connections;
 mod deletions;
+mod director;
 mod end_state;
+mod faults;
+mod fields;
+mod host;
 mod installer;
+mod interference;
 mod leases;
+mod manifests;
+mod mirror;
 mod names;
+mod objects;
+mod outside;
+mod pattern;
+mod permissions;
 mod protocol;
 mod random_names;
 mod requests;
+mod rest;
+mod rewrites;
 mod single_run;
+mod stage;
+mod times;
+mod tolerance;
+mod variation;
+mod webhooks;
 
 use std::sync::Arc;
 
-use serde::Serialize;
-
 use crate::search::{Fault, Outcome, Test, test};
-pub use single_run::Operator;
-use single_run::Program;
+pub use case::Operator;
+pub use connections::Connections;
+pub(crate) use host::Hosting;
+pub use manifests::Manifests;
+pub use objects::Objects;
+#[allow(unused_imports, reason = "hosts outside of this module need them")]
+pub(crate) use {crate::search::Signal, host::Host, host::Launch, webhooks::Webhooks};
 
 /// A test of an operator. [`Test::test`] executes it.
 pub type OperatorTest = Test<Operator>;
@@ -65,79 +92,36 @@ pub type OperatorTest = Test<Operator>;
 ///     .schedules(50)
 ///     .test();
 /// ```
+#[cfg(feature = "kube")]
 pub fn operator<F>(run: impl Fn(kube::Client) -> F + Send + Sync + 'static) -> OperatorTest
 where
     F: Future<Output: Outcome> + Send + 'static,
 {
-    let operator = Operator {
-        program: program(run),
-        replicas: 1,
-        definitions: Vec::new(),
-        workload: None,
-        checks: Vec::new(),
-        nodes: 0,
-    };
-    let faults = Fault::ALL.iter().copied().filter(|fault| *fault != Fault::DroppedConnections);
-    test(operator, faults.collect())
+    operator_with(move |connections| run(connections.kube_client()))
 }
 
-fn program<F>(run: impl Fn(kube::Client) -> F + Send + Sync + 'static) -> Program
+/// Tests an operator that builds its own clients: one of any release of `kube`, or one for an outside system. It
+/// needs no feature.
+///
+/// ```text
+/// anatomy::operator_with(|to| my_operator::run(kube::Client::new(to.apiserver(), to.namespace())))
+///     .client(anatomy::ClientSettings::kube(0))
+///     .install("deploy")
+///     .apply(anatomy::Manifests::read("samples/small.yaml")?)
+///     .test();
+/// ```
+pub fn operator_with<F>(run: impl Fn(Connections) -> F + Send + Sync + 'static) -> OperatorTest
 where
     F: Future<Output: Outcome> + Send + 'static,
 {
-    Arc::new(move |client| {
-        let result = run(client);
-        Box::pin(async move { result.await.into_result() })
-    })
+    hosted(host::Function(connections::program(run)))
 }
 
-impl OperatorTest {
-    /// Installs a custom resource before the operator starts.
-    ///
-    /// # Panics
-    /// If the definition cannot be written as JSON.
-    pub fn crd(mut self, definition: impl Serialize) -> Self {
-        let definition = serde_json::to_value(definition).expect("a definition is valid JSON");
-        self.case.definitions.push(definition);
-        self
-    }
-
-    /// Sets what users do: create, change and delete objects. It runs beside the operator. Faults do not
-    /// affect its requests, but they delay the operator: if a step needs the result of an earlier one, it
-    /// has to wait for it.
-    pub fn workload<F>(mut self, run: impl Fn(kube::Client) -> F + Send + Sync + 'static) -> Self
-    where
-        F: Future<Output: Outcome> + Send + 'static,
-    {
-        self.case.workload = Some(program(run));
-        self
-    }
-
-    /// Adds a check of the end state. It fails if the function returns an error or panics.
-    pub fn check<F>(
-        mut self,
-        name: impl Into<String>,
-        run: impl Fn(kube::Client) -> F + Send + Sync + 'static,
-    ) -> Self
-    where
-        F: Future<Output: Outcome> + Send + 'static,
-    {
-        self.case.checks.push((name.into(), program(run)));
-        self
-    }
-
-    /// Sets the number of nodes. Without nodes, the default, pods stay pending.
-    pub fn nodes(mut self, nodes: u8) -> Self {
-        self.case.nodes = nodes;
-        self
-    }
-
-    /// Sets the number of replicas that run at the same time, each on a machine of its own. Default: 1.
-    ///
-    /// Replicas need a leader, which they elect with a `Lease`. If a replica writes after another one has
-    /// taken over its lease, the test fails.
-    pub fn replicas(mut self, replicas: u8) -> Self {
-        self.case.replicas = replicas;
-        self
-    }
+/// Tests an operator that a host runs.
+pub(crate) fn hosted(hosting: impl Hosting + 'static) -> OperatorTest {
+    // Many correct operators wait without a time limit, and leave alone what a person has changed.
+    let faults = Fault::ALL
+        .iter()
+        .filter(|it| !matches!(it, Fault::DroppedConnections | Fault::ChangedChild));
+    test(Operator::new(Arc::new(hosting)), faults.copied().collect())
 }

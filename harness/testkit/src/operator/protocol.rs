@@ -1,20 +1,43 @@
 //! The API of Kubernetes for the gateway: moments are named by objects, and a watch has an event on each line.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{Method, Request, Response, StatusCode, header, request};
+use harness_env::Lock;
+use harness_env::host::BoxFuture;
+use http::{HeaderValue, Method, Response, StatusCode, header, request, response};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::requests::{has_precondition, object_of_event, object_of_request, take_sender};
-use crate::search::{self, Body, Described, Injector, Protocol, full};
+use super::api::{items, text};
+use super::interference::OtherClients;
+use super::requests::{decode, has_precondition, object_of_event, object_of_request, resource_of};
+use super::variation;
+use crate::search::{
+    ApiRequest, Body, Described, Exchange, Injector, Message, Protocol, Request, full,
+};
 
-/// The annotation that a conflict changes.
-pub(crate) const ANNOTATION: &str = "anatomy/changed-by-another-client";
+const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
 
 /// The apiserver of the cluster.
-pub(crate) struct Kubernetes;
+pub(crate) struct Kubernetes {
+    /// The name of the program's service account.
+    pub user: Option<HeaderValue>,
+    pub others: OtherClients,
+    pub users: Arc<Lock<Users>>,
+}
+
+/// What the gateway has seen of the requests of users.
+#[derive(Default)]
+pub(crate) struct Users {
+    pub writes: usize,
+    /// The values that they have written.
+    pub given: BTreeSet<String>,
+    /// The resources, with their groups, for which a request was answered with status 404.
+    pub not_found: BTreeSet<String>,
+}
 
 impl Protocol for Kubernetes {
     fn reads_bodies(&self) -> bool {
@@ -22,17 +45,20 @@ impl Protocol for Kubernetes {
     }
 
     fn describe(&self, head: &mut request::Parts, body: &[u8]) -> Described {
-        let body = serde_json::from_slice(body).unwrap_or(Value::Null);
-        let is_watch = has_parameter(head, "watch", |value| matches!(value, "true" | "1"));
+        self.adapt(&mut head.headers);
+        let body = if body.is_empty() { Value::Null } else { decode(body) };
+        let is_watch = has_parameter(head, "watch", |value| matches!(value, "true" | "True" | "1"));
+        let api = ApiRequest {
+            uri: head.uri.path_and_query().map(ToString::to_string).unwrap_or_default(),
+            group: resource_of(head.uri.path()).0.to_owned(),
+            has_precondition: has_precondition(&body),
+            ..ApiRequest::default()
+        };
+        let (resource, api) = (qualified_resource(head), Some(Box::new(api)));
         Described {
-            sender: take_sender(&mut head.headers),
             verb: if is_watch { "WATCH" } else { head.method.as_str() }.to_owned(),
             object: object_of_request(&head.method, head.uri.path(), &body),
-            request: search::Request {
-                is_write: is_write(head),
-                has_precondition: has_precondition(&body),
-                ..search::Request::default()
-            },
+            request: Request { is_write: is_write(head), status: None, resource, api },
             is_stream: is_watch,
         }
     }
@@ -43,13 +69,57 @@ impl Protocol for Kubernetes {
         )
     }
 
-    /// The answer of an apiserver whose etcd does not answer in time.
-    fn error(&self, _: &request::Parts) -> Response<Body> {
-        let mut response =
-            Response::new(full(status(500, "etcdserver: request timed out").to_string()));
-        *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
-        let json = header::HeaderValue::from_static("application/json");
-        response.headers_mut().insert(header::CONTENT_TYPE, json);
+    fn read_answer(
+        &self,
+        request: &mut Request,
+        head: &request::Parts,
+        answer: &response::Parts,
+        body: &[u8],
+    ) {
+        let Some(api) = &mut request.api else { return };
+        api.warnings = answer.headers.get_all(header::WARNING).iter().filter_map(warning).collect();
+        let is_denied = answer.status == StatusCode::FORBIDDEN;
+        if !(is_denied || request.is_write && answer.status.is_success()) {
+            return;
+        }
+        let body: Value = serde_json::from_slice(body).unwrap_or_default();
+        if is_denied {
+            // Quotas, webhooks and namespaces that are being deleted give this status too.
+            let message = text(&body, "/message");
+            let is_of_rbac =
+                message.contains("\" cannot ") || message.contains("attempting to grant RBAC");
+            api.denial = is_of_rbac.then(|| message.to_owned());
+            return;
+        }
+        api.revision = text(&body, "/metadata/resourceVersion").parse().ok();
+        if head.method == Method::DELETE {
+            // The answer is the object, a list of objects or a Status with the uid in `details`.
+            let objects = items(&body["items"]).chain([&body]);
+            let uids = objects
+                .flat_map(|it| [&it["metadata"]["uid"], &it["details"]["uid"]].map(Value::as_str));
+            api.deleted = uids.flatten().map(str::to_owned).collect();
+        } else if request.resource == "leases.coordination.k8s.io" {
+            api.holder = Some(text(&body, "/spec/holderIdentity").to_owned());
+        } else {
+            api.is_child =
+                items(&body["metadata"]["ownerReferences"]).any(|it| it["controller"] == true);
+        }
+    }
+
+    fn error(&self, _: &request::Parts, code: StatusCode) -> Response<Body> {
+        let (reason, message) = match code.as_u16() {
+            401 => ("Unauthorized", "Unauthorized"),
+            403 => ("Forbidden", "forbidden: the request is not allowed at the moment"),
+            429 => ("TooManyRequests", "Too many requests, please try again later."),
+            503 => ("ServiceUnavailable", "the server is currently unable to handle the request"),
+            504 => ("Timeout", "Timeout: request did not complete within the allotted timeout"),
+            _ => ("", "etcdserver: request timed out"),
+        };
+        let mut response = Response::new(full(status(code.as_u16(), reason, message).to_string()));
+        *response.status_mut() = code;
+        response
+            .headers_mut()
+            .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         response
     }
 
@@ -57,37 +127,112 @@ impl Protocol for Kubernetes {
         data.iter().position(|byte| *byte == b'\n').map(|end| end + 1)
     }
 
-    fn describe_message(
-        &self,
-        collection: &str,
-        _: usize,
-        line: &[u8],
-    ) -> Option<(String, String)> {
-        let event: Value = serde_json::from_slice(line).ok()?;
-        let verb =
-            event["type"].as_str().filter(|it| matches!(*it, "ADDED" | "MODIFIED" | "DELETED"))?;
-        Some((verb.to_owned(), object_of_event(collection, &event)))
+    fn describe_message(&self, collection: &str, _: usize, line: &[u8]) -> Option<Message> {
+        let Event { verb, object: Object { metadata } } = serde_json::from_slice(line).ok()?;
+        matches!(verb.as_str(), "ADDED" | "MODIFIED" | "DELETED").then(|| Message {
+            verb,
+            object: object_of_event(collection, metadata.namespace.as_deref(), &metadata.name),
+            is_terminating: metadata.deletion_timestamp.is_some(),
+        })
     }
 
-    fn conflict(&self, head: &request::Parts, now: Duration) -> Option<Request<Body>> {
-        let patch =
-            json!({ "metadata": { "annotations": { ANNOTATION: now.as_nanos().to_string() } } });
-        Request::patch(head.uri.path().trim_end_matches("/status"))
-            .header(header::HOST, "apiserver")
-            .header(header::CONTENT_TYPE, "application/merge-patch+json")
-            .body(full(patch.to_string()))
-            .ok()
+    fn interfere<'a>(&'a self, exchange: Exchange<'a>) -> BoxFuture<'a, ()> {
+        Box::pin(self.others.interfere(exchange))
+    }
+
+    fn observe_user(
+        &self,
+        head: &request::Parts,
+        body: &[u8],
+        status: StatusCode,
+        answer: &[u8],
+    ) -> bool {
+        let mut users = self.users.lock();
+        if status == StatusCode::NOT_FOUND {
+            users.not_found.insert(qualified_resource(head));
+        }
+        if is_write(head) && status.is_success() {
+            users.writes += 1;
+            collect_values(&decode(body), &mut users.given);
+        }
+        status.is_server_error() && String::from_utf8_lossy(answer).contains("webhook")
     }
 
     fn expiry(&self) -> Option<Bytes> {
-        let mut status = status(410, "too old resource version");
-        status["reason"] = "Expired".into();
+        let status = status(410, "Expired", "too old resource version");
         Some(format!("{}\n", json!({ "type": "ERROR", "object": status })).into())
     }
 }
 
+impl Kubernetes {
+    /// Makes the program its service account, and asks for answers that the gateway can read.
+    fn adapt(&self, headers: &mut http::HeaderMap) {
+        headers.remove(header::AUTHORIZATION);
+        headers.remove(header::ACCEPT_ENCODING);
+        if let Some(user) = &self.user {
+            headers.entry("impersonate-user").or_insert(user.clone());
+        }
+        let accepted = headers
+            .get(header::ACCEPT)
+            .and_then(|it| it.to_str().ok())
+            .filter(|it| it.contains(PROTOBUF));
+        if let Some(Ok(json)) = accepted.map(|it| it.replace(PROTOBUF, "application/json").parse())
+        {
+            headers.insert(header::ACCEPT, json);
+        }
+    }
+}
+
+/// The parts of a watch event that name its moment.
+#[derive(Deserialize)]
+struct Event {
+    #[serde(rename = "type")]
+    verb: String,
+    object: Object,
+}
+
+#[derive(Deserialize)]
+struct Object {
+    metadata: Metadata,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Metadata {
+    name: String,
+    namespace: Option<String>,
+    deletion_timestamp: Option<String>,
+}
+
+fn collect_values(value: &Value, found: &mut BTreeSet<String>) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|item| collect_values(item, found)),
+        Value::Object(fields) => fields.values().for_each(|field| collect_values(field, found)),
+        _ => _ = found.insert(variation::text(value)),
+    }
+}
+
+/// Returns the text of a header such as `299 - "text"`.
+fn warning(header: &HeaderValue) -> Option<String> {
+    let header = String::from_utf8_lossy(header.as_bytes());
+    serde_json::from_str(&header[header.find('"')?..]).ok()
+}
+
+/// Returns the resource of a request as messages name it, for example `deployments.apps`; empty for discovery.
+fn qualified_resource(head: &request::Parts) -> String {
+    match resource_of(head.uri.path()) {
+        ("", resource) | (_, resource @ "") => resource.to_owned(),
+        (group, resource) => format!("{resource}.{group}"),
+    }
+}
+
+/// Returns whether a request can change an object. A review is a question, although its method is POST.
 fn is_write(head: &request::Parts) -> bool {
+    let is_review =
+        resource_of(head.uri.path()).0.starts_with("auth") && head.uri.path().ends_with("reviews");
     !matches!(head.method, Method::GET | Method::HEAD)
+        && !is_review
+        && !has_parameter(head, "dryRun", |_| true)
 }
 
 /// Returns whether the query of a request has a parameter whose value is accepted.
@@ -97,9 +242,13 @@ fn has_parameter(head: &request::Parts, name: &str, accepts: fn(&str) -> bool) -
     parameters.any(|(found, value)| found == name && accepts(value))
 }
 
-fn status(code: u16, message: &str) -> Value {
-    json!({
+fn status(code: u16, reason: &str, message: &str) -> Value {
+    let mut status = json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
         "message": message, "code": code,
-    })
+    });
+    if !reason.is_empty() {
+        status["reason"] = reason.into();
+    }
+    status
 }

@@ -1,30 +1,39 @@
-//! What the gateway reads from requests and watch events: their sender, and their object for the history.
+//! What the gateway reads from requests and watch events: their object and their preconditions.
 
-use std::time::Duration;
-
+use apimachinery::{Resource, protobuf, yaml};
 use http::Method;
-use http::header::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
 
-use crate::search::Sender;
-
-/// The header that identifies the [`Sender`] of a request.
-const SENDER: HeaderName = HeaderName::from_static("anatomy-sender");
-
-/// Writes the header of a request.
-pub(crate) fn write_sender(headers: &mut HeaderMap, sender: Sender) {
-    let Sender { replica, incarnation, sent } = sender;
-    let text = format!("{replica} {incarnation} {}", sent.as_nanos());
-    headers.insert(SENDER, HeaderValue::try_from(text).expect("digits and spaces"));
+/// Returns the API group and the resource of a path. The resource is empty for discovery.
+pub(crate) fn resource_of(path: &str) -> (&str, &str) {
+    let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
+    let (group, rest) = match parts.as_slice() {
+        ["api", _, rest @ ..] => ("", rest),
+        ["apis", group, _, rest @ ..] | ["apis", group, rest @ ..] => (*group, rest),
+        _ => return ("", ""),
+    };
+    match rest {
+        ["namespaces", _, plural, ..] if !matches!(*plural, "status" | "finalize") => {
+            (group, plural)
+        }
+        _ => (group, rest.first().unwrap_or(&"")),
+    }
 }
 
-/// Removes the header of a request and returns its content.
-pub(crate) fn take_sender(headers: &mut HeaderMap) -> Option<Sender> {
-    let value = headers.remove(SENDER)?;
-    let mut numbers = value.to_str().ok()?.split(' ').map(str::parse::<u64>);
-    let mut next = || numbers.next()?.ok();
-    let (replica, incarnation, sent) = (next()? as usize, next()?, next()?);
-    Some(Sender { replica, incarnation, sent: Duration::from_nanos(sent) })
+/// Decodes the body of a request: JSON, protobuf or YAML. Returns `null` for any other body, which the apiserver
+/// will refuse.
+pub(crate) fn decode(body: &[u8]) -> Value {
+    let Ok(envelope) = protobuf::open(body) else {
+        return serde_json::from_slice(body)
+            .or_else(|_| yaml::parse(body, &mut Vec::new()))
+            .unwrap_or_default();
+    };
+    let mut resources = Resource::builtin().iter();
+    let resource =
+        resources.find(|it| it.kind == envelope.kind && it.api_version() == envelope.api_version);
+    resource
+        .and_then(|it| protobuf::decode(&it.schema, &it.ty, envelope.raw).ok())
+        .unwrap_or_default()
 }
 
 /// Returns the object of a request for `Moment::object`. A request that creates an object has its name
@@ -44,7 +53,9 @@ pub(crate) fn object_of_request(method: &Method, path: &str, body: &Value) -> St
     let is_collection = matches!(parts.as_slice(), [_] | ["namespaces", _, _]);
     if method == Method::POST && is_collection {
         let meta = &body["metadata"];
-        parts.extend(meta["name"].as_str().or(meta["generateName"].as_str()));
+        parts.extend(
+            meta["name"].as_str().filter(|name| !name.is_empty()).or(meta["generateName"].as_str()),
+        );
     }
     match parts.as_slice() {
         ["namespaces", namespace, plural, rest @ ..]
@@ -57,24 +68,28 @@ pub(crate) fn object_of_request(method: &Method, path: &str, body: &Value) -> St
 }
 
 /// Returns the object of a watch event for `Moment::object`. `collection` is that of the watch.
-pub(crate) fn object_of_event(collection: &str, event: &Value) -> String {
+pub(crate) fn object_of_event(collection: &str, namespace: Option<&str>, name: &str) -> String {
     let plural = collection.split('/').next().unwrap_or_default();
-    let meta = &event["object"]["metadata"];
-    let name = meta["name"].as_str().unwrap_or("?");
-    match meta["namespace"].as_str() {
+    match namespace {
         Some(namespace) => format!("{plural}/{namespace}/{name}"),
         None => format!("{plural}/{name}"),
     }
 }
 
-/// Returns whether a write depends on the version of the object.
+/// Returns the finalizers that a JSON patch requires, if it tests all of them.
+pub(crate) fn tested_finalizers(body: &Value) -> Option<&Value> {
+    let is_test = |it: &&Value| it["op"] == "test" && it["path"] == "/metadata/finalizers";
+    body.as_array()?.iter().find(is_test).map(|operation| &operation["value"])
+}
+
+/// Returns whether a write fails if another client has changed the version or the finalizers of the object.
 pub(crate) fn has_precondition(body: &Value) -> bool {
-    match body {
-        Value::Array(operations) => operations.iter().any(|operation| operation["op"] == "test"),
-        _ => {
-            body["metadata"]["resourceVersion"].as_str().is_some_and(|version| !version.is_empty())
-        }
-    }
+    let is_test = |it: &Value| it["path"] == "/metadata/resourceVersion";
+    let versions =
+        [&body["metadata"]["resourceVersion"], &body["preconditions"]["resourceVersion"]];
+    versions.iter().any(|version| version.as_str().is_some_and(|version| !version.is_empty()))
+        || body.as_array().is_some_and(|operations| operations.iter().any(is_test))
+        || tested_finalizers(body).is_some()
 }
 
 #[cfg(test)]
@@ -107,11 +122,31 @@ mod tests {
     }
 
     #[test]
-    fn sender_is_read_from_its_header() {
-        let sender = Sender { replica: 1, incarnation: 2, sent: Duration::from_nanos(3) };
-        let mut headers = HeaderMap::new();
-        write_sender(&mut headers, sender);
-        assert_eq!(take_sender(&mut headers), Some(sender));
-        assert_eq!(take_sender(&mut headers), None);
+    fn resource_is_found_behind_namespaces_and_versions() {
+        for (path, expected) in [
+            ("/api/v1/namespaces/d/pods/a/log", ("", "pods")),
+            ("/api/v1/namespaces/d/finalize", ("", "namespaces")),
+            ("/apis/apps/v1/deployments", ("apps", "deployments")),
+            ("/apis/apps/v1", ("apps", "")),
+            ("/apis/apps", ("apps", "")),
+            ("/version", ("", "")),
+        ] {
+            assert_eq!(resource_of(path), expected);
+        }
+    }
+
+    #[test]
+    fn bodies_in_protobuf_and_yaml_have_names_and_preconditions() {
+        // A ConfigMap with the name `a` and the version `7`.
+        let protobuf =
+            b"k8s\0\x0a\x0f\x0a\x02v1\x12\x09ConfigMap\x12\x08\x0a\x06\x0a\x01a\x32\x017";
+        for body in [&protobuf[..], b"metadata: {name: a, resourceVersion: '7'}"] {
+            let body = decode(body);
+            assert_eq!(
+                object_of_request(&Method::POST, "/api/v1/namespaces/d/configmaps", &body),
+                "configmaps/d/a"
+            );
+            assert!(has_precondition(&body));
+        }
     }
 }

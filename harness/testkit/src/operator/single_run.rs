@@ -1,302 +1,189 @@
 //! One run: a cluster, the tested program, the workload, the faults of a schedule, and the checks.
 
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_env::host::BoxFuture;
-use harness_env::{Env, Lock};
-use harness_sim::World;
-use mini_apiserver::rest_client::{Client, Identity};
-use mini_etcd::client::{self, Generation};
-use serde_json::Value;
-use tokio::time::sleep;
+use apimachinery::Resource;
 
+use super::case::{Expected, Operator};
+use super::checks::{self, DELETIONS, EXITS, INSTALL, LEASES, REQUESTS, WORKLOAD, WRITTEN_ONCE};
+use super::director::{Director, Observed, Timing, certain_violation, guard};
 use super::end_state::EndState;
-use super::names::machine;
-use super::protocol::Kubernetes;
-use super::requests::write_sender;
-use super::{deletions, installer, leases};
-use crate::cluster::{CONTROL_PLANE, Cluster, ClusterConfig};
-use crate::kube_client::{kube_client, kube_client_with};
-use crate::search::gateway::{self, Route};
-use crate::search::{
-    Fault, GATEWAY, History, Injector, Replicas, RunResult, SECOND_CONTROL_PLANE, Schedule, Sender,
-    Settings, Subject, Violation, panics, program_result,
-};
+use super::mirror::Change;
+use super::pattern::Pattern;
+use super::rest::Rest;
+use super::stage::{self, Stage};
+use super::{deletions, leases, rewrites};
+use crate::cluster::ClusterConfig;
+use crate::search::{Entry, HOST, RunResult, Schedule, Settings, Violation};
 
-/// The machine of workload and checks.
-const USER: &str = "desk";
-/// The gateway's port for the workload and the checks.
-const USER_PORT: u16 = 443;
-/// The gateway's port for the first replica of the tested program. The others have the next ports.
-const PROGRAM_PORT: u16 = 8000;
-
-/// The time that the program has to start before the workload begins.
-const HEAD_START: Duration = Duration::from_secs(1);
-
-/// The number of writes a second that no operator needs for a quiet time. A program that exceeds it usually
-/// reacts to its own writes.
-const STORM: u64 = 10;
-
-/// A program that uses a cluster.
-pub(crate) type Program =
-    Arc<dyn Fn(kube::Client) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
-
-/// An operator with its workload, its checks and the size of its cluster.
-#[derive(Clone)]
-pub struct Operator {
-    pub(crate) program: Program,
-    /// The number of replicas that always run.
-    pub(crate) replicas: u8,
-    pub(crate) definitions: Vec<Value>,
-    pub(crate) workload: Option<Program>,
-    pub(crate) checks: Vec<(String, Program)>,
-    pub(crate) nodes: u8,
+/// Why a run is executed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// To find the expected states.
+    First,
+    /// To see what varies without faults.
+    Variation(Timing),
+    /// To be judged.
+    Test,
 }
 
-impl Operator {
-    /// Prepares the machines of `count` replicas.
-    fn replicas(&self, world: World, count: usize) -> Replicas {
-        let program = self.program.clone();
-        let start = move |replica: usize, machine: &str| {
-            let server = SocketAddr::new(world.ip(GATEWAY), PROGRAM_PORT + replica as u16);
-            let program = program.clone();
-            world.start(machine, "operator", move |env| async move {
-                let incarnation = env.identity().incarnation;
-                let client = kube_client_with(&env, server, move |mut request| {
-                    let sender = Sender { replica, incarnation, sent: world.now() };
-                    write_sender(request.headers_mut(), sender);
-                    request
-                });
-                program(client).await
-            })
-        };
-        Replicas::new(world, (0..count).map(machine).collect(), false, start)
-    }
+/// What a run shows besides its result.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// The objects when the run was judged, unless it ended earlier.
+    pub end: Option<EndState>,
+    pub changes: Vec<Change>,
+    /// The values that the users have written.
+    pub given: BTreeSet<String>,
+    /// Only the first run has these two.
+    pub observed: Option<Observed>,
+    pub periodic: BTreeSet<Pattern>,
 }
 
-impl Subject for Operator {
-    type State = EndState;
-
-    fn run(
-        &self,
-        settings: &Settings,
-        schedule: &Schedule,
-        expected: Option<Arc<EndState>>,
-    ) -> (RunResult, EndState) {
-        let (case, settings) = (self.clone(), settings.clone());
-        let history = Arc::new(Lock::new(History::new(schedule)));
-        // One more for a fault that starts another replica.
-        let count = usize::from(case.replicas) + 1;
-        let is_stale = schedule.0.iter().any(|injection| injection.fault == Fault::StaleCache);
-        let machines = [GATEWAY, USER, SECOND_CONTROL_PLANE].map(str::to_owned);
-        let config = (0..count).map(machine).chain(machines);
-        let config =
-            config.fold(settings.cluster.clone().nodes(case.nodes), ClusterConfig::machine);
-        let report = config.run(settings.seed, move |cluster| async move {
-            let replicas = Arc::new(case.replicas(cluster.world(), count));
-            let spare = Some(count - 1);
-            let injector = Arc::new(Injector::new(cluster.clone(), replicas.clone(), spare));
-            if is_stale {
-                injector.add_apiserver().await;
-            }
-            let (shared, log) = (injector.clone(), history.clone());
-            let ports = (0..count).map(|replica| (PROGRAM_PORT + replica as u16, Some(replica)));
-            let route = |(port, program)| Route { port, program, protocol: Arc::new(Kubernetes) };
-            let routes = ports.chain([(USER_PORT, None)]).map(route).collect();
-            let serve = move |env| gateway::run(env, routes, shared, log);
-            cluster.world().start(GATEWAY, "gateway", serve);
-            let (programs, log) = (replicas.clone(), history.clone());
-            let director = Director { case, settings, cluster, replicas, injector, history };
-            let (state, violation) = match director.run(expected).await {
-                Ok(state) => (state, None),
-                Err((state, violation)) => (state, Some(violation)),
-            };
-            let unsupported = programs.unsupported().map(|why| Violation::new(why, Vec::new()));
-            let mut history = log.lock();
-            let missed = history.pending().to_vec();
-            let history = std::mem::take(&mut history.entries);
-            (history, state, unsupported.or(violation), programs.take_exits(), missed)
-        });
-        let (history, state, violation, mut exits, missed) = report.result;
-        let violation = violation.or_else(|| leases::find_former_holder(&history));
-        exits.extend(panics(&report.events));
-        exits.sort();
-        let machines = (0..count).map(machine).collect();
-        let (digest, simulated) = (report.digest, report.simulated);
-        (RunResult { history, machines, violation, exits, missed, digest, simulated }, state)
-    }
-
-    fn allows(&self, fault: Fault) -> bool {
-        fault != Fault::SecondReplica || self.replicas == 1
-    }
-
-    fn remove_random_values(state: &mut EndState, other: &EndState) -> Vec<String> {
-        state.remove_random_values(other)
-    }
-}
-
-struct Director {
-    case: Operator,
-    settings: Settings,
-    cluster: Cluster,
-    replicas: Arc<Replicas>,
-    injector: Arc<Injector>,
-    history: Arc<Lock<History>>,
-}
-
-type Failure = (EndState, Violation);
-
-impl Director {
-    async fn run(&self, expected: Option<Arc<EndState>>) -> Result<EndState, Failure> {
-        let fail = |title: String| (EndState::default(), Violation::new(title, Vec::new()));
-        let world = self.cluster.world();
-        let env = start_inspector(world).await;
-        let endpoints = vec![self.cluster.etcd()];
-        let config = client::Config { endpoints, generation: Generation::Grpc105 };
-        let etcd = client::Client::new(&env, "inspector", config);
-        let changes = deletions::Changes::follow(&env, etcd.clone());
-        let user = Identity::User("installer".to_owned());
-        let client = Client::new(&env, "installer", self.cluster.apiserver(), user);
-        for definition in &self.case.definitions {
-            let created = installer::install(&client, definition).await;
-            created.map_err(|error| fail(format!("the custom resource is not served: {error}")))?;
+/// Executes a run.
+pub(crate) fn run(
+    case: &Operator,
+    settings: &Settings,
+    schedule: &Schedule,
+    expected: &Arc<Expected>,
+    purpose: Purpose,
+) -> (RunResult, Findings) {
+    let config =
+        settings.cluster.clone().nodes(case.nodes).allow_signals(expected.waits_for_signals);
+    let config = stage::machines(case).fold(config, ClusterConfig::machine);
+    let own = (Arc::new(case.clone()), settings.clone(), schedule.clone(), expected.clone());
+    let report = config.run(settings.seed, move |cluster| async move {
+        let (case, settings, schedule, expected) = own;
+        match Stage::new(case, cluster, &schedule).await {
+            Ok(stage) => direct(&stage, &settings, &expected, purpose).await,
+            Err(violation) => (
+                RunResult { violation: Some(violation), ..RunResult::default() },
+                Findings::default(),
+            ),
         }
-        for replica in 0..usize::from(self.case.replicas) {
-            let replicas = self.replicas.clone();
-            world.spawn(async move { replicas.supervise(replica).await });
-        }
-        sleep(HEAD_START).await;
-        if let Some(workload) = &self.case.workload {
-            self.run_as_user("workload", workload)
-                .await
-                .map_err(|error| fail(format!("the workload failed: {error}")))?;
-        }
-        let mut state = self.wait_for_rest(&etcd, expected.as_deref()).await?;
-        let history = self.history.lock().entries.clone();
-        state.deletions = changes.count(&history).map_err(fail)?;
-        if let Some(detail) = expected.and_then(|expected| state.extra_deletion(&expected)) {
-            let title = "the program deletes an object whose owner exists";
-            return Err((state, Violation::new(title, vec![detail])));
-        }
-        for (name, check) in &self.case.checks {
-            if let Err(error) = self.run_as_user("check", check).await {
-                let title = format!("the check {name:?} failed");
-                return Err((state, Violation::new(title, vec![error])));
-            }
-        }
-        Ok(state)
-    }
-
-    async fn run_as_user(&self, name: &str, program: &Program) -> Result<(), String> {
-        let world = self.cluster.world();
-        let server = SocketAddr::new(world.ip(GATEWAY), USER_PORT);
-        let program = program.clone();
-        let start = move |env| async move { program(kube_client(&env, server)).await };
-        let process = world.start(USER, name, start);
-        match tokio::time::timeout(self.settings.timeout, process.exited()).await {
-            Ok(exit) => program_result(exit),
-            Err(_) => {
-                world.kill(&process);
-                Err(format!("no end after {:?}", self.settings.timeout))
-            }
-        }
-    }
-
-    /// Waits until no object has changed for the quiet time, and the cluster has the expected state. All
-    /// faults must have ended before, and the run is not shorter than the one without faults.
-    async fn wait_for_rest(
-        &self,
-        etcd: &client::Client,
-        expected: Option<&EndState>,
-    ) -> Result<EndState, Failure> {
-        let start = self.injector.now();
-        let mut state = self.read(etcd, expected).await?;
-        loop {
-            sleep(self.settings.quiet_time).await;
-            let next = self.read(etcd, expected).await?;
-            let faults_end = self.injector.end();
-            let is_late = next.at >= start.max(faults_end) + self.settings.timeout;
-            let changed = next.changed_since(&state);
-            if !changed.is_empty() {
-                if is_late || self.is_storm() {
-                    let violation = self.endless_writes(&changed);
-                    return Err((next, violation));
-                }
-            } else if let Some(expected) = expected {
-                let is_over = state.at >= faults_end && next.at >= expected.at;
-                if is_over && next.objects == expected.objects {
-                    return Ok(next);
-                }
-                if is_late {
-                    let title = format!(
-                        "{} min after the last fault, the cluster differs from that of the run \
-                         without faults",
-                        self.settings.timeout.as_secs() / 60
-                    );
-                    let details = next.differences(expected, 8);
-                    return Err((next, Violation::new(title, details)));
-                }
-            } else {
-                return Ok(next);
-            }
-            state = next;
-        }
-    }
-
-    async fn read(
-        &self,
-        etcd: &client::Client,
-        expected: Option<&EndState>,
-    ) -> Result<EndState, Failure> {
-        let state = EndState::read(etcd, self.injector.now(), expected).await;
-        state.map_err(|error| (EndState::default(), Violation::new(error, Vec::new())))
-    }
-
-    /// Returns the object of each write of the program during the last quiet time.
-    fn recent_writes(&self) -> Vec<String> {
-        let now = self.injector.now();
-        let history = self.history.lock();
-        let entries = history.entries.iter().rev();
-        let recent = entries.take_while(|entry| entry.at + self.settings.quiet_time >= now);
-        recent
-            .filter(|entry| entry.is_accepted_write())
-            .map(|entry| entry.moment.object.clone())
-            .collect()
-    }
-
-    /// Whether the program writes so much that waiting longer is useless.
-    fn is_storm(&self) -> bool {
-        self.recent_writes().len() as u64 >= STORM * self.settings.quiet_time.as_secs()
-    }
-
-    fn endless_writes(&self, changed: &[&str]) -> Violation {
-        let written = self.recent_writes();
-        let writes = written.len();
-        let seconds = self.settings.quiet_time.as_secs();
-        let mut details = vec![format!("{writes} writes of the program in the last {seconds} s")];
-        // An object that is created and deleted in turns can be absent from both compared states.
-        let mut counts = std::collections::BTreeMap::<&str, usize>::new();
-        written.iter().for_each(|object| *counts.entry(object).or_default() += 1);
-        let most = counts.into_iter().max_by_key(|(_, count)| *count);
-        details.extend(most.map(|(object, count)| format!("{count} of them to {object}")));
-        details.extend(changed.iter().take(5).map(|key| format!("{key} changed")));
-        let title = if self.is_storm() {
-            format!("the program writes more than {STORM} times a second")
-        } else {
-            "the cluster does not come to rest after the workload".to_owned()
-        };
-        Violation::new(title, details)
-    }
-}
-
-/// Starts a process on the machine of the control plane, and returns its environment.
-async fn start_inspector(world: World) -> Env {
-    let (sender, receiver) = tokio::sync::oneshot::channel();
-    world.start(CONTROL_PLANE, "inspector", |env| async move {
-        let _ = sender.send(env);
-        std::future::pending().await
     });
-    receiver.await.expect("the process runs until the end")
+    let (mut run, findings) = RunResult::complete(report);
+    run.violation = verdict(case, &run, &findings, expected, purpose);
+    (run, findings)
+}
+
+async fn direct(
+    stage: &Stage,
+    settings: &Settings,
+    expected: &Expected,
+    purpose: Purpose,
+) -> (RunResult, Findings) {
+    let rest = Rest::new(settings.quiet_time, expected.tolerance.clone());
+    let mut director = Director { stage, settings, rest, start: Duration::ZERO, end: None };
+    let course = async {
+        director
+            .begin(if let Purpose::Variation(timing) = purpose { timing } else { Timing::Usual })
+            .await?;
+        match purpose {
+            Purpose::First => director.observe().await.map(Some),
+            _ => director.compare(expected, purpose == Purpose::Test).await.map(|()| None),
+        }
+    };
+    let is_first = purpose == Purpose::First;
+    let result = tokio::select! {
+        biased;
+        why = stage.host.drive() => Err(Violation::new(HOST, why, Vec::new())),
+        violation = guard(stage, expected, is_first) => Err(violation),
+        result = course => certain_violation(stage, expected, is_first).map_or(result, Err),
+    };
+    let log = stage.host.finish();
+    let (observed, mut violation) = match result {
+        Ok(observed) => (observed, None),
+        Err(violation) => (None, Some(violation)),
+    };
+    let missing = missing_definitions(stage);
+    if let Some(violation) = violation.as_mut().filter(|_| is_first) {
+        violation.details.extend(missing.clone());
+    }
+    let mut run =
+        RunResult { log, ..RunResult::new(&mut stage.history.lock(), &stage.replicas, violation) };
+    let answered =
+        run.history.iter().filter_map(Entry::api).flat_map(|api| api.warnings.iter().cloned());
+    run.warnings = answered.chain(stage.warnings.iter().cloned()).chain(missing).collect();
+    let findings = Findings {
+        end: director.end,
+        changes: std::mem::take(&mut stage.mirror.lock().changes),
+        given: std::mem::take(&mut stage.users.lock().given),
+        observed,
+        periodic: director.rest.tolerance.periodic,
+    };
+    (run, findings)
+}
+
+/// Names the resources that were asked for and that the cluster does not serve.
+fn missing_definitions(stage: &Stage) -> Vec<String> {
+    let (history, users, mirror) = (stage.history.lock(), stage.users.lock(), stage.mirror.lock());
+    let requests = history.entries.iter().filter_map(Entry::request);
+    let own =
+        requests.filter(|it| it.api.is_some() && it.status == Some(404)).map(|it| &it.resource);
+    let is_served = |resource: &str| {
+        Resource::builtin().iter().any(|builtin| builtin.qualified() == resource)
+            || mirror.objects.stored.contains_key(&format!("customresourcedefinitions/{resource}"))
+    };
+    let missing: BTreeSet<_> = own.chain(&users.not_found).filter(|it| it.contains('.')).collect();
+    let missing = missing.into_iter().filter(|resource| !is_served(resource));
+    missing
+        .map(|resource| format!("the CustomResourceDefinition {resource} is not installed"))
+        .collect()
+}
+
+/// Adds the checks of a whole history to the violation of the director, which has those of the test first.
+fn verdict(
+    case: &Operator,
+    run: &RunResult,
+    findings: &Findings,
+    expected: &Expected,
+    purpose: Purpose,
+) -> Option<Violation> {
+    let mut first = run.violation.clone();
+    if first.as_ref().is_some_and(|violation| [HOST, INSTALL].contains(&violation.check.as_str())) {
+        return first;
+    }
+    if purpose == Purpose::First {
+        // These explain any other failure.
+        let exit = checks::find_exit(&run.exits).filter(|_| case.has(EXITS));
+        let silence = || checks::find_silence(run).filter(|_| case.has(REQUESTS));
+        first = match (exit.or_else(silence), first) {
+            (Some(cause), Some(other)) if other.check != cause.check => Some(cause.and(other)),
+            (cause, other) => other.or(cause),
+        };
+    }
+    let (history, tolerance) = (&run.history, &expected.tolerance);
+    let faults: Vec<_> = history.iter().filter_map(|entry| entry.fault).collect();
+    let disturbance = faults.iter().find(|fault| fault.changes_objects());
+    let end = findings.end.as_ref().filter(|_| !faults.is_empty() && disturbance.is_none());
+    let is_excused = |write: &Entry| {
+        tolerance.ignores_object(&write.moment.object)
+            || leases::is_harmless(write, run, &findings.changes)
+    };
+    let others = [
+        end.filter(|_| case.has(DELETIONS)).and_then(|end| {
+            let actual = deletions::count(&findings.changes, history, end, tolerance);
+            deletions::find(&actual, &expected.deletions, history, tolerance)
+        }),
+        end.filter(|_| case.has(WRITTEN_ONCE)).and_then(|end| {
+            rewrites::find(&findings.changes, history, end, tolerance, &expected.rewritten)
+        }),
+        leases::find_former_holder(history, is_excused).filter(|_| case.has(LEASES)),
+    ];
+    let mut violation =
+        first.into_iter().chain(others.into_iter().flatten()).reduce(Violation::and)?;
+    if violation.check == WORKLOAD && !faults.is_empty() {
+        violation.details.push(
+            "a fault can delay the operator by minutes: a step that needs the result of an earlier one has to wait for it".into(),
+        );
+    } else if let Some(fault) = disturbance {
+        violation.details.push(format!(
+            "if the program need not repair this, leave out the fault {}",
+            fault.name()
+        ));
+    }
+    Some(violation)
 }

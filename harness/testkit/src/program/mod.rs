@@ -3,7 +3,6 @@
 //! The [`search`](crate::search) executes a [`single_run`] for each schedule of faults. All connections go
 //! through the [`gateway`](crate::search::gateway), which finds the moments of the faults.
 
-mod protocol;
 mod single_run;
 
 use std::collections::BTreeMap;

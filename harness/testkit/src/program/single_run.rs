@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use harness_env::host::BoxFuture;
 use harness_env::{Env, Lock};
-use harness_sim::World;
-use tokio::time::{sleep, timeout};
+use harness_sim::{Process, World};
+use http::StatusCode;
+use tokio::time::sleep;
 
-use super::protocol::Http;
 use super::{APISERVER, ETCD, Servers};
 use crate::cluster::{Cluster, ClusterConfig};
 use crate::search::gateway::{self, Route};
 use crate::search::{
-    Fault, GATEWAY, History, Injector, Replicas, RunResult, Schedule, Settings, Subject, Violation,
-    panics, program_result,
+    Fault, GATEWAY, History, Http, Injector, Launcher, Replicas, RunResult, Schedule, Settings,
+    Subject, Violation, run_to_end,
 };
 
 /// The machine of workload and checks.
@@ -46,13 +46,17 @@ pub struct Programs {
 
 impl Subject for Programs {
     /// The checks describe the end state.
-    type State = ();
+    type Expected = ();
 
-    fn run(&self, settings: &Settings, schedule: &Schedule, _: Option<Arc<()>>) -> (RunResult, ()) {
+    fn learn(&self, _: &Settings) -> Result<(), Box<RunResult>> {
+        Ok(())
+    }
+
+    fn run(&self, settings: &Settings, schedule: &Schedule, _: &Arc<()>) -> RunResult {
         let (case, settings) = (self.clone(), settings.clone());
-        let machines: Vec<_> = self.programs.iter().map(|program| program.name.clone()).collect();
+        let machines = self.programs.iter().map(|program| program.name.clone());
         let others = [GATEWAY, USER].map(str::to_owned);
-        let config = machines.iter().cloned().chain(others);
+        let config = machines.chain(others);
         let config = config.fold(settings.cluster.clone(), ClusterConfig::machine);
         let history = Arc::new(Lock::new(History::new(schedule)));
         let report = config.run(settings.seed, move |cluster| async move {
@@ -68,17 +72,9 @@ impl Subject for Programs {
             }
             let director = Director { case, settings, world: cluster.world(), injector };
             let result = director.run(network.of_workload, network.of_checks).await;
-            let unsupported = replicas.unsupported().map(|why| Violation::new(why, Vec::new()));
-            let mut history = history.lock();
-            let missed = history.pending().to_vec();
-            let history = std::mem::take(&mut history.entries);
-            (history, unsupported.or(result.err()), replicas.take_exits(), missed)
+            (RunResult::new(&mut history.lock(), &replicas, result.err()), ())
         });
-        let (history, violation, mut exits, missed) = report.result;
-        exits.extend(panics(&report.events));
-        exits.sort();
-        let (digest, simulated) = (report.digest, report.simulated);
-        (RunResult { history, machines, violation, exits, missed, digest, simulated }, ())
+        RunResult::complete(report).0
     }
 
     fn allows(&self, fault: Fault) -> bool {
@@ -92,22 +88,37 @@ impl Subject for Programs {
                 | Pause
                 | ClosedWatch
                 | DelayedWatch
+                | TooManyRequests
+                | Unavailable
+                | Timeout
+                | Unauthorized
+                | Forbidden
+                | ErrorAfterWrite
+                | TimeoutAfterWrite
+                | Downtime
         )
-    }
-
-    fn remove_random_values(_: &mut (), _: &()) -> Vec<String> {
-        Vec::new()
     }
 }
 
 impl Programs {
     fn replicas(&self, world: World, servers: Vec<Servers>) -> Replicas {
         let machines = self.programs.iter().map(|program| program.name.clone()).collect();
-        let programs = self.programs.clone();
-        Replicas::new(world, machines, true, move |number, machine| {
-            let (program, servers) = (programs[number].run.clone(), servers[number].clone());
-            world.start(machine, machine, move |env| program(env, servers))
-        })
+        let launcher = Functions { world, programs: self.programs.clone(), servers };
+        Replicas::new(world, machines, true, launcher)
+    }
+}
+
+/// The programs of a run, each with the addresses of its servers.
+struct Functions {
+    world: World,
+    programs: Vec<Program>,
+    servers: Vec<Servers>,
+}
+
+impl Launcher for Functions {
+    fn start(&self, number: usize, machine: &str, _: u64) -> Process {
+        let (program, servers) = (self.programs[number].run.clone(), self.servers[number].clone());
+        self.world.start(machine, machine, move |env| program(env, servers))
     }
 }
 
@@ -126,7 +137,8 @@ impl Network {
         let mut routes = Vec::new();
         let mut add_route = |program, name: &str, server| {
             let port = GATEWAY_PORT + routes.len() as u16;
-            let protocol = Arc::new(Http { name: name.to_owned(), server });
+            let failure = StatusCode::SERVICE_UNAVAILABLE;
+            let protocol = Arc::new(Http { name: name.to_owned(), server, failure });
             routes.push(Route { port, program: Some(program), protocol });
             (name.to_owned(), SocketAddr::new(gateway, port))
         };
@@ -163,7 +175,7 @@ impl Director {
         if let Some(workload) = &self.case.workload {
             self.run_as_user("workload", workload, &of_workload)
                 .await
-                .map_err(|error| Violation::new("the workload failed", vec![error]))?;
+                .map_err(|error| Violation::new("workload", "the workload failed", vec![error]))?;
         }
         let start = self.world.now();
         let mut has_passed = false;
@@ -187,7 +199,7 @@ impl Director {
     async fn check(&self, servers: &Servers) -> Result<(), Violation> {
         for (name, check) in &self.case.checks {
             self.run_as_user("check", check, servers).await.map_err(|error| {
-                Violation::new(format!("the check {name:?} failed"), vec![error])
+                Violation::new(name, format!("the check {name:?} failed"), vec![error])
             })?;
         }
         Ok(())
@@ -196,12 +208,6 @@ impl Director {
     async fn run_as_user(&self, name: &str, run: &Run, servers: &Servers) -> Result<(), String> {
         let (run, servers) = (run.clone(), servers.clone());
         let process = self.world.start(USER, name, move |env| run(env, servers));
-        match timeout(self.settings.timeout, process.exited()).await {
-            Ok(exit) => program_result(exit),
-            Err(_) => {
-                self.world.kill(&process);
-                Err(format!("no end after {:?}", self.settings.timeout))
-            }
-        }
+        run_to_end(self.world, &process, self.settings.timeout, &self.injector).await
     }
 }

@@ -3,10 +3,9 @@
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-use harness_sim::Exit;
-
 use super::injection::{Fault, Schedule};
-use super::{FailedRun, Failure, Settings, Subject, Summary, report, run_schedule, search};
+use super::plan::{Plan, run_schedule};
+use super::{Coverage, Failure, Settings, Subject, Summary, timeline};
 use crate::ClusterConfig;
 
 /// The environment variable that replays a schedule.
@@ -37,15 +36,6 @@ impl<E: Display + Send + 'static> Outcome for Result<(), E> {
     }
 }
 
-/// Returns the result of a program that has ended.
-pub(crate) fn program_result(exit: Exit) -> Result<(), String> {
-    match exit {
-        Exit::Returned(result) => result,
-        Exit::Crashed(message) | Exit::Unsupported(message) => Err(message),
-        Exit::Killed | Exit::PowerLost => Err(format!("{exit:?}")),
-    }
-}
-
 /// A test that repeats a run with other faults. [`Test::test`] executes it.
 #[must_use = "call test()"]
 pub struct Test<C> {
@@ -59,6 +49,7 @@ pub(crate) fn test<C: Subject>(case: C, faults: Vec<Fault>) -> Test<C> {
     let settings = Settings {
         seed: 1,
         faults,
+        has_chosen_faults: false,
         quiet_time: Duration::from_secs(30),
         timeout: Duration::from_secs(900),
         cluster: ClusterConfig::new(),
@@ -73,7 +64,8 @@ impl<C: Subject> Test<C> {
         self
     }
 
-    /// Injects only these kinds of faults. Default: all except `dropped-connections`.
+    /// Injects only these kinds of faults. Default: for operators, all except `dropped-connections` and
+    /// `changed-child`.
     ///
     /// `dropped-connections` drops the connections of the program without a reset, as a router does that has
     /// lost its state. The default client of `kube` 5 then waits forever for an answer, so an operator passes
@@ -81,13 +73,54 @@ impl<C: Subject> Test<C> {
     ///
     /// # Panics
     /// If there is no such fault. The message has the names of all.
-    pub fn faults<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
-        let parse = |name: &str| name.parse::<Fault>().unwrap_or_else(|error| panic!("{error}"));
-        self.settings.faults = names.into_iter().map(parse).collect();
-        for fault in &self.settings.faults {
-            assert!(self.case.allows(*fault), "this test cannot inject {:?}", fault.name());
+    pub fn faults<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        self.try_faults(names).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    /// As [`Test::faults`], for names that a user has typed.
+    ///
+    /// # Errors
+    /// There is no such fault, or this test cannot inject it.
+    pub fn try_faults<'a>(
+        mut self,
+        names: impl IntoIterator<Item = &'a str>,
+    ) -> Result<Self, String> {
+        self.settings.faults = self.parse_faults(names)?;
+        self.settings.has_chosen_faults = true;
+        Ok(self)
+    }
+
+    /// Injects these kinds of faults too.
+    ///
+    /// # Panics
+    /// As [`Test::faults`].
+    pub fn with_faults<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        let faults = self.parse_faults(names).unwrap_or_else(|error| panic!("{error}"));
+        self.settings.faults.extend(faults);
+        self
+    }
+
+    /// Does not inject these kinds of faults.
+    ///
+    /// # Panics
+    /// If there is no such fault.
+    pub fn without_faults<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        for name in names {
+            let fault: Fault = name.parse().unwrap_or_else(|error| panic!("{error}"));
+            self.settings.faults.retain(|other| *other != fault);
         }
         self
+    }
+
+    fn parse_faults<'a>(
+        &self,
+        names: impl IntoIterator<Item = &'a str>,
+    ) -> Result<Vec<Fault>, String> {
+        let parse = |name: &str| match name.trim().parse()? {
+            fault if self.case.allows(fault) => Ok(fault),
+            fault => Err(format!("this test cannot inject {:?}", fault.name())),
+        };
+        names.into_iter().map(parse).collect()
     }
 
     /// Sets the time that the program has after the workload and the last fault to reach the end state.
@@ -118,14 +151,19 @@ impl<C: Subject> Test<C> {
     /// replays the run.
     pub fn test(self) {
         if let Ok(text) = std::env::var(SCHEDULE) {
-            let schedule = text.parse().unwrap_or_else(|error| panic!("{SCHEDULE}: {error}"));
-            return self.replay_verbosely(&schedule);
+            match self.try_replay(&text).unwrap_or_else(|error| panic!("{SCHEDULE}: {error}")) {
+                Ok(timeline) => return println!("{timeline}no violation"),
+                Err(failure) => {
+                    println!("{}", failure.timeline(false));
+                    panic!("{failure}");
+                }
+            }
         }
         #[expect(clippy::disallowed_methods, reason = "measures the test, not a run")]
         let start = Instant::now();
-        match self.search() {
-            Ok(summary) => print!("{}", report::describe_summary(&summary, start.elapsed())),
-            Err(failure) => panic!("{}", Failure::new(failure)),
+        match self.coverage() {
+            Ok(coverage) => print!("{}", coverage.describe(Some(start.elapsed()))),
+            Err(failure) => panic!("{failure}"),
         }
     }
 
@@ -135,10 +173,19 @@ impl<C: Subject> Test<C> {
     /// # Panics
     /// If the run violates a check, or if `schedule` is not valid.
     pub fn replay(self, schedule: &str) {
-        let schedule: Schedule = schedule.parse().unwrap_or_else(|error| panic!("{error}"));
-        if let Err(failure) = run_schedule(&self.case, &self.settings, &schedule) {
-            panic!("{}", Failure::new(failure));
+        if let Err(failure) = self.try_replay(schedule).unwrap_or_else(|error| panic!("{error}")) {
+            panic!("{failure}");
         }
+    }
+
+    /// As [`Test::replay`], but returns the timeline of a run that passes, or the failure.
+    ///
+    /// # Errors
+    /// `schedule` is not valid.
+    pub fn try_replay(&self, schedule: &str) -> Result<Result<String, Failure>, String> {
+        let schedule: Schedule = schedule.parse()?;
+        let result = run_schedule(&self.case, &self.settings, &schedule);
+        Ok(result.map(|outcome| timeline::describe(&outcome, false)).map_err(Failure::new))
     }
 
     /// Executes the test. Returns the text of the first failure.
@@ -154,25 +201,30 @@ impl<C: Subject> Test<C> {
     /// # Errors
     /// The first run that violates a check.
     pub fn run(self) -> Result<Summary, Failure> {
-        self.search().map_err(Failure::new)
+        self.coverage().map(|coverage| coverage.summary)
     }
 
-    fn search(&self) -> Result<Summary, Box<FailedRun>> {
+    /// As [`Test::run`], but returns all that [`Test::test`] prints.
+    ///
+    /// # Errors
+    /// The first run that violates a check.
+    pub fn coverage(self) -> Result<Coverage, Failure> {
+        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
+        self.plan()?.search(jobs, |_, _| {})
+    }
+
+    /// Executes the runs without faults and chooses the schedules, which the caller can then run one by one.
+    ///
+    /// # Errors
+    /// A run without faults violates a check.
+    ///
+    /// # Panics
+    /// If `ANATOMY_SCHEDULES` is no number.
+    pub fn plan(&self) -> Result<Plan<'_, C>, Failure> {
         let budget = self.schedules.unwrap_or_else(|| match std::env::var(BUDGET) {
             Ok(text) => text.parse().unwrap_or_else(|_| panic!("{BUDGET}: {text:?} is no number")),
             Err(_) => SCHEDULES,
         });
-        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
-        search(&self.case, &self.settings, budget, jobs)
-    }
-
-    fn replay_verbosely(&self, schedule: &Schedule) {
-        match run_schedule(&self.case, &self.settings, schedule) {
-            Ok(outcome) => println!("{}no violation", report::timeline(&outcome, false)),
-            Err(failure) => {
-                println!("{}", report::timeline(&failure.outcome, false));
-                panic!("{}", Failure::new(failure));
-            }
-        }
+        Plan::new(&self.case, &self.settings, budget).map_err(Failure::new)
     }
 }

@@ -14,7 +14,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::stream;
 use harness_env::tasks::Executor;
 use harness_env::{Env, Listener, Lock, Stream};
-use http::{Request, Response, Uri, Version, request};
+use http::{Request, Response, StatusCode, Uri, Version, request};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::server::conn::{http1, http2};
@@ -24,14 +24,18 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use super::history::{History, Kind, Sender};
+use super::history::{Effect, History, Kind, Sender};
 use super::injection::Fault;
 use super::injector::Injector;
-use super::protocol::{Body, Described, Protocol, full};
+use super::protocol::{Body, Described, Exchange, Message, Protocol, full};
 use crate::Connector;
 
 /// The interval at which a request of a user is sent again while the apiserver is down.
 const RETRY: Duration = Duration::from_millis(200);
+/// The interval at which a user repeats a request that failed because a part of the program is down, and the time
+/// after the last fault at which the user gives up. A program can wait five minutes for its next start.
+const USER_RETRY: Duration = Duration::from_secs(2);
+const USER_PATIENCE: Duration = Duration::from_secs(330);
 
 /// A port of the gateway.
 #[derive(Clone)]
@@ -75,13 +79,15 @@ async fn accept(env: Env, gateway: Arc<Gateway>, listener: Box<dyn Listener>, ro
 /// Serves a connection until it ends or a fault closes it.
 async fn serve(executor: Executor, gateway: Arc<Gateway>, stream: Box<dyn Stream>, route: Route) {
     let end = Arc::new(Notify::new());
+    let peer = stream.peer_addr();
+    let incarnation = route.program.map_or(0, |it| gateway.injector.replicas().incarnation(it));
     let answer = service_fn(|request| {
         let (gateway, protocol, program) = (gateway.clone(), route.protocol.clone(), route.program);
-        let call = Call { gateway, protocol, end: end.clone() };
+        let call = Call { gateway, protocol, end: end.clone(), peer, incarnation };
         async move {
             let response = match program {
                 Some(program) => call.clone().answer_program(program, request).await,
-                None => call.gateway.answer_user(request).await,
+                None => call.gateway.answer_user(&*call.protocol, request).await,
             };
             match response {
                 Some(response) => Ok::<_, Infallible>(response),
@@ -113,23 +119,33 @@ struct Gateway {
 }
 
 impl Gateway {
-    async fn answer_user(&self, request: Request<Incoming>) -> Option<Response<Body>> {
+    async fn answer_user(
+        &self,
+        protocol: &dyn Protocol,
+        request: Request<Incoming>,
+    ) -> Option<Response<Body>> {
         let (head, body) = request.into_parts();
-        let body = read(body).await?;
+        let (body, start) = (read(body).await?, self.injector.now());
         loop {
             let (server, in_flight) = self.injector.apiserver_for_user().await;
             // The apiserver is not killed during a request, so a failed one had no effect.
+            let mut pause = RETRY;
             if let Some(response) = self.forward(server, head.clone(), full(body.clone())).await {
-                let (head, body) = response.into_parts();
                 // An answer without a length can be a watch, for which a restart must not wait.
-                let body = match hyper::body::Body::size_hint(&body).exact() {
-                    Some(_) => full(read(body).await?),
-                    None => body.boxed_unsync(),
-                };
-                return Some(Response::from_parts(head, body));
+                if hyper::body::Body::size_hint(response.body()).exact().is_none() {
+                    return Some(response.map(BodyExt::boxed_unsync));
+                }
+                let (answer, content) = response.into_parts();
+                let content = read(content).await?;
+                let is_patient =
+                    self.injector.now() < start.max(self.injector.end()) + USER_PATIENCE;
+                if !(protocol.observe_user(&head, &body, answer.status, &content) && is_patient) {
+                    return Some(Response::from_parts(answer, full(content)));
+                }
+                pause = USER_RETRY;
             }
             drop(in_flight);
-            sleep(RETRY).await;
+            sleep(pause).await;
         }
     }
 
@@ -158,6 +174,10 @@ struct Call {
     protocol: Arc<dyn Protocol>,
     /// Closes the connection.
     end: Arc<Notify>,
+    /// The address of the client.
+    peer: SocketAddr,
+    /// The process of the program when the connection was accepted.
+    incarnation: u64,
 }
 
 impl Call {
@@ -173,56 +193,72 @@ impl Call {
             true => read(body).await.map(|content| (content.clone(), full(content)))?,
             false => (Bytes::new(), body.boxed_unsync()),
         };
-        let Described { sender, verb, object, request, is_stream } =
+        let Described { verb, object, request, is_stream } =
             self.protocol.describe(&mut head, &content);
         let now = injector.now();
-        let sender = sender.unwrap_or(Sender { replica: program, incarnation: 0, sent: now });
-        let is_write = request.is_write;
+        let sender = Sender::take(&mut head.headers).unwrap_or_else(|| {
+            let sent = injector.replicas().sent(self.peer).unwrap_or(now);
+            Sender { replica: program, incarnation: self.incarnation, sent }
+        });
         let (index, fault) =
-            history.lock().add(now, sender, &verb, &object, Kind::Request(request));
-        let begin = |fault| injector.begin(fault, sender.replica, &object);
-        let server = self.protocol.server(&head, injector);
-        match fault {
-            Some(Fault::Conflict) => self.change_object(server, &head).await,
-            Some(Fault::ExpiredLease) => begin(Fault::ExpiredLease),
-            _ => {}
+            history.lock().add(now, sender, &verb, &object, Kind::Request(request.clone()));
+        let effect = Effect { history: history.clone(), index };
+        let exchange = fault.map(|fault| Exchange {
+            fault,
+            head: &head,
+            body: &content,
+            answer: None,
+            injector,
+            effect: &effect,
+        });
+        if let Some(exchange @ Exchange { fault, .. }) = exchange {
+            self.protocol.interfere(exchange).await;
+            effect.record(injector.begin_outage(fault, sender.replica, &object, &request));
         }
-        if fault == Some(Fault::ServerError)
-            || (is_write && injector.is_blocked(sender.replica, &object))
+        let refusal = fault.and_then(Fault::refusal);
+        if let Some(status) = refusal.or_else(|| injector.outage(sender.replica, &object, &request))
         {
-            let response = self.protocol.error(&head);
-            history.lock().set_answer(index, response.status().as_u16(), &[]);
+            let response = self.error(&head, status);
+            history.lock().set_answer(index, response.status().as_u16(), |_| {});
+            effect.record(refusal.is_some());
             return Some(response);
         }
-        let (head, body) = self.gateway.forward(server, head, body).await?.into_parts();
-        let (content, stream) =
-            match is_stream && head.status.is_success() || !self.protocol.reads_bodies() {
-                true => (Bytes::new(), Some(body)),
-                false => (read(body).await?, None),
-            };
-        history.lock().set_answer(index, head.status.as_u16(), &content);
-        if let Some(fault) = fault.filter(|fault| *fault != Fault::ExpiredLease) {
-            begin(fault);
+        let server = self.protocol.server(&head, injector);
+        let (answer, body) = self.gateway.forward(server, head.clone(), body).await?.into_parts();
+        let status = answer.status;
+        let (text, stream) = match is_stream && status.is_success() || !self.protocol.reads_bodies()
+        {
+            true => (Bytes::new(), Some(body)),
+            false => (read(body).await?, None),
+        };
+        history.lock().set_answer(index, status.as_u16(), |request| {
+            self.protocol.read_answer(request, &head, &answer, &text);
+        });
+        if let Some(exchange @ Exchange { fault, .. }) = exchange {
+            self.protocol.interfere(Exchange { answer: Some((status, &text)), ..exchange }).await;
+            effect.record(injector.begin(fault, sender.replica) || fault.loses_answer());
+            if fault.loses_answer() {
+                return None;
+            }
+            if let Some(false_status) = fault.false_answer() {
+                effect.record(status.is_success());
+                return Some(self.error(&head, false_status));
+            }
         }
-        if matches!(fault, Some(Fault::LostAnswer | Fault::Kill | Fault::ApiserverRestart)) {
-            return None;
-        }
-        let Some(body) = stream else { return Some(Response::from_parts(head, full(content))) };
-        let messages =
-            Messages { call: self, sender, object, body, buffer: BytesMut::new(), number: 0 };
+        let Some(body) = stream else { return Some(Response::from_parts(answer, full(text))) };
+        let (call, buffer) = (self.clone(), BytesMut::new());
+        let messages = Messages { call, sender, object, body, buffer, number: 0 };
         let frames = stream::unfold(Some(messages), |messages| async { messages?.next().await });
-        Some(Response::from_parts(head, StreamBody::new(frames).boxed_unsync()))
+        Some(Response::from_parts(answer, StreamBody::new(frames).boxed_unsync()))
     }
 
-    /// Changes the object of a request, as another client.
-    async fn change_object(&self, server: SocketAddr, head: &request::Parts) {
-        let Some(change) = self.protocol.conflict(head, self.gateway.injector.now()) else {
-            return;
-        };
-        let (head, body) = change.into_parts();
-        if let Some(response) = self.gateway.forward(server, head, body).await {
-            read(response.into_body()).await;
+    fn error(&self, head: &request::Parts, status: u16) -> Response<Body> {
+        let status = StatusCode::from_u16(status).expect("faults have valid statuses");
+        let mut response = self.protocol.error(head, status);
+        if status == StatusCode::TOO_MANY_REQUESTS {
+            response.headers_mut().insert(http::header::RETRY_AFTER, 1.into());
         }
+        response
     }
 
     /// Closes the connection. As this drops the caller, it does not return.
@@ -268,7 +304,7 @@ impl Messages {
                 return Some((Ok(Frame::data(self.call.protocol.expiry()?)), None));
             }
             Some(Fault::DelayedWatch) => injector.delay_watch().await,
-            Some(fault) => injector.begin(fault, self.sender.replica, &self.object),
+            Some(fault) => _ = injector.begin(fault, self.sender.replica),
             None => {}
         }
         Some((Ok(Frame::data(message)), Some(self)))
@@ -278,9 +314,13 @@ impl Messages {
     fn record(&self, message: &[u8]) -> Option<Fault> {
         let Gateway { injector, history, .. } = &*self.call.gateway;
         // The messages for a program that was killed are lost.
-        injector.is_running(self.sender.replica).then_some(())?;
-        let (verb, object) =
+        injector.replicas().process(self.sender.replica)?;
+        let Message { verb, object, is_terminating } =
             self.call.protocol.describe_message(&self.object, self.number, message)?;
-        history.lock().add(injector.now(), self.sender, &verb, &object, Kind::Event).1
+        let (mut history, kind) = (history.lock(), Kind::Event { is_terminating });
+        let (index, fault) = history.add(injector.now(), self.sender, &verb, &object, kind);
+        // Each of these faults withholds the message or restarts the program.
+        history.entries[index].has_effect = fault.is_some();
+        fault
     }
 }

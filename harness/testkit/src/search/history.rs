@@ -1,12 +1,16 @@
 //! Records the requests of the tested program and the watch events that it receives.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use http::Method;
-use serde_json::Value;
+use harness_env::Lock;
+use http::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::injection::{Fault, Injection, Moment, Schedule};
+
+/// The header that identifies the [`Sender`] of a request.
+const SENDER: HeaderName = HeaderName::from_static("anatomy-sender");
 
 /// The process that sent a request, and when it did. A request can reach the gateway much later, when the
 /// process no longer exists.
@@ -21,6 +25,21 @@ pub(crate) struct Sender {
 }
 
 impl Sender {
+    /// Writes the header of a request.
+    pub fn write(self, headers: &mut HeaderMap) {
+        let text = format!("{} {} {}", self.replica, self.incarnation, self.sent.as_nanos());
+        headers.insert(SENDER, HeaderValue::try_from(text).expect("digits and spaces"));
+    }
+
+    /// Removes the header of a request and returns its content.
+    pub fn take(headers: &mut HeaderMap) -> Option<Sender> {
+        let value = headers.remove(SENDER)?;
+        let mut numbers = value.to_str().ok()?.split(' ').map(str::parse::<u64>);
+        let mut next = || numbers.next()?.ok();
+        let (replica, incarnation, sent) = (next()? as usize, next()?, next()?);
+        Some(Sender { replica, incarnation, sent: Duration::from_nanos(sent) })
+    }
+
     /// Returns what identifies the process.
     pub fn process(&self) -> (usize, u64) {
         (self.replica, self.incarnation)
@@ -29,20 +48,25 @@ impl Sender {
 
 /// A request or a watch event.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
-    pub moment: Moment,
+pub struct Entry {
+    pub(crate) moment: Moment,
     /// Virtual time since the start of the run.
-    pub at: Duration,
+    pub(crate) at: Duration,
     /// The sender of the request; for an event, that of the watch.
-    pub sender: Sender,
-    pub kind: Kind,
+    pub(crate) sender: Sender,
+    pub(crate) kind: Kind,
     /// The fault that was injected.
-    pub fault: Option<Fault>,
+    pub(crate) fault: Option<Fault>,
+    /// Whether that fault changed anything.
+    pub(crate) has_effect: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    Event,
+    /// `is_terminating` tells whether the object is marked for deletion.
+    Event {
+        is_terminating: bool,
+    },
     Request(Request),
 }
 
@@ -50,42 +74,77 @@ pub(crate) enum Kind {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Request {
     pub is_write: bool,
-    pub has_precondition: bool,
-    /// The status of the answer, if the program was to receive one.
+    /// The status of the server's answer. A fault can keep it from the program.
     pub status: Option<u16>,
+    /// The resource with its API group, or the name of a server that has no resources.
+    pub resource: String,
+    /// What only requests to the apiserver have.
+    pub api: Option<Box<ApiRequest>>,
+}
+
+/// A request to the apiserver and its answer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ApiRequest {
+    /// The path with its query.
+    pub uri: String,
+    /// The API group; empty for the core group.
+    pub group: String,
+    /// Whether a change by another client makes the write fail.
+    pub has_precondition: bool,
+    /// Whether the written object has an owner that controls it.
+    pub is_child: bool,
+    /// The version of the written object.
+    pub revision: Option<i64>,
     /// The `holderIdentity` of a lease that was written.
     pub holder: Option<String>,
     /// The uids of the objects that were deleted, or marked for deletion.
     pub deleted: Vec<String>,
+    /// The warnings of the answer.
+    pub warnings: Vec<String>,
+    /// The message of an answer that denies a permission.
+    pub denial: Option<String>,
 }
 
 impl Entry {
-    /// Returns the faults that can be injected here.
-    pub fn faults(&self) -> Vec<Fault> {
-        use Fault::*;
-        let request = match &self.kind {
-            Kind::Event => return vec![ClosedWatch, DelayedWatch, ExpiredWatch, StaleCache],
-            Kind::Request(request) => request,
-        };
-        let mut faults = vec![ServerError];
-        if self.moment.verb == "WATCH" {
-            faults.push(SecondReplica);
+    /// Returns the request, unless this is an event.
+    pub(crate) fn request(&self) -> Option<&Request> {
+        match &self.kind {
+            Kind::Request(request) => Some(request),
+            Kind::Event { .. } => None,
         }
+    }
+
+    /// Returns the request if it went to the apiserver.
+    pub(crate) fn api(&self) -> Option<&ApiRequest> {
+        self.request()?.api.as_deref()
+    }
+
+    /// Returns the faults that can be injected here, whatever the server is.
+    pub(crate) fn faults(&self) -> Vec<Fault> {
+        use Fault::*;
+        if self.request().is_none() {
+            return vec![ClosedWatch, DelayedWatch, ExpiredWatch, StaleCache];
+        }
+        let mut faults = vec![ServerError, TooManyRequests, Unavailable, Timeout];
+        faults.extend([Unauthorized, Forbidden]);
         if self.is_accepted_write() {
-            let always = [Kill, LostAnswer, ApiserverRestart, Partition, DroppedConnections, Pause];
-            faults.extend(always);
-            if request.has_precondition {
-                faults.push(Conflict);
-            }
-            if request.holder.is_some() {
-                faults.extend([ExpiredLease, SlowClock]);
-            }
+            faults.extend([Kill, LostAnswer, Partition, DroppedConnections, Pause]);
+            faults.extend([ErrorAfterWrite, TimeoutAfterWrite, Downtime, Terminate]);
         }
         faults
     }
 
+    /// Returns verb and object, without the generated name of an Event.
+    pub(crate) fn name(&self) -> String {
+        let Moment { verb, object, .. } = &self.moment;
+        match object.strip_prefix("events/").and_then(|rest| rest.split_once('/')) {
+            Some((namespace, _)) => format!("{verb} events/{namespace}/*"),
+            None => format!("{verb} {object}"),
+        }
+    }
+
     /// Whether this is a write that took effect.
-    pub fn is_accepted_write(&self) -> bool {
+    pub(crate) fn is_accepted_write(&self) -> bool {
         matches!(&self.kind, Kind::Request(Request { is_write: true, status: Some(200..300), .. }))
     }
 }
@@ -94,6 +153,10 @@ impl Entry {
 #[derive(Default)]
 pub(crate) struct History {
     pub entries: Vec<Entry>,
+    /// The indices of the requests that lacked a permission.
+    pub denied: Vec<usize>,
+    /// The number of writes that other servers than the apiserver have answered.
+    pub outside_writes: usize,
     /// The number of moments so far, by verb and object.
     seen: BTreeMap<(String, String), usize>,
     pending: Vec<Injection>,
@@ -118,7 +181,7 @@ impl History {
         let moment = Moment { verb: verb.to_owned(), object: object.to_owned(), number: *number };
         let due = self.pending.iter().position(|injection| injection.moment == moment);
         let fault = due.map(|index| self.pending.remove(index).fault);
-        self.entries.push(Entry { moment, at, sender, kind, fault });
+        self.entries.push(Entry { moment, at, sender, kind, fault, has_effect: false });
         (self.entries.len() - 1, fault)
     }
 
@@ -127,58 +190,54 @@ impl History {
         &self.pending
     }
 
-    /// Adds the answer of a request.
-    pub fn set_answer(&mut self, index: usize, status: u16, body: &[u8]) {
-        let entry = &mut self.entries[index];
-        let Kind::Request(request) = &mut entry.kind else { return };
+    /// Adds the answer of a request. `read` adds more than its status.
+    pub fn set_answer(&mut self, index: usize, status: u16, read: impl FnOnce(&mut Request)) {
+        let Kind::Request(request) = &mut self.entries[index].kind else { return };
         request.status = Some(status);
-        let is_lease = entry.moment.object.starts_with("leases/");
-        let is_deletion = entry.moment.verb == Method::DELETE.as_str();
-        if !request.is_write || !(200..300).contains(&status) || !(is_lease || is_deletion) {
-            return;
+        read(request);
+        match &request.api {
+            Some(api) => self.denied.extend(api.denial.as_ref().map(|_| index)),
+            None => self.outside_writes += usize::from(request.is_write),
         }
-        let body: Value = serde_json::from_slice(body).unwrap_or_default();
-        if is_deletion {
-            // The answer is the object, a list of objects or a Status with the uid in `details`.
-            let items = body["items"].as_array().into_iter().flatten();
-            let uids = items.chain([&body]).flat_map(|object| {
-                [&object["metadata"]["uid"], &object["details"]["uid"]].map(Value::as_str)
-            });
-            request.deleted = uids.flatten().map(str::to_owned).collect();
-        } else {
-            request.holder =
-                Some(body["spec"]["holderIdentity"].as_str().unwrap_or_default().to_owned());
-        }
+    }
+}
+
+/// Records that the fault of an entry has changed something.
+#[derive(Clone)]
+pub(crate) struct Effect {
+    pub history: Arc<Lock<History>>,
+    pub index: usize,
+}
+
+impl Effect {
+    /// Records the effect if there was one.
+    pub fn record(&self, has_effect: bool) {
+        self.history.lock().entries[self.index].has_effect |= has_effect;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
-    fn answers_of_leases_and_deletions_are_recorded() {
-        let lease = json!({ "spec": { "holderIdentity": "a" } });
-        let object = json!({ "metadata": { "uid": "1" } });
-        let status = json!({ "metadata": {}, "details": { "uid": "2" } });
-        let list = json!({ "items": [object, object] });
-        for (verb, object, body, holder, deleted) in [
-            ("PUT", "leases/d/l", &lease, Some("a"), vec![]),
-            ("DELETE", "pods/d/p", &object, None, vec!["1"]),
-            ("DELETE", "configmaps/d/c", &status, None, vec!["2"]),
-            ("DELETE", "pods/d", &list, None, vec!["1", "1"]),
-            ("PUT", "pods/d/p", &object, None, vec![]),
-        ] {
-            let mut history = History::default();
-            let kind = Kind::Request(Request { is_write: true, ..Request::default() });
-            let index = history.add(Duration::ZERO, Sender::default(), verb, object, kind).0;
-            history.set_answer(index, 200, body.to_string().as_bytes());
-            let Kind::Request(request) = &history.entries[index].kind else { unreachable!() };
-            assert_eq!(request.holder.as_deref(), holder, "{verb} {object}");
-            assert_eq!(request.deleted, deleted, "{verb} {object}");
+    fn sender_is_read_from_its_header() {
+        let sender = Sender { replica: 1, incarnation: 2, sent: Duration::from_nanos(3) };
+        let mut headers = HeaderMap::new();
+        sender.write(&mut headers);
+        assert_eq!(Sender::take(&mut headers), Some(sender));
+        assert_eq!(Sender::take(&mut headers), None);
+    }
+
+    #[test]
+    fn events_with_generated_names_have_one_name() {
+        let mut history = History::default();
+        for object in ["events/d/a.17", "events/d", "pods/d/a.17"] {
+            let kind = Kind::Request(Request::default());
+            history.add(Duration::ZERO, Sender::default(), "POST", object, kind);
         }
+        let names: Vec<_> = history.entries.iter().map(Entry::name).collect();
+        assert_eq!(names, ["POST events/d/*", "POST events/d", "POST pods/d/a.17"]);
     }
 
     #[test]

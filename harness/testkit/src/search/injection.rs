@@ -108,6 +108,82 @@ faults! {
     /// If it accepts old objects (`resourceVersion=0`), it now sees those of the event.
     StaleCache "stale-cache"
         "the apiserver's cache stops at {} for 1 min, and the program restarts 10 s later",
+    /// The server answers with status 429 and `Retry-After`, and does nothing.
+    TooManyRequests "too-many-requests" "the server answers {} with 429 (too many requests)",
+    /// The server answers with status 503 and does nothing.
+    Unavailable "unavailable" "the server answers {} with 503 (unavailable)",
+    /// The server answers with status 504 and does nothing.
+    Timeout "timeout" "the server answers {} with 504 (timeout)",
+    /// The server answers with status 401, as it does for a token that has just expired.
+    Unauthorized "unauthorized" "the server answers {} with 401 (unauthorized)",
+    /// The server answers with status 403, as it does while an upgrade replaces a role.
+    Forbidden "forbidden" "the server answers {} with 403 (forbidden)",
+    /// A write takes effect, but the answer is status 500.
+    ErrorAfterWrite "error-after-write" "{} takes effect, but the server answers with an error",
+    /// A write takes effect, but the answer is status 504, after which many clients repeat it.
+    TimeoutAfterWrite "timeout-after-write" "{} takes effect, but the server answers with 504 (timeout)",
+    /// All requests for one resource, or to one outside system, fail for a minute with status 500.
+    ResourceOutage "resource-outage" "all requests for the resource fail for 1 min, beginning with {}",
+    /// All requests to one API group fail for a minute with status 503.
+    GroupOutage "group-outage" "all requests to the API group fail for 1 min, beginning with {}",
+    /// An API group that the program discovers, but does not use, fails until the end of the run.
+    BrokenGroup "broken-group" "an API group that the program does not use fails for ever, beginning with {}",
+    /// As [`Fault::Kill`], but the program stays down for five minutes while users go on.
+    Downtime "downtime" "the program is down for 5 min after {}",
+    /// The program receives `SIGTERM` after a write, and is killed if it still runs 30 seconds later.
+    Terminate "terminate" "the program receives SIGTERM after {}",
+    /// Another client deletes a child that the program has written.
+    DeletedChild "deleted-child" "another client deletes the object after {}",
+    /// Another client changes a field of a child that the program has written.
+    ChangedChild "changed-child" "another client changes a field of the object after {}",
+    /// Another client deletes a child and creates it again, as a restore from a backup does.
+    ReplacedChild "replaced-child" "another client deletes the object and creates it again after {}",
+    /// A pod of the written object is evicted as soon as it runs.
+    EvictedPod "evicted-pod" "a pod is evicted after {}",
+    /// The containers of a pod of the written object crash once.
+    CrashedPod "crashed-pod" "a pod crashes after {}",
+    /// The node of a pod of the written object has no power for seven minutes.
+    LostNode "lost-node" "the node of a pod is lost for 7 min after {}",
+    /// The apiserver cannot reach the program's webhooks for a minute.
+    WebhookOutage "webhook-outage" "the webhooks are down for 1 min, beginning with {}",
+}
+
+impl Fault {
+    /// Returns the status with which the server refuses the request.
+    pub fn refusal(self) -> Option<u16> {
+        match self {
+            Fault::ServerError => Some(500),
+            Fault::TooManyRequests => Some(429),
+            Fault::Unavailable => Some(503),
+            Fault::Timeout => Some(504),
+            Fault::Unauthorized => Some(401),
+            Fault::Forbidden => Some(403),
+            _ => None,
+        }
+    }
+
+    /// Returns the status that replaces the answer to a write that took effect.
+    pub fn false_answer(self) -> Option<u16> {
+        match self {
+            Fault::ErrorAfterWrite => Some(500),
+            Fault::TimeoutAfterWrite => Some(504),
+            _ => None,
+        }
+    }
+
+    /// Whether the connection closes between a write and its answer.
+    pub fn loses_answer(self) -> bool {
+        matches!(self, Fault::LostAnswer | Fault::Kill | Fault::Downtime | Fault::ApiserverRestart)
+    }
+
+    /// Whether the fault changes objects, so that a correct program has more to do than without it.
+    pub fn changes_objects(self) -> bool {
+        use Fault::*;
+        matches!(
+            self,
+            DeletedChild | ChangedChild | ReplacedChild | EvictedPod | CrashedPod | LostNode
+        )
+    }
 }
 
 impl FromStr for Fault {

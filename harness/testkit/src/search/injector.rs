@@ -9,8 +9,9 @@ use harness_sim::{FaultId, Side, World};
 use tokio::sync::{RwLock, RwLockReadGuard};
 use tokio::time::sleep;
 
+use super::history::Request;
 use super::injection::Fault;
-use super::replicas::Replicas;
+use super::replicas::{Replicas, Signal};
 use crate::cluster::{CONTROL_PLANE, Cluster};
 
 /// The machine through which all connections of the tested programs go.
@@ -28,6 +29,10 @@ const APISERVER_RESTART: Duration = Duration::from_secs(5);
 const MINUTE: Duration = Duration::from_secs(60);
 /// The time between the stop of a cache and the restart of the program in [`Fault::StaleCache`].
 const STALE_RESTART: Duration = Duration::from_secs(10);
+/// The duration of [`Fault::Downtime`].
+pub(crate) const DOWNTIME: Duration = Duration::from_secs(300);
+/// The duration of [`Fault::LostNode`]: the node counts as lost after 50 s, and its pods leave 300 s later.
+const NODE_LOSS: Duration = Duration::from_secs(420);
 
 /// Executes faults.
 pub(crate) struct Injector {
@@ -48,8 +53,21 @@ struct State {
     second: Option<SocketAddr>,
     /// The end of the last [`Fault::StaleCache`].
     stale_until: Duration,
-    /// Leases that a replica cannot renew, and until when.
-    blocked: Vec<(usize, String, Duration)>,
+    outages: Vec<Outage>,
+}
+
+/// Requests that fail for some time.
+struct Outage {
+    scope: Scope,
+    status: u16,
+    until: Duration,
+}
+
+enum Scope {
+    /// The writes of a lease by a replica.
+    Lease(usize, String),
+    Resource(String),
+    Group(String),
 }
 
 impl Injector {
@@ -67,9 +85,9 @@ impl Injector {
         self.world().now()
     }
 
-    /// Returns whether a replica has a running process.
-    pub fn is_running(&self, replica: usize) -> bool {
-        self.replicas.process(replica).is_some()
+    /// Returns the processes of the tested programs.
+    pub fn replicas(&self) -> &Arc<Replicas> {
+        &self.replicas
     }
 
     /// Starts the apiserver that [`Fault::StaleCache`] needs.
@@ -96,12 +114,35 @@ impl Injector {
         state.second.filter(|_| is_stale).unwrap_or_else(|| self.cluster.apiserver())
     }
 
-    /// Returns whether writes of an object fail for a replica, because it is a lease that expires.
-    pub fn is_blocked(&self, replica: usize, object: &str) -> bool {
-        let now = self.now();
-        let state = self.state.lock();
-        let mut blocked = state.blocked.iter();
-        blocked.any(|(of, lease, until)| (*of, lease.as_str()) == (replica, object) && now < *until)
+    /// Returns the status with which an outage refuses a request.
+    pub fn outage(&self, replica: usize, object: &str, request: &Request) -> Option<u16> {
+        let is_affected = |outage: &&Outage| match &outage.scope {
+            Scope::Lease(of, lease) => request.is_write && *of == replica && lease == object,
+            Scope::Resource(resource) => *resource == request.resource,
+            Scope::Group(group) => request.api.as_ref().is_some_and(|api| api.group == *group),
+        };
+        let (now, state) = (self.now(), self.state.lock());
+        state.outages.iter().filter(is_affected).find(|it| now < it.until).map(|it| it.status)
+    }
+
+    /// Starts a fault that lets this request and later ones fail. Returns `false` for other faults.
+    pub fn begin_outage(
+        &self,
+        fault: Fault,
+        replica: usize,
+        object: &str,
+        request: &Request,
+    ) -> bool {
+        let group = || Scope::Group(request.api.iter().map(|api| api.group.as_str()).collect());
+        let (scope, status) = match fault {
+            Fault::ExpiredLease => (Scope::Lease(replica, object.to_owned()), 500),
+            Fault::ResourceOutage => (Scope::Resource(request.resource.clone()), 500),
+            Fault::GroupOutage | Fault::BrokenGroup => (group(), 503),
+            _ => return false,
+        };
+        let until = if fault == Fault::BrokenGroup { Duration::MAX } else { self.extend(MINUTE) };
+        self.state.lock().outages.push(Outage { scope, status, until });
+        true
     }
 
     /// Delays the events of a watch.
@@ -110,64 +151,73 @@ impl Injector {
         sleep(WATCH_DELAY).await;
     }
 
-    /// Starts a fault at a moment that concerns `replica` and `object`. Faults that change only the
-    /// answer are the gateway's task.
-    pub fn begin(self: &Arc<Self>, fault: Fault, replica: usize, object: &str) {
-        let world = self.world();
-        let machine = self.replicas.machine(replica).to_owned();
+    /// Starts a fault of the machines or processes, at a moment that concerns `replica`. Returns whether it has an
+    /// effect. Faults that change only answers or objects are the task of the gateway and its protocols.
+    pub fn begin(self: &Arc<Self>, fault: Fault, replica: usize) -> bool {
+        let (world, replicas) = (self.world(), self.replicas.clone());
+        let machine = replicas.machine(replica).to_owned();
+        self.extend(Duration::ZERO);
         match fault {
-            Fault::Kill => self.replicas.kill(replica),
+            Fault::Kill => replicas.kill(replica),
+            Fault::Downtime => replicas.stop_until(replica, self.extend(DOWNTIME)),
+            Fault::Terminate => {
+                self.extend(Replicas::GRACE);
+                return replicas.terminate(replica);
+            }
             Fault::ApiserverRestart => self.restart_apiserver(),
             Fault::Partition => {
                 let [program, gateway] = [machine.as_str(), GATEWAY].map(side);
                 self.end_after(PARTITION, world.partition(program, gateway));
             }
             Fault::DroppedConnections => world.drop_connections(&machine, GATEWAY),
-            Fault::Pause => self.pause(replica),
-            Fault::SecondReplica => self.start_replica(),
+            Fault::Pause => return self.pause(replica),
+            Fault::SecondReplica => return self.start_replica(),
             Fault::SlowClock => {
                 let nanos = -(MINUTE.as_nanos() as i64);
-                let skew = harness_sim::Fault::Skew { machine, nanos };
-                self.end_after(MINUTE, world.begin(skew));
-            }
-            Fault::ExpiredLease => {
-                let until = self.extend(MINUTE);
-                self.state.lock().blocked.push((replica, object.to_owned(), until));
+                self.end_after(MINUTE, world.begin(harness_sim::Fault::Skew { machine, nanos }));
+                replicas.signal(replica, Signal::Clock { skew_nanos: nanos });
+                self.after(MINUTE, move || {
+                    replicas.signal(replica, Signal::Clock { skew_nanos: 0 })
+                });
             }
             Fault::StaleCache => {
                 let [etcd, second] = [CONTROL_PLANE, SECOND_CONTROL_PLANE].map(side);
                 self.end_after(MINUTE, world.hold(etcd, second));
                 self.state.lock().stale_until = self.now() + MINUTE;
-                let replicas = self.replicas.clone();
-                world.spawn(async move {
-                    sleep(STALE_RESTART).await;
-                    replicas.kill(replica);
-                });
+                self.after(STALE_RESTART, move || replicas.kill(replica));
             }
-            Fault::LostAnswer
-            | Fault::Conflict
-            | Fault::ServerError
-            | Fault::ClosedWatch
-            | Fault::DelayedWatch
-            | Fault::ExpiredWatch => {}
+            _ => return false,
         }
+        true
+    }
+
+    /// Switches a node off for the time of [`Fault::LostNode`]. Returns whether it was running.
+    pub fn lose_node(&self, node: &str) -> bool {
+        let Some(restart) = self.cluster.stop_node(node) else { return false };
+        self.after(NODE_LOSS, restart);
+        true
     }
 
     /// Records that a fault lasts for `time` from now. Returns its end.
-    fn extend(&self, time: Duration) -> Duration {
+    pub fn extend(&self, time: Duration) -> Duration {
         let end = self.now() + time;
         let mut state = self.state.lock();
         state.end = state.end.max(end);
         end
     }
 
-    fn end_after(&self, time: Duration, fault: FaultId) {
+    /// Does the last step of a fault later.
+    fn after(&self, time: Duration, step: impl FnOnce() + Send + 'static) {
         self.extend(time);
-        let world = self.world();
-        world.spawn(async move {
+        self.world().spawn(async move {
             sleep(time).await;
-            world.end(fault);
+            step();
         });
+    }
+
+    fn end_after(&self, time: Duration, fault: FaultId) {
+        let world = self.world();
+        self.after(time, move || world.end(fault));
     }
 
     fn restart_apiserver(self: &Arc<Self>) {
@@ -179,20 +229,21 @@ impl Injector {
         });
     }
 
-    fn pause(&self, replica: usize) {
-        let Some(process) = self.replicas.process(replica) else { return };
-        let world = self.world();
-        self.extend(MINUTE);
+    fn pause(&self, replica: usize) -> bool {
+        let Some(process) = self.replicas.process(replica) else { return false };
+        let (world, replicas) = (self.world(), self.replicas.clone());
         world.pause(&process);
-        world.spawn(async move {
-            sleep(MINUTE).await;
+        replicas.signal(replica, Signal::Pause);
+        self.after(MINUTE, move || {
             world.resume(&process);
+            replicas.signal(replica, Signal::Resume);
         });
+        true
     }
 
-    fn start_replica(&self) {
+    fn start_replica(&self) -> bool {
         let Some(spare) = self.spare.filter(|spare| self.replicas.process(*spare).is_none()) else {
-            return;
+            return false;
         };
         self.extend(MINUTE);
         let replicas = self.replicas.clone();
@@ -200,6 +251,7 @@ impl Injector {
             let _ = tokio::time::timeout(MINUTE, replicas.supervise(spare)).await;
             replicas.kill(spare);
         });
+        true
     }
 }
 

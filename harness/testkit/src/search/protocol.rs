@@ -1,14 +1,16 @@
 //! The knowledge of a server that the gateway needs: names of moments, the end of a message, an error.
 
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{Request, Response, request};
+use harness_env::host::BoxFuture;
+use http::{Response, StatusCode, request, response};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 
-use super::history::{self, Sender};
+use super::history::{self, Effect};
+use super::injection::Fault;
 use super::injector::Injector;
 
 pub(crate) type Body = UnsyncBoxBody<Bytes, hyper::Error>;
@@ -19,8 +21,6 @@ pub(crate) fn full(content: impl Into<Bytes>) -> Body {
 
 /// A request as the history names it. Stored schedules use these names.
 pub(crate) struct Described {
-    /// The sender, if the request names it.
-    pub sender: Option<Sender>,
     pub verb: String,
     pub object: String,
     pub request: history::Request,
@@ -28,34 +28,71 @@ pub(crate) struct Described {
     pub is_stream: bool,
 }
 
+/// A message of a stream as the history names it.
+pub(crate) struct Message {
+    pub verb: String,
+    pub object: String,
+    /// Whether its object is marked for deletion.
+    pub is_terminating: bool,
+}
+
+/// A request at which a fault is injected.
+#[derive(Clone, Copy)]
+pub(crate) struct Exchange<'a> {
+    pub fault: Fault,
+    pub head: &'a request::Parts,
+    pub body: &'a [u8],
+    /// The status and the body of the server's answer; `None` before the server has the request.
+    pub answer: Option<(StatusCode, &'a [u8])>,
+    pub injector: &'a Arc<Injector>,
+    pub effect: &'a Effect,
+}
+
 /// A kind of server behind the gateway.
 pub(crate) trait Protocol: Send + Sync {
     /// Whether the history needs the bodies of requests and answers. Otherwise they pass as streams.
     fn reads_bodies(&self) -> bool;
 
-    /// Describes a request, and removes the headers that are meant for the gateway.
+    /// Describes a request, and adapts its headers to the server.
     fn describe(&self, head: &mut request::Parts, body: &[u8]) -> Described;
 
     /// Returns the server that answers a request.
     fn server(&self, head: &request::Parts, injector: &Injector) -> SocketAddr;
 
-    /// Returns the answer of a server that cannot handle the request now.
-    fn error(&self, head: &request::Parts) -> Response<Body>;
+    /// Adds to the record of a request what its answer says.
+    fn read_answer(
+        &self,
+        _: &mut history::Request,
+        _: &request::Parts,
+        _: &response::Parts,
+        _: &[u8],
+    ) {
+    }
+
+    /// Returns the answer of a server that cannot handle the request now. Each server has its own form of
+    /// status 500.
+    fn error(&self, head: &request::Parts, status: StatusCode) -> Response<Body>;
 
     /// Returns the length of the message with which `data` begins, if it is complete.
     fn message_length(&self, data: &[u8]) -> Option<usize>;
 
-    /// Returns verb and object of the `number`th message, from 1, of a stream of `object`, if it is a moment.
-    fn describe_message(
-        &self,
-        object: &str,
-        number: usize,
-        message: &[u8],
-    ) -> Option<(String, String)>;
+    /// Describes the `number`th message, from 1, of a stream of `object`, if it is a moment.
+    fn describe_message(&self, object: &str, number: usize, message: &[u8]) -> Option<Message>;
 
-    /// Returns a request of another client that changes the object of this one.
-    fn conflict(&self, _head: &request::Parts, _now: Duration) -> Option<Request<Body>> {
-        None
+    /// Does what other clients do in a fault. The gateway calls it before the request and after the answer.
+    fn interfere<'a>(&'a self, _: Exchange<'a>) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
+
+    /// Observes a request of a user and the status of its answer. Returns whether the user repeats it.
+    fn observe_user(
+        &self,
+        _: &request::Parts,
+        _body: &[u8],
+        _: StatusCode,
+        _answer: &[u8],
+    ) -> bool {
+        false
     }
 
     /// Returns the message that ends a stream whose position the server no longer has.

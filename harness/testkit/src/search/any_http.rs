@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 
 use http::{HeaderValue, Method, Response, StatusCode, header, request};
 
-use crate::search::{Body, Described, Injector, Protocol, Request, full};
+use super::history::Request;
+use super::injector::Injector;
+use super::protocol::{Body, Described, Message, Protocol, full};
 
 /// The verb of a message of a stream in the history.
 const MESSAGE: &str = "MESSAGE";
@@ -13,6 +15,8 @@ const MESSAGE: &str = "MESSAGE";
 pub(crate) struct Http {
     pub name: String,
     pub server: SocketAddr,
+    /// The status of its answer to `server-error`.
+    pub failure: StatusCode,
 }
 
 impl Protocol for Http {
@@ -23,10 +27,9 @@ impl Protocol for Http {
     fn describe(&self, head: &mut request::Parts, _: &[u8]) -> Described {
         let is_write = !matches!(head.method, Method::GET | Method::HEAD);
         Described {
-            sender: None,
             verb: head.method.to_string(),
             object: format!("{}{}", self.name, head.uri.path()),
-            request: Request { is_write, ..Request::default() },
+            request: Request { is_write, resource: self.name.clone(), ..Request::default() },
             is_stream: true,
         }
     }
@@ -35,16 +38,26 @@ impl Protocol for Http {
         self.server
     }
 
-    fn error(&self, head: &request::Parts) -> Response<Body> {
+    fn error(&self, head: &request::Parts, status: StatusCode) -> Response<Body> {
         let mut response = Response::new(full(""));
         let content = head.headers.get(header::CONTENT_TYPE);
         if content.is_some_and(|content| content.as_bytes().starts_with(b"application/grpc")) {
-            // UNAVAILABLE
-            response.headers_mut().insert("grpc-status", HeaderValue::from_static("14"));
+            // UNAUTHENTICATED, PERMISSION_DENIED, RESOURCE_EXHAUSTED, DEADLINE_EXCEEDED or UNAVAILABLE.
+            let code = match status.as_u16() {
+                401 => 16,
+                403 => 7,
+                429 => 8,
+                504 => 4,
+                _ => 14,
+            };
+            response.headers_mut().insert("grpc-status", HeaderValue::from(code));
             let grpc = HeaderValue::from_static("application/grpc");
             response.headers_mut().insert(header::CONTENT_TYPE, grpc);
         } else {
-            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+            *response.status_mut() = match status {
+                StatusCode::INTERNAL_SERVER_ERROR => self.failure,
+                status => status,
+            };
         }
         response
     }
@@ -55,7 +68,8 @@ impl Protocol for Http {
     }
 
     /// The first message is the answer, which the history has already.
-    fn describe_message(&self, object: &str, number: usize, _: &[u8]) -> Option<(String, String)> {
-        (number > 1).then(|| (MESSAGE.to_owned(), object.to_owned()))
+    fn describe_message(&self, object: &str, number: usize, _: &[u8]) -> Option<Message> {
+        let (verb, object) = (MESSAGE.to_owned(), object.to_owned());
+        (number > 1).then_some(Message { verb, object, is_terminating: false })
     }
 }

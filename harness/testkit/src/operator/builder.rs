@@ -1,0 +1,262 @@
+//! The parts of an operator's test.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::{Request, Response};
+use serde::Serialize;
+
+use super::case::{Check, Step};
+use super::checks::GENERAL;
+use super::connections::{Connections, program};
+use super::mirror::ObjectCheck;
+use super::outside::Outside;
+use super::{Manifests, Objects, OperatorTest};
+use crate::search::Outcome;
+use crate::service::ClientSettings;
+
+fn object_check<R: Outcome>(check: impl Fn(&Objects) -> R + Send + Sync + 'static) -> ObjectCheck {
+    Arc::new(move |objects| check(objects).into_result())
+}
+
+#[cfg(feature = "kube")]
+impl OperatorTest {
+    /// Sets what users do: create, change and delete objects. It runs beside the operator. Faults do not
+    /// affect its requests, but they delay the operator: if a step needs the result of an earlier one, it
+    /// has to wait for it.
+    pub fn workload<F>(self, run: impl Fn(kube::Client) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output: Outcome> + Send + 'static,
+    {
+        self.workload_with(move |connections| run(connections.kube_client()))
+    }
+
+    /// Adds a check of the end state. It fails if the function returns an error or panics.
+    pub fn check<F>(
+        self,
+        name: impl Into<String>,
+        run: impl Fn(kube::Client) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output: Outcome> + Send + 'static,
+    {
+        self.check_with(name, move |connections| run(connections.kube_client()))
+    }
+}
+
+impl OperatorTest {
+    /// Installs a custom resource before the operator starts.
+    ///
+    /// # Panics
+    /// If the definition cannot be written as JSON.
+    pub fn crd(mut self, definition: impl Serialize) -> Self {
+        let mut definition = serde_json::to_value(definition).expect("a definition is valid JSON");
+        if let Some(fields) = definition.as_object_mut() {
+            fields.entry("apiVersion").or_insert("apiextensions.k8s.io/v1".into());
+            fields.entry("kind").or_insert("CustomResourceDefinition".into());
+        }
+        self.case.installed.objects.push(definition);
+        self
+    }
+
+    /// Installs the operator's own manifests before it starts: custom resources, roles and webhooks. `path` is a file
+    /// or a folder ([`Manifests::read`]). Deployments and StatefulSets are left out, because the test runs the operator.
+    ///
+    /// If the manifests bind roles to a service account, the operator runs as that account and in its namespace. A
+    /// request without permission then fails the test, and the summary lists the permissions that no run has used.
+    ///
+    /// # Panics
+    /// If the manifests cannot be read.
+    pub fn install(self, path: impl AsRef<Path>) -> Self {
+        self.install_manifests(Manifests::read(path).unwrap_or_else(|error| panic!("{error}")))
+    }
+
+    /// As [`OperatorTest::install`], for manifests that are read already.
+    pub fn install_manifests(mut self, manifests: Manifests) -> Self {
+        self.case.installed.objects.extend(manifests.objects);
+        self.case.installed.warnings.extend(manifests.warnings);
+        self
+    }
+
+    /// Names the operator's service account, if the manifests have several: `NAMESPACE/NAME`, or a name in the
+    /// namespace `default`.
+    pub fn service_account(mut self, account: &str) -> Self {
+        let (namespace, name) =
+            account.trim().split_once('/').unwrap_or(("default", account.trim()));
+        self.case.account = Some((namespace.to_owned(), name.to_owned()));
+        self
+    }
+
+    /// Serves the webhooks of the installed manifests. The handler receives each request of the apiserver with the
+    /// path of its configuration. It runs on the operator's machine, and only while the operator does.
+    pub fn webhooks<F, B>(
+        mut self,
+        handle: impl Fn(Connections, Request<Vec<u8>>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Response<B>> + Send + 'static,
+        B: Into<Bytes>,
+    {
+        self.case.webhooks = Some(Arc::new(move |connections, request| {
+            let response = handle(connections, request);
+            Box::pin(async move { response.await.map(Into::into) })
+        }));
+        self
+    }
+
+    /// Adds a stand-in for an outside system, which the operator reaches with [`Connections::outside`]. Each run
+    /// begins with a copy of `state`. The calls are moments for faults, and the state is the object `outside/NAME` of
+    /// the end state, so a resource that is created twice or never deleted fails the test.
+    pub fn outside<S, B>(
+        mut self,
+        name: impl Into<String>,
+        state: S,
+        handle: impl Fn(&mut S, Request<Vec<u8>>) -> Response<B> + Send + Sync + 'static,
+    ) -> Self
+    where
+        S: Clone + Serialize + Send + Sync + 'static,
+        B: Into<Bytes>,
+    {
+        self.case.outside.push(Outside::new(name.into(), state, handle));
+        self
+    }
+
+    /// Adds a stand-in that the host runs. A request for `state_path` returns its state as JSON.
+    #[allow(dead_code, reason = "only hosts of executables have such stand-ins")]
+    pub(crate) fn outside_hosted(
+        mut self,
+        name: impl Into<String>,
+        state_path: Option<String>,
+    ) -> Self {
+        self.case.outside.push(Outside::hosted(name.into(), state_path));
+        self
+    }
+
+    /// Sets the retries and time limits of the clients of the apiserver. Default: those of `kube` 5.
+    pub fn client(mut self, settings: ClientSettings) -> Self {
+        self.case.client = settings;
+        self
+    }
+
+    /// As `workload`, for a function that builds its own clients. A later function replaces an earlier one.
+    pub fn workload_with<F>(
+        mut self,
+        run: impl Fn(Connections) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output: Outcome> + Send + 'static,
+    {
+        self.case.workload.retain(|step| !matches!(step, Step::Function(_)));
+        self.case.workload.push(Step::Function(program(run)));
+        self
+    }
+
+    /// Adds a step to the workload: a user applies these objects. Each step begins when nothing has changed for 30 s,
+    /// which can also be because a fault has stopped the operator.
+    pub fn apply(mut self, mut manifests: Manifests) -> Self {
+        self.case.installed.warnings.append(&mut manifests.warnings);
+        self.case.workload.push(Step::Apply(manifests));
+        self
+    }
+
+    /// Adds a step to the workload: a user deletes these objects.
+    pub fn delete(mut self, manifests: Manifests) -> Self {
+        self.case.workload.push(Step::Delete(manifests));
+        self
+    }
+
+    /// As `check`, for a function that builds its own clients.
+    pub fn check_with<F>(
+        mut self,
+        name: impl Into<String>,
+        run: impl Fn(Connections) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output: Outcome> + Send + 'static,
+    {
+        self.case.checks.push((name.into(), Check::Function(program(run))));
+        self
+    }
+
+    /// Adds a check of the end state that needs no client. It fails if the function returns an error or panics.
+    pub fn check_objects<R: Outcome>(
+        mut self,
+        name: impl Into<String>,
+        check: impl Fn(&Objects) -> R + Send + Sync + 'static,
+    ) -> Self {
+        self.case.checks.push((name.into(), Check::Objects(object_check(check))));
+        self
+    }
+
+    /// Adds a check that has to hold after every write to the cluster or to an outside system, from the start of the
+    /// operator on. It fails if the function returns an error or panics.
+    pub fn always<R: Outcome>(
+        mut self,
+        name: impl Into<String>,
+        check: impl Fn(&Objects) -> R + Send + Sync + 'static,
+    ) -> Self {
+        self.case.always.push((name.into(), object_check(check)));
+        self
+    }
+
+    /// Hides objects or fields from the general checks: `secrets/default/db-*`, `.status.lastSync`, or
+    /// `configmaps/default/ports:.data`. `*` stands for any text, and a pattern includes all that lies below it.
+    ///
+    /// # Panics
+    /// If the text is no pattern.
+    pub fn ignore(self, pattern: &str) -> Self {
+        self.try_ignore(pattern).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    /// As [`OperatorTest::ignore`], for a pattern that a user has typed.
+    ///
+    /// # Errors
+    /// The text is no pattern.
+    pub fn try_ignore(mut self, pattern: &str) -> Result<Self, String> {
+        self.case.ignored.push(pattern.parse()?);
+        Ok(self)
+    }
+
+    /// Switches off a general check: `end-state`, `rest`, `storm`, `deletions`, `written-once`, `leases`,
+    /// `permissions`, `exits`, `requests`, `effects` or `determinism`.
+    ///
+    /// # Panics
+    /// If there is no such check.
+    pub fn skip_check(self, name: &str) -> Self {
+        self.try_skip_check(name).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    /// As [`OperatorTest::skip_check`], for a name that a user has typed.
+    ///
+    /// # Errors
+    /// There is no such check.
+    pub fn try_skip_check(mut self, name: &str) -> Result<Self, String> {
+        let check = GENERAL.into_iter().find(|check| *check == name.trim());
+        let unknown =
+            || format!("{name:?} is no general check; the checks are {}", GENERAL.join(", "));
+        self.case.skipped.push(check.ok_or_else(unknown)?);
+        Ok(self)
+    }
+
+    /// Leaves out the controllers of the cluster, to test a program that replaces them.
+    pub fn without_controllers(mut self) -> Self {
+        self.settings.cluster = self.settings.cluster.without_controllers();
+        self
+    }
+
+    /// Sets the number of nodes. Without nodes, the default, pods stay pending.
+    pub fn nodes(mut self, nodes: u8) -> Self {
+        self.case.nodes = nodes;
+        self
+    }
+
+    /// Sets the number of replicas that run at the same time, each on a machine of its own. Default: 1.
+    ///
+    /// Replicas need a leader, which they elect with a `Lease`. If a replica writes after another one has
+    /// taken over its lease, the test fails.
+    pub fn replicas(mut self, replicas: u8) -> Self {
+        self.case.replicas = replicas;
+        self
+    }
+}

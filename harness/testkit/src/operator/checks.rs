@@ -1,0 +1,141 @@
+//! The names of the general checks, and the violations of those that need no module of their own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::end_state::{Difference, Kind};
+use super::objects::{OUTSIDE, without_group};
+use super::pattern::Pattern;
+use crate::search::{DETERMINISM, EFFECTS, Remedy, RunResult, Violation};
+
+pub(crate) const END_STATE: &str = "end-state";
+pub(crate) const REST: &str = "rest";
+pub(crate) const STORM: &str = "storm";
+pub(crate) const DELETIONS: &str = "deletions";
+pub(crate) const WRITTEN_ONCE: &str = "written-once";
+pub(crate) const LEASES: &str = "leases";
+pub(crate) const PERMISSIONS: &str = "permissions";
+pub(crate) const EXITS: &str = "exits";
+pub(crate) const REQUESTS: &str = "requests";
+/// The checks that a test can switch off.
+pub(crate) const GENERAL: [&str; 11] = [
+    END_STATE,
+    REST,
+    STORM,
+    DELETIONS,
+    WRITTEN_ONCE,
+    LEASES,
+    PERMISSIONS,
+    EXITS,
+    REQUESTS,
+    EFFECTS,
+    DETERMINISM,
+];
+
+/// Failures of the test's own parts.
+pub(crate) const INSTALL: &str = "install";
+pub(crate) const WORKLOAD: &str = "workload";
+
+/// The number of differences that a report lists.
+const DETAILS_MAX: usize = 8;
+/// The number of patterns of one object, or of one resource, that a remedy lists before it uses a wider one.
+const PATTERNS_MAX: usize = 4;
+
+/// Returns a violation about objects, or places of them. To ignore them is its remedy.
+pub(crate) fn about<'a>(
+    check: &str,
+    title: impl Into<String>,
+    mut details: Vec<String>,
+    places: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
+) -> Violation {
+    if details.len() > DETAILS_MAX {
+        let more = details.split_off(DETAILS_MAX - 1).len();
+        details.push(format!("… and {more} more"));
+    }
+    let mut objects: BTreeMap<&str, BTreeSet<Option<&str>>> = BTreeMap::new();
+    places.into_iter().for_each(|(key, place)| _ = objects.entry(key).or_default().insert(place));
+    let mut collections: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+    for (key, places) in &objects {
+        let collection = key.rsplit_once('/').map_or(*key, |(collection, _)| collection);
+        let is_whole = places.contains(&None) || places.len() > PATTERNS_MAX;
+        for place in places.iter().map(|place| place.filter(|it| !is_whole && !it.is_empty())) {
+            collections.entry((collection, place)).or_default().insert(key);
+        }
+    }
+    let mut patterns = BTreeSet::new();
+    for ((collection, place), keys) in collections {
+        match keys.len() > PATTERNS_MAX {
+            true => _ = patterns.insert(Pattern::of(&format!("{collection}/*"), place)),
+            false => patterns.extend(keys.iter().map(|key| Pattern::of(key, place))),
+        }
+    }
+    Violation {
+        subjects: objects
+            .keys()
+            .map(|key| without_group(key).trim_start_matches(OUTSIDE).to_owned())
+            .collect(),
+        remedies: patterns.iter().map(|pattern| Remedy::Ignore(pattern.to_string())).collect(),
+        ..Violation::new(check, title, details)
+    }
+}
+
+/// Describes an end state that is not the expected one.
+pub(crate) fn different_end(differences: &[Difference], timeout: Duration) -> Violation {
+    let time = match timeout.as_secs() {
+        seconds if seconds % 60 == 0 => format!("{} min", seconds / 60),
+        seconds => format!("{seconds} s"),
+    };
+    let title = format!(
+        "{time} after the last fault, the cluster differs from that of the run without faults"
+    );
+    let places = differences.iter().map(|difference| match &difference.kind {
+        Kind::Field { place, .. } => (difference.group.as_str(), Some(place.as_str())),
+        _ => (difference.group.as_str(), None),
+    });
+    about(END_STATE, title, differences.iter().map(ToString::to_string).collect(), places)
+}
+
+/// Finds an exit or a panic in the run without faults.
+pub(crate) fn find_exit(exits: &[(Duration, String)]) -> Option<Violation> {
+    let (at, exit) = exits.first()?;
+    let mut details = vec![format!("{:.3} s: {exit}", at.as_secs_f64())];
+    if exit.contains("kubeconfig") || exit.contains("Infer") {
+        details.push(
+            "the tested function has to use the client that the test passes to it; `anatomy test` runs a \
+             program that calls `Client::try_default()` unchanged"
+                .to_owned(),
+        );
+    }
+    let verb = if exit.contains("panicked") { "panics" } else { "exits" };
+    Some(
+        Violation::new(EXITS, format!("the program {verb} in the run without faults"), details)
+            .skippable(true),
+    )
+}
+
+/// Finds a program that has not used the cluster.
+pub(crate) fn find_silence(run: &RunResult) -> Option<Violation> {
+    let title =
+        "the program sends no request in the run without faults, so there is nothing to test";
+    run.history.is_empty().then(|| Violation::new(REQUESTS, title, Vec::new()).skippable(true))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remedy_has_the_narrowest_patterns_that_fit_on_a_line() {
+        let keys: Vec<_> = (0..5).map(|number| format!("secrets/d/s{number}")).collect();
+        let same_field = keys.iter().map(|key| (key.as_str(), Some("/data/port")));
+        let many_fields = ["/a", "/b", "/c", "/d", "/e"].map(|place| ("pods/d/p", Some(place)));
+        let places = same_field.chain(many_fields).chain([("jobs/d/j", Some("/spec/x"))]);
+        let violation = about(END_STATE, "", vec![String::new(); 11], places);
+        let line: String = violation.remedies.iter().map(ToString::to_string).collect();
+        assert_eq!(
+            line,
+            r#".ignore("jobs/d/j:.spec.x").ignore("pods/d/p").ignore("secrets/d/*:.data.port")"#
+        );
+        assert_eq!(violation.details[7], "… and 4 more");
+    }
+}

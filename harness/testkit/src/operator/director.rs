@@ -1,0 +1,328 @@
+//! The course of a run: start of the operator, workload, and the wait for the end state.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_sim::{Exit, Link};
+use tokio::time::sleep;
+
+use super::api::Api;
+use super::case::{Expected, Step};
+use super::checks::{self, END_STATE, EXITS, PERMISSIONS, REST, STORM, WORKLOAD};
+use super::connections::program;
+use super::end_state::EndState;
+use super::rest::Rest;
+use super::stage::Stage;
+use super::{installer, permissions};
+use crate::search::{DOWNTIME, GATEWAY, HOST, Remedy, Settings, Violation};
+
+/// The time that the program has to start before the workload begins.
+const HEAD_START: Duration = Duration::from_secs(1);
+/// The interval at which the director looks at the run.
+const TICK: Duration = Duration::from_secs(1);
+/// The delay between a slow program and the gateway.
+const SLOW_LINK: Duration = Duration::from_millis(150);
+/// The number of time limits after which the first run takes further changes for periodic ones.
+const OBSERVED_LIMITS: u32 = 3;
+/// The number of quiet times for which an object may change faster than a heartbeat.
+const RESTLESS_MAX: u32 = 4;
+/// The time after the last fault within which a report looks for a late repair. Many operators requeue hourly.
+const PATIENCE: Duration = Duration::from_secs(3900);
+
+/// How a run without faults differs from the first one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Timing {
+    Usual,
+    /// The requests of the program take longer.
+    Slow,
+    /// The program starts after five minutes, its replicas in the opposite order.
+    Late,
+}
+
+/// The states in which the first run is at rest and passes the checks of the test.
+pub(crate) struct Observed {
+    pub states: Vec<EndState>,
+    /// The time at which it has reached the first of them.
+    pub at: Duration,
+    /// The time between the end of the workload and the last change before that state.
+    pub span: Duration,
+}
+
+pub(crate) struct Director<'a> {
+    pub stage: &'a Stage,
+    pub settings: &'a Settings,
+    pub rest: Rest,
+    /// The end of the workload, or of its last step so far.
+    pub start: Duration,
+    /// The objects when the run was judged.
+    pub end: Option<EndState>,
+}
+
+impl Director<'_> {
+    fn now(&self) -> Duration {
+        self.stage.world.now()
+    }
+
+    /// Returns the end of the workload and of all faults so far.
+    fn calm_since(&self) -> Duration {
+        self.start.max(self.stage.injector.end())
+    }
+
+    /// Returns the time that the program has. A requeue after exactly the time limit is still in time.
+    fn limit(&self) -> Duration {
+        self.settings.timeout + 2 * self.settings.quiet_time
+    }
+
+    fn snapshot(&self) -> EndState {
+        EndState::of(&self.stage.mirror.lock())
+    }
+
+    /// Starts the operator and executes the workload.
+    pub async fn begin(&mut self, timing: Timing) -> Result<(), Violation> {
+        let Stage { case, world, replicas, injector, mirror, .. } = self.stage;
+        mirror.lock().begin();
+        for replica in 0..case.replicas {
+            let index = usize::from(replica);
+            match timing {
+                Timing::Usual => {}
+                Timing::Slow => {
+                    world.set_link(replicas.machine(index), GATEWAY, Link::with_latency(SLOW_LINK))
+                }
+                Timing::Late => {
+                    replicas.stop_until(index, injector.extend(DOWNTIME - TICK * replica.into()))
+                }
+            }
+            let replicas = replicas.clone();
+            world.spawn(async move { replicas.supervise(index).await });
+        }
+        sleep(HEAD_START).await;
+        for (number, step) in case.workload.iter().enumerate() {
+            while number > 0 && !self.is_step_due() {
+                self.tick().await?;
+            }
+            let run = match step {
+                Step::Function(run) => run.clone(),
+                Step::Apply(manifests) | Step::Delete(manifests) => {
+                    let (objects, is_deletion) =
+                        (Arc::new(manifests.objects.clone()), matches!(step, Step::Delete(_)));
+                    program(move |connections| {
+                        let objects = objects.clone();
+                        async move {
+                            installer::change(&Api(connections.apiserver()), &objects, is_deletion)
+                                .await
+                        }
+                    })
+                }
+            };
+            let result = self.stage.run_as_user("workload", &run, self.settings.timeout).await;
+            result.map_err(|error| {
+                Violation::new(WORKLOAD, format!("the workload failed: {error}"), Vec::new())
+            })?;
+            self.start = self.now();
+        }
+        self.start = self.now();
+        Ok(())
+    }
+
+    /// Whether a user takes the next step. Users wait until nothing changes, but know nothing of faults.
+    fn is_step_due(&self) -> bool {
+        let waited = self.now() - self.start;
+        waited >= self.settings.timeout
+            || (waited >= self.settings.quiet_time && self.rest.is_quiet(self.now()))
+    }
+
+    /// Lets time pass. Storms count only after the faults have ended.
+    async fn tick(&mut self) -> Result<(), Violation> {
+        sleep(TICK).await;
+        self.rest.update(&self.stage.mirror.lock().changes);
+        let (since, now) = (self.calm_since(), self.now());
+        if now <= since || !self.stage.case.has(STORM) {
+            return Ok(());
+        }
+        self.rest.find_storm(&self.stage.history.lock().entries, since, now).map_or(Ok(()), Err)
+    }
+
+    /// Executes the checks of the test.
+    async fn check(&self) -> Result<(), Violation> {
+        for (name, check) in &self.stage.case.checks {
+            let check = check.program(self.stage);
+            let result = self.stage.run_as_user("check", &check, self.settings.timeout).await;
+            result.map_err(|error| {
+                Violation::new(name, format!("the check {name:?} failed"), vec![error])
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Watches the first run until nothing has changed for the time limit, so that it includes a late requeue.
+    pub async fn observe(&mut self) -> Result<Observed, Violation> {
+        let (quiet, limit, has_rest) =
+            (self.settings.quiet_time, self.limit(), self.stage.case.has(REST));
+        let (mut passed, mut failure, mut judged, mut lively) =
+            (Vec::new(), None, None, self.start);
+        loop {
+            self.tick().await?;
+            let now = self.now();
+            if !has_rest || self.rest.restless(now).is_empty() {
+                lively = now;
+            }
+            let is_endless =
+                now >= self.start + limit * if judged.is_some() { OBSERVED_LIMITS } else { 1 };
+            let is_over = now >= self.rest.last().max(self.start) + limit;
+            let has_work =
+                judged.is_none() && self.rest.has_work_since(now.saturating_sub(limit / 2));
+            if has_rest && (now >= lively + quiet * RESTLESS_MAX || (is_endless && has_work)) {
+                let violation = self.rest.violation(now);
+                return Err(self
+                    .check()
+                    .await
+                    .err()
+                    .into_iter()
+                    .fold(violation, |it, own| own.and(it)));
+            }
+            if is_endless {
+                self.rest.accept_periodic(self.start + (now - self.start) / 3);
+            }
+            let is_new = judged != Some(self.rest.last())
+                && now >= self.start + quiet
+                && self.rest.is_quiet(now);
+            let is_last = is_endless || is_over;
+            if is_new || is_endless || (is_over && passed.is_empty()) {
+                judged = Some(self.rest.last());
+                self.stage.read_hosted_states().await?;
+                let (state, writes) = (self.snapshot(), self.stage.users.lock().writes);
+                match self.check().await {
+                    Ok(()) => passed.push((now, state)),
+                    Err(violation) => failure = Some(violation),
+                }
+                // What follows the writes of a check is no result of the workload.
+                if self.stage.users.lock().writes > writes {
+                    break;
+                }
+            }
+            if is_last {
+                break;
+            }
+        }
+        self.choose(passed).ok_or_else(|| failure.expect("the checks have run"))
+    }
+
+    /// Keeps the first and the last state after the program has done all its work. The cluster can go on without it:
+    /// a Deployment without nodes reports after ten minutes that it makes no progress.
+    fn choose(&mut self, mut passed: Vec<(Duration, EndState)>) -> Option<Observed> {
+        let (mirror, history) = (self.stage.mirror.lock(), self.stage.history.lock());
+        let mut changes = self.rest.before(passed.last()?.0);
+        let last_work =
+            changes.find(|(_, index)| mirror.changes[*index].is_by_program(&history.entries));
+        passed.retain(|(at, _)| last_work.is_none_or(|(work, _)| work <= *at));
+        let last_change =
+            self.rest.before(passed[0].0).next().map_or(self.start, |(at, _)| at.max(self.start));
+        let mut states: Vec<_> = passed.into_iter().map(|(_, state)| state).collect();
+        states.drain(1..(states.len() - 1).max(1));
+        self.end = states.last().cloned();
+        Some(Observed {
+            states,
+            at: last_change + self.settings.quiet_time,
+            span: last_change - self.start,
+        })
+    }
+
+    /// Waits until the cluster is at rest in an expected state and passes the checks. If `is_strict` is false,
+    /// another state is accepted at the time limit.
+    pub async fn compare(&mut self, expected: &Expected, is_strict: bool) -> Result<(), Violation> {
+        let limit = self.limit() + expected.span;
+        if self.wait_for(expected, limit, self.stage.case.has(END_STATE)).await? {
+            return Ok(());
+        }
+        self.stage.read_hosted_states().await?;
+        let (state, now, case) = (self.snapshot(), self.now(), &self.stage.case);
+        let differences = expected.nearest(&state).1;
+        self.end = Some(state);
+        let is_quiet = self.rest.is_quiet(now);
+        let differs = is_strict && case.has(END_STATE) && !differences.is_empty();
+        let violations = [
+            self.check().await.err(),
+            (!is_quiet && case.has(REST)).then(|| self.rest.violation(now)),
+            differs.then(|| checks::different_end(&differences, self.settings.timeout)),
+        ];
+        let Some(mut violation) = violations.into_iter().flatten().reduce(Violation::and) else {
+            return Ok(());
+        };
+        let end = self.end.clone();
+        if is_strict
+            && is_quiet
+            && matches!(self.wait_for(expected, PATIENCE, case.has(END_STATE)).await, Ok(true))
+        {
+            let minutes = (self.now() - self.calm_since()).as_secs().div_ceil(60);
+            violation.details.push(format!("the program repairs this within {minutes} min"));
+            violation.remedies = vec![Remedy::Timeout(Duration::from_secs(minutes * 60))];
+        }
+        self.end = end;
+        Err(violation)
+    }
+
+    /// Returns whether the run passes within `limit` after the workload and the faults.
+    async fn wait_for(
+        &mut self,
+        expected: &Expected,
+        limit: Duration,
+        compares: bool,
+    ) -> Result<bool, Violation> {
+        let mut judged = None;
+        while self.now() < self.calm_since() + limit {
+            self.tick().await?;
+            let now = self.now();
+            let is_quiet = self.rest.is_quiet(now) || !self.stage.case.has(REST);
+            let is_due = now >= expected.at.max(self.calm_since() + self.settings.quiet_time);
+            let calls = self.stage.history.lock().outside_writes;
+            if !is_quiet
+                || !is_due
+                || judged.replace((self.rest.last(), calls)) == Some((self.rest.last(), calls))
+            {
+                continue;
+            }
+            self.stage.read_hosted_states().await?;
+            let state = self.snapshot();
+            if (!compares || expected.nearest(&state).1.is_empty()) && self.check().await.is_ok() {
+                self.end = Some(state);
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Returns as soon as the result of the run is certain, whatever the director waits for.
+pub(crate) async fn guard(stage: &Stage, expected: &Expected, is_first: bool) -> Violation {
+    loop {
+        sleep(TICK).await;
+        if let Some(violation) = certain_violation(stage, expected, is_first) {
+            return violation;
+        }
+    }
+}
+
+/// Returns a violation that nothing can undo.
+pub(crate) fn certain_violation(
+    stage: &Stage,
+    expected: &Expected,
+    is_first: bool,
+) -> Option<Violation> {
+    let ended = stage.helpers.iter().find_map(|(name, process)| match process.exit()? {
+        Exit::Crashed(why) | Exit::Unsupported(why) | Exit::Returned(Err(why)) => {
+            Some(format!("{name} failed: {why}"))
+        }
+        _ => Some(format!("{name} has ended")),
+    });
+    let denial = || {
+        permissions::find_denial(&stage.history.lock(), &expected.tolerance)
+            .filter(|_| stage.case.has(PERMISSIONS))
+    };
+    let exit =
+        || checks::find_exit(&stage.replicas.exits()).filter(|_| is_first && stage.case.has(EXITS));
+    (stage.replicas.unsupported())
+        .or_else(|| ended.map(|why| Violation::new(HOST, why, Vec::new())))
+        .or_else(|| stage.mirror.lock().violation.clone())
+        .or_else(denial)
+        .or_else(exit)
+}

@@ -1,0 +1,181 @@
+//! The faults in which other clients change the program's objects, its pods or their nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::Lock;
+use harness_sim::World;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::api::{Api, items, text};
+use super::fields::{ANNOTATION, CONTAINERS};
+use super::mirror::Mirror;
+use super::objects::Objects;
+use super::requests::{decode, tested_finalizers};
+use super::webhooks::Relay;
+use crate::search::{Effect, Exchange, Fault, Injector};
+
+/// The finalizer that another client holds during a conflict.
+const FINALIZER: &str = "anatomy.dev/another-client";
+/// The number of seconds for which a fault waits for a running pod.
+const POD_WAIT: u32 = 30;
+/// The longest chain of owners between a pod and the object that the program has written.
+const OWNERS_MAX: usize = 3;
+
+/// The other clients of a cluster.
+#[derive(Clone)]
+pub(crate) struct OtherClients {
+    pub world: World,
+    pub api: Api,
+    pub mirror: Arc<Lock<Mirror>>,
+    pub webhooks: Arc<Relay>,
+}
+
+impl OtherClients {
+    /// Does their part of a fault.
+    pub async fn interfere(&self, exchange: Exchange<'_>) {
+        let Exchange { fault, head, body, answer, injector, effect } = exchange;
+        let path = head.uri.path().trim_end_matches("/status").trim_end_matches("/scale");
+        let Some((status, answer)) = answer else {
+            match fault {
+                Fault::Conflict => self.begin_conflict(path, &decode(body)).await,
+                Fault::WebhookOutage => self.webhooks.begin_outage(injector, effect.clone()),
+                _ => {}
+            }
+            return;
+        };
+        if fault == Fault::Conflict {
+            effect.record(matches!(status.as_u16(), 409 | 422));
+            return self.end_conflict(path).await;
+        }
+        if !fault.changes_objects() || !status.is_success() {
+            return;
+        }
+        let written = decode(answer);
+        let (collection, path) = match (head.method == http::Method::POST, path.rsplit_once('/')) {
+            (false, Some((collection, _))) => (collection, path.to_owned()),
+            _ => (path, format!("{path}/{}", text(&written, "/metadata/name"))),
+        };
+        // The program receives its answer afterwards, so it cannot remove the child in between.
+        match fault {
+            Fault::DeletedChild => effect.record(self.api.delete(&path).await.is_ok()),
+            Fault::ChangedChild => {
+                let Some(patch) = drift(&decode(body), &written) else { return };
+                effect.record(self.api.patch(&path, &patch).await.is_ok());
+            }
+            Fault::ReplacedChild => {
+                effect
+                    .record(self.api.delete(&format!("{path}?gracePeriodSeconds=0")).await.is_ok());
+                // This fails while a finalizer keeps the old object.
+                let _ = self.api.create(collection, &copy(written)).await;
+            }
+            _ => self.world.spawn(self.clone().harm_pod(
+                fault,
+                written,
+                injector.clone(),
+                effect.clone(),
+            )),
+        }
+    }
+
+    /// Changes what a write depends on: the finalizers if it tests them, and the version in any case.
+    async fn begin_conflict(&self, path: &str, body: &Value) {
+        let stamp = self.world.now().as_nanos().to_string();
+        let mut patch = json!({ "metadata": { "annotations": { ANNOTATION: stamp } } });
+        if tested_finalizers(body).is_some()
+            && let Ok(object) = self.api.get(path).await
+        {
+            let finalizers =
+                items(&object["metadata"]["finalizers"]).cloned().chain([FINALIZER.into()]);
+            patch["metadata"]["finalizers"] = finalizers.collect();
+            patch["metadata"]["resourceVersion"] = object["metadata"]["resourceVersion"].clone();
+        }
+        let _ = self.api.patch(path, &patch).await;
+    }
+
+    async fn end_conflict(&self, path: &str) {
+        while let Ok(object) = self.api.get(path).await
+            && let Some(index) =
+                items(&object["metadata"]["finalizers"]).position(|it| it == FINALIZER)
+        {
+            let place = format!("/metadata/finalizers/{index}");
+            let patch = json!([{ "op": "test", "path": place, "value": FINALIZER }, { "op": "remove", "path": place }]);
+            if self.api.patch(path, &patch).await.is_err() {
+                sleep(Duration::from_secs(1)).await;
+            }
+        }
+    }
+
+    /// Waits until a pod of an object runs, and evicts it, crashes it, or switches its node off.
+    async fn harm_pod(self, fault: Fault, owner: Value, injector: Arc<Injector>, effect: Effect) {
+        for _ in 0..POD_WAIT {
+            injector.extend(Duration::from_secs(1));
+            sleep(Duration::from_secs(1)).await;
+            let pod = running_pod(&self.mirror.lock().objects, &owner);
+            let Some(pod) = pod else { continue };
+            let (namespace, name) =
+                (text(&pod, "/metadata/namespace"), text(&pod, "/metadata/name"));
+            let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
+            let has_effect = match fault {
+                Fault::EvictedPod => {
+                    let eviction = json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name } });
+                    self.api.create(&format!("{path}/eviction"), &eviction).await.is_ok()
+                }
+                Fault::CrashedPod => {
+                    let patch = json!({ "metadata": { "annotations": { CONTAINERS: "exit=1 times=1 id=fault" } } });
+                    self.api.patch(&path, &patch).await.is_ok()
+                }
+                _ => injector.lose_node(text(&pod, "/spec/nodeName")),
+            };
+            return effect.record(has_effect);
+        }
+    }
+}
+
+/// Returns a running pod that is the object or belongs to it.
+fn running_pod(objects: &Objects, owner: &Value) -> Option<Value> {
+    let mut uids = vec![&owner["metadata"]["uid"]];
+    let candidates: Vec<_> = objects.list("replicasets").chain(objects.list("pods")).collect();
+    for _ in 0..OWNERS_MAX {
+        let is_owned = |it: &&&Value| {
+            items(&it["metadata"]["ownerReferences"]).any(|it| uids.contains(&&it["uid"]))
+        };
+        let owned: Vec<_> =
+            candidates.iter().filter(is_owned).map(|it| &it["metadata"]["uid"]).collect();
+        uids.extend(owned);
+    }
+    let is_running = |pod: &&Value| {
+        pod["status"]["phase"] == "Running" && pod["metadata"]["deletionTimestamp"].is_null()
+    };
+    objects
+        .list("pods")
+        .filter(is_running)
+        .find(|pod| uids.contains(&&pod["metadata"]["uid"]))
+        .cloned()
+}
+
+/// Returns a patch that changes a field which the program has sent: the replicas, an entry, or a label.
+fn drift(sent: &Value, written: &Value) -> Option<Value> {
+    if let Some(replicas) = sent["spec"]["replicas"].as_u64() {
+        return Some(json!({ "spec": { "replicas": replicas + 1 } }));
+    }
+    let first = |map: &Value| map.as_object()?.keys().next().cloned();
+    // The new value is also valid base64 and a valid label.
+    match first(&sent["data"]).filter(|_| written["immutable"] != true) {
+        Some(key) => Some(json!({ "data": { key: "ZHJpZnRz" } })),
+        None => first(&sent["metadata"]["labels"])
+            .map(|key| json!({ "metadata": { "labels": { key: "drift" } } })),
+    }
+}
+
+/// Returns an object as a backup restores it.
+fn copy(mut object: Value) -> Value {
+    if let Some(meta) = object["metadata"].as_object_mut() {
+        for field in ["uid", "resourceVersion", "creationTimestamp", "generation"] {
+            meta.remove(field);
+        }
+    }
+    object.as_object_mut().map(|fields| fields.remove("status"));
+    object
+}

@@ -1,0 +1,236 @@
+//! Reads objects from files as people save them.
+
+use std::path::{Path, PathBuf};
+
+use apimachinery::yaml;
+use serde_json::Value;
+
+use super::api::{items, text};
+
+const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+/// The keys of a kustomization that change no object.
+const PLAIN_KEYS: [&str; 6] =
+    ["apiVersion", "kind", "metadata", "resources", "bases", "configurations"];
+/// The depth of folders at which a link or a kustomization must be leading in a circle.
+const DEPTH_MAX: usize = 16;
+
+/// Objects to install, apply or delete.
+#[derive(Clone, Debug, Default)]
+pub struct Manifests {
+    pub(crate) objects: Vec<Value>,
+    /// What the summary has to say about the files.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Manifests {
+    /// Reads a file, or the files `*.yaml`, `*.yml` and `*.json` below a folder in the order of their names. Of a
+    /// folder with a `kustomization.yaml`, it reads the listed resources, without patches.
+    ///
+    /// # Errors
+    /// A file cannot be read or is no manifest, or there is no object at all.
+    pub fn read(path: impl AsRef<Path>) -> Result<Self, String> {
+        let mut manifests = Manifests::default();
+        manifests.add_path(path.as_ref(), 0)?;
+        manifests.require_objects(&path.as_ref().display().to_string())
+    }
+
+    /// Parses YAML with one or more documents, or JSON, in UTF-8 or UTF-16. A `List` stands for its items. `name` is
+    /// that of the file in messages.
+    ///
+    /// # Errors
+    /// The text is no manifest, or it has no object.
+    pub fn parse(name: &str, content: &[u8]) -> Result<Self, String> {
+        let mut manifests = Manifests::default();
+        manifests.add_text(name, content)?;
+        manifests.require_objects(name)
+    }
+
+    fn require_objects(self, name: &str) -> Result<Self, String> {
+        if self.objects.is_empty() { Err(format!("{name} has no objects")) } else { Ok(self) }
+    }
+
+    fn add_path(&mut self, path: &Path, depth: usize) -> Result<(), String> {
+        let name = path.display().to_string();
+        if depth > DEPTH_MAX {
+            return Err(format!(
+                "{name}: the folders are nested more than {DEPTH_MAX} deep, or form a circle"
+            ));
+        }
+        let failed = |error: std::io::Error| format!("cannot read {name}: {error}");
+        if !path.is_dir() {
+            return self.add_text(&name, &std::fs::read(path).map_err(failed)?);
+        }
+        let paths =
+            match KUSTOMIZATIONS.map(|file| path.join(file)).into_iter().find(|it| it.is_file()) {
+                Some(file) => {
+                    self.resources(&file)?.iter().map(|resource| path.join(resource)).collect()
+                }
+                None => files(path).map_err(failed)?,
+            };
+        paths.iter().try_for_each(|path| self.add_path(path, depth + 1))
+    }
+
+    /// Returns the resources that a kustomization lists.
+    fn resources(&mut self, file: &Path) -> Result<Vec<String>, String> {
+        let name = file.display().to_string();
+        let content =
+            std::fs::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
+        let settings = documents(&name, &content)?.pop().unwrap_or_default().1;
+        let is_set =
+            |value: &Value| !value.is_null() && value.as_array().is_none_or(|it| !it.is_empty());
+        let keys = settings.as_object().into_iter().flatten();
+        for (key, _) in
+            keys.filter(|(key, value)| is_set(value) && !PLAIN_KEYS.contains(&key.as_str()))
+        {
+            self.warnings.push(format!(
+                "{name}: `{key}` has no effect; install the output of `kustomize build`"
+            ));
+        }
+        let resources = items(&settings["resources"]).chain(items(&settings["bases"]));
+        Ok(resources.filter_map(Value::as_str).map(str::to_owned).collect())
+    }
+
+    fn add_text(&mut self, name: &str, content: &[u8]) -> Result<(), String> {
+        for (line, document) in documents(name, content)? {
+            self.add_document(document)
+                .map_err(|why| format!("{name}: the document at line {line} {why}"))?;
+        }
+        Ok(())
+    }
+
+    fn add_document(&mut self, mut document: Value) -> Result<(), &'static str> {
+        if text(&document, "/kind").ends_with("List") && document.get("items").is_some() {
+            document = document["items"].take();
+        }
+        let has = |pointer| !text(&document, pointer).is_empty();
+        match document {
+            Value::Null => {}
+            Value::Array(items) => {
+                items.into_iter().try_for_each(|item| self.add_document(item))?
+            }
+            _ if !has("/apiVersion") || !has("/kind") => {
+                return Err("is no object with `apiVersion` and `kind`");
+            }
+            _ if document["kind"] == "Kustomization" && !has("/metadata/name") => {
+                return Err(
+                    "is a kustomization; name its folder, or use the output of `kustomize build`",
+                );
+            }
+            _ if !has("/metadata/name") && !has("/metadata/generateName") => {
+                return Err("needs a text as `metadata.name`");
+            }
+            _ => self.objects.push(document),
+        }
+        Ok(())
+    }
+}
+
+/// Returns the manifests and the folders in a folder, without hidden ones.
+fn files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let paths = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path()));
+    let mut paths = paths.collect::<std::io::Result<Vec<_>>>()?;
+    paths.retain(|path| {
+        let is_manifest = |it: &std::ffi::OsStr| {
+            ["yaml", "yml", "json"].iter().any(|end| it.eq_ignore_ascii_case(end))
+        };
+        let is_hidden =
+            path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+        !is_hidden && (path.is_dir() || path.extension().is_some_and(is_manifest))
+    });
+    paths.sort();
+    Ok(paths)
+}
+
+/// Returns a text with line feeds. Windows saves UTF-16, and byte order marks can also stand between joined files.
+fn decode(content: &[u8]) -> Option<String> {
+    let wide = |unit: fn([u8; 2]) -> u16| {
+        let (pairs, rest) = content.as_chunks();
+        String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>())
+            .ok()
+            .filter(|_| rest.is_empty())
+    };
+    let text = match content {
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => wide(u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => wide(u16::from_be_bytes)?,
+        _ => String::from_utf8(content.to_vec()).ok()?,
+    };
+    let text = text.replace("\r\n", "\n").replace('\r', "\n").replace("\n\u{feff}", "\n");
+    Some(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+/// Returns the documents of a file, each with its first line.
+fn documents(name: &str, content: &[u8]) -> Result<Vec<(usize, Value)>, String> {
+    let text = decode(content)
+        .ok_or_else(|| format!("{name} is neither UTF-8 nor UTF-16; save it as UTF-8"))?;
+    // JSON values can follow each other without a separator.
+    if let Ok(values) =
+        serde_json::Deserializer::from_str(&text).into_iter().collect::<Result<Vec<Value>, _>>()
+    {
+        return Ok(values.into_iter().map(|value| (1, value)).collect());
+    }
+    let mut parts = vec![(1, String::new())];
+    for (index, line) in text.split_inclusive('\n').enumerate() {
+        let marker = line.strip_prefix("---").or(line.strip_prefix("..."));
+        match marker.filter(|rest| rest.chars().next().is_none_or(char::is_whitespace)) {
+            Some(rest) => parts.push((index + 1, rest.to_owned())),
+            // A directive belongs to the marker that follows it.
+            None => {
+                parts.last_mut().expect("a part").1 +=
+                    if line.starts_with("%YAML") { "\n" } else { line }
+            }
+        }
+    }
+    let parse = |(line, part): (usize, String)| match yaml::parse(part.as_bytes(), &mut Vec::new())
+    {
+        Ok(value) => Ok((line, value)),
+        Err(error) => {
+            // With the earlier lines, the message has the line of the file.
+            let padded = "\n".repeat(line - 1) + &part;
+            let error = yaml::parse(padded.as_bytes(), &mut Vec::new()).err().unwrap_or(error);
+            let hint = if part.contains("{{") {
+                "; for a chart, use the output of `helm template`"
+            } else {
+                ""
+            };
+            Err(format!("{name}: {error}{hint}"))
+        }
+    };
+    parts.into_iter().map(parse).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TWO: &str = "# roles\n---\napiVersion: v1\nkind: A\nmetadata:\n  name: a\ndata: |\n  x\n  ---\n--- # next\n\
+                       {apiVersion: v1, kind: List, items: [{apiVersion: v1, kind: B, metadata: {name: b}}]}\n...\n---\n";
+
+    #[test]
+    fn saved_variants_have_the_same_objects() {
+        let clean = Manifests::parse("f", TWO.as_bytes()).expect("valid").objects;
+        assert_eq!(
+            (clean.len(), &clean[0]["data"], &clean[1]["kind"]),
+            (2, &"x\n---\n".into(), &"B".into())
+        );
+        let windows = format!("\u{feff}{}", TWO.replace('\n', "\r\n"));
+        let wide = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let json = format!("{}\n{}", clean[0], clean[1]);
+        for content in [windows.into_bytes(), wide, json.into_bytes()] {
+            assert_eq!(Manifests::parse("f", &content).expect("valid").objects, clean);
+        }
+    }
+
+    #[test]
+    fn error_names_file_line_and_cause() {
+        for (content, expected) in [
+            (&b"# nothing\n"[..], "f has no objects"),
+            (b"\n\n---\nkind: A\n", "f: the document at line 3 is no object with `apiVersion`"),
+            (b"apiVersion: v1\nkind: A\n", "needs a text as `metadata.name`"),
+            (b"\n---\na: 1\n  b: 2\n", "f: yaml: line 4"),
+            (b"a: \xe4\n", "neither UTF-8 nor UTF-16"),
+        ] {
+            let error = Manifests::parse("f", content).expect_err(expected);
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

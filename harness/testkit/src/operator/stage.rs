@@ -1,0 +1,268 @@
+//! Builds the world of a run: mirror, gateway, installed manifests, outside systems and the operator's host.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::{Env, Lock};
+use harness_sim::{Process, World};
+use http::StatusCode;
+use mini_etcd::client::{self, Generation};
+use serde_json::Value;
+
+use super::api::Api;
+use super::case::Operator;
+use super::checks::INSTALL;
+use super::connections::{Connections, Program};
+use super::host::{Host, Launch, Launches};
+use super::installer;
+use super::interference::OtherClients;
+use super::mirror::{self, Mirror};
+use super::names::machine;
+use super::outside::{self, Outside};
+use super::protocol::{Kubernetes, Users};
+use super::webhooks::{self, Relay, Webhooks};
+use crate::cluster::{CONTROL_PLANE, Cluster};
+use crate::search::gateway::{self, Route};
+use crate::search::{
+    Fault, GATEWAY, HOST, History, Http, Injector, Protocol, Replicas, SECOND_CONTROL_PLANE,
+    Schedule, Violation, run_to_end,
+};
+use crate::service::{ClientSettings, HttpService};
+
+/// The machine of workload and checks.
+const USER: &str = "desk";
+/// The gateway's port for the workload and the checks.
+const USER_PORT: u16 = 443;
+/// The gateway's port for the first replica of the tested program. The other routes have the next ports.
+const PROGRAM_PORT: u16 = 8000;
+
+/// A cluster with everything around the operator, which has not started yet.
+pub(crate) struct Stage {
+    pub case: Arc<Operator>,
+    pub world: World,
+    pub host: Arc<dyn Host>,
+    pub replicas: Arc<Replicas>,
+    pub injector: Arc<Injector>,
+    pub history: Arc<Lock<History>>,
+    pub mirror: Arc<Lock<Mirror>>,
+    pub users: Arc<Lock<Users>>,
+    pub warnings: Vec<String>,
+    /// The processes that must not end: stand-ins and servers of webhooks, each with its description.
+    pub helpers: Vec<(String, Process)>,
+    /// The machine of the users.
+    env: Env,
+}
+
+/// Returns the machines of a run besides those of the cluster.
+pub(crate) fn machines(case: &Operator) -> impl Iterator<Item = String> {
+    let others = [GATEWAY, USER, SECOND_CONTROL_PLANE].into_iter();
+    let others = others.chain((!case.outside.is_empty()).then_some(outside::MACHINE));
+    replica_machines(case).into_iter().chain(others.map(str::to_owned))
+}
+
+/// Returns the machines of the replicas, with one more for a fault that starts another replica.
+fn replica_machines(case: &Operator) -> Vec<String> {
+    (0..=usize::from(case.replicas)).map(machine).collect()
+}
+
+impl Stage {
+    pub async fn new(
+        case: Arc<Operator>,
+        cluster: Cluster,
+        schedule: &Schedule,
+    ) -> Result<Self, Violation> {
+        let world = cluster.world();
+        let failed =
+            |check: &'static str| move |why: String| Violation::new(check, why, Vec::new());
+        let mirror = Arc::new(Lock::new(Mirror::new(world, case.always.clone())));
+        let (etcd, shared) = (cluster.etcd(), mirror.clone());
+        world.start(CONTROL_PLANE, "inspector", move |env| {
+            let config = client::Config { endpoints: vec![etcd], generation: Generation::Grpc105 };
+            mirror::follow(client::Client::new(&env, "inspector", config), shared)
+        });
+        let env = start_idle(world, USER, "others").await;
+        let api = |server| Api(HttpService::new(&env, server, &ClientSettings::default(), None));
+
+        let account = case.account().map_err(failed(INSTALL))?;
+        let namespace = account.as_ref().map_or("default", |(namespace, _)| namespace);
+        let (mut objects, mut warnings) =
+            (case.installed.objects.clone(), case.installed.warnings.clone());
+        installer::set_namespace(&mut objects, namespace);
+        let webhooks = prepare_webhooks(&case, world, &mut objects, &mut warnings);
+        warnings.extend(
+            installer::install(&api(cluster.apiserver()), &objects)
+                .await
+                .map_err(failed(INSTALL))?,
+        );
+
+        let (users, relay) = (Arc::<Lock<Users>>::default(), Arc::<Relay>::default());
+        let desk = api(SocketAddr::new(world.ip(GATEWAY), USER_PORT));
+        let others =
+            OtherClients { world, api: desk, mirror: mirror.clone(), webhooks: relay.clone() };
+        let user = account
+            .as_ref()
+            .map(|(namespace, name)| format!("system:serviceaccount:{namespace}:{name}").parse());
+        let user = user
+            .transpose()
+            .map_err(|_| failed(INSTALL)("the service account has no valid name".into()))?;
+        let kubernetes: Arc<dyn Protocol> =
+            Arc::new(Kubernetes { user, others, users: users.clone() });
+        let (routes, launches) = routes(&case, world, &kubernetes, namespace, webhooks.as_ref());
+
+        let host = case.hosting.begin(world).map_err(failed(HOST))?;
+        let launcher = Launches(host.clone(), launches.clone());
+        let replicas = Arc::new(Replicas::new(world, replica_machines(&case), false, launcher));
+        let injector =
+            Arc::new(Injector::new(cluster, replicas.clone(), Some(case.replicas.into())));
+        if schedule.0.iter().any(|injection| injection.fault == Fault::StaleCache) {
+            injector.add_apiserver().await;
+        }
+        let history = Arc::new(Lock::new(History::new(schedule)));
+        let (shared, log) = (injector.clone(), history.clone());
+        world.start(GATEWAY, "gateway", move |env| gateway::run(env, routes, shared, log));
+        if webhooks.is_some() {
+            let injector = injector.clone();
+            world.start(GATEWAY, "relay", move |env| relay.run(world, env, injector));
+        }
+        let helpers = start_webhooks(&case, world, launches);
+        let mut stage = Stage {
+            case,
+            world,
+            host,
+            replicas,
+            injector,
+            history,
+            mirror,
+            users,
+            warnings,
+            helpers,
+            env,
+        };
+        for (index, system) in stage.case.outside.iter().enumerate() {
+            let process = system.start(world, index, &*stage.host, stage.mirror.clone());
+            stage
+                .helpers
+                .extend(process.map(|process| (format!("the stand-in {}", system.name), process)));
+        }
+        Ok(stage)
+    }
+
+    /// Runs a workload or a check as a user.
+    pub async fn run_as_user(
+        &self,
+        name: &str,
+        program: &Program,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let (world, program) = (self.world, program.clone());
+        let systems = self.case.outside.iter().enumerate();
+        let outside =
+            systems.map(|(index, it)| (it.name.clone(), Outside::address(world, index))).collect();
+        let (apiserver, settings) =
+            (SocketAddr::new(world.ip(GATEWAY), USER_PORT), self.case.client.clone());
+        let start = move |env| async move {
+            program(Connections {
+                env,
+                apiserver,
+                namespace: "default".into(),
+                outside,
+                settings,
+                stamp: None,
+            })
+            .await
+        };
+        run_to_end(world, &world.start(USER, name, start), limit, &self.injector).await
+    }
+
+    /// Copies the states of the stand-ins that the host runs into the mirror.
+    pub async fn read_hosted_states(&self) -> Result<(), Violation> {
+        for (index, system) in self.case.outside.iter().enumerate() {
+            if let Some(state) = system.read_state(self.world, index, &self.env).await {
+                let state = state.map_err(|why| Violation::new(HOST, why, Vec::new()))?;
+                self.mirror.lock().set_outside(&system.name, state);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adapts the webhooks of the manifests to the test.
+fn prepare_webhooks(
+    case: &Operator,
+    world: World,
+    objects: &mut Vec<Value>,
+    warnings: &mut Vec<String>,
+) -> Option<Webhooks> {
+    if !case.has_webhooks() && objects.iter().any(webhooks::is_configuration) {
+        webhooks::remove(objects);
+        warnings.push(
+            "the webhooks of the manifests are left out, because the test has no `.webhooks(…)`"
+                .into(),
+        );
+    }
+    webhooks::redirect(objects, world.ip(GATEWAY))
+}
+
+/// Starts the function that serves the webhooks, on each replica's machine. The relay uses it only while the
+/// replica runs.
+fn start_webhooks(case: &Operator, world: World, launches: Vec<Launch>) -> Vec<(String, Process)> {
+    let start = |launch: Launch| {
+        let (handler, webhooks) = (case.webhooks.clone()?, launch.webhooks.clone()?);
+        let machine = launch.machine.clone();
+        // Without a header, the gateway takes its requests for those of the replica's latest process.
+        let connections = move |env| Connections { stamp: None, ..launch.connections(world, env) };
+        let serve = move |env| webhooks::serve(connections(env), webhooks, handler);
+        Some(("the handler of the webhooks".to_owned(), world.start(&machine, "webhooks", serve)))
+    };
+    launches.into_iter().filter_map(start).collect()
+}
+
+/// Returns the routes of the gateway, and the addresses that each replica uses.
+fn routes(
+    case: &Operator,
+    world: World,
+    kubernetes: &Arc<dyn Protocol>,
+    namespace: &str,
+    webhooks: Option<&Webhooks>,
+) -> (Vec<Route>, Vec<Launch>) {
+    let mut routes = Vec::new();
+    let mut add = |replica, protocol| {
+        let port = PROGRAM_PORT + routes.len() as u16;
+        routes.push(Route { port, program: Some(replica), protocol });
+        SocketAddr::new(world.ip(GATEWAY), port)
+    };
+    let launch = |(replica, machine)| {
+        let apiserver = add(replica, kubernetes.clone());
+        let outside = case.outside.iter().enumerate().map(|(index, Outside { name, .. })| {
+            let (server, failure) =
+                (Outside::address(world, index), StatusCode::INTERNAL_SERVER_ERROR);
+            (name.clone(), add(replica, Arc::new(Http { name: name.clone(), server, failure })))
+        });
+        let (outside, namespace, webhooks) =
+            (outside.collect(), namespace.to_owned(), webhooks.cloned());
+        Launch {
+            replica,
+            machine,
+            incarnation: 0,
+            apiserver,
+            namespace,
+            outside,
+            webhooks,
+            client: case.client.clone(),
+        }
+    };
+    let launches = replica_machines(case).into_iter().enumerate().map(launch).collect();
+    routes.push(Route { port: USER_PORT, program: None, protocol: kubernetes.clone() });
+    (routes, launches)
+}
+
+/// Starts a process that does nothing, and returns its environment.
+async fn start_idle(world: World, machine: &str, name: &str) -> Env {
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    world.start(machine, name, |env| async move {
+        let _ = sender.send(env);
+        std::future::pending().await
+    });
+    receiver.await.expect("the process runs until the end")
+}

@@ -1,0 +1,72 @@
+//! The reason why a run fails, and the settings that would accept it.
+
+use std::fmt;
+use std::time::Duration;
+
+/// The name of the failure of a program that cannot run here, whatever it does to the cluster.
+pub(crate) const HOST: &str = "host";
+
+/// A setting of a test that accepts a violation. It prints as the call of the method.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Remedy {
+    /// Ignores the objects or fields of this pattern.
+    Ignore(String),
+    /// Switches off the general check with this name.
+    SkipCheck(String),
+    /// Gives the program this time, in whole seconds.
+    Timeout(Duration),
+}
+
+impl fmt::Display for Remedy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Remedy::Ignore(pattern) => write!(f, ".ignore({pattern:?})"),
+            Remedy::SkipCheck(name) => write!(f, ".skip_check({name:?})"),
+            Remedy::Timeout(time) => {
+                write!(f, ".timeout(std::time::Duration::from_secs({}))", time.as_secs())
+            }
+        }
+    }
+}
+
+/// The reason why a run fails.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Violation {
+    /// The name of the check.
+    pub check: String,
+    pub title: String,
+    pub details: Vec<String>,
+    /// The objects that are wrong, as moments name them. The timeline shows their requests.
+    pub subjects: Vec<String>,
+    /// The settings that together accept the run. Empty if there are none.
+    pub remedies: Vec<Remedy>,
+}
+
+impl Violation {
+    pub fn new(check: &str, title: impl Into<String>, details: Vec<String>) -> Self {
+        let (check, title) = (check.to_owned(), title.into());
+        Violation { check, title, details, subjects: Vec::new(), remedies: Vec::new() }
+    }
+
+    /// Makes switching off the check the remedy, if the test offers that.
+    pub fn skippable(mut self, is_offered: bool) -> Self {
+        self.remedies.extend(is_offered.then(|| Remedy::SkipCheck(self.check.clone())));
+        self
+    }
+
+    /// Adds another violation of the same run. Only if both have a remedy, the run has one.
+    pub fn and(mut self, other: Violation) -> Self {
+        self.details.push(format!("also, {}", other.title));
+        self.details.extend(other.details.iter().map(|detail| format!("  {detail}")));
+        self.subjects.extend(other.subjects);
+        if self.remedies.is_empty() || other.remedies.is_empty() {
+            self.remedies.clear();
+        } else {
+            let new: Vec<_> =
+                other.remedies.into_iter().filter(|it| !self.remedies.contains(it)).collect();
+            self.remedies.extend(new);
+        }
+        self
+    }
+}
