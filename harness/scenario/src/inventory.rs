@@ -12,8 +12,7 @@ pub(super) const MEMBERS_MAX: u32 = 9;
 pub(super) struct Inventory {
     pub system: SystemKind,
     pub zones: Vec<String>,
-    /// The kinds of machines with their highest numbers; empty without a bank, where every machine
-    /// belongs to a member.
+    /// The kinds of machines with their highest numbers, those of etcd first.
     pub machines: Vec<(&'static str, u32)>,
     /// The valid targets with a factor: the factor, the text, and whether it ends a network path.
     pub checked: RefCell<BTreeSet<(String, String, bool)>>,
@@ -29,16 +28,13 @@ impl Inventory {
         let masters = cluster.apiservers.as_ref().map_or(0, |count| *count.get_ref());
         let machines = match system {
             SystemKind::Bank => vec![("etcd", MEMBERS_MAX), ("master", masters), ("node", workers)],
-            SystemKind::Etcd => Vec::new(),
+            SystemKind::Etcd => vec![("etcd", 2 * MEMBERS_MAX)],
         };
         Inventory { system, zones, machines, checked: RefCell::default() }
     }
 
     /// Returns the number of machines for members. Without a bank, each member has a spare one.
     pub fn member_machines(&self) -> u32 {
-        match self.system {
-            SystemKind::Bank => MEMBERS_MAX,
-            SystemKind::Etcd => 2 * MEMBERS_MAX,
-        }
+        self.machines[0].1
     }
 }

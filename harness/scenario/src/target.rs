@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use toml::Spanned;
 
+use super::SystemKind;
 use super::error::{Problem, problem};
 use super::factor::Factor;
 use super::inventory::Inventory;
@@ -30,7 +31,7 @@ pub enum ResolvedTarget {
     Zone(String),
     /// All machines in the zone with the most members; the first such zone.
     LargestZone,
-    /// One machine of a bank: its kind and its number.
+    /// One machine: its kind and its number.
     Machine(&'static str, u32),
     /// Machines of one kind with consecutive numbers.
     Machines(&'static str, u32, u32),
@@ -233,13 +234,12 @@ fn unknown_target(text: &str, span: Range<usize>, inventory: &Inventory) -> Prob
     let zones = format!("zones: {}", inventory.zones.join(", "));
     let machines = inventory.machines.iter().map(|(kind, max)| format!("{kind}-1 to {kind}-{max}"));
     let machines = machines.collect::<Vec<_>>().join(", ");
-    let (forms, help) = match machines.as_str() {
-        "" => (FORMS.to_owned(), zones),
-        names => (
-            format!("a machine's name, \"all nodes\", \"all masters\", {FORMS}"),
-            format!("machines: {names}; {zones}"),
-        ),
+    let kinds = match inventory.system {
+        SystemKind::Bank => "\"all nodes\", \"all masters\", ",
+        SystemKind::Etcd => "",
     };
+    let forms = format!("a machine's name, {kinds}{FORMS}");
+    let help = format!("machines: {machines}; {zones}");
     let message = format!("the target `{text}` does not exist; allowed: {forms}");
     Problem { span, message, help: Some(help) }
 }
