@@ -2,6 +2,7 @@
 //! values), with users' files, and with the files of earlier releases.
 
 mod files;
+mod manual;
 mod program;
 mod releases;
 
