@@ -12,6 +12,7 @@ use super::apiserver;
 use super::node::node;
 use crate::common::rest_client::{Client, Identity};
 use crate::common::{kubelet, scheduler};
+use crate::current::selection::{Controller, Controllers};
 use crate::current::{housekeeping, workloads};
 use crate::{Version, legacy};
 
@@ -43,6 +44,8 @@ pub struct Description {
     pub nodes: u8,
     /// Whether the controllers run.
     pub has_controllers: bool,
+    /// The controllers of 1.35 that run, if any do.
+    pub controllers: Controllers,
     /// Whether the scheduler runs.
     pub has_scheduler: bool,
     /// Whether 1.35 has a default StorageClass.
@@ -70,6 +73,7 @@ impl Description {
             etcd: Some(server::Config::new("etcd", at(2379), at(2380), Profile::V3_4)),
             nodes: 0,
             has_controllers: true,
+            controllers: Controllers::ALL,
             has_scheduler: true,
             has_default_storage_class: true,
             // Clients find the ConfigMap, but plain HTTP needs no certificate.
@@ -131,7 +135,8 @@ impl Description {
     pub(super) fn apiserver_settings(&self) -> apiserver::Settings {
         let mut settings = self.settings.clone();
         let certificate = self.root_certificate.clone().unwrap_or_default();
-        settings.token_secrets = self.has_controllers.then_some(certificate);
+        let has_accounts = self.has_controllers && self.controllers.has(Controller::ServiceAccount);
+        settings.token_secrets = has_accounts.then_some(certificate);
         settings
     }
 
@@ -177,7 +182,7 @@ impl Description {
     /// Returns the program `kube-controller-manager`. It has no election, so only one may run.
     pub fn controller_program(&self) -> Program {
         let (address, release) = (self.address, self.apiserver.version);
-        let settings = self.housekeeping();
+        let (settings, selected) = (self.housekeeping(), self.controllers);
         Program::new("kube-controller-manager", move |env| {
             let settings = settings.clone();
             async move {
@@ -185,8 +190,11 @@ impl Description {
                 if release < Version::V1_35 {
                     legacy::controllers::run(&env, release, client).await;
                 } else {
-                    let workloads = workloads::run(env.clone(), client(""));
-                    tokio::join!(workloads, housekeeping::run(env.clone(), settings));
+                    let workloads = workloads::run_selected(env.clone(), client(""), selected);
+                    let limited = |name: &str| housekeeping::limited_client(&env, address, name);
+                    let others =
+                        housekeeping::run_selected(env.clone(), settings, selected, limited);
+                    tokio::join!(workloads, others);
                 }
                 Ok(())
             }

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use harness_env::Listener;
 use mini_etcd::server;
 
-pub use kubeconfig::kubeconfig;
+pub use kubeconfig::{kubeconfig, secure_kubeconfig};
 pub use limited::Limited;
 
 use super::apiserver;

@@ -18,6 +18,10 @@ fn failed(error: rcgen::Error) -> Error {
     Error::Issue(error.to_string())
 }
 
+fn new_key() -> Result<rcgen::KeyPair, Error> {
+    rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)
+}
+
 fn describe(name: &str, hosts: &[&str]) -> Result<CertificateParams, Error> {
     let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
     let mut params = CertificateParams::new(hosts).map_err(failed)?;
@@ -36,7 +40,7 @@ impl Authority {
         let mut params = describe(name, &[])?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages.push(KeyUsagePurpose::KeyCertSign);
-        let key = rcgen::KeyPair::generate().map_err(failed)?;
+        let key = new_key()?;
         let issuer = CertifiedIssuer::self_signed(params, key).map_err(failed)?;
         Ok(Authority { certificate: issuer.pem(), issuer })
     }
@@ -75,7 +79,7 @@ impl Authority {
         params.extended_key_usages = vec![purpose];
         // Python 3.13 requires it.
         params.use_authority_key_identifier_extension = true;
-        let key = rcgen::KeyPair::generate().map_err(failed)?;
+        let key = new_key()?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(failed)?;
         Ok(KeyPair { certificate: certificate.pem(), key: key.serialize_pem() })
     }

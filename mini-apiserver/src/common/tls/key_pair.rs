@@ -4,6 +4,8 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -71,6 +73,18 @@ impl KeyPair {
     pub fn hosts(&self) -> Vec<String> {
         let chain = read_certificates(self.certificate.as_bytes());
         chain.first().and_then(|leaf| parse(leaf).ok()).as_ref().map(hosts).unwrap_or_default()
+    }
+
+    /// Returns the certificates alone, although their file may also have held the key.
+    pub fn bundle(&self) -> String {
+        let block = |der: CertificateDer<'_>| {
+            let lines: Vec<String> = der.chunks(48).map(|line| STANDARD.encode(line)).collect();
+            format!(
+                "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+                lines.join("\n")
+            )
+        };
+        read_certificates(self.certificate.as_bytes()).into_iter().map(block).collect()
     }
 
     pub(super) fn load(&self) -> Result<Arc<SingleCertAndKey>, Error> {

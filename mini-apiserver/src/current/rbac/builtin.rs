@@ -1,7 +1,8 @@
 //! The roles and bindings of a new cluster.
 //!
 //! `builtin.jsonl` is recorded from kube-apiserver, with the rules of `admin`, `edit` and `view`
-//! aggregated. The test `builtin_roles_equal_those_of_kube_apiserver` compares and writes it.
+//! aggregated. The test `builtin_roles_and_recorded_answers_equal_those_of_kube_apiserver` compares it,
+//! and writes it with `ANATOMY_UPDATE_ROLES=1`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -1,0 +1,85 @@
+//! Reads or makes the certificates of the secure port.
+//!
+//! Each self-made certificate has an authority of its own, whose key is forgotten at once.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use mini_apiserver::tls::{self, Authority, KeyPair, Roots};
+
+use super::flags::Tls;
+use super::process::{read, write_secret};
+
+/// The hosts of every self-made certificate.
+const HOSTS: [&str; 7] = [
+    "localhost",
+    "127.0.0.1",
+    "::1",
+    "kubernetes",
+    "kubernetes.default",
+    "kubernetes.default.svc",
+    "kubernetes.default.svc.cluster.local",
+];
+
+/// Returns the certificate of a server that listens on `ip`.
+pub fn server(flags: &Tls, ip: IpAddr) -> Result<KeyPair, String> {
+    if let (Some(certificate), Some(key)) = (&flags.tls_cert_file, &flags.tls_private_key_file) {
+        return load(("tls-cert-file", certificate), ("tls-private-key-file", key));
+    }
+    let addresses = [Some(ip), flags.advertise_address].into_iter().flatten();
+    let addresses = addresses.filter(|ip| !ip.is_unspecified()).map(|ip| ip.to_string());
+    let more: Vec<String> = addresses.chain(flags.external_hostname.clone()).collect();
+    let more = more.iter().map(String::as_str).filter(|host| !HOSTS.contains(host));
+    let hosts: Vec<&str> = HOSTS.into_iter().chain(more).collect();
+    kept_or_made(flags, "apiserver", |authority| authority.server(&hosts))
+}
+
+/// Returns the certificate of the administrator.
+pub fn administrator(flags: &Tls) -> Result<KeyPair, String> {
+    let issue = |authority: &Authority| authority.client("admin", Some("system:masters"));
+    kept_or_made(flags, "mini-apiserver-admin", issue)
+}
+
+/// Returns the certificates that the server trusts for clients.
+pub fn clients(flags: &Tls, administrator: Option<&KeyPair>) -> Result<Roots, String> {
+    let parse = |text: &str| Roots::from_pem(text.as_bytes()).map_err(|error| error.to_string());
+    let own = administrator.map(|pair| parse(&pair.certificate)).transpose()?;
+    let file = flags.client_ca_file.as_ref();
+    let named = file.map(|file| read("client-ca-file", file, |text| parse(&text))).transpose()?;
+    Ok(own.unwrap_or_default().and(&named.unwrap_or_default()))
+}
+
+fn load(certificate: (&str, &Path), key: (&str, &Path)) -> Result<KeyPair, String> {
+    let texts = (read(certificate.0, certificate.1, Ok)?, read(key.0, key.1, Ok)?);
+    KeyPair::new(texts.0, texts.1).map_err(|error| {
+        let is_of_key = !matches!(error, tls::Error::NoCertificate | tls::Error::Malformed);
+        let (flag, file) = if is_of_key { key } else { certificate };
+        format!("--{flag} {}: {error}", file.display())
+    })
+}
+
+/// Reads `NAME.crt` and `NAME.key` in `--cert-dir`, or makes them.
+fn kept_or_made(
+    flags: &Tls,
+    name: &str,
+    issue: impl FnOnce(&Authority) -> Result<KeyPair, tls::Error>,
+) -> Result<KeyPair, String> {
+    let make = || -> Result<KeyPair, tls::Error> {
+        let authority = Authority::new(&format!("{name}-ca"))?;
+        let mut pair = issue(&authority)?;
+        pair.certificate += authority.certificate();
+        Ok(pair)
+    };
+    let make = || make().map_err(|error| error.to_string());
+    let Some(dir) = &flags.cert_dir else { return make() };
+    let [certificate, key] = ["crt", "key"].map(|ending| dir.join(format!("{name}.{ending}")));
+    if certificate.exists() || key.exists() {
+        return load(("cert-dir", &certificate), ("cert-dir", &key));
+    }
+    let pair = make()?;
+    let failed = |error| format!("--cert-dir {}: {error}", dir.display());
+    std::fs::create_dir_all(dir).map_err(failed)?;
+    write_secret(&key, &pair.key)?;
+    std::fs::write(certificate, &pair.certificate).map_err(failed)?;
+    Ok(pair)
+}

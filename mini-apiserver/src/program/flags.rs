@@ -1,0 +1,228 @@
+//! The flags of a control plane. Those that kube-apiserver has too keep its names and forms.
+
+use std::net::{IpAddr, SocketAddr};
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use mini_apiserver::Version;
+use mini_apiserver::current::selection::Controllers;
+use mini_etcd::client::Generation;
+use mini_etcd::server::config::parse_url;
+
+/// The flags.
+#[derive(Args)]
+pub struct Flags {
+    /// The address to listen on [default: 127.0.0.1]
+    #[arg(long, value_name = "IP")]
+    pub bind_address: Option<IpAddr>,
+
+    /// The port to listen on [default: 8080, or 6443 with TLS; any free port if it is in use]
+    #[arg(long, value_name = "PORT")]
+    pub port: Option<u16>,
+
+    /// The number of simulated nodes [default: 3; 0 for envtest]
+    #[arg(long, value_name = "N")]
+    pub nodes: Option<u8>,
+
+    /// Without nodes: pods stay pending
+    #[arg(long, conflicts_with = "nodes")]
+    pub no_nodes: bool,
+
+    /// The controllers of 1.35, as kube-controller-manager takes them: `*`, NAME and -NAME, separated
+    /// by commas [default: all; for envtest those that complete deletions]
+    #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
+    pub controllers: Option<Controllers>,
+
+    /// Keep the data of the embedded etcd in this directory [default: in memory]
+    #[arg(long, value_name = "DIR", conflicts_with = "etcd_servers")]
+    pub data_dir: Option<PathBuf>,
+
+    /// Use these etcd members instead: IP:PORT, separated by commas
+    #[arg(long, value_delimiter = ',', value_name = "ADDR", value_parser = address)]
+    pub etcd_servers: Vec<SocketAddr>,
+
+    /// Write the kubeconfig to this file [default: a file in the temporary directory]
+    #[arg(long, value_name = "FILE")]
+    pub kubeconfig: Option<PathBuf>,
+
+    /// The Kubernetes release: 1.35, or 1.2, 1.5, 1.7, 1.8 and 1.10, which are apiservers alone
+    /// [default: the release of the stored data; 1.35 for an empty etcd]
+    #[arg(long, value_name = "VERSION")]
+    pub version_profile: Option<Version>,
+
+    /// The etcd client generation of a historical release: grpc-1.0.4 or grpc-1.0.5
+    #[arg(long, default_value = "grpc-1.0.4", value_name = "GENERATION")]
+    pub etcd_client: Generation,
+
+    /// Log events and the requests of clients; -vv or level 2 adds those of the cluster's own programs
+    #[arg(short, long = "v", alias = "verbose", value_name = "LEVEL", value_parser = level)]
+    #[arg(num_args = 0..=1, default_value = "0", default_missing_value = "1")]
+    pub verbosity: usize,
+
+    #[command(flatten)]
+    pub tls: Tls,
+
+    #[command(flatten)]
+    pub access: Access,
+
+    #[command(flatten)]
+    pub behaviour: Behaviour,
+}
+
+/// The flags of the secure port.
+#[derive(Args)]
+#[command(next_help_heading = "TLS (each of the first six flags turns it on)")]
+pub struct Tls {
+    /// The port with TLS; 0 takes a free one [default: that of --port]
+    #[arg(long, value_name = "PORT")]
+    pub secure_port: Option<u16>,
+
+    /// The folder with apiserver.crt and apiserver.key, which are made if they are absent [default: new
+    /// ones in memory]
+    #[arg(long, value_name = "DIR")]
+    pub cert_dir: Option<PathBuf>,
+
+    /// The certificate of the server, in place of that in --cert-dir
+    #[arg(long, value_name = "FILE", requires = "tls_private_key_file")]
+    pub tls_cert_file: Option<PathBuf>,
+
+    /// The authorities of clients. The common name of a certificate is its user, and the
+    /// organisations are the groups
+    #[arg(long, value_name = "FILE")]
+    pub client_ca_file: Option<PathBuf>,
+
+    /// Bearer tokens, one on each line: TOKEN,USER,UID,"GROUP,GROUP"
+    #[arg(long, value_name = "FILE")]
+    pub token_auth_file: Option<PathBuf>,
+
+    /// Whether a request without credentials is one of system:anonymous [default: true]
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
+    pub anonymous_auth: Option<bool>,
+
+    /// The key of --tls-cert-file
+    #[arg(long, value_name = "FILE", requires = "tls_cert_file")]
+    pub tls_private_key_file: Option<PathBuf>,
+
+    /// A further address for which a self-made certificate is valid
+    #[arg(long, value_name = "IP")]
+    pub advertise_address: Option<IpAddr>,
+
+    /// A further name for which a self-made certificate is valid
+    #[arg(long, value_name = "NAME")]
+    pub external_hostname: Option<String>,
+
+    /// The plain port, whose clients are administrators. With TLS, 0 and the default are none
+    #[arg(long, value_name = "PORT", conflicts_with = "port")]
+    pub insecure_port: Option<u16>,
+
+    /// The address of the plain port [default: --bind-address, or 127.0.0.1 with TLS]
+    #[arg(long, value_name = "IP")]
+    pub insecure_bind_address: Option<IpAddr>,
+}
+
+impl Tls {
+    /// Whether a flag asks for TLS.
+    pub fn is_wanted(&self) -> bool {
+        let files =
+            [&self.cert_dir, &self.tls_cert_file, &self.client_ca_file, &self.token_auth_file];
+        self.secure_port.is_some()
+            || self.anonymous_auth.is_some()
+            || files.iter().any(|it| it.is_some())
+    }
+}
+
+/// The flags of permissions and of the tokens of service accounts.
+#[derive(Args)]
+#[command(next_help_heading = "Permissions and tokens of 1.35")]
+pub struct Access {
+    /// The ways in which a request can be allowed, separated by commas
+    #[arg(long, value_delimiter = ',', default_value = "RBAC", value_name = "MODE")]
+    pub authorization_mode: Vec<Mode>,
+
+    /// The issuer of tokens; further ones are only accepted [default:
+    /// https://kubernetes.default.svc.cluster.local]
+    #[arg(long, value_name = "URL")]
+    pub service_account_issuer: Vec<String>,
+
+    /// The private key that signs tokens [default: a secret in etcd]
+    #[arg(long, value_name = "FILE")]
+    pub service_account_signing_key_file: Option<PathBuf>,
+
+    /// Further keys or certificates that verify tokens
+    #[arg(long, value_name = "FILE")]
+    pub service_account_key_file: Vec<PathBuf>,
+
+    /// The audiences with which the server accepts tokens [default: the issuers]
+    #[arg(long, value_delimiter = ',', value_name = "NAME")]
+    pub api_audiences: Vec<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+#[value(rename_all = "verbatim")]
+pub enum Mode {
+    #[value(name = "RBAC")]
+    Rbac,
+    AlwaysAllow,
+    AlwaysDeny,
+    Node,
+}
+
+/// The flags of admission and of limits.
+#[derive(Args)]
+#[command(next_help_heading = "Admission and limits of 1.35")]
+pub struct Behaviour {
+    /// Turn these plugins on; only OwnerReferencesPermissionEnforcement is off by default
+    #[arg(long, value_delimiter = ',', value_name = "NAME")]
+    pub enable_admission_plugins: Vec<String>,
+
+    /// Turn these plugins off, for example ServiceAccount
+    #[arg(long, value_delimiter = ',', value_name = "NAME")]
+    pub disable_admission_plugins: Vec<String>,
+
+    /// Whether containers can be privileged [default: true]
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
+    pub allow_privileged: Option<bool>,
+
+    /// The addresses of services [default: 10.96.0.0/16]
+    #[arg(long, value_name = "CIDR")]
+    pub service_cluster_ip_range: Option<String>,
+
+    /// The node ports of services [default: 30000-32767]
+    #[arg(long, value_name = "FIRST-LAST", value_parser = ports)]
+    pub service_node_port_range: Option<RangeInclusive<u32>>,
+
+    /// The number of concurrent reads; 0 is unlimited [default: 400]
+    #[arg(long, value_name = "N")]
+    pub max_requests_inflight: Option<usize>,
+
+    /// The number of concurrent writes; 0 is unlimited [default: 200]
+    #[arg(long, value_name = "N")]
+    pub max_mutating_requests_inflight: Option<usize>,
+
+    /// The shortest lifetime of a watch [default: 1800]
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..))]
+    pub min_request_timeout: Option<u32>,
+}
+
+fn address(text: &str) -> Result<SocketAddr, String> {
+    let found = parse_url(text).or_else(|| parse_url(&format!("http://{text}")));
+    found.ok_or_else(|| format!("expected IP:PORT, found {text:?}"))
+}
+
+/// Reads a number, or the further letters of `-vv`.
+fn level(text: &str) -> Result<usize, String> {
+    match text.bytes().all(|letter| letter == b'v') {
+        true => Ok(text.len() + 1),
+        false => text.parse().map_err(|_| "expected a number".to_string()),
+    }
+}
+
+fn ports(text: &str) -> Result<RangeInclusive<u32>, String> {
+    let port = |text: &str| text.trim().parse::<u16>().ok().map(u32::from);
+    let range = text.split_once('-').and_then(|(first, last)| Some(port(first)?..=port(last)?));
+    let range = range.filter(|range| !range.is_empty() && *range.start() > 0);
+    range.ok_or_else(|| "expected two ports, for example 30000-32767".to_string())
+}

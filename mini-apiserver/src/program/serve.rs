@@ -1,0 +1,193 @@
+//! Opens the ports, writes the kubeconfig and runs the control plane.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use harness_env::Listener;
+use harness_env::real::Machine;
+use mini_apiserver::cluster::apiserver::SecurePort;
+use mini_apiserver::cluster::stored::Choice;
+use mini_apiserver::cluster::{Description, Local};
+use mini_apiserver::current::selection::Controllers;
+use mini_apiserver::tls::Acceptor;
+use mini_apiserver::{Version, control_plane};
+use mini_etcd::flags::Logger;
+
+use super::flags::Flags;
+use super::process::{raise_files_limit, stopped, warn, write_secret};
+use super::{certificates, settings};
+
+const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+/// The use of the program, which decides its defaults.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Role {
+    /// A whole cluster.
+    ControlPlane,
+    /// The `kube-apiserver` of envtest: TLS, no nodes, few controllers and no kubeconfig.
+    Envtest,
+}
+
+/// The open ports.
+struct Ports {
+    plain: Option<Box<dyn Listener>>,
+    secure: Option<SecurePort>,
+    /// The address of the secure port, or else of the plain one.
+    address: SocketAddr,
+    /// The text of the kubeconfig for that address.
+    kubeconfig: Option<String>,
+}
+
+/// Listens on `port`, or else on `usual` if it is free.
+async fn listen(ip: IpAddr, port: Option<u16>, usual: u16) -> Result<Box<dyn Listener>, String> {
+    /// The open files for the connections and the storage of etcd.
+    const RESERVED: u64 = 100;
+    let env = Machine::new("apiserver", ".").with_ip(ip).env();
+    let listener = match (env.listen_port(port.unwrap_or(usual)).await, port) {
+        (Ok(listener), _) => listener,
+        (Err(_), None) => env.listen_port(0).await.map_err(|error| error.to_string())?,
+        (Err(error), Some(port)) => return Err(format!("cannot listen on port {port}: {error}")),
+    };
+    let files = raise_files_limit();
+    let connections = usize::try_from(files - RESERVED.min(files / 2)).unwrap_or(usize::MAX);
+    Ok(Box::new(control_plane::Limited::new(listener, connections)))
+}
+
+async fn open_plain(flags: &Flags) -> Result<Ports, String> {
+    let ip = flags.tls.insecure_bind_address.or(flags.bind_address).unwrap_or(LOOPBACK);
+    let listener = listen(ip, flags.tls.insecure_port.or(flags.port), 8080).await?;
+    let address = listener.local_addr();
+    let kubeconfig = Some(control_plane::kubeconfig(address));
+    Ok(Ports { plain: Some(listener), secure: None, address, kubeconfig })
+}
+
+async fn open_secure(
+    flags: &Flags,
+    role: Role,
+    cluster: &mut Description,
+) -> Result<Ports, String> {
+    let (tls, ip) = (&flags.tls, flags.bind_address.unwrap_or(LOOPBACK));
+    let server = certificates::server(tls, ip)?;
+    let has_kubeconfig = role == Role::ControlPlane || flags.kubeconfig.is_some();
+    let administrator = has_kubeconfig.then(|| certificates::administrator(tls)).transpose()?;
+    let clients = certificates::clients(tls, administrator.as_ref())?;
+    let acceptor = Acceptor::new(&server).map_err(|error| error.to_string())?;
+    cluster.root_certificate = Some(server.bundle());
+    let listener = listen(ip, tls.secure_port.or(flags.port), 6443).await?;
+    let address = listener.local_addr();
+    let plain = match tls.insecure_port.or(tls.secure_port.and(flags.port)) {
+        None | Some(0) => None,
+        port => Some(listen(tls.insecure_bind_address.unwrap_or(LOOPBACK), port, 0).await?),
+    };
+    let reachable = match ip {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => LOOPBACK,
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        ip => ip,
+    };
+    let reachable = SocketAddr::new(reachable, address.port());
+    let kubeconfig =
+        administrator.map(|it| control_plane::secure_kubeconfig(reachable, &server, &it));
+    let secure = Some(SecurePort::new(listener, acceptor, clients));
+    Ok(Ports { plain, secure, address, kubeconfig })
+}
+
+fn describe(flags: &Flags, role: Role) -> Result<Local, String> {
+    let (nodes, controllers) = match role {
+        Role::ControlPlane => (3, Controllers::ALL),
+        Role::Envtest => (0, Controllers::ENVTEST),
+    };
+    let mut local = Local::new();
+    local.data_dir.clone_from(&flags.data_dir);
+    local.follows_data = flags.version_profile.is_none();
+    let mut cluster = local.cluster.release(flags.version_profile.unwrap_or(Version::V1_35));
+    cluster.nodes = if flags.no_nodes { 0 } else { flags.nodes.unwrap_or(nodes) };
+    cluster.has_scheduler = role == Role::ControlPlane || cluster.nodes > 0;
+    cluster.controllers = flags.controllers.unwrap_or(controllers);
+    if !flags.etcd_servers.is_empty() {
+        cluster = cluster.etcd_servers(flags.etcd_servers.clone());
+    }
+    if let Some(member) = &mut cluster.etcd {
+        member.fit_quota_to_address_space();
+    }
+    settings::apply(flags, &mut cluster)?;
+    local.cluster = cluster;
+    Ok(local)
+}
+
+/// Prints the events of the cluster, and the requests that a verbosity asks for.
+fn start_log(verbosity: usize) {
+    mini_etcd::logging::start_with(Logger::Capnslog, move |event| match event.target() {
+        "mini_apiserver::requests" => true,
+        "mini_apiserver::own_requests" => verbosity > 1,
+        "mini_apiserver::legacy::apiserver::filters" => true,
+        target => target.starts_with("mini_apiserver") && *event.level() <= tracing::Level::INFO,
+    });
+}
+
+/// Runs a control plane until a signal stops it.
+pub async fn run(flags: Flags, role: Role) -> Result<(), String> {
+    if flags.verbosity > 0 {
+        start_log(flags.verbosity);
+    }
+    let mut local = describe(&flags, role)?;
+    let Ports { plain, secure, address, kubeconfig } =
+        match role == Role::Envtest || flags.tls.is_wanted() {
+            true => open_secure(&flags, role, &mut local.cluster).await?,
+            false => open_plain(&flags).await?,
+        };
+    if let Some(open) = plain.as_ref().map(|listener| listener.local_addr())
+        && !open.ip().to_canonical().is_loopback()
+    {
+        warn(&format!(
+            "{open} has no authentication, so every client that reaches it is an administrator; \
+             --secure-port serves TLS with certificates instead"
+        ));
+    }
+    let is_secure = secure.is_some();
+    let usual =
+        || std::env::temp_dir().join(format!("mini-apiserver-{}.kubeconfig", address.port()));
+    let file: PathBuf = flags.kubeconfig.clone().unwrap_or_else(usual);
+    let publish = || {
+        let Some(text) = &kubeconfig else { return Ok(()) };
+        match is_secure {
+            true => write_secret(&file, text)?,
+            false => {
+                std::fs::write(&file, text).map_err(|it| format!("{}: {it}", file.display()))?
+            }
+        }
+        println!("export KUBECONFIG={}", file.display());
+        Ok::<(), String>(())
+    };
+    let is_embedded = flags.etcd_servers.is_empty();
+    if !is_embedded {
+        // A script may wait for this line before it starts etcd.
+        publish()?;
+    }
+    let has_started = AtomicBool::new(false);
+    let prepare = |choice: Choice, cluster: &mut Description| {
+        has_started.store(true, Ordering::Relaxed);
+        let scheme = if is_secure { "https://" } else { "" };
+        eprintln!("apiserver {} on {scheme}{address}: serving {choice}", choice.release);
+        if choice.release < Version::V1_35 {
+            *cluster = cluster.clone().apiserver_alone();
+            cluster.apiserver.etcd_client = flags.etcd_client;
+        }
+        // Only now: a program that is refused must not replace the kubeconfig of one that runs.
+        if is_embedded { publish() } else { Ok(()) }
+    };
+    let report_wait = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if !is_embedded && !has_started.load(Ordering::Relaxed) {
+            let members: Vec<String> = flags.etcd_servers.iter().map(ToString::to_string).collect();
+            eprintln!("waiting for etcd at {}", members.join(", "));
+        }
+        std::future::pending().await
+    };
+    let cluster = local.run_on(plain, secure, prepare, stopped());
+    tokio::select! {
+        result = cluster => result.map_err(|error| error.to_string()),
+        result = report_wait => result,
+    }
+}

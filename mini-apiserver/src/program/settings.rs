@@ -1,0 +1,94 @@
+//! Applies the flags to the description of a cluster, and reads the files that they name.
+
+use std::time::Duration;
+
+use mini_apiserver::cluster::Description;
+use mini_apiserver::cluster::apiserver::Authorization;
+
+use super::flags::{Access, Behaviour, Flags, Mode};
+use super::process::{read, warn};
+
+/// Applies the flags of the apiserver.
+pub fn apply(flags: &Flags, cluster: &mut Description) -> Result<(), String> {
+    cluster.settings.allows_anonymous = flags.tls.anonymous_auth.unwrap_or(true);
+    if let Some(file) = &flags.tls.token_auth_file {
+        cluster.settings.tokens = read("token-auth-file", file, |text| text.parse())?;
+    }
+    apply_access(&flags.access, cluster)?;
+    apply_plugins(&flags.behaviour, cluster)?;
+    apply_limits(&flags.behaviour, cluster)
+}
+
+fn apply_access(flags: &Access, cluster: &mut Description) -> Result<(), String> {
+    let (settings, modes) = (&mut cluster.settings, &flags.authorization_mode);
+    settings.authorization = if modes.contains(&Mode::AlwaysAllow) {
+        Authorization::AlwaysAllow
+    } else if modes.contains(&Mode::Rbac) {
+        Authorization::Rbac
+    } else {
+        Authorization::AlwaysDeny
+    };
+    if modes.contains(&Mode::Node) {
+        warn("--authorization-mode Node is ignored: a node outside this process needs roles");
+    }
+    if let [issuer, former @ ..] = &flags.service_account_issuer[..] {
+        cluster.apiserver.issuer.clone_from(issuer);
+        settings.former_issuers = former.to_vec();
+    }
+    settings.audiences = names(&flags.api_audiences).map(str::to_string).collect();
+    let keys = &mut settings.token_keys;
+    if let Some(file) = &flags.service_account_signing_key_file {
+        read("service-account-signing-key-file", file, |text| keys.sign_with(text.as_bytes()))?;
+    }
+    for file in &flags.service_account_key_file {
+        read("service-account-key-file", file, |text| keys.accept(text.as_bytes()))?;
+    }
+    Ok(())
+}
+
+/// Returns the items of a list that may be empty, or have spaces after its commas.
+fn names(list: &[String]) -> impl Iterator<Item = &str> {
+    list.iter().map(|name| name.trim()).filter(|name| !name.is_empty())
+}
+
+fn apply_plugins(flags: &Behaviour, cluster: &mut Description) -> Result<(), String> {
+    let (on, off) = (&flags.enable_admission_plugins, &flags.disable_admission_plugins);
+    if let Some(name) = names(on).find(|name| names(off).any(|other| other == *name)) {
+        return Err(format!(
+            "{name} is in both --enable-admission-plugins and --disable-admission-plugins"
+        ));
+    }
+    for (flag, list, is_on) in [("enable", on, true), ("disable", off, false)] {
+        for name in names(list) {
+            let set = cluster.settings.set_plugin(name, is_on);
+            if !set.map_err(|why| format!("--{flag}-admission-plugins: {why}"))? {
+                warn(&format!("the admission plugin {name} is not implemented, and stays off"));
+            }
+        }
+    }
+    cluster.apiserver.admits_service_accounts = cluster.settings.has_plugin("ServiceAccount");
+    Ok(())
+}
+
+fn apply_limits(flags: &Behaviour, cluster: &mut Description) -> Result<(), String> {
+    let (settings, config) = (&mut cluster.settings, &mut cluster.apiserver);
+    settings.allows_privileged = flags.allow_privileged.unwrap_or(settings.allows_privileged);
+    if let Some(ranges) = &flags.service_cluster_ip_range {
+        let range = ranges.split(',').find(|range| !range.contains(':')).unwrap_or(ranges);
+        settings.service_range =
+            range.parse().map_err(|why| format!("--service-cluster-ip-range: {why}"))?;
+        if range != ranges {
+            warn(&format!("services get addresses only from {range}: IPv6 is not implemented"));
+        }
+    }
+    if let Some(ports) = &flags.service_node_port_range {
+        settings.node_ports = ports.clone();
+    }
+    config.max_in_flight = flags.max_requests_inflight.unwrap_or(config.max_in_flight);
+    config.max_mutating_in_flight =
+        flags.max_mutating_requests_inflight.unwrap_or(config.max_mutating_in_flight);
+    if let Some(seconds) = flags.min_request_timeout {
+        config.min_request_timeout = Duration::from_secs(seconds.into());
+    }
+    Ok(())
+}
