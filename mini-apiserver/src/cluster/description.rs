@@ -9,7 +9,7 @@ use mini_etcd::client::Generation;
 use mini_etcd::{Profile, server};
 
 use super::apiserver;
-use super::node::node;
+use super::node::node_of_release;
 use crate::common::rest_client::{Client, Identity};
 use crate::common::{kubelet, scheduler};
 use crate::current::selection::{Controller, Controllers};
@@ -42,6 +42,8 @@ pub struct Description {
     pub etcd: Option<server::Config>,
     /// The number of simulated nodes.
     pub nodes: u8,
+    /// How containers on the nodes of 1.35 fail.
+    pub container_rules: Vec<kubelet::Rule>,
     /// Whether the controllers run.
     pub has_controllers: bool,
     /// The controllers of 1.35 that run, if any do.
@@ -72,6 +74,7 @@ impl Description {
             settings: apiserver::Settings::default(),
             etcd: Some(server::Config::new("etcd", at(2379), at(2380), Profile::V3_4)),
             nodes: 0,
+            container_rules: Vec::new(),
             has_controllers: true,
             controllers: Controllers::ALL,
             has_scheduler: true,
@@ -92,6 +95,13 @@ impl Description {
     #[must_use]
     pub fn nodes(self, nodes: u8) -> Self {
         Description { nodes, ..self }
+    }
+
+    /// Adds a rule that makes containers fail.
+    #[must_use]
+    pub fn container_rule(mut self, rule: kubelet::Rule) -> Self {
+        self.container_rules.push(rule);
+        self
     }
 
     /// Replaces the cluster's own etcd member.
@@ -203,9 +213,10 @@ impl Description {
 
     /// Returns the program `kube-scheduler`. It has no election, so only one may run.
     pub fn scheduler_program(&self) -> Program {
-        let address = self.address;
+        let (address, release) = (self.address, self.apiserver.version);
         Program::new("kube-scheduler", move |env| async move {
-            scheduler::run_alone(env.clone(), client(&env, "kube-scheduler", address)).await;
+            let client = client(&env, "kube-scheduler", address);
+            scheduler::run_alone_release(env, client, release).await;
             Ok(())
         })
     }
@@ -213,10 +224,10 @@ impl Description {
     /// Returns the program `kubelet` of `node-NUMBER`. Its pods outlive a restart of the program.
     pub fn kubelet_program(&self, number: u8) -> Program {
         let release = self.apiserver.version;
-        let mut config = node(number, self.address);
-        config.has_token_secrets = release < Version::V1_35;
+        let config = node_of_release(number, self.address, release);
+        let rules = self.container_rules.clone();
         let program = Program::new("kubelet", move |env| {
-            let kubelet = kubelet::run_release(env, config.clone(), release);
+            let kubelet = kubelet::run_with(env, config.clone(), release, rules.clone());
             async move { kubelet.await.map_err(|error| error.to_string()) }
         });
         Program { node: Some(number), ..program }

@@ -7,24 +7,35 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::containers::Containers;
+use crate::Version;
 use crate::common::kubelet;
 
 /// The number of pod addresses of a node.
 const PODS_PER_NODE: u8 = 250;
 
+/// The zones of 1.35, which the nodes get in turn: `node-1` the second.
+const ZONES: [&str; 3] = ["zone-c", "zone-a", "zone-b"];
+
 /// Returns the settings of the kubelet of `node-NUMBER`, whose pods have no containers.
 pub fn node(number: u8, server: SocketAddr) -> kubelet::Config {
+    node_of_release(number, server, Version::V1_35)
+}
+
+/// As [`node`], for any release.
+pub(super) fn node_of_release(number: u8, server: SocketAddr, release: Version) -> kubelet::Config {
+    let is_current = release >= Version::V1_35;
+    let zone = if is_current { ZONES[usize::from(number) % ZONES.len()] } else { "" };
     let name = format!("node-{number}");
     let addresses = (2..2 + PODS_PER_NODE).map(|last| IpAddr::from([10, 244, number, last]));
     kubelet::Config {
-        zone: String::new(),
+        zone: zone.to_string(),
         labels: BTreeMap::from([
             ("kubernetes.io/os".to_string(), "linux".to_string()),
             ("kubernetes.io/arch".to_string(), "amd64".to_string()),
         ]),
-        status: status(&name),
+        status: status(&name, is_current),
         node: name,
-        has_token_secrets: false,
+        has_token_secrets: !is_current,
         server,
         pod_ips: addresses.collect(),
         runtime: Arc::new(Containers::default()),
@@ -32,8 +43,11 @@ pub fn node(number: u8, server: SocketAddr) -> kubelet::Config {
 }
 
 /// Returns what a simulated node reports of itself besides its address and readiness.
-fn status(name: &str) -> Value {
-    let capacity = json!({ "cpu": "32", "memory": "256Gi", "pods": PODS_PER_NODE.to_string() });
+fn status(name: &str, is_current: bool) -> Value {
+    let mut capacity = json!({ "cpu": "32", "memory": "256Gi", "pods": PODS_PER_NODE.to_string() });
+    if is_current {
+        capacity["ephemeral-storage"] = "1Ti".into();
+    }
     json!({
         "capacity": capacity,
         "allocatable": capacity,

@@ -61,24 +61,24 @@ pub fn status(pod: &Value, _: i64) -> Value {
     if items(&status["conditions"]).any(gated) {
         reason = "SchedulingGated".to_string();
     }
-    match initializing(pod) {
-        Some(initializing) => reason = initializing,
-        None => {
-            let mut is_running = false;
-            for container in items(&status["containerStatuses"]).rev() {
-                let state = &container["state"];
-                if let Some(waiting) = text_of(&state["waiting"]["reason"]) {
-                    reason = waiting;
-                } else if state["terminated"].is_object() {
-                    reason = terminated(&state["terminated"]);
-                } else if container["ready"] == true && state["running"].is_object() {
-                    is_running = true;
-                }
+    let initializing = initializing(pod);
+    let shows_containers = initializing.is_none() || has_condition(pod, "Initialized");
+    reason = initializing.unwrap_or(reason);
+    if shows_containers {
+        let mut is_running = false;
+        for container in items(&status["containerStatuses"]).rev() {
+            let state = &container["state"];
+            if let Some(waiting) = text_of(&state["waiting"]["reason"]) {
+                reason = waiting;
+            } else if state["terminated"].is_object() {
+                reason = terminated(&state["terminated"]);
+            } else if container["ready"] == true && state["running"].is_object() {
+                is_running = true;
             }
-            if reason == "Completed" && is_running {
-                let is_ready = has_condition(pod, "Ready");
-                reason = if is_ready { "Running" } else { "NotReady" }.to_string();
-            }
+        }
+        if reason == "Completed" && is_running {
+            let is_ready = has_condition(pod, "Ready");
+            reason = if is_ready { "Running" } else { "NotReady" }.to_string();
         }
     }
     if pod["metadata"]["deletionTimestamp"].is_string() {
@@ -132,9 +132,11 @@ fn initializing(pod: &Value) -> Option<String> {
 /// Returns the number of restarts, with the age of the last one.
 pub fn restarts(pod: &Value, now: i64) -> Value {
     let is_sidecar = sidecar_test(pod);
-    let sidecars =
-        items(&pod["status"]["initContainerStatuses"]).filter(|status| is_sidecar(status));
-    let statuses = sidecars.chain(items(&pod["status"]["containerStatuses"]));
+    // The restarts of other init containers count until they have finished.
+    let is_initializing = initializing(pod).is_some() && !has_condition(pod, "Initialized");
+    let init = items(&pod["status"]["initContainerStatuses"])
+        .filter(|status| is_initializing || is_sidecar(status));
+    let statuses = init.chain(items(&pod["status"]["containerStatuses"]));
     let (mut restarts, mut last) = (0, None);
     for status in statuses {
         restarts += status["restartCount"].as_i64().unwrap_or(0);

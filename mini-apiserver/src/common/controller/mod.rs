@@ -1,8 +1,11 @@
 //! The parts from which the controllers of all releases and the scheduler are built.
 
+pub(crate) mod claims;
+pub(crate) mod events;
 pub(crate) mod evictions;
 pub(crate) mod expectations;
 pub(crate) mod pod_limits;
+pub(crate) mod pod_status;
 pub mod queue;
 pub(crate) mod tokens;
 

@@ -5,13 +5,16 @@
 //! apiserver: the kubelet fetches each ConfigMap and Secret of the pod, before 1.24 always
 //! including the token. A stuck etcd client in an apiserver affects the nodes through these
 //! requests.
+//!
+//! In 1.35 ([`lifecycle`]) a pod has all its containers with their probes, and [`Rule`]s make them fail.
 
 mod addresses;
+mod lifecycle;
 mod node;
 mod pleg;
 mod pod;
 mod pod_spec;
-mod pod_status;
+mod rules;
 mod runtime;
 mod secrets;
 mod status;
@@ -23,21 +26,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::host::BoxFuture;
-use harness_env::{Env, Tasks};
+use harness_env::{Env, Lock, Tasks};
 use harness_http::SharedConnection;
 use serde_json::Value;
 use tokio::sync::{mpsc, watch};
 
+pub(crate) use rules::repository;
+pub use rules::{InvalidRule, RULES_ANNOTATION, Rule};
 pub use runtime::{Port, Runtime, Sandbox};
 
 use crate::Version;
+use crate::common::controller::events::Recorder;
 use crate::common::rest_client::informer::{Change, Informer};
 use crate::common::rest_client::throttle::Throttle;
 use crate::common::rest_client::{Client, Identity, accessors};
 
 /// `--kube-api-qps` and `--kube-api-burst` of the kubelet of 1.7.
-const QPS: f64 = 5.0;
-const BURST: u32 = 10;
+const RATE_OF_1_7: (f64, u32) = (5.0, 10);
+/// The same since 1.27. Events have a second limit of this size.
+const RATE: (f64, u32) = (50.0, 100);
 /// The grace period of a sandbox without a pod: the default of pods.
 const ORPHAN_GRACE: Duration = Duration::from_secs(30);
 
@@ -85,6 +92,10 @@ struct Node {
     pleg: pleg::Pleg,
     statuses: status::Statuses,
     throttle: Throttle,
+    /// The rules for the containers of all pods.
+    rules: Vec<Rule>,
+    /// The images that this kubelet has pulled.
+    images: Lock<BTreeSet<String>>,
 }
 
 /// The last known state of a pod.
@@ -119,14 +130,33 @@ pub fn run_release(
     config: Config,
     version: Version,
 ) -> BoxFuture<'static, Result<(), Error>> {
-    Box::pin(run_kubelet(env, config, version))
+    run_with(env, config, version, Vec::new())
 }
 
-async fn run_kubelet(env: Env, config: Config, version: Version) -> Result<(), Error> {
+/// As [`run_release`], with rules for the containers of all pods. Only 1.35 follows them.
+///
+/// # Errors
+/// None at present.
+pub fn run_with(
+    env: Env,
+    config: Config,
+    version: Version,
+    rules: Vec<Rule>,
+) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(run_kubelet(env, config, version, rules))
+}
+
+async fn run_kubelet(
+    env: Env,
+    config: Config,
+    version: Version,
+    rules: Vec<Rule>,
+) -> Result<(), Error> {
     let user = Identity::User(format!("system:node:{}", config.node));
     let name = format!("kubelet/{}", config.node);
     let connection = SharedConnection::new(&env, config.server);
-    let client = Client::new(&env, &name, config.server, user).with_rate_limit(QPS, BURST);
+    let (qps, burst) = if version >= Version::V1_35 { RATE } else { RATE_OF_1_7 };
+    let client = Client::new(&env, &name, config.server, user).with_rate_limit(qps, burst);
     let client = client.with_http2(connection.clone());
     let kubelet = Arc::new(Node {
         version,
@@ -138,9 +168,11 @@ async fn run_kubelet(env: Env, config: Config, version: Version) -> Result<(), E
         addresses: addresses::Addresses::new(config.pod_ips.clone()),
         secrets: secrets::Secrets::new(client.clone()),
         pleg: pleg::Pleg::new(config.runtime.clone()),
-        statuses: status::Statuses::default(),
+        statuses: status::Statuses::new(version),
         runtime: config.runtime.clone(),
         throttle: Throttle::default(),
+        rules,
+        images: Lock::default(),
     });
     let tasks = env.tasks();
     tasks.spawn(node::run(kubelet.clone(), config.clone()));
@@ -178,6 +210,15 @@ fn stop_orphans(kubelet: &Arc<Node>, tasks: &Tasks, pods: &Informer) {
 
 /// Forwards changes to the tasks of the pods.
 async fn follow(kubelet: &Arc<Node>, tasks: &Tasks, mut changes: mpsc::UnboundedReceiver<Change>) {
+    let events = (kubelet.version >= Version::V1_35).then(|| {
+        let client = kubelet.client.with_rate_limit(RATE.0, RATE.1);
+        Recorder::start(&kubelet.env, tasks, client, "kubelet", &kubelet.name)
+    });
+    // A kubelet can stop between the last status of a pod and the removal of its object.
+    let needs_removal = |pod: &Value| {
+        let grace = accessors::number(pod, "/metadata/deletionGracePeriodSeconds");
+        events.is_some() && grace.is_some_and(|grace| grace > 0)
+    };
     let mut workers: BTreeMap<String, watch::Sender<PodState>> = BTreeMap::new();
     while let Some(change) = changes.recv().await {
         let pod = change.object().clone();
@@ -193,10 +234,13 @@ async fn follow(kubelet: &Arc<Node>, tasks: &Tasks, mut changes: mpsc::Unbounded
         if let Some(worker) = workers.get(&uid) {
             kubelet.statuses.reconcile(&pod);
             worker.send_replace(PodState { pod, gone });
-        } else if !gone && !accessors::is_finished(&pod) {
+        } else if !gone && (!accessors::is_finished(&pod) || needs_removal(&pod)) {
             let (sender, receiver) = watch::channel(PodState { pod, gone });
             workers.insert(uid.clone(), sender);
-            tasks.spawn(pod::run(kubelet.clone(), receiver));
+            match events.clone() {
+                Some(events) => tasks.spawn(lifecycle::run(kubelet.clone(), events, receiver)),
+                None => tasks.spawn(pod::run(kubelet.clone(), receiver)),
+            }
         }
         if gone {
             workers.remove(&uid);

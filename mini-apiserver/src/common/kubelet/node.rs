@@ -27,6 +27,10 @@ const TIMEOUT: Duration = PERIOD;
 const REGISTER_BACKOFF: Duration = Duration::from_millis(100);
 const REGISTER_BACKOFF_MAX: Duration = Duration::from_secs(7);
 
+/// The labels that every node of 1.35 has, also with the prefix `beta.`.
+const PLATFORM: [(&str, &str); 2] =
+    [("kubernetes.io/os", "linux"), ("kubernetes.io/arch", "amd64")];
+
 /// Registers the node and sends heartbeats forever.
 pub(super) async fn run(node: Arc<Node>, config: Config) {
     let mut pause = REGISTER_BACKOFF;
@@ -75,6 +79,11 @@ async fn register(node: &Node, config: &Config, since: &str) -> Result<(), Error
         };
         labels.insert(label.to_owned(), config.zone.clone());
     }
+    let is_current = node.version >= Version::V1_35;
+    for (key, default) in PLATFORM.into_iter().filter(|_| is_current) {
+        let value = labels.entry(key.to_string()).or_insert(default.to_string()).clone();
+        labels.entry(format!("beta.{key}")).or_insert(value);
+    }
     let mut object = json!({
         "apiVersion": "v1",
         "kind": "Node",
@@ -92,8 +101,28 @@ async fn register(node: &Node, config: &Config, since: &str) -> Result<(), Error
     }
     match node.client.create("/api/v1/nodes", &object).await {
         Err(error) if !error.is_already_exists() => Err(error),
+        Err(_) if is_current => complete(node, &object).await,
         _ => Ok(()),
     }
+}
+
+/// Adds the labels and resources that a stored Node lacks, for example that of an earlier release.
+async fn complete(node: &Node, wanted: &Value) -> Result<(), Error> {
+    let path = format!("/api/v1/nodes/{}", node.name);
+    let stored = node.client.get(&path).await?;
+    for (part, field, subresource) in [
+        ("metadata", "labels", ""),
+        ("status", "capacity", "/status"),
+        ("status", "allocatable", "/status"),
+    ] {
+        let mut missing = wanted[part][field].as_object().cloned().unwrap_or_default();
+        missing.retain(|key, _| stored[part][field][key].is_null());
+        if !missing.is_empty() {
+            let patch = json!({ part: { field: missing } });
+            node.client.patch_merge(&format!("{path}{subresource}"), &patch).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn send_heartbeat(

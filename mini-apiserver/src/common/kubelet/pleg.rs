@@ -3,6 +3,7 @@
 //! The real kubelet lists containers every second and generates events from the differences (pod
 //! lifecycle event generator). As there, one list serves all pods.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,12 +17,12 @@ const RELIST_PERIOD: Duration = Duration::from_secs(1);
 /// The last known set of running sandboxes.
 pub(super) struct Pleg {
     runtime: Arc<dyn Runtime>,
-    running: watch::Sender<Vec<String>>,
+    running: watch::Sender<BTreeSet<String>>,
 }
 
 impl Pleg {
     pub(super) fn new(runtime: Arc<dyn Runtime>) -> Self {
-        Pleg { running: watch::Sender::new(runtime.running()), runtime }
+        Pleg { running: watch::Sender::new(BTreeSet::from_iter(runtime.running())), runtime }
     }
 
     /// Updates the set every second, forever.
@@ -33,7 +34,7 @@ impl Pleg {
     }
 
     fn relist(&self) {
-        let now = self.runtime.running();
+        let now = BTreeSet::from_iter(self.runtime.running());
         self.running.send_if_modified(|running| {
             let differs = *running != now;
             *running = now;
@@ -44,13 +45,12 @@ impl Pleg {
     /// Whether the sandbox is running now.
     pub(super) fn is_running(&self, uid: &str) -> bool {
         self.relist();
-        self.running.borrow().iter().any(|it| it == uid)
+        self.running.borrow().contains(uid)
     }
 
     /// Waits until a running sandbox has exited.
     pub(super) async fn exited(&self, uid: &str) {
         // Cannot fail: `self` owns the sender.
-        let _ =
-            self.running.subscribe().wait_for(|running| running.iter().all(|it| it != uid)).await;
+        let _ = self.running.subscribe().wait_for(|running| !running.contains(uid)).await;
     }
 }

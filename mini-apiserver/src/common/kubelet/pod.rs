@@ -1,10 +1,9 @@
-//! The lifecycle of one pod.
+//! The lifecycle of one pod before 1.35, and the steps that all releases share.
 //!
 //! As in the real kubelet, each pod has its own task: it mounts, starts, monitors and stops the
 //! pod. A program that exits is restarted after 10 s, doubled up to 5 minutes while it keeps
-//! exiting; it keeps its address and files. Since 1.35, a program that its pod does not restart has
-//! succeeded, because a [`Runtime`](super::Runtime) reports no exit codes. The task stops the sandbox even
-//! if the object is already deleted.
+//! exiting; it keeps its address and files. The task stops the sandbox even if the object is already
+//! deleted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,20 +13,19 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::addresses::Address;
-use super::{Node, PodState, pod_spec, pod_status, volumes};
-use crate::Version;
+use super::{Node, PodState, Sandbox, pod_spec, volumes};
 use crate::common::election::format_time;
 use crate::common::rest_client::accessors;
 
 /// `backOffPeriod` and `MaxContainerBackOff`. A program that ran for `RESTART_RESET` starts with
 /// the first pause again.
-const RESTART_BACKOFF: Duration = Duration::from_secs(10);
-const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(5 * 60);
-const RESTART_RESET: Duration = Duration::from_secs(10 * 60);
+pub(super) const RESTART_BACKOFF: Duration = Duration::from_secs(10);
+pub(super) const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(5 * 60);
+pub(super) const RESTART_RESET: Duration = Duration::from_secs(10 * 60);
 /// The pause before looking for a free address again.
 const ADDRESS_RETRY: Duration = Duration::from_secs(10);
 /// The grace period of a pod that does not specify one.
-const GRACE_SECONDS: i64 = 30;
+pub(super) const GRACE_SECONDS: i64 = 30;
 
 /// Runs a pod until it has stopped.
 pub(super) async fn run(node: Arc<Node>, mut desired: watch::Receiver<PodState>) {
@@ -38,8 +36,6 @@ pub(super) async fn run(node: Arc<Node>, mut desired: watch::Receiver<PodState>)
             .and_then(|status| accessors::number(status, "/restartCount"))
             .unwrap_or_default(),
         since: format_time(node.env.wall()),
-        last: pod["status"].clone(),
-        is_finished: false,
         node,
         pod,
         address: None,
@@ -63,6 +59,52 @@ pub(super) async fn run(node: Arc<Node>, mut desired: watch::Receiver<PodState>)
     worker.stop(&last).await;
 }
 
+/// Returns an address for a pod. While none is free, it calls `on_failure` and waits.
+pub(super) async fn address(node: &Node, pod: &Value, on_failure: impl Fn()) -> Address {
+    if pod_spec::has_host_network(pod) {
+        return Address::of_the_node(node.env.ip());
+    }
+    loop {
+        if let Some(address) = node.addresses.take() {
+            return address;
+        }
+        let (node, pod) = (&node.name, accessors::key(pod));
+        tracing::info!(kind = "pod.no-address", %node, %pod, "{node} has no address left for {pod}");
+        on_failure();
+        tokio::time::sleep(ADDRESS_RETRY).await;
+    }
+}
+
+/// Starts the program of a pod.
+pub(super) async fn start(node: &Node, pod: &Value, sandbox: Sandbox) -> Result<(), String> {
+    let (key, ip) = (accessors::key(pod), sandbox.ip);
+    node.runtime.start(sandbox).await.inspect_err(|why| {
+        tracing::info!(
+            kind = "pod.start-failed", node = %node.name, pod = %key, %why,
+            "{key} does not start on {}: {why}", node.name
+        );
+    })?;
+    tracing::info!(
+        kind = "pod.started", node = %node.name, pod = %key, ip = %ip,
+        "{key} runs on {} at {ip}", node.name
+    );
+    node.pleg.is_running(accessors::uid(pod));
+    Ok(())
+}
+
+pub(super) fn log_exit(node: &Node, pod: &Value, restarts: i64) {
+    let key = accessors::key(pod);
+    tracing::info!(
+        kind = "container.exited", node = %node.name, pod = %key, restarts,
+        "{key} on {} exited", node.name
+    );
+}
+
+pub(super) fn log_stop(node: &Node, pod: &Value) {
+    let (node, key) = (&node.name, accessors::key(pod));
+    tracing::info!(kind = "pod.stopped", %node, pod = %key, "{key} on {node} was stopped");
+}
+
 struct Worker {
     node: Arc<Node>,
     pod: Arc<Value>,
@@ -70,10 +112,6 @@ struct Worker {
     restarts: i64,
     /// When the container last changed its state.
     since: String,
-    /// The last reported status.
-    last: Value,
-    /// Whether the program has ended and is not restarted.
-    is_finished: bool,
 }
 
 /// The state of the container.
@@ -87,7 +125,7 @@ impl Worker {
     /// Starts the pod and restarts it forever.
     async fn keep_running(&mut self) {
         let node = self.node.clone();
-        let (uid, key) = (accessors::uid(&self.pod).to_string(), accessors::key(&self.pod));
+        let uid = accessors::uid(&self.pod).to_string();
         let mut files = None;
         let mut pause = RESTART_BACKOFF;
         if node.pleg.is_running(&uid) {
@@ -101,22 +139,13 @@ impl Worker {
                 }
                 let ip = self.address().await;
                 let sandbox = pod_spec::sandbox(&self.pod, ip, files.clone().unwrap_or_default());
-                if let Err(why) = node.runtime.start(sandbox).await {
-                    tracing::info!(
-                        kind = "pod.start-failed", node = %node.name, pod = %key, %why,
-                        "{key} does not start on {}: {why}", node.name
-                    );
+                if start(&node, &self.pod, sandbox).await.is_err() {
                     self.report(&Container::Waiting("CrashLoopBackOff"));
                     tokio::time::sleep(pause).await;
                     pause = (pause * 2).min(RESTART_BACKOFF_MAX);
                     continue;
                 }
                 self.since = format_time(node.env.wall());
-                tracing::info!(
-                    kind = "pod.started", node = %node.name, pod = %key, ip = %ip,
-                    "{key} runs on {} at {ip}", node.name
-                );
-                node.pleg.is_running(&uid);
             }
             self.report(&Container::Running);
             let begun = Instant::now();
@@ -126,17 +155,8 @@ impl Worker {
                 () = volumes::refresh(&node, &self.pod) => {}
             }
             self.since = format_time(node.env.wall());
-            let policy = accessors::text(&self.pod, "/spec/restartPolicy");
-            if node.version >= Version::V1_35 && matches!(policy, "Never" | "OnFailure") {
-                self.is_finished = true;
-                self.report(&Container::Ended);
-                return std::future::pending().await;
-            }
             self.restarts += 1;
-            tracing::info!(
-                kind = "container.exited", node = %node.name, pod = %key, restarts = self.restarts,
-                "{key} on {} exited", node.name
-            );
+            log_exit(&node, &self.pod, self.restarts);
             self.report(&Container::Waiting("CrashLoopBackOff"));
             if begun.elapsed() >= RESTART_RESET {
                 pause = RESTART_BACKOFF;
@@ -163,23 +183,10 @@ impl Worker {
 
     /// Returns the pod's address; waits until one is free.
     async fn address(&mut self) -> std::net::IpAddr {
-        loop {
-            if let Some(address) = &self.address {
-                return address.ip();
-            }
-            self.address = if pod_spec::has_host_network(&self.pod) {
-                Some(Address::of_the_node(self.node.env.ip()))
-            } else {
-                self.node.addresses.take()
-            };
-            if self.address.is_none() {
-                let (node, pod) = (&self.node.name, accessors::key(&self.pod));
-                tracing::info!(
-                    kind = "pod.no-address", %node, %pod, "{node} has no address left for {pod}"
-                );
-                tokio::time::sleep(ADDRESS_RETRY).await;
-            }
+        if let Some(address) = &self.address {
+            return address.ip();
         }
+        self.address.insert(address(&self.node, &self.pod, || {}).await).ip()
     }
 
     async fn stop(&mut self, desired: &PodState) {
@@ -194,8 +201,7 @@ impl Worker {
                 .runtime
                 .stop(uid, Duration::from_secs(grace.clamp(0, u32::MAX.into()) as u64))
                 .await;
-            let (node, key) = (&self.node.name, accessors::key(pod));
-            tracing::info!(kind = "pod.stopped", %node, pod = %key, "{key} on {node} was stopped");
+            log_stop(&self.node, pod);
         }
         self.since = format_time(self.node.env.wall());
         if !desired.gone {
@@ -211,7 +217,7 @@ impl Worker {
         self.node.statuses.set(&self.pod, status, false);
     }
 
-    fn status(&mut self, container: &Container<'_>) -> Value {
+    fn status(&self, container: &Container<'_>) -> Value {
         let wall = format_time(self.node.env.wall());
         let ready = matches!(container, Container::Running);
         let started = match accessors::text(&self.pod, "/status/startTime") {
@@ -229,7 +235,6 @@ impl Worker {
         };
         let phase = match container {
             Container::Waiting("ContainerCreating") => "Pending",
-            _ if self.is_finished => "Succeeded",
             _ => "Running",
         };
         let condition = |kind: &str, holds: bool| {
@@ -260,10 +265,6 @@ impl Worker {
         };
         if !known.is_empty() {
             status["podIP"] = known.into();
-        }
-        if self.node.version >= Version::V1_35 {
-            pod_status::extend(&self.pod, &self.last, &mut status);
-            self.last = status.clone();
         }
         status
     }

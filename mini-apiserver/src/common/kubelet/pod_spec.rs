@@ -10,7 +10,7 @@ use crate::common::controller::tokens::DEFAULT_SECRET;
 use crate::common::rest_client::accessors;
 
 /// The directory of the service account's token.
-const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+pub(super) const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// The kind of object that a volume contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +28,7 @@ pub(super) struct Mount {
     /// The volume's name.
     pub(super) volume: String,
     /// The directories where the containers mount it.
-    paths: Vec<String>,
+    pub(super) paths: Vec<String>,
 }
 
 /// Returns the mounts of a pod. With `has_token_secrets` they include the token of its service
@@ -51,23 +51,26 @@ pub(super) fn mounts(pod: &Value, has_token_secrets: bool) -> Vec<Mount> {
             Some(Mount { source, object, volume, paths })
         })
         .collect();
-    let wants_token = has_token_secrets
-        && pod.pointer("/spec/automountServiceAccountToken").and_then(Value::as_bool)
-            != Some(false);
     let has_token = mounts.iter().any(|mount| mount.paths.iter().any(|path| path == TOKEN_PATH));
-    if wants_token && !has_token {
-        let object = match accessors::text(pod, "/spec/serviceAccountName") {
-            "" | "default" => DEFAULT_SECRET.to_string(),
-            account => format!("{account}-token"),
-        };
-        let paths = vec![TOKEN_PATH.to_string()];
-        mounts.push(Mount { source: Source::Secret, volume: object.clone(), object, paths });
-    }
+    mounts.extend(token_mount(pod, has_token_secrets && !has_token));
     mounts
 }
 
+/// Returns the mount of the Secret with the token of a pod's service account, unless the pod declines it.
+pub(super) fn token_mount(pod: &Value, has_token_secrets: bool) -> Option<Mount> {
+    if !has_token_secrets || pod["spec"]["automountServiceAccountToken"] == false {
+        return None;
+    }
+    let object = match accessors::text(pod, "/spec/serviceAccountName") {
+        "" | "default" => DEFAULT_SECRET.to_string(),
+        account => format!("{account}-token"),
+    };
+    let paths = vec![TOKEN_PATH.to_string()];
+    Some(Mount { source: Source::Secret, volume: object.clone(), object, paths })
+}
+
 /// Returns the directories of each volume.
-fn paths(pod: &Value) -> BTreeMap<&str, Vec<String>> {
+pub(super) fn paths(pod: &Value) -> BTreeMap<&str, Vec<String>> {
     let mut paths: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for mount in containers(pod).flat_map(|container| accessors::items(container, "/volumeMounts"))
     {
@@ -110,6 +113,11 @@ pub(super) fn has_host_network(pod: &Value) -> bool {
     pod.pointer("/spec/hostNetwork").and_then(Value::as_bool) == Some(true)
 }
 
+/// Whether a pod belongs to a Job, so that its containers are expected to end.
+pub(super) fn is_task(pod: &Value) -> bool {
+    accessors::items(pod, "/metadata/ownerReferences").iter().any(|owner| owner["kind"] == "Job")
+}
+
 /// Returns the sandbox of a pod.
 pub(super) fn sandbox(pod: &Value, ip: IpAddr, files: BTreeMap<String, String>) -> Sandbox {
     let mut env = BTreeMap::new();
@@ -148,9 +156,7 @@ pub(super) fn sandbox(pod: &Value, ip: IpAddr, files: BTreeMap<String, String>) 
                 })
             })
             .collect(),
-        is_task: accessors::items(pod, "/metadata/ownerReferences")
-            .iter()
-            .any(|owner| owner["kind"] == "Job"),
+        is_task: is_task(pod),
     }
 }
 

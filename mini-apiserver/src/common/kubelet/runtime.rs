@@ -19,6 +19,11 @@ pub trait Runtime: Send + Sync {
 
     /// Returns the uids of the running sandboxes.
     fn running(&self) -> Vec<String>;
+
+    /// Whether a text can be the name of an image. In 1.35 any other gives `InvalidImageName`.
+    fn accepts_image(&self, _name: &str) -> bool {
+        true
+    }
 }
 
 /// A pod as its runtime sees it. A pod runs one program here: that of its first container.

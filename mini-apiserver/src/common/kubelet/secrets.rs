@@ -56,7 +56,7 @@ impl Secrets {
         let path = format!("/api/v1/namespaces/{namespace}/secrets/{name}{source}");
         match (self.client.get(&path).await, &*cached) {
             (Ok(secret), _) => {
-                let content = Arc::new(decode(&secret));
+                let content = Arc::new(decode(&secret, "/data"));
                 *cached = Some((Instant::now(), content.clone()));
                 Ok(content)
             }
@@ -69,14 +69,14 @@ impl Secrets {
     }
 }
 
-/// Decodes a Secret. The file `token` of a service account becomes the pod's bearer token:
+/// Decodes the base64 in a field of a Secret or ConfigMap. The file `token` of a service account becomes the pod's bearer token:
 /// `namespace:secret:token`.
-fn decode(secret: &Value) -> BTreeMap<String, String> {
+pub(super) fn decode(secret: &Value, field: &str) -> BTreeMap<String, String> {
     let text = |coded: String| {
         let bytes = BASE64_STANDARD.decode(coded).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     };
-    let data = accessors::map(secret, "/data").into_iter();
+    let data = accessors::map(secret, field).into_iter();
     let mut content: BTreeMap<_, _> = data.map(|(key, coded)| (key, text(coded))).collect();
     if accessors::text(secret, "/type") == tokens::SECRET_TYPE
         && let Some(token) = content.get_mut("token")

@@ -3,9 +3,11 @@
 //! Follows `pkg/kubelet/status/status_manager.go`. A single loop reads each pod, checks its uid and
 //! writes its status, so a slow apiserver delays all reports of the node. Failed reports are
 //! retried in the next batch, within 10 s. The loop also removes the object of a deleted pod after
-//! its containers have stopped.
+//! its containers have stopped. The kubelet of 1.35 reads a pod only after a conflict, and then writes
+//! again at once, because the real one sends a patch.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
@@ -13,15 +15,17 @@ use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::Version;
+use crate::common::controller::pod_status;
 use crate::common::rest_client::throttle::Throttle;
-use crate::common::rest_client::{Client, Error, accessors};
+use crate::common::rest_client::{Client, Error, accessors, ignore_not_found};
 
 /// `syncPeriod`.
 const BATCH: Duration = Duration::from_secs(10);
 
 /// The pending reports and the last status of each pod.
-#[derive(Default)]
 pub(super) struct Statuses {
+    version: Version,
     state: Lock<State>,
     changed: Notify,
 }
@@ -31,15 +35,14 @@ struct State {
     sequence: u64,
     /// In the order of creation.
     waiting: BTreeMap<u64, Report>,
-    /// The last status of each pod, by uid.
-    last: BTreeMap<String, Value>,
+    /// The last status of each pod by uid, and whether its object is to be removed.
+    last: BTreeMap<String, (Value, bool)>,
 }
 
 #[derive(Clone, Debug)]
 struct Report {
     uid: String,
-    namespace: String,
-    name: String,
+    pod: Arc<Value>,
     status: Value,
     /// Whether to remove the object, because the deleted pod has stopped.
     delete: bool,
@@ -47,16 +50,19 @@ struct Report {
 }
 
 impl Statuses {
+    pub(super) fn new(version: Version) -> Self {
+        Statuses { version, state: Lock::default(), changed: Notify::new() }
+    }
+
     /// Queues a report. `stopped` means that a deleted pod has stopped.
-    pub(super) fn set(&self, pod: &Value, status: Value, stopped: bool) {
+    pub(super) fn set(&self, pod: &Arc<Value>, status: Value, stopped: bool) {
         let mut state = self.state.lock();
         let uid = accessors::uid(pod).to_string();
-        state.last.insert(uid.clone(), status.clone());
+        state.last.insert(uid.clone(), (status.clone(), stopped));
         state.waiting.retain(|_, report| report.uid != uid);
         state.push(Report {
             uid,
-            namespace: accessors::namespace(pod).to_string(),
-            name: accessors::name(pod).to_string(),
+            pod: pod.clone(),
             status,
             delete: stopped,
             not_before: Instant::now(),
@@ -73,7 +79,7 @@ impl Statuses {
     }
 
     /// Reports the last status again if another client has changed the pod's readiness.
-    pub(super) fn reconcile(&self, pod: &Value) {
+    pub(super) fn reconcile(&self, pod: &Arc<Value>) {
         let last = {
             let state = self.state.lock();
             if state.waiting.values().any(|report| report.uid == accessors::uid(pod)) {
@@ -81,10 +87,10 @@ impl Statuses {
             }
             state.last.get(accessors::uid(pod)).cloned()
         };
-        if let Some(last) = last
+        if let Some((last, stopped)) = last
             && accessors::is_ready(&json!({ "status": last })) != accessors::is_ready(pod)
         {
-            self.set(pod, last, false);
+            self.set(pod, last, stopped && self.version >= Version::V1_35);
         }
     }
 
@@ -93,11 +99,11 @@ impl Statuses {
         let throttle = Throttle::default();
         loop {
             let report = self.next().await;
-            match write(client, &report).await {
+            match write(client, &report, self.version).await {
                 Ok(()) => throttle.clear("status"),
                 Err(error) => {
                     if let Some(times) = throttle.admit("status") {
-                        let pod = accessors::join(&report.namespace, &report.name);
+                        let pod = accessors::key(&report.pod);
                         tracing::info!(
                             kind = "pod.report-failed", %pod, times, %error,
                             "cannot report the status of {pod}: {error}"
@@ -151,29 +157,25 @@ impl State {
     }
 }
 
-async fn write(client: &Client, report: &Report) -> Result<(), Error> {
-    let path = format!("/api/v1/namespaces/{}/pods/{}", report.namespace, report.name);
-    let mut pod = match client.get(&path).await {
-        Ok(pod) => pod,
-        Err(error) if error.is_not_found() => return Ok(()),
-        Err(error) => return Err(error),
+async fn write(client: &Client, report: &Report, version: Version) -> Result<(), Error> {
+    let change = |pod: &mut Value| {
+        let mut status = report.status.clone();
+        keep_conditions(pod, &mut status);
+        pod["status"] = status;
     };
-    if accessors::uid(&pod) != report.uid {
-        return Ok(());
+    if version >= Version::V1_35 {
+        pod_status::update(client, &report.pod, change).await?;
+    } else {
+        let path = pod_status::path(&report.pod);
+        let mut pod = match client.get(&path).await {
+            Ok(pod) if accessors::uid(&pod) == report.uid => pod,
+            result => return ignore_not_found(result),
+        };
+        change(&mut pod);
+        client.update(&format!("{path}/status"), &pod).await?;
     }
-    let mut status = report.status.clone();
-    keep_conditions(&pod, &mut status);
-    pod["status"] = status;
-    client.update(&format!("{path}/status"), &pod).await?;
     if report.delete {
-        let options = json!({
-            "gracePeriodSeconds": 0,
-            "preconditions": { "uid": report.uid },
-        });
-        match client.delete_with(&path, &options).await {
-            Err(error) if !error.is_not_found() && !error.is_conflict() => return Err(error),
-            _ => {}
-        }
+        pod_status::delete(client, &report.pod, Some(0)).await?;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Fetches the ConfigMaps and Secrets that a pod mounts.
+//! Fetches the ConfigMaps and Secrets that a pod mounts, before 1.35.
 //!
 //! Follows the volume manager of 1.7. Each volume is set up independently and retried after 0.5 s,
 //! doubled up to 2 min 2 s. A pod waits 2 min 3 s for all its volumes, logs a failure and waits
@@ -18,8 +18,8 @@ use super::secrets::Content;
 use crate::common::rest_client::{Error, accessors};
 
 /// `exponentialbackoff`: first and longest pause.
-const BACKOFF: Duration = Duration::from_millis(500);
-const BACKOFF_MAX: Duration = Duration::from_secs(122);
+pub(super) const BACKOFF: Duration = Duration::from_millis(500);
+pub(super) const BACKOFF_MAX: Duration = Duration::from_secs(122);
 /// `podAttachAndMountTimeout`, and the pause of a pod's worker after an error (`backOffPeriod`).
 const MOUNT_TIMEOUT: Duration = Duration::from_secs(123);
 const MOUNT_PAUSE: Duration = Duration::from_secs(10);
@@ -28,7 +28,7 @@ const MOUNT_PAUSE: Duration = Duration::from_secs(10);
 const REFRESH_PERIOD: std::ops::Range<Duration> = Duration::from_secs(60)..Duration::from_secs(90);
 
 /// The most bytes in the files of a pod. One ConfigMap can be mounted thousands of times.
-const FILES_MAX: usize = 64 << 20;
+pub(super) const FILES_MAX: usize = 64 << 20;
 
 /// Fetches all volumes of a pod, however long it takes, and returns its files.
 pub(super) async fn mount_all(node: &Node, pod: &Value) -> BTreeMap<String, String> {
@@ -123,7 +123,7 @@ pub(super) async fn refresh(node: &Node, pod: &Value) {
     }
 }
 
-fn log_failure(node: &Node, pod: &Value, why: &str) {
+pub(super) fn log_failure(node: &Node, pod: &Value, why: &str) {
     let pod = accessors::key(pod);
     if let Some(times) = node.throttle.admit("mount") {
         tracing::info!(

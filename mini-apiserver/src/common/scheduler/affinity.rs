@@ -1,24 +1,33 @@
 //! Whether a node accepts a pod: node selector, node affinity and taints.
 
-use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+use serde_json::Value;
 
 use crate::common::rest_client::accessors;
 
+/// The place of a pod's required node affinity.
+pub(super) const REQUIRED: &str =
+    "/spec/affinity/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution";
+
 /// Whether the node has the labels that the pod requires, by selector and required affinity.
 pub(crate) fn matches(pod: &Value, node: &Value) -> bool {
-    let selector = accessors::map(pod, "/spec/nodeSelector");
-    let required = "/spec/affinity/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution";
-    let terms =
-        pod.pointer(required).map(|required| accessors::items(required, "/nodeSelectorTerms"));
-    accessors::has_labels(node, &selector)
-        && terms.is_none_or(|terms| terms.iter().any(|term| matches_term(term, node)))
+    let labels = &node["metadata"]["labels"];
+    let mut selector = pod["spec"]["nodeSelector"].as_object().into_iter().flatten();
+    selector.all(|(key, value)| !value.is_string() || labels[key] == *value)
+        && pod.pointer(REQUIRED).is_none_or(|required| is_selected(required, node))
 }
 
-fn matches_term(term: &Value, node: &Value) -> bool {
-    let labels = &node["metadata"]["labels"];
-    let name = json!({ "metadata.name": node["metadata"]["name"] });
-    let holds = |expression: &Value, values: &Value| {
-        let found = values.get(accessors::text(expression, "/key")).and_then(Value::as_str);
+/// Whether any term of a `NodeSelector` holds for the node.
+pub(super) fn is_selected(selector: &Value, node: &Value) -> bool {
+    accessors::items(selector, "/nodeSelectorTerms").iter().any(|term| matches_term(term, node))
+}
+
+/// Whether a `NodeSelectorTerm` holds for the node. An empty one holds for none.
+pub(super) fn matches_term(term: &Value, node: &Value) -> bool {
+    let label = |key: &str| node["metadata"]["labels"][key].as_str();
+    let field = |key: &str| node["metadata"]["name"].as_str().filter(|_| key == "metadata.name");
+    let holds = |expression: &Value, found: Option<&str>| {
         let listed = |found: &str| {
             accessors::items(expression, "/values").iter().any(|value| value == found)
         };
@@ -37,18 +46,51 @@ fn matches_term(term: &Value, node: &Value) -> bool {
     let (labelled, fields) =
         (accessors::items(term, "/matchExpressions"), accessors::items(term, "/matchFields"));
     (!labelled.is_empty() || !fields.is_empty())
-        && labelled.iter().all(|expression| holds(expression, labels))
-        && fields.iter().all(|expression| holds(expression, &name))
+        && labelled
+            .iter()
+            .all(|expression| holds(expression, label(accessors::text(expression, "/key"))))
+        && fields
+            .iter()
+            .all(|expression| holds(expression, field(accessors::text(expression, "/key"))))
 }
 
 /// Whether the pod tolerates all taints of the node that keep pods away.
 pub(crate) fn tolerates(pod: &Value, node: &Value) -> bool {
-    let tolerations = accessors::items(pod, "/spec/tolerations");
-    let keeps_away = |taint: &&Value| taint["effect"] != "PreferNoSchedule";
-    accessors::items(node, "/spec/taints")
-        .iter()
-        .filter(keeps_away)
-        .all(|taint| tolerations.iter().any(|toleration| tolerates_taint(toleration, taint)))
+    accessors::items(node, "/spec/taints").is_empty() || Tolerations::of(pod).admit(node)
+}
+
+/// The tolerations of a pod as an index, because a pod and a node can each have thousands.
+///
+/// The shortest `tolerationSeconds` by key, effect and value; `Exists` has no value.
+pub(crate) struct Tolerations<'a>(BTreeMap<(&'a str, &'a str, Option<&'a str>), i64>);
+
+impl<'a> Tolerations<'a> {
+    pub(crate) fn of(pod: &'a Value) -> Self {
+        let mut index = BTreeMap::new();
+        for toleration in accessors::items(pod, "/spec/tolerations") {
+            let text = |field| accessors::text(toleration, field);
+            let value = (toleration["operator"] != "Exists").then(|| text("/value"));
+            let seconds = index.entry((text("/key"), text("/effect"), value)).or_insert(i64::MAX);
+            *seconds = toleration["tolerationSeconds"].as_i64().unwrap_or(i64::MAX).min(*seconds);
+        }
+        Tolerations(index)
+    }
+
+    /// Returns for how many seconds the pod tolerates a taint: `i64::MAX` for ever, `None` not at all.
+    pub(crate) fn seconds(&self, taint: &Value) -> Option<i64> {
+        let text = |field| accessors::text(taint, field);
+        let (key, value) = (text("/key"), text("/value"));
+        let covering = [text("/effect"), ""].into_iter().flat_map(|effect| {
+            [(key, effect, Some(value)), (key, effect, None), ("", effect, None)]
+        });
+        covering.filter_map(|entry| self.0.get(&entry).copied()).min()
+    }
+
+    /// Whether the pod tolerates all taints of the node that keep pods away.
+    pub(crate) fn admit(&self, node: &Value) -> bool {
+        let mut taints = accessors::items(node, "/spec/taints").iter();
+        taints.all(|taint| taint["effect"] == "PreferNoSchedule" || self.seconds(taint).is_some())
+    }
 }
 
 /// Whether a toleration covers a taint.
@@ -63,6 +105,8 @@ pub(crate) fn tolerates_taint(toleration: &Value, taint: &Value) -> bool {
 
 #[test]
 fn pod_needs_affinity_and_tolerations_for_a_node() {
+    use serde_json::json;
+
     let node = json!({
         "metadata": {"name": "n", "labels": {"disk": "fast", "cores": "8"}},
         "spec": {"taints": [{"key": "k", "value": "v", "effect": "NoSchedule"}]},

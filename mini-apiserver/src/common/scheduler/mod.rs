@@ -1,12 +1,15 @@
 //! The scheduler: assigns pods to nodes.
 //!
-//! Several instances run and one leads. The leader processes pending pods one at a time in the
+//! Several instances run and one leads. [`framework`] is the scheduler of 1.35. Before that release,
+//! the leader processes pending pods one at a time in the
 //! order of their events, selects a node ([`select_node`]) and sends the binding without waiting
 //! for the response, as in 1.7 (`plugin/pkg/scheduler/scheduler.go`); from then on it assumes that
 //! the pod is bound. A pod that fits no node, or whose binding failed, is retried after 1 s,
 //! doubled up to a minute.
 
 pub(crate) mod affinity;
+mod binding;
+mod framework;
 mod select_node;
 mod usage;
 
@@ -17,14 +20,15 @@ use std::time::Duration;
 
 use harness_env::host::BoxFuture;
 use harness_env::{Env, Lock};
-use serde_json::{Value, json};
 
+use crate::Version;
 pub use crate::common::controller::Error;
 use crate::common::controller::queue::Queue;
 use crate::common::election::{Elector, LeaderLock};
 use crate::common::rest_client::informer::{Change, Informer};
 use crate::common::rest_client::throttle::Throttle;
 use crate::common::rest_client::{Client, Identity, accessors};
+use binding::{binding, log_failure};
 use usage::Usage;
 
 /// `--kube-api-qps` and `--kube-api-burst` of the scheduler of 1.7.
@@ -48,15 +52,27 @@ pub struct Config {
     pub identity: String,
 }
 
-/// Runs a scheduler.
+/// Runs the scheduler of the releases before 1.35, which works with every apiserver.
 ///
 /// # Errors
 /// [`Error::LeaseLost`] when it loses its lease.
 pub fn run(env: Env, config: Config) -> BoxFuture<'static, Result<(), Error>> {
-    Box::pin(run_scheduler(env, config))
+    run_release(env, config, Version::V1_7)
 }
 
-async fn run_scheduler(env: Env, config: Config) -> Result<(), Error> {
+/// Runs the scheduler of a release.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_release(
+    env: Env,
+    config: Config,
+    version: Version,
+) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(run_scheduler(env, config, version))
+}
+
+async fn run_scheduler(env: Env, config: Config, version: Version) -> Result<(), Error> {
     let client = |name: &str| {
         let user = Identity::User("system:kube-scheduler".to_string());
         Client::new(&env, &format!("kube-scheduler/{name}"), config.server, user)
@@ -69,12 +85,21 @@ async fn run_scheduler(env: Env, config: Config) -> Result<(), Error> {
         "kube-scheduler",
         &config.identity,
     );
-    Ok(elector.lead(schedule(env.clone(), client("scheduler"))).await?)
+    Ok(elector.lead(run_alone_release(env.clone(), client("scheduler"), version)).await?)
 }
 
-/// Runs a scheduler forever, without an election: there must be only one.
+/// As [`run`], but forever and without an election: there must be only one.
 pub async fn run_alone(env: Env, client: Client) {
     schedule(env, client).await;
+}
+
+/// As [`run_release`], but forever and without an election: there must be only one.
+pub async fn run_alone_release(env: Env, client: Client, version: Version) {
+    if version >= Version::V1_35 {
+        framework::run(env, client).await;
+    } else {
+        schedule(env, client).await;
+    }
 }
 
 async fn schedule(env: Env, client: Client) {
@@ -148,25 +173,5 @@ async fn schedule(env: Env, client: Client) {
                 }
             }
         });
-    }
-}
-
-fn binding(pod: &Value, node: &str) -> (String, Value) {
-    let (namespace, name) = (accessors::namespace(pod), accessors::name(pod));
-    let binding = json!({
-        "apiVersion": "v1",
-        "kind": "Binding",
-        "metadata": { "namespace": namespace, "name": name, "uid": accessors::uid(pod) },
-        "target": { "apiVersion": "v1", "kind": "Node", "name": node },
-    });
-    (format!("/api/v1/namespaces/{namespace}/pods/{name}/binding"), binding)
-}
-
-fn log_failure(throttle: &Throttle, pod: &str, why: &str) {
-    if let Some(times) = throttle.admit("schedule") {
-        tracing::info!(
-            kind = "pod.unschedulable", %pod, times, why,
-            "cannot schedule {pod}: {why}"
-        );
     }
 }

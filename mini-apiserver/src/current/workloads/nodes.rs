@@ -17,9 +17,10 @@ use super::context::{Context, enqueue, path};
 use super::pods::seconds;
 use crate::Version;
 use crate::common::controller::evictions::Evictions;
+use crate::common::controller::pod_status;
 use crate::common::controller::queue::Queue;
 use crate::common::rest_client::{Error, accessors};
-use crate::common::scheduler::affinity;
+use crate::common::scheduler::affinity::Tolerations;
 
 /// `--node-monitor-period` and `--node-monitor-grace-period`.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -43,6 +44,8 @@ struct Health {
     is_ready: bool,
     /// Whether the node should have a `NoExecute` taint.
     evicts: bool,
+    /// The Unix time since which the node has `NoExecute` taints. Those of users have no `timeAdded`.
+    tainted_since: Option<i64>,
 }
 
 impl Monitor {
@@ -58,7 +61,7 @@ impl Monitor {
             // A new leader keeps the taints of the previous one.
             let mut taints = accessors::items(node, "/spec/taints").iter();
             let evicts = taints.any(|taint| is_for_state(taint) && taint["effect"] == "NoExecute");
-            Health { heartbeat: heartbeat.clone(), at: now, is_ready, evicts }
+            Health { heartbeat: heartbeat.clone(), at: now, is_ready, evicts, tainted_since: None }
         });
         if health.heartbeat != *heartbeat {
             (health.heartbeat, health.at) = (heartbeat.clone(), now);
@@ -105,7 +108,12 @@ async fn sync(
         monitor.lock().nodes.remove(&name);
         monitor.lock().evictions.forget(&name);
         for pod in pods {
-            delete(&context, pod, &json!({ "gracePeriodSeconds": 0 })).await?;
+            // The part of the garbage collector of pods. A Job counts only pods that have ended.
+            if !accessors::is_finished(pod) {
+                let why = "PodGC: node no longer exists";
+                disrupt(&context, pod, "DeletionByPodGC", why, Some("Failed")).await?;
+            }
+            pod_status::delete(&context.client, pod, Some(0)).await?;
         }
         return Ok(None);
     };
@@ -124,11 +132,21 @@ async fn sync(
         context.client.patch_merge(&format!("/api/v1/nodes/{name}"), &patch).await?;
         return Ok(Some(PERIOD));
     }
-    let leaves =
-        |pod: &&Value| !accessors::is_terminating(pod) && must_leave(pod, &taints, context.now());
+    let now = context.now();
+    let taints: Vec<Value> = taints.into_iter().filter(|it| it["effect"] == "NoExecute").collect();
+    let tainted_since = (!taints.is_empty()).then(|| health.tainted_since.unwrap_or(now));
+    if let Some(health) = monitor.lock().nodes.get_mut(&name) {
+        health.tainted_since = tainted_since;
+    }
+    let leaves = |pod: &&Value| {
+        !accessors::is_terminating(pod)
+            && tainted_since.is_some_and(|since| must_leave(pod, &taints, since, now))
+    };
     let leaving: Vec<&Value> = pods.into_iter().filter(leaves).collect();
     for pod in &leaving {
-        delete(&context, pod, &json!({})).await?;
+        let why = "Taint manager: deleting due to NoExecute taint";
+        disrupt(&context, pod, "DeletionByTaintManager", why, None).await?;
+        pod_status::delete(&context.client, pod, None).await?;
         let pod = accessors::key(pod);
         tracing::info!(
             kind = "pod.evicted",
@@ -186,20 +204,14 @@ fn taints(node: &Value, status: &str, evicts: bool, now: &Value) -> Vec<Value> {
     taints
 }
 
-/// Whether a pod does not, or no longer, tolerate a taint that drives pods away.
-fn must_leave(pod: &Value, taints: &[Value], now: i64) -> bool {
+/// Whether a pod does not, or no longer, tolerate a taint that drives pods away. A taint without a time
+/// counts from `since`, and no taint counts from before the creation of the pod.
+fn must_leave(pod: &Value, taints: &[Value], since: i64, now: i64) -> bool {
+    let (tolerations, created) =
+        (Tolerations::of(pod), seconds(&pod["metadata"]["creationTimestamp"]));
     taints.iter().filter(|taint| taint["effect"] == "NoExecute").any(|taint| {
-        let tolerations = accessors::items(pod, "/spec/tolerations").iter();
-        let mut tolerations = tolerations
-            .filter(|toleration| affinity::tolerates_taint(toleration, taint))
-            .peekable();
-        if tolerations.peek().is_none() {
-            return true;
-        }
-        let limit =
-            tolerations.filter_map(|toleration| toleration["tolerationSeconds"].as_i64()).min();
-        let since = seconds(&taint["timeAdded"]).unwrap_or(now);
-        limit.is_some_and(|limit| now >= since.saturating_add(limit))
+        let since = seconds(&taint["timeAdded"]).unwrap_or(since).max(created.unwrap_or(0));
+        tolerations.seconds(taint).is_none_or(|limit| now >= since.saturating_add(limit))
     })
 }
 
@@ -233,11 +245,23 @@ async fn mark_lost(context: &Context, node: &Value, pods: &[&Value]) -> Result<(
     Ok(())
 }
 
-async fn delete(context: &Context, pod: &Value, options: &Value) -> Result<(), Error> {
-    match context.client.delete_with(&path("v1/pods", pod), options).await {
-        Err(error) if !error.is_not_found() => Err(error),
-        _ => Ok(()),
-    }
+/// Says in the status of a pod why it is about to be deleted.
+async fn disrupt(
+    context: &Context,
+    pod: &Value,
+    reason: &str,
+    message: &str,
+    phase: Option<&str>,
+) -> Result<(), Error> {
+    let now = context.timestamp();
+    let change = |pod: &mut Value| {
+        let condition = pod_status::disruption(reason, message);
+        pod_status::set_condition(pod, condition, now.as_str().unwrap_or_default());
+        if let Some(phase) = phase.filter(|_| !accessors::is_finished(pod)) {
+            pod["status"]["phase"] = phase.into();
+        }
+    };
+    pod_status::update(&context.client, pod, change).await
 }
 
 #[cfg(test)]
@@ -270,10 +294,10 @@ mod tests {
                 {"key": UNREACHABLE, "operator": "Exists", "tolerationSeconds": seconds}
             ]}})
         };
-        assert!(!must_leave(&pod(json!(300)), &taints, 309));
-        assert!(must_leave(&pod(json!(300)), &taints, 310));
-        assert!(!must_leave(&pod(Value::Null), &taints, 9999));
-        assert!(must_leave(&json!({}), &taints, 10));
+        assert!(!must_leave(&pod(json!(300)), &taints, 0, 309));
+        assert!(must_leave(&pod(json!(300)), &taints, 0, 310));
+        assert!(!must_leave(&pod(Value::Null), &taints, 0, 9999));
+        assert!(must_leave(&json!({}), &taints, 0, 10));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use apimachinery::Status;
+use serde_json::Value;
 
 use super::super::admission::find;
 use super::super::call::Call;
@@ -36,7 +37,33 @@ pub async fn log(server: &Arc<Server>, call: &Call) -> Result<Response, Status> 
         return Ok(response);
     }
     find_node(server, &pod).await?;
-    Ok(respond::text(200, ""))
+    let container = if wanted.is_empty() { names.first().copied().unwrap_or("") } else { wanted };
+    let is_previous = matches!(call.query.get("previous"), "true" | "1");
+    match why_no_log(&pod.value, container, is_previous) {
+        Some(why) => Err(Status::bad_request(why)),
+        None => Ok(respond::text(200, "")),
+    }
+}
+
+/// Returns why a container has no log (`validateContainerLogStatus` of the kubelet).
+fn why_no_log(pod: &Value, container: &str, is_previous: bool) -> Option<String> {
+    let lists = ["containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"];
+    let mut statuses =
+        lists.iter().flat_map(|list| pod["status"][*list].as_array().into_iter().flatten());
+    let status = statuses.find(|status| status["name"] == container)?;
+    let title = format!("container {container:?} in pod {}", pod["metadata"]["name"]);
+    if status["lastState"]["terminated"].is_object() {
+        return None;
+    }
+    if is_previous {
+        return Some(format!("previous terminated {title} not found"));
+    }
+    let why = match status["state"]["waiting"]["reason"].as_str()? {
+        "ErrImagePull" => "image can't be pulled",
+        "ImagePullBackOff" => "trying and failing to pull image",
+        reason => reason,
+    };
+    Some(format!("{title} is waiting to start: {why}"))
 }
 
 /// Answers requests that need a connection to a container.
