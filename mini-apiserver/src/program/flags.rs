@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use mini_apiserver::Version;
 use mini_apiserver::current::selection::Controllers;
+use mini_apiserver::kubelet::Rule;
 use mini_etcd::client::Generation;
 use mini_etcd::server::config::parse_url;
 
@@ -28,6 +29,10 @@ pub struct Flags {
     /// Without nodes: pods stay pending
     #[arg(long, conflicts_with = "nodes")]
     pub no_nodes: bool,
+
+    /// Make containers fail, for example 'image=db:* exit=1 after=30s'; can be repeated
+    #[arg(long, value_name = "RULE", conflicts_with = "no_nodes")]
+    pub containers: Vec<Rule>,
 
     /// The controllers of 1.35, as kube-controller-manager takes them: `*`, NAME and -NAME, separated
     /// by commas [default: all; for envtest those that complete deletions]

@@ -103,6 +103,7 @@ fn describe(flags: &Flags, role: Role) -> Result<Local, String> {
     local.follows_data = flags.version_profile.is_none();
     let mut cluster = local.cluster.release(flags.version_profile.unwrap_or(Version::V1_35));
     cluster.nodes = if flags.no_nodes { 0 } else { flags.nodes.unwrap_or(nodes) };
+    cluster.container_rules.clone_from(&flags.containers);
     cluster.has_scheduler = role == Role::ControlPlane || cluster.nodes > 0;
     cluster.controllers = flags.controllers.unwrap_or(controllers);
     if !flags.etcd_servers.is_empty() {
