@@ -4,14 +4,15 @@
 //! run without faults, each further run injects a fault at one moment: the operator is killed after its
 //! third write, the answer to a request is lost, a watch expires. Every run has to reach the same end state.
 //!
-//! `operator` needs the feature `kube`; [`operator_with`] works with any release of `kube`. [`programs`] does the same
-//! for clients of etcd and for services.
+//! `operator` needs the feature `kube`; [`operator_with`] works with any release of `kube`. [`executable()`] tests an
+//! unchanged program in any language. [`programs`] does the same for clients of etcd and for services.
 //!
 //! To choose the faults yourself, start a cluster with [`ClusterConfig`] and use its [`World`]. [`Connector`]
 //! connects clients that use hyper or tonic. [`run()`] simulates machines without a cluster.
 
 mod cluster;
 mod connector;
+mod executable;
 #[cfg(feature = "kube")]
 mod kube_client;
 mod operator;
@@ -24,6 +25,7 @@ mod service;
 pub use anatomy_proto as proto;
 pub use cluster::{Cluster, ClusterConfig};
 pub use connector::{Connector, Socket};
+pub use executable::{Executable, StandIn, executable};
 pub use harness_env::tasks::Executor;
 pub use harness_env::{
     Disk, Env, File, Host, Identity, Listener, Preemption, Rng, Stream, Task, Tasks, WallTime,

@@ -1,0 +1,211 @@
+//! The description of a program, and of the stand-ins beside it.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use harness_vtime::{Error, Isolation, Launch};
+
+/// The port of the webhooks of controller-runtime.
+const WEBHOOK_PORT: u16 = 9443;
+
+/// A program with its arguments, for [`executable`](crate::executable()). A list of words and a
+/// [`Command`](std::process::Command) convert to it.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Executable {
+    words: Vec<OsString>,
+    /// `None` removes a variable.
+    environment: Vec<(OsString, Option<OsString>)>,
+    directory: Option<PathBuf>,
+    busy_limit: Option<Duration>,
+    uses_namespaces: bool,
+    pub(super) webhook_port: u16,
+    pub(super) stand_ins: Vec<StandIn>,
+}
+
+/// A program that stands in for an outside system. It serves HTTP.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct StandIn {
+    pub(super) name: String,
+    pub(super) port: u16,
+    pub(super) program: Executable,
+    pub(super) state_path: Option<String>,
+}
+
+impl Executable {
+    /// Takes the program and its arguments. A program without a slash is looked up in `PATH`.
+    pub fn new(words: impl IntoIterator<Item: Into<OsString>>) -> Self {
+        Executable {
+            words: words.into_iter().map(Into::into).collect(),
+            environment: Vec::new(),
+            directory: None,
+            busy_limit: None,
+            uses_namespaces: true,
+            webhook_port: WEBHOOK_PORT,
+            stand_ins: Vec::new(),
+        }
+    }
+
+    /// Sets an environment variable. The program inherits the others.
+    pub fn env(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Self {
+        self.environment.push((name.into(), Some(value.into())));
+        self
+    }
+
+    /// Sets the working directory, to which also the path of the program refers.
+    pub fn directory(mut self, path: impl Into<PathBuf>) -> Self {
+        self.directory = Some(path.into());
+        self
+    }
+
+    /// Sets the port on which the program serves its webhooks. Default: 9443.
+    pub fn webhook_port(mut self, port: u16) -> Self {
+        self.webhook_port = port;
+        self
+    }
+
+    /// Sets the CPU time that the program may use without waiting. Default: 30 s.
+    pub fn busy_limit(mut self, limit: Duration) -> Self {
+        self.busy_limit = Some(limit);
+        self
+    }
+
+    /// Runs the program and its stand-ins in the network of the machine, one run at a time.
+    pub fn without_namespaces(mut self) -> Self {
+        self.uses_namespaces = false;
+        self
+    }
+
+    /// Starts a stand-in beside the program, under the same clock. Its calls are moments for faults.
+    pub fn stand_in(mut self, stand_in: StandIn) -> Self {
+        self.stand_ins.push(stand_in);
+        self
+    }
+
+    /// Checks that the programs exist and that the kernel lets them run in virtual time. Returns a warning if they
+    /// will have no namespaces.
+    ///
+    /// # Errors
+    /// A sentence that names the missing program, or the missing permission and its remedy.
+    pub fn check(&self) -> Result<Option<String>, String> {
+        self.isolation().map(|isolation| warning(&isolation))
+    }
+
+    pub(super) fn isolation(&self) -> Result<Isolation, String> {
+        for (index, StandIn { name, port, .. }) in self.stand_ins.iter().enumerate() {
+            let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-';
+            if name.is_empty() || !name.chars().all(is_allowed) {
+                return Err(format!(
+                    "the name of a stand-in has letters, digits and `-`, not {name:?}"
+                ));
+            }
+            let earlier = &self.stand_ins[..index];
+            if earlier.iter().any(|it| it.name.eq_ignore_ascii_case(name) || it.port == *port) {
+                return Err(format!("the stand-in {name} has the name or the port of another one"));
+            }
+        }
+        let find = || -> Result<Isolation, Error> {
+            let mut isolation = harness_vtime::probe()?;
+            if !self.uses_namespaces {
+                isolation = Isolation::None { reason: "the test asks for that".to_owned() };
+            }
+            for program in self.stand_ins.iter().map(|it| &it.program).chain([self]) {
+                program.launch(&isolation, |_| Ok(()))?.0.find_program()?;
+            }
+            Ok(isolation)
+        };
+        find().map_err(|error| error.to_string())
+    }
+
+    /// Prepares a start. `furnish` comes first, so that the user's variables replace those of the test.
+    pub(super) fn launch<T>(
+        &self,
+        isolation: &Isolation,
+        furnish: impl FnOnce(&mut Launch) -> Result<T, Error>,
+    ) -> Result<(Launch, T), Error> {
+        let mut launch = Launch::new(&self.words, isolation)?;
+        let result = furnish(&mut launch)?;
+        for (name, value) in &self.environment {
+            match value {
+                Some(value) => launch.env(name, value),
+                None => launch.env_remove(name),
+            };
+        }
+        if let Some(directory) = &self.directory {
+            launch.directory(directory);
+        }
+        if let Some(limit) = self.busy_limit {
+            launch.busy_limit(limit);
+        }
+        Ok((launch, result))
+    }
+}
+
+/// Returns the warning for programs without namespaces.
+pub(super) fn warning(isolation: &Isolation) -> Option<String> {
+    let Isolation::None { reason } = isolation else { return None };
+    Some(format!(
+        "the program has no namespaces, so it can reach the real network, and only one run executes \
+         at a time: {reason}"
+    ))
+}
+
+impl StandIn {
+    /// Takes a program that listens on `port` of 127.0.0.1, which it also finds in the variable `PORT`. The operator
+    /// reaches it at the same address, which for the name `my-cloud` is in `ANATOMY_OUTSIDE_MY_CLOUD` as a URL.
+    pub fn new(name: impl Into<String>, port: u16, command: impl Into<Executable>) -> Self {
+        StandIn { name: name.into(), port, program: command.into(), state_path: None }
+    }
+
+    /// Sets the path at which `GET` returns its state as JSON. That is then the object `outside/NAME` of the end state.
+    pub fn state(mut self, path: impl Into<String>) -> Self {
+        self.state_path = Some(format!("/{}", path.into().trim_start_matches('/')));
+        self
+    }
+}
+
+impl<S: Into<OsString>, const N: usize> From<[S; N]> for Executable {
+    fn from(words: [S; N]) -> Self {
+        Executable::new(words)
+    }
+}
+
+impl<S: Into<OsString>> From<Vec<S>> for Executable {
+    fn from(words: Vec<S>) -> Self {
+        Executable::new(words)
+    }
+}
+
+/// The path of a program without arguments.
+impl From<&str> for Executable {
+    fn from(program: &str) -> Self {
+        Executable::new([program])
+    }
+}
+
+/// Takes the program, its arguments, its variables and its directory.
+impl From<&std::process::Command> for Executable {
+    fn from(command: &std::process::Command) -> Self {
+        let variables =
+            command.get_envs().map(|(name, value)| (name.into(), value.map(Into::into)));
+        Executable {
+            environment: variables.collect(),
+            directory: command.get_current_dir().map(Into::into),
+            ..Executable::new([command.get_program()].into_iter().chain(command.get_args()))
+        }
+    }
+}
+
+impl From<&mut std::process::Command> for Executable {
+    fn from(command: &mut std::process::Command) -> Self {
+        Executable::from(&*command)
+    }
+}
+
+impl From<std::process::Command> for Executable {
+    fn from(command: std::process::Command) -> Self {
+        Executable::from(&command)
+    }
+}

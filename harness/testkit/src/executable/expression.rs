@@ -1,0 +1,57 @@
+//! Checks in the Common Expression Language, for tests that are not written in Rust.
+
+use std::collections::BTreeSet;
+
+use apimachinery::Resource;
+use apimachinery::custom::expression::{Expression, Variables};
+use serde_json::{Map, Value};
+
+use crate::operator::{Objects, OperatorTest};
+
+impl OperatorTest {
+    /// Adds a check of the end state, as a condition in CEL. `objects.configmaps` is the list of all objects of a
+    /// resource, and `outside.NAME` the state of a stand-in.
+    ///
+    /// # Errors
+    /// The text is no expression.
+    pub fn check_expression(self, name: impl Into<String>, text: &str) -> Result<Self, String> {
+        Ok(self.check_objects(name, compile(text)?))
+    }
+
+    /// As [`OperatorTest::check_expression`], for a condition that has to hold after every write.
+    ///
+    /// # Errors
+    /// The text is no expression.
+    pub fn always_expression(self, name: impl Into<String>, text: &str) -> Result<Self, String> {
+        Ok(self.always(name, compile(text)?))
+    }
+}
+
+fn compile(text: &str) -> Result<impl Fn(&Objects) -> Result<(), String> + use<>, String> {
+    let expression = Expression::compile(text, &["objects", "outside"])?;
+    // Converting all objects after every write would cost more than the run.
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
+    let words: BTreeSet<String> = words.map(str::to_owned).collect();
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    Ok(move |objects: &Objects| {
+        let list = |plural: &String| (plural.clone(), objects.list(plural).cloned().collect());
+        let lists: Map<_, _> =
+            words.iter().filter(|it| is_resource(objects, it)).map(list).collect();
+        let states = objects.outside_systems().map(|(name, it)| (name.to_owned(), it.clone()));
+        let mut variables = Variables::new();
+        variables.set("objects", &Value::Object(lists));
+        variables.set("outside", &Value::Object(states.collect()));
+        match expression.holds(&variables) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(format!("this is false: {text}")),
+            Err(error) => Err(format!("{error}, in: {text}")),
+        }
+    })
+}
+
+/// A misspelt resource must be an error, and not an empty list for which every condition holds.
+fn is_resource(objects: &Objects, plural: &str) -> bool {
+    let mut definitions = objects.list("customresourcedefinitions");
+    Resource::builtin().iter().any(|resource| resource.plural == plural)
+        || definitions.any(|definition| definition["spec"]["names"]["plural"] == plural)
+}

@@ -1,0 +1,174 @@
+//! Starts the children of a run.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use harness_env::Lock;
+use harness_sim::{Process, World};
+use harness_vtime::{Error, Isolation};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+use super::bridge::{Bridge, Input, Shared};
+use super::command::{self, Executable};
+use super::surroundings::{self, Routes};
+use crate::operator::{Host, Hosting, Launch};
+use crate::search::Signal;
+
+/// Runs an operator as child processes.
+pub(super) struct Children {
+    executable: Arc<Executable>,
+    isolation: Result<Isolation, String>,
+    /// Has one token. Without namespaces a run holds it, because two programs would use the same ports.
+    turns: (SyncSender<()>, Lock<Receiver<()>>),
+}
+
+/// Returns the token when it is dropped.
+struct Turn(SyncSender<()>);
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        let _ = self.0.send(());
+    }
+}
+
+impl Children {
+    pub fn new(executable: Executable) -> Self {
+        let (sender, receiver) = sync_channel(1);
+        drop(Turn(sender.clone()));
+        let (isolation, turns) = (executable.isolation(), (sender, Lock::new(receiver)));
+        Children { executable: Arc::new(executable), isolation, turns }
+    }
+
+    pub fn warning(&self) -> Option<String> {
+        command::warning(self.isolation.as_ref().ok()?)
+    }
+}
+
+impl Hosting for Children {
+    fn begin(&self, world: World) -> Result<Arc<dyn Host>, String> {
+        let isolation = self.isolation.clone()?;
+        let turn = (isolation != Isolation::Namespaces).then(|| {
+            let _ = self.turns.1.lock().recv();
+            Arc::new(Turn(self.turns.0.clone()))
+        });
+        let (failures, receiver) = unbounded_channel();
+        Ok(Arc::new(Run {
+            world,
+            executable: self.executable.clone(),
+            isolation,
+            shared: Arc::new(Shared { log: Lock::default(), sent: Lock::default(), failures }),
+            failures: receiver.into(),
+            inboxes: Lock::default(),
+            turn: Lock::new(turn),
+        }))
+    }
+
+    fn has_exact_digest(&self) -> bool {
+        false
+    }
+
+    fn has_signals(&self) -> bool {
+        true
+    }
+}
+
+struct Run {
+    world: World,
+    executable: Arc<Executable>,
+    isolation: Isolation,
+    shared: Arc<Shared>,
+    failures: tokio::sync::Mutex<UnboundedReceiver<String>>,
+    /// Those of the latest process on each replica.
+    inboxes: Lock<BTreeMap<usize, UnboundedSender<Input>>>,
+    /// Each child has a share, so the next run begins after they have ended.
+    turn: Lock<Option<Arc<Turn>>>,
+}
+
+/// A start of a child.
+struct Start<'a> {
+    program: &'a Executable,
+    /// Its host name, and its name in the log.
+    name: &'a str,
+    incarnation: u64,
+    machine: &'a str,
+    served: Option<(u16, u16)>,
+}
+
+impl Run {
+    /// Starts a child, and the simulated process that owns it. A simulated process could not start it.
+    fn spawn(
+        &self,
+        Start { program, name, incarnation, machine, served }: Start<'_>,
+        furnish: impl FnOnce(&mut harness_vtime::Launch) -> Result<Routes, Error>,
+    ) -> (Process, UnboundedSender<Input>) {
+        let (world, shared, inbox) = (self.world, self.shared.clone(), unbounded_channel());
+        let sender = inbox.0.clone();
+        let launch = program.launch(&self.isolation, |launch| {
+            let seed = world.rng(&format!("{machine} {name} {incarnation}")).bits();
+            surroundings::furnish(launch, name, seed);
+            furnish(launch)
+        });
+        let bridge = launch.and_then(|(launch, routes)| {
+            let (child, name) = (launch.spawn()?, name.to_owned());
+            Ok(Bridge { world, shared, name, child, routes, served, inbox })
+        });
+        let bridge = bridge.map_err(|error| self.shared.failures.send(error.to_string())).ok();
+        let turn = self.turn.lock().clone();
+        let process = world.start(machine, name, move |env| async move {
+            let _turn = turn;
+            match bridge {
+                Some(bridge) => bridge.run(env).await,
+                None => std::future::pending().await,
+            }
+        });
+        (process, sender)
+    }
+}
+
+impl Host for Run {
+    fn start(&self, replica: Launch) -> Process {
+        let (program, machine) = (&*self.executable, replica.machine.as_str());
+        let served = replica.webhooks.as_ref().map(|it| (it.port, program.webhook_port));
+        let start =
+            Start { program, name: machine, incarnation: replica.incarnation, machine, served };
+        let (process, inbox) =
+            self.spawn(start, |launch| surroundings::furnish_operator(launch, program, &replica));
+        self.inboxes.lock().insert(replica.replica, inbox);
+        process
+    }
+
+    fn start_outside(&self, name: &str, machine: &str, port: u16) -> Option<Process> {
+        let stand_in = self.executable.stand_ins.iter().find(|it| it.name == name)?;
+        let (program, served) = (&stand_in.program, Some((port, stand_in.port)));
+        let (process, _) =
+            self.spawn(Start { program, name, incarnation: 0, machine, served }, |it| {
+                it.env("PORT", stand_in.port.to_string());
+                Ok(Routes::new())
+            });
+        Some(process)
+    }
+
+    fn drive(&self) -> LocalBoxFuture<'_, String> {
+        Box::pin(async { self.failures.lock().await.recv().await.expect("the run has a sender") })
+    }
+
+    fn signal(&self, replica: usize, signal: Signal) {
+        // The other signals reach the child through its simulated process.
+        if let (Signal::Terminate, Some(inbox)) = (signal, self.inboxes.lock().get(&replica)) {
+            let _ = inbox.send(Input::Terminate);
+        }
+    }
+
+    fn sent(&self, from: SocketAddr) -> Option<Duration> {
+        self.shared.sent.lock().get(&from).copied()
+    }
+
+    fn finish(&self) -> Vec<(Duration, String)> {
+        self.turn.lock().take();
+        std::mem::take(&mut *self.shared.log.lock()).into_lines()
+    }
+}

@@ -1,0 +1,57 @@
+//! The lines that the programs of a run write.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// The number of lines that a run keeps from its beginning, and from its end.
+const FIRST_MAX: usize = 10_000;
+const LAST_MAX: usize = 2_000;
+
+/// Lines with their virtual time.
+#[derive(Default)]
+pub(super) struct Log {
+    first: Vec<(Duration, String)>,
+    dropped: usize,
+    last: VecDeque<(Duration, String)>,
+}
+
+impl Log {
+    /// Adds a line, without the sequences that control a terminal.
+    pub fn add(&mut self, at: Duration, program: &str, line: &str) {
+        let text = anstream::adapter::strip_str(line).to_string();
+        let text = text.replace(char::is_control, " ");
+        let line = (at, format!("{program} | {}", text.trim_end()));
+        if self.first.len() < FIRST_MAX {
+            return self.first.push(line);
+        }
+        self.last.push_back(line);
+        if self.last.len() > LAST_MAX {
+            self.last.pop_front();
+            self.dropped += 1;
+        }
+    }
+
+    pub fn into_lines(mut self) -> Vec<(Duration, String)> {
+        if let Some((at, _)) = self.last.front().filter(|_| self.dropped > 0) {
+            self.first.push((*at, format!("… {} more lines of the log", self.dropped)));
+        }
+        self.first.extend(self.last);
+        self.first
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_log_keeps_both_ends_without_colours() {
+        let mut log = Log::default();
+        for number in 0..20_000 {
+            log.add(Duration::from_secs(number), "p", &format!("\x1b[31mline\x1b[0m\t{number}"));
+        }
+        let lines = log.into_lines();
+        let texts = [0, FIRST_MAX, lines.len() - 1].map(|index| lines[index].1.as_str());
+        assert_eq!(texts, ["p | line 0", "… 8000 more lines of the log", "p | line 19999"]);
+    }
+}

@@ -1,0 +1,38 @@
+//! Tests an operator that is an unchanged program, in any language.
+//!
+//! Each replica is a simulated process that owns a child of `harness-vtime` and passes its bytes on ([`bridge`]). So
+//! a fault that kills or pauses that process, or skews its clock, does the same to the child. Faults, checks and reports
+//! are those of [`operator`](crate::operator).
+
+mod bridge;
+mod command;
+mod expression;
+mod host;
+mod log;
+mod surroundings;
+
+pub use command::{Executable, StandIn};
+
+use crate::operator::{Manifests, OperatorTest, hosted};
+
+/// Tests an operator that is a program. It runs as a child process in virtual time, and finds the cluster through
+/// `KUBECONFIG`. This needs Linux on x86-64.
+///
+/// ```no_run
+/// use anatomy::Manifests;
+///
+/// anatomy::executable(["./bin/manager", "--leader-elect"])
+///     .install("config/crd")
+///     .apply(Manifests::read("config/samples").unwrap())
+///     .test();
+/// ```
+///
+/// If the program cannot run, the test fails with the check `host`.
+pub fn executable(command: impl Into<Executable>) -> OperatorTest {
+    let executable = command.into();
+    let stand_ins = executable.stand_ins.clone();
+    let hosting = host::Children::new(executable);
+    let warnings = Vec::from_iter(hosting.warning());
+    let test = hosted(hosting).install_manifests(Manifests { objects: Vec::new(), warnings });
+    stand_ins.into_iter().fold(test, |test, it| test.outside_hosted(it.name, it.state_path))
+}
