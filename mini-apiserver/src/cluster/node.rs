@@ -13,7 +13,7 @@ use crate::common::kubelet;
 /// The number of pod addresses of a node.
 const PODS_PER_NODE: u8 = 250;
 
-/// The zones of 1.35, which the nodes get in turn: `node-1` the second.
+/// The zone of a node of 1.35, by the remainder of its number.
 const ZONES: [&str; 3] = ["zone-c", "zone-a", "zone-b"];
 
 /// Returns the settings of the kubelet of `node-NUMBER`, whose pods have no containers.

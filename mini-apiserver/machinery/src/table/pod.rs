@@ -172,6 +172,8 @@ pub fn readiness_gates(pod: &Value, _: i64) -> Value {
     if names.is_empty() {
         return "<none>".into();
     }
-    let open = names.iter().filter(|name| has_condition(pod, name)).count();
+    let met = items(&pod["status"]["conditions"]).filter(|condition| condition["status"] == "True");
+    let met: BTreeSet<&str> = met.map(|condition| crate::text_of(condition, "type")).collect();
+    let open = names.iter().filter(|name| met.contains(*name)).count();
     format!("{open}/{}", names.len()).into()
 }

@@ -66,6 +66,8 @@ impl Container<'_> {
         self.effects.start(Instant::now());
         let (pod, mut result) = (shared.pod(), Ok(()));
         if self.is_program {
+            // An earlier kubelet can have started a program that no status shows.
+            self.stop_program(Duration::ZERO).await;
             let mut sandbox = pod_spec::sandbox(&pod, *ip, files.clone());
             sandbox.is_task &= !self.effects.decides_the_end();
             self.is_runtime_task = sandbox.is_task;
