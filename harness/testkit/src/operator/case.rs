@@ -13,6 +13,7 @@ use super::manifests::Manifests;
 use super::mirror::ObjectCheck;
 use super::outside::Outside;
 use super::pattern::Pattern;
+use super::permissions::{self, Permission};
 use super::rewrites::{self, Rewritten};
 use super::single_run::{self, Findings, Purpose};
 use super::stage::Stage;
@@ -81,6 +82,7 @@ pub struct Expected {
     pub(crate) tolerance: Tolerance,
     pub(crate) deletions: Deletions,
     pub(crate) rewritten: Rewritten,
+    permissions: Vec<Permission>,
     /// Whether the runs need tokio's driver of signals, which makes them slower.
     pub(crate) waits_for_signals: bool,
 }
@@ -176,6 +178,10 @@ impl Subject for Operator {
         (expected.states, expected.at, expected.span) =
             (observed.states, observed.at, observed.span);
         expected.tolerance.periodic = first.periodic.clone();
+        let account = self.account().ok().flatten();
+        expected.permissions = account
+            .map(|it| permissions::granted(&self.installed.objects, &it))
+            .unwrap_or_default();
         let mut runs = vec![(run, first)];
         for (number, timing) in (1..).zip([Timing::Usual, Timing::Slow, Timing::Late]) {
             let settings =
@@ -202,7 +208,11 @@ impl Subject for Operator {
     }
 
     fn run(&self, settings: &Settings, schedule: &Schedule, expected: &Arc<Expected>) -> RunResult {
-        single_run::run(self, settings, schedule, expected, Purpose::Test).0
+        let run = single_run::run(self, settings, schedule, expected, Purpose::Test).0;
+        RunResult {
+            used_permissions: permissions::used(&expected.permissions, &run.history),
+            ..run
+        }
     }
 
     fn allows(&self, fault: Fault) -> bool {
@@ -221,6 +231,8 @@ impl Subject for Operator {
 
     fn describe(&self, expected: &Expected, coverage: &mut Coverage) {
         coverage.summary.random = expected.tolerance.describe_random();
+        coverage.unused_permissions =
+            expected.permissions.iter().map(|it| it.name.clone()).collect();
         coverage.varying = expected.tolerance.describe_varying();
     }
 

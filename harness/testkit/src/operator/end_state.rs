@@ -139,7 +139,7 @@ fn is_history(key: &str, object: &Value) -> bool {
     let is_old_revision = key.starts_with("replicasets/")
         && meta["ownerReferences"][0]["kind"] == "Deployment"
         && object["spec"]["replicas"] == 0;
-    is_old_revision || meta["labels"]["kubernetes.io/bootstrapping"] == "rbac-defaults"
+    is_old_revision || mini_apiserver::rbac::is_builtin(object)
 }
 
 fn compare<'a>(actual: &'a Fields, expected: &'a Fields) -> impl Iterator<Item = Kind> + 'a {
@@ -177,7 +177,10 @@ impl fmt::Display for Difference {
             Kind::Field { place, actual, expected } => {
                 let actual =
                     if actual.is_empty() { "missing".to_owned() } else { describe(actual) };
-                write!(f, ": {} is {actual}, expected {}", dotted(place), describe(expected))
+                // The state of an outside system can be a single value or a list.
+                let place =
+                    if place.is_empty() { String::new() } else { format!(": {}", dotted(place)) };
+                write!(f, "{place} is {actual}, expected {}", describe(expected))
             }
         }
     }

@@ -1,6 +1,6 @@
 //! What the gateway reads from requests and watch events: their object and their preconditions.
 
-use apimachinery::{Resource, protobuf, yaml};
+use apimachinery::{protobuf, yaml};
 use http::Method;
 use serde_json::Value;
 
@@ -23,17 +23,8 @@ pub(crate) fn resource_of(path: &str) -> (&str, &str) {
 /// Decodes the body of a request: JSON, protobuf or YAML. Returns `null` for any other body, which the apiserver
 /// will refuse.
 pub(crate) fn decode(body: &[u8]) -> Value {
-    let Ok(envelope) = protobuf::open(body) else {
-        return serde_json::from_slice(body)
-            .or_else(|_| yaml::parse(body, &mut Vec::new()))
-            .unwrap_or_default();
-    };
-    let mut resources = Resource::builtin().iter();
-    let resource =
-        resources.find(|it| it.kind == envelope.kind && it.api_version() == envelope.api_version);
-    resource
-        .and_then(|it| protobuf::decode(&it.schema, &it.ty, envelope.raw).ok())
-        .unwrap_or_default()
+    let text = || serde_json::from_slice(body).or_else(|_| yaml::parse(body, &mut Vec::new()));
+    if body.starts_with(b"k8s\0") { protobuf::to_json(body) } else { text() }.unwrap_or_default()
 }
 
 /// Returns the object of a request for `Moment::object`. A request that creates an object has its name

@@ -3,7 +3,6 @@
 //! The installed configurations point to a relay on the gateway's machine, as those of envtest point to a local port.
 //! Like a Service, the relay passes each connection to a running replica, so a webhook is down while the operator is.
 
-use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,18 +11,14 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use harness_env::host::BoxFuture;
-use harness_env::{Env, Lock, Stream};
+use harness_env::{Env, Lock};
+use harness_http::Limits;
 use harness_sim::World;
 use http::{Request, Response};
 use http_body_util::Full;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use mini_apiserver::tls::{self, Acceptor, Authority, KeyPair};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
-use tokio_rustls::TlsAcceptor;
 
 use super::api::text;
 use super::connections::Connections;
@@ -73,15 +68,14 @@ pub(crate) fn is_configuration(object: &Value) -> bool {
 pub(crate) fn redirect(objects: &mut [Value], relay: IpAddr) -> Option<Webhooks> {
     let configs: Vec<_> = objects.iter_mut().flat_map(client_configs).collect();
     configs.first()?;
-    let issued = rcgen::generate_simple_self_signed([relay.to_string()])
-        .expect("an address is a valid name");
-    let (certificate_pem, key_pem) = (issued.cert.pem(), issued.signing_key.serialize_pem());
+    let authority = Authority::new("webhooks").expect("the name is valid");
+    let pair = authority.server(&[&relay.to_string()]).expect("an address is a valid name");
     for config in configs {
         let url = text(config, "/url").parse::<http::Uri>().ok();
         let path = url.as_ref().map_or(text(config, "/service/path"), http::Uri::path);
-        *config = json!({ "url": format!("https://{relay}:{PORT}{path}"), "caBundle": STANDARD.encode(&certificate_pem) });
+        *config = json!({ "url": format!("https://{relay}:{PORT}{path}"), "caBundle": STANDARD.encode(authority.certificate()) });
     }
-    Some(Webhooks { port: PORT, certificate_pem, key_pem })
+    Some(Webhooks { port: PORT, certificate_pem: pair.certificate, key_pem: pair.key })
 }
 
 /// Removes the webhooks from the manifests of an operator that does not serve them.
@@ -153,47 +147,18 @@ pub(crate) async fn serve(
     webhooks: Webhooks,
     handler: Handler,
 ) -> Result<(), String> {
-    let acceptor = acceptor(&webhooks).map_err(|error| error.to_string())?;
+    let pair = KeyPair::new(webhooks.certificate_pem, webhooks.key_pem);
+    let acceptor = pair.and_then(|pair| Acceptor::new(&pair)).map_err(|error| error.to_string())?;
     let listener =
         connections.env.listen_port(webhooks.port).await.map_err(|error| error.to_string())?;
     let tasks = connections.env.tasks();
-    while let Ok(stream) = listener.accept().await {
-        tasks.spawn(serve_connection(
-            acceptor.clone(),
-            stream,
-            connections.clone(),
-            handler.clone(),
-        ));
-    }
-    Ok(())
-}
-
-async fn serve_connection(
-    acceptor: TlsAcceptor,
-    stream: Box<dyn Stream>,
-    connections: Connections,
-    handler: Handler,
-) {
-    let Ok(stream) = acceptor.accept(stream).await else { return };
-    let answer = service_fn(move |request| {
+    let answer = move |request| {
         let (connections, handler) = (connections.clone(), handler.clone());
         async move {
-            let Some(request) = read(request).await else { return Ok(Response::default()) };
-            Ok::<_, Infallible>(handler(connections, request).await.map(Full::new))
+            let request = read(request).await.ok_or("the connection has ended")?;
+            Ok::<_, &str>(handler(connections, request).await.map(Full::new))
         }
-    });
-    let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), answer).await;
-}
-
-#[allow(deprecated, reason = "a test needs no post-quantum algorithms")]
-fn acceptor(webhooks: &Webhooks) -> Result<TlsAcceptor, Box<dyn std::error::Error>> {
-    let certificate = CertificateDer::from_pem_slice(webhooks.certificate_pem.as_bytes())?;
-    let key = PrivateKeyDer::from_pem_slice(webhooks.key_pem.as_bytes())?;
-    let config = rustls::ServerConfig::builder_with_provider(Arc::new(
-        rustls::crypto::ring::default_provider(),
-    ))
-    .with_safe_default_protocol_versions()?
-    .with_no_client_auth()
-    .with_single_cert(vec![certificate], key)?;
-    Ok(Arc::new(config).into())
+    };
+    tls::serve(&tasks, listener, acceptor, Limits::default(), answer).await;
+    Ok(())
 }

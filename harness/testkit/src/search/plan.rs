@@ -85,6 +85,12 @@ impl<'a, C: Subject> Plan<'a, C> {
         self.schedules.iter().map(ToString::to_string).collect()
     }
 
+    /// Keeps only the schedules whose index `keep` accepts, for example those of one shard.
+    pub fn retain(&mut self, mut keep: impl FnMut(usize) -> bool) {
+        let mut indices = 0..;
+        self.schedules.retain(|_| indices.next().is_some_and(&mut keep));
+    }
+
     /// Executes the schedule with this index.
     ///
     /// # Errors
@@ -102,19 +108,14 @@ impl<'a, C: Subject> Plan<'a, C> {
         Ok(Passed::new(outcome, schedule.0.len()))
     }
 
-    /// Looks for a smaller schedule that fails, and repeats it if the program need not be deterministic.
+    /// Looks for a smaller schedule that fails.
     fn reduce(&self, failure: Box<FailedRun>) -> Failure {
         let mut alone = failure.schedule.0.iter().filter(|_| failure.schedule.0.len() > 1);
         let smaller = alone.find_map(|injection| {
             let schedule = Schedule(vec![injection.clone()]);
             run(self.case, self.settings, &self.expected, &schedule, failure.runs).err()
         });
-        let mut failure = smaller.unwrap_or(failure);
-        if !self.case.has_exact_digest() {
-            let again = self.case.run(self.settings, &failure.schedule, &self.expected);
-            failure.is_repeatable = is_same(self.case, &failure.outcome, &again);
-        }
-        Failure::new(failure)
+        Failure::new(repeat(self.case, self.settings, &self.expected, smaller.unwrap_or(failure)))
     }
 
     /// Executes all schedules on `jobs` threads. `progress` receives the number of finished runs and of all.
@@ -144,12 +145,25 @@ impl<'a, C: Subject> Plan<'a, C> {
         if let Some(failure) = failures.into_iter().min_by_key(|failure| failure.runs) {
             return Err(self.reduce(failure));
         }
-        if done > 0 && coverage.faults.is_empty() && self.case.needs_effect() {
-            let mut quiet = self.case.run(self.settings, &Schedule::default(), &self.expected);
-            quiet.violation = Some(no_effect(&format!("no fault had an effect in {done} runs")));
-            return Err(Failure::new(FailedRun::without_faults(quiet, done + FIRST_RUN - 1)));
+        self.require_effect(coverage)
+    }
+
+    /// As [`Plan::coverage`], with the check at the end of [`Plan::search`].
+    ///
+    /// # Errors
+    /// No fault had an effect.
+    pub fn conclude(&self, runs: impl IntoIterator<Item = Passed>) -> Result<Coverage, Failure> {
+        self.require_effect(self.coverage(runs))
+    }
+
+    fn require_effect(&self, coverage: Coverage) -> Result<Coverage, Failure> {
+        let runs = coverage.summary.single + coverage.summary.pairs;
+        if runs == 0 || !coverage.faults.is_empty() || !self.case.needs_effect() {
+            return Ok(coverage);
         }
-        Ok(coverage)
+        let mut quiet = self.case.run(self.settings, &Schedule::default(), &self.expected);
+        quiet.violation = Some(no_effect(&format!("no fault had an effect in {runs} runs")));
+        Err(Failure::new(FailedRun::without_faults(quiet, runs + FIRST_RUN - 1)))
     }
 
     /// Adds up the results of [`Plan::run`].
@@ -190,7 +204,23 @@ pub(crate) fn run_schedule<C: Subject>(
     settings: &Settings,
     schedule: &Schedule,
 ) -> Result<RunResult, Box<FailedRun>> {
-    run(case, settings, &learn(case, settings)?, schedule, 2)
+    let expected = learn(case, settings)?;
+    run(case, settings, &expected, schedule, 2)
+        .map_err(|failure| repeat(case, settings, &expected, failure))
+}
+
+/// Finds out whether a failure can be replayed, if the program need not be deterministic.
+fn repeat<C: Subject>(
+    case: &C,
+    settings: &Settings,
+    expected: &Arc<C::Expected>,
+    mut failure: Box<FailedRun>,
+) -> Box<FailedRun> {
+    if !case.has_exact_digest() {
+        let again = case.run(settings, &failure.schedule, expected);
+        failure.is_repeatable = is_same(case, &failure.outcome, &again);
+    }
+    failure
 }
 
 /// Returns whether two runs of a schedule are equal.
