@@ -1,4 +1,5 @@
-//! An operator that runs a Deployment for its parent. The entry `replicas` is its number of pods.
+//! An operator that runs a Deployment for its parent. The entry `replicas` is its number of pods, and `image`
+//! the end of their image's tag.
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ pub async fn run(client: Client) {
 async fn reconcile(parent: Arc<ConfigMap>, client: Arc<Client>) -> kube::Result<Action> {
     let name = child_name(&parent, "web");
     let labels = json!({ "app": name });
-    let containers = json!([{ "name": "web", "image": "web:1" }]);
+    let containers =
+        json!([{ "name": "web", "image": format!("web:1{}", entry(&parent, "image")) }]);
     let deployment = json!({
         "apiVersion": "apps/v1",
         "kind": "Deployment",

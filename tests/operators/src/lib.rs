@@ -1,12 +1,17 @@
 //! Small Kubernetes operators. Some have the bugs of public ones, which `tests/` finds.
 
+pub mod cloud;
+pub mod credentials;
+pub mod databases;
 pub mod deployments;
 mod elector;
 pub mod pages;
 pub mod public_bugs;
 pub mod shards;
 pub mod snapshots;
+pub mod sound;
 
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +20,8 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::runtime::controller::{Action, Controller};
 use kube::runtime::watcher::Config;
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 /// Calls `reconcile` for every ConfigMap with the label `operator=NAME`, whenever it or one of its children
@@ -28,22 +34,23 @@ async fn control<F, E>(
     F: Future<Output = Result<Action, E>> + Send + 'static,
     E: std::error::Error + Send + 'static,
 {
-    control_with(client, name, Config::default(), reconcile).await;
+    let maps = Api::<ConfigMap>::default_namespaced(client.clone());
+    let controller =
+        Controller::new(maps.clone(), Config::default().labels(&format!("operator={name}")));
+    run(controller.owns(maps, Config::default()), client, reconcile).await;
 }
 
-/// As [`control`], with settings for the watch of the parents.
-async fn control_with<F, E>(
+/// Runs a controller that tries again five seconds after an error.
+async fn run<K, F, E>(
+    controller: Controller<K>,
     client: Client,
-    name: &str,
-    config: Config,
-    reconcile: impl Fn(Arc<ConfigMap>, Arc<Client>) -> F,
+    reconcile: impl Fn(Arc<K>, Arc<Client>) -> F,
 ) where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + Sync + 'static,
     F: Future<Output = Result<Action, E>> + Send + 'static,
     E: std::error::Error + Send + 'static,
 {
-    let maps = Api::<ConfigMap>::default_namespaced(client.clone());
-    Controller::new(maps.clone(), config.labels(&format!("operator={name}")))
-        .owns(maps, Config::default())
+    controller
         .run(reconcile, |_, _, _| Action::requeue(Duration::from_secs(5)), Arc::new(client))
         .for_each(async |_| {})
         .await;
@@ -57,11 +64,14 @@ async fn apply(maps: &Api<ConfigMap>, name: &str, mut map: Value) -> kube::Resul
     maps.patch(name, &PatchParams::apply("example").force(), &Patch::Apply(map)).await
 }
 
-/// Deletes exactly this ConfigMap and no other one with the same name. It may be gone already.
-async fn delete(maps: &Api<ConfigMap>, map: &ConfigMap) -> kube::Result<()> {
-    let preconditions = Some(Preconditions { uid: map.uid(), resource_version: None });
-    let params = DeleteParams { preconditions, ..DeleteParams::default() };
-    match maps.delete(&map.name_any(), &params).await {
+/// Deletes exactly this object and no other one with the same name. It may be gone already.
+async fn delete<K: Resource + Clone + DeserializeOwned + Debug>(
+    api: &Api<K>,
+    object: &K,
+) -> kube::Result<()> {
+    let preconditions = Some(Preconditions { uid: object.uid(), resource_version: None });
+    let params = DeleteParams { preconditions, ..DeleteParams::background() };
+    match api.delete(&object.name_any(), &params).await {
         Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
         result => result.map(drop),
     }

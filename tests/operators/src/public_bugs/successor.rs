@@ -4,14 +4,14 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::runtime::controller::Action;
 use kube::runtime::finalizer::{Error, Event, finalizer};
 use kube::runtime::watcher::Config;
-use kube::{Api, Client, Resource, ResourceExt};
-use serde_json::json;
+use kube::{Client, ResourceExt};
 
-use crate::{apply, child_name, control_with, delete};
+use crate::databases::{Database, api, control};
+use crate::delete;
 
 /// Finds the set by its name.
 pub async fn faulty(client: Client) {
@@ -26,28 +26,23 @@ pub async fn fixed(client: Client) {
 async fn run(client: Client, checks_owner: bool) {
     // As client-go does, the operator accepts old objects when it starts.
     let config = Config { page_size: None, ..Config::default().any_semantic() };
-    let reconcile = |cluster, client| reconcile(cluster, client, checks_owner);
-    control_with(client, "successor", config, reconcile).await;
+    control(client, config, |cluster, client| reconcile(cluster, client, checks_owner)).await;
 }
 
 async fn reconcile(
-    cluster: Arc<ConfigMap>,
+    cluster: Arc<Database>,
     client: Arc<Client>,
     checks_owner: bool,
 ) -> Result<Action, Error<kube::Error>> {
-    let maps = Api::<ConfigMap>::default_namespaced((*client).clone());
-    let name = child_name(&cluster, "set");
-    finalizer(&maps, "example/set", cluster, |event| async {
+    let sets = api::<StatefulSet>(&client);
+    finalizer(&api(&client), "example.com/set", cluster, |event| async {
         match event {
-            Event::Apply(cluster) => {
-                let owners = json!([cluster.controller_owner_ref(&())]);
-                apply(&maps, &name, json!({ "metadata": { "ownerReferences": owners } })).await?;
-            }
+            Event::Apply(cluster) => cluster.apply_set(&client).await?,
             Event::Cleanup(cluster) => {
-                if let Some(set) = maps.get_opt(&name).await? {
+                if let Some(set) = sets.get_opt(&cluster.name_any()).await? {
                     let owner = set.owner_references().first().map(|owner| owner.uid.clone());
                     if !checks_owner || owner == cluster.uid() {
-                        delete(&maps, &set).await?;
+                        delete(&sets, &set).await?;
                     }
                 }
             }

@@ -4,48 +4,64 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec};
+use kube::api::{Patch, PatchParams};
 use kube::runtime::controller::Action;
-use kube::{Api, Client, Resource};
+use kube::runtime::watcher::Config;
+use kube::{Client, ResourceExt};
 use serde_json::json;
 
-use crate::{apply, child_name, control, delete, entry};
+use crate::databases::{Database, api, control};
+use crate::delete;
 
-/// Deletes the set first.
+/// Enlarges the claims only after it has deleted a set with another size.
 pub async fn faulty(client: Client) {
-    control(client, "volume-growth", |parent, client| reconcile(parent, client, false)).await;
+    control(client, Config::default(), |database, client| reconcile(database, client, false)).await;
 }
 
-/// Enlarges the claim first.
+/// Compares the claims themselves with the wanted size.
 pub async fn fixed(client: Client) {
-    control(client, "volume-growth", |parent, client| reconcile(parent, client, true)).await;
+    control(client, Config::default(), |database, client| reconcile(database, client, true)).await;
 }
 
 async fn reconcile(
-    parent: Arc<ConfigMap>,
+    database: Arc<Database>,
     client: Arc<Client>,
-    is_claim_first: bool,
+    checks_claims: bool,
 ) -> kube::Result<Action> {
-    let maps = Api::<ConfigMap>::default_namespaced((*client).clone());
-    let (set, claim) = (child_name(&parent, "set"), child_name(&parent, "claim"));
-    let sized = json!({
-        "metadata": { "ownerReferences": [parent.controller_owner_ref(&())] },
-        "data": { "size": entry(&parent, "size") },
-    });
-    if let Some(old) = maps.get_opt(&set).await?
-        && entry(&old, "size") != entry(&parent, "size")
-    {
-        if is_claim_first {
-            apply(&maps, &claim, sized.clone()).await?;
-        }
-        delete(&maps, &old).await?;
-        if !is_claim_first {
-            apply(&maps, &claim, sized.clone()).await?;
-        }
+    let sets = api::<StatefulSet>(&client);
+    // The templates of claims cannot change, so a set with another size has to be replaced.
+    let is_outdated = |set: &StatefulSet| {
+        let mut templates =
+            set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
+        templates.any(|template| size(template) != Some(&database.spec.storage))
+    };
+    let outdated = sets.get_opt(&database.name_any()).await?.filter(is_outdated);
+    if let Some(set) = &outdated {
+        delete(&sets, set).await?;
     }
-    apply(&maps, &set, sized.clone()).await?;
-    if maps.get_opt(&claim).await?.is_none() {
-        apply(&maps, &claim, sized).await?;
+    if outdated.is_some() || checks_claims {
+        enlarge_claims(&database, &client).await?;
     }
+    database.apply_set(&client).await?;
     Ok(Action::await_change())
+}
+
+fn size(claim: &PersistentVolumeClaim) -> Option<&String> {
+    let PersistentVolumeClaimSpec { resources, .. } = claim.spec.as_ref()?;
+    Some(&resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
+}
+
+async fn enlarge_claims(database: &Database, client: &Client) -> kube::Result<()> {
+    let (claims, wanted) = (api::<PersistentVolumeClaim>(client), &database.spec.storage);
+    let larger =
+        Patch::Merge(json!({ "spec": { "resources": { "requests": { "storage": wanted } } } }));
+    for number in 0..database.spec.replicas {
+        let name = format!("data-{}-{number}", database.name_any());
+        if claims.get_opt(&name).await?.is_some_and(|claim| size(&claim) != Some(wanted)) {
+            claims.patch(&name, &PatchParams::default(), &larger).await?;
+        }
+    }
+    Ok(())
 }

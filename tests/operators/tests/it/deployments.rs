@@ -9,7 +9,7 @@ use crate::create_parent;
 
 #[test]
 fn pods_run_despite_faults() {
-    anatomy::operator(deployments::run)
+    let test = anatomy::operator(deployments::run)
         .nodes(2)
         .workload(|client| create_parent(client, "deployments", json!({ "replicas": "3" })))
         .check("three pods run", |client| async move {
@@ -18,7 +18,6 @@ fn pods_run_despite_faults() {
                 pods.iter().filter_map(|pod| pod.status.as_ref()?.phase.as_ref()).collect();
             assert_eq!(phases, ["Running"; 3]);
             Ok::<(), kube::Error>(())
-        })
-        .schedules(60)
-        .test();
+        });
+    crate::assert_passes(test, 60);
 }

@@ -27,10 +27,9 @@ async fn edit_pages(client: Client) -> kube::Result<()> {
 
 #[test]
 fn pages_are_published_despite_every_fault() {
-    anatomy::operator(pages::run)
-        .crd(Page::crd())
-        .workload(edit_pages)
-        .check("the changed page is published", |client| async move {
+    let test = anatomy::operator(pages::run).crd(Page::crd()).workload(edit_pages).check(
+        "the changed page is published",
+        |client| async move {
             let page = Api::<Page>::default_namespaced(client.clone()).get("news").await?;
             assert_eq!(page.status.map(|it| it.title).as_deref(), Some("News"));
             let published = Api::<ConfigMap>::namespaced(client, "kube-public");
@@ -38,7 +37,7 @@ fn pages_are_published_despite_every_fault() {
             assert_eq!([&data["title"], &data["language"]], ["News", "en"]);
             assert!(published.get_opt("old").await?.is_none());
             Ok::<(), kube::Error>(())
-        })
-        .schedules(200)
-        .test();
+        },
+    );
+    crate::assert_passes(test, 200);
 }

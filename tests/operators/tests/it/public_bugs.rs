@@ -1,38 +1,31 @@
 //! The harness finds each public bug and passes the fixed operator.
 
+use std::fmt::Debug;
 use std::panic::AssertUnwindSafe;
-use std::time::Duration;
 
 use anatomy::OperatorTest;
+use example_operators::databases::{Database, api};
 use example_operators::public_bugs::*;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim};
 use kube::api::{Patch, PatchParams};
-use kube::{Api, Client};
+use kube::{Api, Client, CustomResourceExt};
+use serde::de::DeserializeOwned;
 use serde_json::json;
-use tokio::time::sleep;
 
-use crate::{create_parent, maps};
+use crate::{
+    assert_fails, assert_passes, change_parent, create_database, create_parent, maps, pause,
+};
 
-/// Returns the number of schedules for a fixed operator. `ANATOMY_SCHEDULES` can raise it.
-fn schedules() -> usize {
-    let given = std::env::var("ANATOMY_SCHEDULES").map(|text| text.parse().expect("a number"));
-    given.unwrap_or(0).max(100)
-}
+/// The number of schedules for a fixed operator.
+const SCHEDULES: usize = 100;
 
-/// Asserts that the report of a failure contains all `parts`.
-#[expect(clippy::disallowed_methods, reason = "measures the search, not a run")]
-fn assert_fails(test: OperatorTest, parts: &[&str]) {
-    let start = std::time::Instant::now();
-    let report = test.try_test().expect_err("the operator is faulty");
-    println!("found after {:.1} s\n{report}", start.elapsed().as_secs_f64());
-    for part in parts {
-        assert!(report.contains(part), "{part:?} is not in this report:\n{report}");
-    }
-}
-
-async fn wait_for(maps: &Api<ConfigMap>, name: &str) -> kube::Result<()> {
-    while maps.get_opt(name).await?.is_none() {
-        sleep(Duration::from_secs(1)).await;
+async fn wait_for<K: Clone + DeserializeOwned + Debug>(
+    objects: &Api<K>,
+    name: &str,
+) -> kube::Result<()> {
+    while objects.get_opt(name).await?.is_none() {
+        pause(1).await;
     }
     Ok(())
 }
@@ -50,7 +43,7 @@ fn endless_writes_are_found_without_faults() {
             "configmaps/default/users-replicas changed",
         ],
     );
-    test(anatomy::operator(endless_writes::fixed)).schedules(schedules()).test();
+    assert_passes(test(anatomy::operator(endless_writes::fixed)), SCHEDULES);
 }
 
 #[test]
@@ -61,29 +54,33 @@ fn second_paid_object_is_found() {
         test(anatomy::operator(paid_twice::faulty)),
         &["configmaps/kube-public/addon-* (2) should not exist"],
     );
-    test(anatomy::operator(paid_twice::fixed)).schedules(schedules()).test();
+    assert_passes(test(anatomy::operator(paid_twice::fixed)), SCHEDULES);
 }
 
 async fn enlarge_volume(client: Client) -> kube::Result<()> {
-    create_parent(client.clone(), "volume-growth", json!({ "size": "10Gi" })).await?;
-    let maps = maps(client);
-    wait_for(&maps, "users-claim").await?;
-    let larger = Patch::Merge(json!({ "data": { "size": "20Gi" } }));
-    maps.patch("users", &PatchParams::default(), &larger).await.map(drop)
+    create_database(client.clone(), 1).await?;
+    wait_for(&api::<PersistentVolumeClaim>(&client), "data-users-0").await?;
+    pause(5).await;
+    let larger = Patch::Merge(json!({ "spec": { "storage": "20Gi" } }));
+    api::<Database>(&client).patch("users", &PatchParams::default(), &larger).await.map(drop)
 }
 
 #[test]
 fn claim_that_never_grows_is_found() {
+    let test = |test: OperatorTest| test.crd(Database::crd()).nodes(1).workload(enlarge_volume);
     assert_fails(
-        anatomy::operator(volume_growth::faulty).workload(enlarge_volume),
-        &[r#"users-claim: .data.size is "10Gi", expected "20Gi""#],
+        test(anatomy::operator(volume_growth::faulty)),
+        &[
+            r#"persistentvolumeclaims/default/data-users-0: .spec.resources.requests.storage is "10Gi", expected "20Gi""#,
+            "killed after DELETE statefulsets/default/users",
+        ],
     );
-    anatomy::operator(volume_growth::fixed).workload(enlarge_volume).schedules(schedules()).test();
+    assert_passes(test(anatomy::operator(volume_growth::fixed)), SCHEDULES);
 }
 
 async fn create_and_delete_user(client: Client) -> kube::Result<()> {
     create_parent(client.clone(), "ignored-error", json!({})).await?;
-    wait_for(&Api::namespaced(client.clone(), "kube-public"), "users-account").await?;
+    wait_for(&Api::<ConfigMap>::namespaced(client.clone(), "kube-public"), "users-account").await?;
     maps(client).delete("users", &Default::default()).await.map(drop)
 }
 
@@ -93,8 +90,10 @@ fn account_of_a_deleted_user_is_found() {
         anatomy::operator(ignored_error::faulty).workload(create_and_delete_user),
         &["configmaps/kube-public/users-account should not exist"],
     );
-    let fixed = anatomy::operator(ignored_error::fixed).workload(create_and_delete_user);
-    fixed.schedules(schedules()).test();
+    assert_passes(
+        anatomy::operator(ignored_error::fixed).workload(create_and_delete_user),
+        SCHEDULES,
+    );
 }
 
 #[test]
@@ -108,7 +107,7 @@ fn copy_with_an_owner_in_another_namespace_is_deleted() {
     };
     let faulty = test(anatomy::operator(foreign_owner::faulty));
     assert_fails(faulty, &["the copy exists", "no fault was injected"]);
-    test(anatomy::operator(foreign_owner::fixed)).schedules(schedules()).test();
+    assert_passes(test(anatomy::operator(foreign_owner::fixed)), SCHEDULES);
 }
 
 #[test]
@@ -122,40 +121,43 @@ fn endless_wait_is_found_after_dropped_connections() {
         test(anatomy::operator(endless_wait::faulty)),
         &["drops the program's connections without a reset after PATCH", "users-1 is missing"],
     );
-    test(anatomy::operator(endless_wait::fixed)).schedules(schedules()).test();
+    assert_passes(test(anatomy::operator(endless_wait::fixed)), SCHEDULES);
 }
 
 /// Creates a cluster, deletes it, and creates another one with the same name.
 async fn replace_cluster(client: Client) -> kube::Result<()> {
-    let maps = maps(client.clone());
-    create_parent(client.clone(), "successor", json!({})).await?;
-    wait_for(&maps, "users-set").await?;
-    maps.delete("users", &Default::default()).await?;
-    while maps.get_opt("users").await?.is_some() {
-        sleep(Duration::from_secs(1)).await;
+    let clusters = api::<Database>(&client);
+    create_database(client.clone(), 1).await?;
+    wait_for(&api::<StatefulSet>(&client), "users").await?;
+    clusters.delete("users", &Default::default()).await?;
+    while clusters.get_opt("users").await?.is_some() {
+        pause(1).await;
     }
-    create_parent(client, "successor", json!({})).await
+    create_database(client, 1).await
+}
+
+fn with_successor(test: OperatorTest) -> OperatorTest {
+    test.crd(Database::crd()).workload(replace_cluster)
 }
 
 #[test]
 fn deleted_set_of_a_successor_is_found() {
     assert_fails(
-        anatomy::operator(successor::faulty).workload(replace_cluster),
+        with_successor(anatomy::operator(successor::faulty)),
         &[
             "the program deletes an object whose owner exists",
-            "configmaps/default/users-set: deletions: 1, expected: 0",
-            "the apiserver's cache stops at MODIFIED configmaps/default/users",
+            "statefulsets/default/users: deletions: 1, expected: 0",
+            "the apiserver's cache stops at MODIFIED databases/default/users",
         ],
     );
-    anatomy::operator(successor::fixed).workload(replace_cluster).schedules(schedules()).test();
+    assert_passes(with_successor(anatomy::operator(successor::fixed)), SCHEDULES);
 }
 
 /// Creates a parent, and changes it after every fault of the leader can have begun.
 async fn change_shards(client: Client) -> kube::Result<()> {
     create_parent(client.clone(), "former-leader", json!({ "shards": "1" })).await?;
-    sleep(Duration::from_secs(40)).await;
-    let more = Patch::Merge(json!({ "data": { "shards": "2" } }));
-    maps(client).patch("users", &PatchParams::default(), &more).await.map(drop)
+    pause(40).await;
+    change_parent(client, json!({ "shards": "2" })).await
 }
 
 #[test]
@@ -164,11 +166,10 @@ fn writes_of_a_former_leader_are_found() {
         anatomy::operator(former_leader::faulty).replicas(2).workload(change_shards),
         &["a former holder of a lease writes", "another replica takes over leases/default"],
     );
-    anatomy::operator(former_leader::fixed)
-        .replicas(2)
-        .workload(change_shards)
-        .schedules(schedules())
-        .test();
+    assert_passes(
+        anatomy::operator(former_leader::fixed).replicas(2).workload(change_shards),
+        SCHEDULES,
+    );
 }
 
 #[test]
@@ -199,7 +200,7 @@ fn each_fault_alone_finds_a_bug() {
         ("apiserver-restart", paid()),
         ("second-replica", paid()),
         ("server-error", anatomy::operator(ignored_error::faulty).workload(create_and_delete_user)),
-        ("stale-cache", anatomy::operator(successor::faulty).workload(replace_cluster)),
+        ("stale-cache", with_successor(anatomy::operator(successor::faulty))),
         ("pause", leader(anatomy::operator(former_leader::faulty))),
         ("expired-lease", leader(anatomy::operator(former_leader::faulty))),
         ("slow-clock", leader(anatomy::operator(former_leader::compares_clocks))),

@@ -1,0 +1,105 @@
+//! A test does not pass by accident, and the line at the end of a report accepts exactly its difference.
+
+use std::process::Command;
+
+use anatomy::{Manifests, Remedy};
+use example_operators::databases::api;
+use example_operators::public_bugs::{endless_writes, paid_twice};
+use example_operators::{pages, shards};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Client;
+use serde_json::json;
+
+use crate::{assert_fails, create_database, create_parent};
+
+#[test]
+fn operator_that_panics_exits_or_sends_nothing_fails() {
+    async fn panics(_: Client) {
+        panic!("no kubeconfig");
+    }
+    let failure = assert_fails(anatomy::operator(panics), &["no kubeconfig", "`anatomy test`"]);
+    assert_eq!(failure.title(), "the program panics in the run without faults");
+    let exits = |client| async move { api::<ConfigMap>(&client).get("settings").await.map(drop) };
+    assert_fails(
+        anatomy::operator(exits),
+        &["the program exits in the run without faults", "not found"],
+    );
+    let silent = anatomy::operator(|_| std::future::pending::<()>());
+    assert_fails(silent, &["sends no request", r#".skip_check("requests")"#]);
+}
+
+#[test]
+fn faults_that_fit_nowhere_fail_the_test() {
+    let test = anatomy::operator(shards::run).faults(["expired-lease"]);
+    assert_eq!(assert_fails(test, &["has tested nothing"]).check(), "effects");
+}
+
+#[test]
+fn conflict_lets_the_patch_of_a_finalizer_fail() {
+    let page = "{apiVersion: example.com/v1, kind: Page, metadata: {name: a}, spec: {title: A}}";
+    let page = || Manifests::parse("page", page.as_bytes()).expect("a manifest");
+    let test = anatomy::operator(pages::run).apply(page()).delete(page()).faults(["conflict"]);
+    let coverage =
+        test.crd(<pages::Page as kube::CustomResourceExt>::crd()).coverage().expect("no violation");
+    assert_eq!((coverage.faults["conflict"], coverage.without_effect), (1, 0));
+}
+
+#[test]
+fn missing_definition_is_named() {
+    let test = anatomy::operator(shards::run).workload(|client| create_database(client, 1));
+    assert_fails(
+        test,
+        &["the workload failed", "CustomResourceDefinition databases.example.com is not installed"],
+    );
+}
+
+#[test]
+fn line_of_the_report_accepts_the_run() {
+    let test = || {
+        anatomy::operator(paid_twice::faulty)
+            .workload(|client| create_parent(client, "paid-twice", json!({})))
+    };
+    let failure = assert_fails(test(), &[]);
+    let [Remedy::Ignore(pattern)] = failure.remedies() else { panic!("{failure}") };
+    assert!(failure.to_string().ends_with(&format!("  .ignore({pattern:?})\n")), "{failure}");
+    test().ignore(pattern).replay(&failure.schedule());
+    test().skip_check("end-state").replay(&failure.schedule());
+}
+
+#[test]
+fn changed_child_is_a_fault_only_on_request() {
+    let create = |client| create_parent(client, "endless-writes", json!({}));
+    let test = || anatomy::operator(endless_writes::fixed).workload(create);
+    assert!(
+        test()
+            .plan()
+            .expect("no violation")
+            .schedules()
+            .iter()
+            .all(|it| !it.contains("changed-child"))
+    );
+    let coverage =
+        test().faults(["changed-child"]).schedules(1).coverage().expect("it is repaired");
+    assert_eq!(coverage.faults["changed-child"], 1);
+}
+
+#[test]
+fn process_exit_ends_the_test_with_its_reason() {
+    const IS_CHILD: &str = "ANATOMY_CALLS_EXIT";
+    async fn exits(_: Client) {
+        std::process::exit(0);
+    }
+    if std::env::var_os(IS_CHILD).is_some() {
+        return anatomy::operator(exits).test();
+    }
+    let name = std::thread::current().name().expect("the name of the test").to_owned();
+    let mut command = Command::new(std::env::current_exe().expect("this program"));
+    let output = command
+        .args([&name, "--exact"])
+        .env(IS_CHILD, "yes")
+        .output()
+        .expect("this program starts again");
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(text.contains("calls `process::exit(0)`") && text.contains("`anatomy test`"), "{text}");
+    assert_eq!(output.status.code(), Some(101));
+}
