@@ -33,7 +33,7 @@ const PATIENCE: Duration = Duration::from_secs(3900);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Timing {
     Usual,
-    /// The requests of the program take longer.
+    /// The requests of the program take longer, and those of later replicas even more.
     Slow,
     /// The program starts after five minutes, its replicas in the opposite order.
     Late,
@@ -80,14 +80,19 @@ impl Director<'_> {
     /// Starts the operator and executes the workload.
     pub async fn begin(&mut self, timing: Timing) -> Result<(), Violation> {
         let Stage { case, world, replicas, injector, mirror, .. } = self.stage;
+        if timing != Timing::Usual {
+            self.stage.shift_versions().await;
+        }
         mirror.lock().begin();
         for replica in 0..case.replicas {
             let index = usize::from(replica);
             match timing {
                 Timing::Usual => {}
-                Timing::Slow => {
-                    world.set_link(replicas.machine(index), GATEWAY, Link::with_latency(SLOW_LINK))
-                }
+                Timing::Slow => world.set_link(
+                    replicas.machine(index),
+                    GATEWAY,
+                    Link::with_latency(SLOW_LINK + SLOW_LINK / 4 * replica.into()),
+                ),
                 Timing::Late => {
                     replicas.stop_until(index, injector.extend(DOWNTIME - TICK * replica.into()))
                 }

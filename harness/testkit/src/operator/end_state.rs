@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::fields::{Fields, changed, dotted, flatten, is_equivalent};
+use super::fields::{Fields, are_equivalent, changed, dotted, flatten};
 use super::mirror::{Mirror, is_report};
 use super::names::Names;
 use super::objects::{Objects, Stored};
@@ -146,8 +146,7 @@ fn compare<'a>(actual: &'a Fields, expected: &'a Fields) -> impl Iterator<Item =
     changed(expected, actual).filter_map(move |place| {
         let [actual, expected] =
             [actual, expected].map(|it| it.get(place).cloned().unwrap_or_default());
-        let is_same = actual.len() == expected.len()
-            && actual.iter().zip(&expected).all(|(one, two)| is_equivalent(place, one, two));
+        let is_same = are_equivalent(place, &actual, &expected);
         (!is_same).then(|| Kind::Field { place: place.clone(), actual, expected })
     })
 }

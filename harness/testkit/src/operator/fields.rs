@@ -180,8 +180,13 @@ pub(crate) fn integer(value: &Value) -> Option<i64> {
     value.as_i64().or_else(|| value.as_str()?.parse().ok())
 }
 
-/// Returns whether two values of a place mean the same, although they may differ.
-pub(crate) fn is_equivalent(place: &str, actual: &Value, expected: &Value) -> bool {
+/// Returns whether the values of a place mean the same, although they may differ.
+pub(crate) fn are_equivalent(place: &str, actual: &[Value], expected: &[Value]) -> bool {
+    actual.len() == expected.len()
+        && actual.iter().zip(expected).all(|(one, two)| is_equivalent(place, one, two))
+}
+
+fn is_equivalent(place: &str, actual: &Value, expected: &Value) -> bool {
     if actual == expected {
         return true;
     }

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::checks::{self, WRITTEN_ONCE};
 use super::end_state::{EndState, describe};
-use super::fields::{Fields, dotted, flatten, integer};
+use super::fields::{Fields, are_equivalent, dotted, flatten, integer};
 use super::mirror::Change;
 use super::names::Names;
 use super::tolerance::{Mask, Tolerance};
@@ -63,7 +63,10 @@ pub(crate) fn find(
         changes.iter().filter(|change| change.before.is_some() && change.is_by_program(history));
     each_rewrite(own, state, tolerance, |change, group, place, [old, new]| {
         let at = (group.to_owned(), place.to_owned());
-        if allowed.contains(&at) || tolerance.ignores_place(group, place) {
+        if allowed.contains(&at)
+            || are_equivalent(place, new, old)
+            || tolerance.ignores_place(group, place)
+        {
             return;
         }
         let is_repaired = || {

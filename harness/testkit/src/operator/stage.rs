@@ -175,6 +175,15 @@ impl Stage {
         run_to_end(world, &world.start(USER, name, start), limit, &self.injector).await
     }
 
+    /// Writes an object that is not compared, so that all later objects get other versions.
+    pub async fn shift_versions(&self) {
+        let server = SocketAddr::new(self.world.ip(GATEWAY), USER_PORT);
+        let api = Api(HttpService::new(&self.env, server, &ClientSettings::default(), None));
+        let lease = serde_json::json!({ "metadata": { "name": "anatomy-variation" } });
+        let _ =
+            api.create("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases", &lease).await;
+    }
+
     /// Copies the states of the stand-ins that the host runs into the mirror.
     pub async fn read_hosted_states(&self) -> Result<(), Violation> {
         for (index, system) in self.case.outside.iter().enumerate() {

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::end_state::{Difference, EndState, Kind};
-use super::fields::{Fields, changed};
+use super::fields::{Fields, are_equivalent};
 use super::random_names::RandomNames;
 use super::tolerance::{Mask, Tolerance};
 
@@ -36,9 +36,10 @@ pub(crate) fn learn_random(tolerance: &mut Tolerance, expected: &EndState, other
         }
     }
     for (group, one, two) in merged_groups(tolerance, expected, other) {
-        for place in changed(&one, &two).filter(|it| one.contains_key(*it) && two.contains_key(*it))
-        {
-            tolerance.add(&group, place, Mask::Random);
+        for (place, values) in &one {
+            if two.get(place).is_some_and(|others| !are_equivalent(place, others, values)) {
+                tolerance.add(&group, place, Mask::Random);
+            }
         }
     }
 }
