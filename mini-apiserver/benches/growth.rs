@@ -1,4 +1,5 @@
-//! The time and the memory of the program for ten times the objects, fields, pods and watches.
+//! The time and the memory of the program for ten times the objects, fields, pods, watches, definitions,
+//! rules and columns.
 //!
 //! Each measurement starts the program anew. `cargo test` measures a tenth of the sizes of
 //! `cargo bench`. `--check` exits with 1 if a ratio is above [`RATIO_MAX`].
@@ -7,6 +8,7 @@
 #[expect(dead_code, reason = "the tests use more of it")]
 mod program;
 
+use std::io::{Read, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -14,6 +16,7 @@ use mini_apiserver::rest_client::Client;
 use program::Program;
 use serde_json::{Value, json};
 
+const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const PODS: &str = "/api/v1/namespaces/default/pods";
 /// Linear growth gives 10, and quadratic growth 100.
@@ -29,6 +32,12 @@ enum Input {
     Pods,
     /// Watches that each receive ten events.
     Watches,
+    /// CustomResourceDefinitions of one group, each of which gets established.
+    Crds,
+    /// CEL rules of a definition that is created and used.
+    Rules,
+    /// Kilobytes of an object that a table shows in as many columns as a definition can have.
+    Cells,
 }
 
 async fn until(client: &Client, path: &str, is_done: impl Fn(&Value) -> bool) {
@@ -42,6 +51,37 @@ async fn create_maps(client: &Client, count: usize) {
         let map = json!({ "metadata": { "name": format!("map-{number}"), "labels": { "new": "" } }, "data": { "text": "x".repeat(200) } });
         client.create(MAPS, &map).await.expect("it is valid");
     }
+}
+
+/// Creates a definition with a schema for `spec`, and returns the path of its objects when it is served.
+async fn define(client: &Client, number: usize, spec: Value, columns: Value) -> String {
+    let (plural, group) = (format!("things{number}"), "growth.example");
+    let schema = json!({ "openAPIV3Schema": { "type": "object", "properties": { "spec": spec } } });
+    let mut version = json!({ "name": "v1", "served": true, "storage": true, "schema": schema });
+    version["additionalPrinterColumns"] = columns;
+    let names = json!({ "plural": plural, "kind": format!("Thing{number}") });
+    let spec = json!({ "group": group, "scope": "Cluster", "names": names, "versions": [version] });
+    let definition = json!({ "metadata": { "name": format!("{plural}.{group}") }, "spec": spec });
+    client.create(DEFINITIONS, &definition).await.expect("it is valid");
+    let path = format!("/apis/{group}/v1/{plural}");
+    while client.get(&path).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+    path
+}
+
+fn thing(spec: &str) -> Value {
+    json!({ "apiVersion": "growth.example/v1", "kind": "Thing0", "metadata": { "name": "a" }, "spec": spec })
+}
+
+/// Reads a collection as a table.
+fn read_table(program: &Program, path: &str) {
+    let mut stream = std::net::TcpStream::connect(program.address()).expect("it listens");
+    let accept = "application/json;as=Table;g=meta.k8s.io;v=v1";
+    write!(stream, "GET {path} HTTP/1.0\r\nAccept: {accept}\r\n\r\n").expect("it reads");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).expect("it answers");
+    assert!(answer.contains("columnDefinitions"), "{answer:.200}");
 }
 
 /// Returns the CPU time in seconds and the memory in bytes that an input costs the program.
@@ -83,6 +123,25 @@ async fn measure(input: Input, size: usize) -> [f64; 2] {
                 .expect("it is valid");
             until(&client, &format!("{path}/a"), |it| it["status"]["replicas"] == size).await;
         }
+        Input::Crds => {
+            for number in 0..size {
+                define(&client, number, json!({ "type": "string" }), Value::Null).await;
+            }
+        }
+        Input::Rules => {
+            let rule = |n| json!({ "rule": format!("self.size() < 9 || self.startsWith('{n}')") });
+            let rules: Value = (0..size).map(rule).collect();
+            let spec = json!({ "type": "string", "x-kubernetes-validations": rules });
+            let path = define(&client, 0, spec, Value::Null).await;
+            client.create(&path, &thing("a")).await.expect("it is valid");
+        }
+        Input::Cells => {
+            let column = json!({ "name": "Spec", "type": "string", "jsonPath": ".spec" });
+            let path =
+                define(&client, 0, json!({ "type": "string" }), vec![column; 100].into()).await;
+            client.create(&path, &thing(&"x".repeat(size << 10))).await.expect("it is valid");
+            read_table(&program, &path);
+        }
         Input::Watches => {
             let path = format!("{MAPS}?watch=true&resourceVersion=0&labelSelector=new");
             for _ in 0..size {
@@ -107,9 +166,15 @@ fn main() -> ExitCode {
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     println!("input       size  CPU, ms  ×10, ms  ratio   memory, MB  ×10, MB  ratio");
     let mut worst: f64 = 0.0;
-    for (input, size) in
-        [(Input::Objects, 200), (Input::Fields, 200), (Input::Pods, 40), (Input::Watches, 50)]
-    {
+    for (input, size) in [
+        (Input::Objects, 200),
+        (Input::Fields, 200),
+        (Input::Pods, 40),
+        (Input::Watches, 50),
+        (Input::Crds, 20),
+        (Input::Rules, 50),
+        (Input::Cells, 10),
+    ] {
         let size = size * scale;
         let [small, large] = [size, 10 * size].map(|size| runtime.block_on(measure(input, size)));
         let [time, memory] = [0, 1].map(|n| large[n] / small[n]);

@@ -1,6 +1,6 @@
 //! Reads the `Accept` header.
 
-use apimachinery::Status;
+use apimachinery::{Status, protobuf};
 use http::HeaderMap;
 use http::header::ACCEPT;
 
@@ -22,18 +22,28 @@ impl<'a> MediaType<'a> {
         parameters.find(|(known, _)| known.trim() == name).map(|(_, value)| value.trim())
     }
 
-    fn is_yaml(&self) -> bool {
-        self.name == "application/yaml"
-    }
-
-    fn is_served(&self) -> bool {
-        self.is_yaml() || matches!(self.name, "" | "application/json" | "*/*" | "application/*")
+    /// Returns the encoding, if the server has it.
+    pub fn encoding(&self) -> Option<Encoding> {
+        match self.name {
+            "" | "application/json" | "*/*" | "application/*" => Some(Encoding::Json),
+            "application/yaml" => Some(Encoding::Yaml),
+            protobuf::MEDIA_TYPE => Some(Encoding::Protobuf),
+            _ => None,
+        }
     }
 }
 
-/// Whether a client prefers YAML to JSON.
-pub fn prefers_yaml(headers: &HeaderMap) -> bool {
-    media_types(headers).find(MediaType::is_served).is_some_and(|media| media.is_yaml())
+/// An encoding of documents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encoding {
+    Json,
+    Yaml,
+    Protobuf,
+}
+
+/// Returns the encoding that a client prefers.
+pub fn encoding(headers: &HeaderMap) -> Encoding {
+    media_types(headers).find_map(|media| media.encoding()).unwrap_or(Encoding::Json)
 }
 
 /// Returns the media types that a client accepts, in their order.
@@ -45,7 +55,7 @@ pub fn media_types(headers: &HeaderMap) -> impl Iterator<Item = MediaType<'_>> {
     })
 }
 
-/// Returns the first result of `find` for an accepted form of JSON or YAML.
+/// Returns the first result of `find` for an accepted media type that the server has.
 ///
 /// # Errors
 /// 406 if there is none.
@@ -53,7 +63,7 @@ pub fn find_form<T>(
     headers: &HeaderMap,
     find: impl FnMut(MediaType<'_>) -> Option<T>,
 ) -> Result<T, Status> {
-    let mut served = media_types(headers).filter(MediaType::is_served).peekable();
+    let mut served = media_types(headers).filter(|media| media.encoding().is_some()).peekable();
     if served.peek().is_none() {
         let message = format!("406: Not Acceptable\n\nAvailable representations: {TYPES}");
         return Err(Status::new(406, "NotAcceptable", message).about("", "", ""));

@@ -231,7 +231,7 @@ fn summary(body: &[u8]) -> String {
 }
 
 /// Returns Go's message for malformed JSON.
-fn go_error(error: &serde_json::Error, body: &[u8]) -> String {
+pub fn go_error(error: &serde_json::Error, body: &[u8]) -> String {
     if error.is_eof() {
         return "unexpected end of JSON input".to_string();
     }

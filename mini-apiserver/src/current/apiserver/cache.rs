@@ -24,6 +24,13 @@ use crate::common::storage::prefix_end;
 const PREFIX: &str = "/registry/";
 /// The prefix of the CustomResourceDefinitions in etcd.
 pub const DEFINITIONS: &str = "/registry/apiextensions.k8s.io/customresourcedefinitions/";
+/// The prefixes of mutating and validating webhook configurations, of policies and of their bindings.
+pub const HOOKS: [&str; 4] = [
+    "/registry/mutatingwebhookconfigurations/",
+    "/registry/validatingwebhookconfigurations/",
+    "/registry/validatingadmissionpolicies/",
+    "/registry/validatingadmissionpolicybindings/",
+];
 /// The number of creations that can wait for their change.
 const EXPECTED_MAX: usize = 1024;
 /// The pause before the cache reads everything again.
@@ -45,6 +52,8 @@ struct State {
     history: History,
     /// The revision of the last change of a CustomResourceDefinition.
     definitions: i64,
+    /// The revision of the last change below one of [`HOOKS`].
+    hooks: i64,
 }
 
 impl Cache {
@@ -61,6 +70,18 @@ impl Cache {
     /// Returns the revision of the last change of a CustomResourceDefinition.
     pub fn definitions_revision(&self) -> i64 {
         self.state.lock().definitions
+    }
+
+    /// Returns the revision of the last change of a webhook configuration, a policy or a binding.
+    pub fn hooks_revision(&self) -> i64 {
+        self.state.lock().hooks
+    }
+
+    /// Returns the keys below a prefix that have changed after a revision; `None` if the cache no longer
+    /// has all changes since then.
+    pub fn changed(&self, prefix: &str, since: i64) -> Option<BTreeSet<String>> {
+        let state = self.state.lock();
+        Some(state.history.since(prefix, since)?.map(|change| change.key.clone()).collect())
     }
 
     /// Waits until the cache has a revision.
@@ -133,8 +154,12 @@ impl Cache {
         let request = pb::RangeRequest { key, range_end, ..Default::default() };
         let response = etcd.range(request).await.map_err(|error| error.to_string())?;
         let mut revision = response.header.unwrap_or_default().revision;
-        let mut state =
-            State { definitions: revision, history: History::after(revision), ..State::default() };
+        let mut state = State {
+            definitions: revision,
+            hooks: revision,
+            history: History::after(revision),
+            ..State::default()
+        };
         for kv in response.kvs {
             let key = String::from_utf8_lossy(&kv.key).into_owned();
             match Stored::decode(&kv) {
@@ -188,6 +213,8 @@ impl Cache {
         }
         if key.starts_with(DEFINITIONS) {
             state.definitions = revision;
+        } else if HOOKS.iter().any(|prefix| key.starts_with(prefix)) {
+            state.hooks = revision;
         }
         let change = if event_type == EtcdEventType::Delete {
             let Some(previous) = state.objects.remove(&key) else { return true };

@@ -3,6 +3,8 @@
 //! Every apiserver does this. Each write requires the version that was read before, so concurrent
 //! apiservers do not overwrite each other's changes.
 
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -14,7 +16,7 @@ use apimachinery::custom::{self, names};
 use apimachinery::deletion::Options;
 use serde_json::Value;
 
-use super::cache::{DEFINITIONS, Watcher};
+use super::cache::{Cache, DEFINITIONS, Watcher};
 use super::delete;
 use super::request::Target;
 use super::server::Server;
@@ -29,9 +31,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Keeps the status of all definitions current, forever.
 pub async fn run(server: Arc<Server>) {
     server.cache.reached(1).await;
+    let mut index = Index::default();
     loop {
-        let (definitions, revision) = server.cache.list(DEFINITIONS);
-        match step(&server, &definitions).await {
+        let revision = index.refresh(&server.cache);
+        let definitions: Vec<_> =
+            index.open.iter().map(|key| (key.clone(), index.all[key].clone())).collect();
+        match step(&server, &definitions, &index).await {
             Ok(Some(revision)) => server.cache.reached(revision).await,
             Ok(None) => wait_for_change(&server, &definitions, revision).await,
             Err(error) => {
@@ -42,14 +47,78 @@ pub async fn run(server: Arc<Server>) {
     }
 }
 
+/// The definitions, indexed so that a change of one does not cost time for each other one.
+#[derive(Default)]
+struct Index {
+    revision: i64,
+    all: BTreeMap<String, Arc<Stored>>,
+    /// The keys of those that may need a write.
+    open: BTreeSet<String>,
+    /// The keys of those that have accepted a name, by its group and the name.
+    owners: BTreeMap<(String, String), BTreeSet<String>>,
+}
+
+impl Index {
+    /// Reads the changes in the cache, and returns its revision.
+    fn refresh(&mut self, cache: &Cache) -> i64 {
+        let revision = cache.revision();
+        let keys = cache.changed(DEFINITIONS, self.revision).unwrap_or_else(|| {
+            *self = Index::default();
+            cache.list(DEFINITIONS).0.into_iter().map(|(key, _)| key).collect()
+        });
+        for key in keys {
+            self.open.remove(&key);
+            for name in self.all.remove(&key).iter().flat_map(|old| accepted_names(&old.value)) {
+                if let Entry::Occupied(mut owners) = self.owners.entry(name) {
+                    owners.get_mut().remove(&key);
+                    if owners.get().is_empty() {
+                        owners.remove();
+                    }
+                }
+            }
+            let Some(new) = cache.get(&key) else { continue };
+            for name in accepted_names(&new.value) {
+                self.owners.entry(name).or_default().insert(key.clone());
+            }
+            if !is_settled(&new.value) || is_deleted(&new.value) {
+                self.open.insert(key.clone());
+            }
+            self.all.insert(key, new);
+        }
+        self.revision = revision;
+        revision
+    }
+
+    /// Returns the definitions that have accepted a name which `definition` asks for.
+    fn rivals(&self, definition: &Value) -> Vec<&Value> {
+        let wanted = names_in(definition, &definition["spec"]["names"]);
+        let keys: BTreeSet<_> =
+            wanted.iter().filter_map(|name| self.owners.get(name)).flatten().collect();
+        keys.into_iter().map(|key| &self.all[key].value).collect()
+    }
+}
+
+fn accepted_names(definition: &Value) -> Vec<(String, String)> {
+    names_in(definition, &definition["status"]["acceptedNames"])
+}
+
+/// Returns the names that no two definitions of a group can share, each with the group.
+fn names_in(definition: &Value, names: &Value) -> Vec<(String, String)> {
+    let group = definition["spec"]["group"].as_str().unwrap_or_default();
+    let single = ["plural", "singular", "kind", "listKind"].map(|field| &names[field]);
+    let all = single.into_iter().chain(names["shortNames"].as_array().into_iter().flatten());
+    all.filter_map(Value::as_str).map(|name| (group.to_string(), name.to_string())).collect()
+}
+
 /// Does the next write and returns its revision, or `None` if no write is needed.
 async fn step(
     server: &Server,
     definitions: &[(String, Arc<Stored>)],
+    index: &Index,
 ) -> Result<Option<i64>, Status> {
     let now = server.now().to_string();
     for (_, definition) in definitions {
-        let all = definitions.iter().map(|(_, other)| &other.value);
+        let all = index.rivals(&definition.value);
         if !is_settled(&definition.value)
             && let Some(new) = names::next_status(&definition.value, all, &now)
         {

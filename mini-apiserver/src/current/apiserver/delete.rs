@@ -8,12 +8,13 @@ use serde_json::{Value, json};
 
 use super::body::{self, Expected, Unreadable};
 use super::call::Call;
-use super::read;
+use super::hooks::admission::{Admission, Write};
 use super::request::{Query, Target};
-use super::respond::{self, Response, with_warnings};
+use super::respond::{self, Response};
 use super::server::Server;
 use super::store::Written;
 use super::stored::Stored;
+use super::{convert, read};
 
 /// The namespaces that cannot be deleted.
 const PERMANENT_NAMESPACES: [&str; 3] = ["default", "kube-public", "kube-system"];
@@ -28,19 +29,34 @@ pub enum Deleted {
 
 /// Deletes an object.
 pub async fn delete(server: &Arc<Server>, call: &Call) -> Result<Response, Status> {
-    let options = read_options(call)?;
+    let (options, document) = read_options(call)?;
+    let admission = Admission::new(server, call, options.is_dry_run).await?;
+    let warning = deletion::warning(&call.target.resource, &options);
+    admission.warn(warning.into_iter().map(str::to_string).collect());
+    let response = delete_one(&admission, options, &document).await;
+    admission.finish(response).await
+}
+
+async fn delete_one(
+    admission: &Admission<'_>,
+    options: Options,
+    document: &Value,
+) -> Result<Response, Status> {
+    let Admission { server, call, .. } = *admission;
     let resource = &call.target.resource;
-    let warnings: Vec<String> =
-        deletion::warning(resource, &options).into_iter().map(str::to_string).collect();
     let code = if options.expects_accepted { 202 } else { 200 };
-    let removed = match remove(server, &call.target, options.clone()).await {
-        Err(status) if status.code == 500 => {
-            return remove_unreadable(server, &call.target, &options).await?.ok_or(status);
+    let removed =
+        match carry_out(server, &call.target, options.clone(), Some((admission, document))).await {
+            Err(status) if status.code == 500 => {
+                return remove_unreadable(server, &call.target, &options).await?.ok_or(status);
+            }
+            removed => removed?,
+        };
+    Ok(match removed {
+        Deleted::Waits(object) => {
+            let object = convert::prepare(server, resource, object).await?;
+            respond::object(code, resource, call.form, &object)
         }
-        removed => removed?,
-    };
-    let response = match removed {
-        Deleted::Waits(object) => respond::object(code, resource, call.form, &object),
         Deleted::Gone(object) if deletion::returns_object(resource) => {
             respond::object(200, resource, call.form, &object)
         }
@@ -55,8 +71,7 @@ pub async fn delete(server: &Arc<Server>, call: &Call) -> Result<Response, Statu
             }
             respond::value(200, &respond::success(details))
         }
-    };
-    Ok(with_warnings(response, &warnings))
+    })
 }
 
 /// Deletes an object if it is unreadable. Nothing is known of its finalizers or its uid, so a
@@ -77,7 +92,18 @@ async fn remove_unreadable(
 
 /// Deletes the selected objects of a collection. Without a selector, unreadable ones are deleted too.
 pub async fn delete_collection(server: &Arc<Server>, call: &Call) -> Result<Response, Status> {
-    let options = read_options(call)?;
+    let (options, document) = read_options(call)?;
+    let admission = Admission::new(server, call, options.is_dry_run).await?;
+    let response = delete_all(&admission, options, &document).await;
+    admission.finish(response).await
+}
+
+async fn delete_all(
+    admission: &Admission<'_>,
+    options: Options,
+    document: &Value,
+) -> Result<Response, Status> {
+    let Admission { server, call, .. } = *admission;
     let (mut page, next) = read::select(server, &call.target, &call.query).await?;
     if call.query.selector(&call.target.resource)?.is_empty() {
         for key in std::mem::take(&mut page.unreadable) {
@@ -91,8 +117,8 @@ pub async fn delete_collection(server: &Arc<Server>, call: &Call) -> Result<Resp
             name: text("name").to_string(),
             ..call.target.clone()
         };
-        match remove(server, &target, options.clone()).await {
-            Err(status) if status.code != 404 => return Err(status),
+        match carry_out(server, &target, options.clone(), Some((admission, document))).await {
+            Err(status) if status.reason != "NotFound" => return Err(status),
             _ => {}
         }
     }
@@ -100,10 +126,13 @@ pub async fn delete_collection(server: &Arc<Server>, call: &Call) -> Result<Resp
 }
 
 /// Reads the `DeleteOptions` of the body; without a body, those of the query.
-fn read_options(call: &Call) -> Result<Options, Status> {
-    let document =
+fn read_options(call: &Call) -> Result<(Options, Value), Status> {
+    let mut document =
         if call.body.is_empty() { query_options(&call.query)? } else { body_options(call)? };
-    Options::read(&document)
+    if let Some(fields) = document.as_object_mut() {
+        fields.retain(|_, value| !value.is_null() && *value != json!([]));
+    }
+    Ok((Options::read(&document)?, document))
 }
 
 fn query_options(query: &Query) -> Result<Value, Status> {
@@ -140,11 +169,34 @@ fn body_options(call: &Call) -> Result<Value, Status> {
     Ok(document)
 }
 
-/// Deletes an object, or marks it. The first attempt uses the object in the cache.
-pub async fn remove(
+/// Deletes an object for the server itself, or marks it.
+pub async fn remove(server: &Server, target: &Target, options: Options) -> Result<Deleted, Status> {
+    carry_out(server, target, options, None).await
+}
+
+/// Lets webhooks and policies judge the deletion of an object with these `DeleteOptions`.
+async fn admit(
+    admission: &Admission<'_>,
+    options: &Value,
+    object: &Arc<Stored>,
+) -> Result<(), Status> {
+    let resource = &admission.call.target.resource;
+    // An object that cannot be shown in the version of the request stays.
+    let object = convert::prepare(admission.server, resource, object.clone()).await?;
+    if !admission.is_active() {
+        return Ok(());
+    }
+    let old = convert::document(resource, &object);
+    admission.mutate(Write::Delete(&old, options), &mut Value::Null).await?;
+    admission.validate(Write::Delete(&old, options), resource, &Value::Null).await
+}
+
+/// Deletes an object, or marks it. Unless hooks judge it, the first attempt uses the object in the cache.
+async fn carry_out(
     server: &Server,
     target: &Target,
     mut options: Options,
+    admission: Option<(&Admission<'_>, &Value)>,
 ) -> Result<Deleted, Status> {
     let (resource, name, key) = (&target.resource, target.name.as_str(), target.key());
     if resource.id() == ("", "namespaces") && PERMANENT_NAMESPACES.contains(&name) {
@@ -156,8 +208,8 @@ pub async fn remove(
     let read = async || server.store.get(&key).await?.ok_or_else(not_found);
     let now = server.now();
     let (mut current, mut is_current) = match server.cache.get(&key) {
-        Some(cached) => (cached, false),
-        None => (read().await?, true),
+        Some(cached) if !admission.is_some_and(|(it, _)| it.is_active()) => (cached, false),
+        _ => (read().await?, true),
     };
     let mut is_marked = false;
     loop {
@@ -168,7 +220,13 @@ pub async fn remove(
             (current, is_current) = (read().await?, true);
             continue;
         }
-        let written = match step? {
+        let step = step?;
+        // Kubernetes returns at once for a pod whose grace period runs.
+        let is_pending = step == Step::Wait && resource.id() == ("", "pods");
+        if let Some((admission, document)) = admission.filter(|_| !is_marked && !is_pending) {
+            admit(admission, document, &current).await?;
+        }
+        let written = match step {
             Step::Wait => return Ok(Deleted::Waits(current)),
             Step::Delete if options.is_dry_run => return Ok(Deleted::Gone(current)),
             Step::Mark(object) if options.is_dry_run => {

@@ -14,13 +14,13 @@ use hyper::body::Incoming;
 use super::auth::Peer;
 use super::call::Call;
 use super::form::Form;
+use super::hooks::actions;
 use super::request::{Query, Target, Verb, find_target, find_verb};
 use super::request_log::Entry;
 use super::respond::{self, Response, with_warnings};
 use super::server::Server;
 use super::{
-    accept, auth, builtin_roles, delete, discovery, inventory, origin, patch, read, subresources,
-    watch, write,
+    accept, auth, builtin_roles, delete, discovery, inventory, origin, patch, read, watch, write,
 };
 use crate::current::rbac::{self, Attributes, User};
 
@@ -31,7 +31,7 @@ const BODY_MAX: usize = 3 << 20;
 
 /// Answers a request.
 pub async fn respond(server: &Arc<Server>, peer: &Peer, request: Request<Incoming>) -> Response {
-    let prefers_yaml = accept::prefers_yaml(request.headers());
+    let encoding = accept::encoding(request.headers());
     let (head, body) = request.into_parts();
     let mut entry = Entry::begin(&head);
     let response = match admit(server, peer, &head, &mut entry).await {
@@ -39,7 +39,7 @@ pub async fn respond(server: &Arc<Server>, peer: &Peer, request: Request<Incomin
         Err(status) => respond::failure(&status),
     };
     entry.end(response.status());
-    if prefers_yaml { respond::to_yaml(response).await } else { response }
+    respond::encode(response, encoding).await
 }
 
 /// Returns the user of a request that may pass.
@@ -105,7 +105,7 @@ async fn dispatch(
     body: Incoming,
 ) -> Result<Response, Status> {
     let verb = find_verb(method, &target, &query)?;
-    let form = Form::accepted(&headers, &query, server.env.wall().unix())?;
+    let form = Form::accepted(&target.resource, &headers, &query, server.env.wall().unix())?;
     let mut call = Call { user, target, query, headers, body: Bytes::new(), form };
     if verb == Verb::Watch {
         builtin_roles::prepare(server, &call, verb).await?;
@@ -122,7 +122,7 @@ async fn dispatch(
         // Bodies of requests that are refused need no memory.
         call.body = read_body(body).await?;
         builtin_roles::prepare(server, &call, verb).await?;
-        if let Some(response) = subresources::handle(server, &call, verb).await {
+        if let Some(response) = actions::handle(server, &call, verb).await {
             return response;
         }
         // Each handler is allocated on its own, because a future is as large as its largest part.

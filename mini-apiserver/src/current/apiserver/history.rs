@@ -24,7 +24,7 @@ const BYTES_MAX: usize = 32 << 20;
 const BACKLOG: usize = 4_096;
 
 /// One change of one object.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Change {
     /// The type.
     pub event_type: EventType,
@@ -78,20 +78,24 @@ impl History {
         }
     }
 
+    /// Returns the changes below a prefix after a revision; `None` if some of them are gone.
+    pub fn since(&self, prefix: &str, since: i64) -> Option<impl Iterator<Item = &Arc<Change>>> {
+        // Changes are ordered by revision.
+        let from = self.changes.partition_point(|(change, _)| change.object.revision <= since);
+        let newer = self.changes.range(from..).map(|(change, _)| change);
+        (since >= self.oldest).then(|| newer.filter(move |change| change.key.starts_with(prefix)))
+    }
+
     /// Follows the changes below a prefix after the revision `since`.
     ///
     /// # Errors
     /// 410 if the history no longer has all changes since then.
     pub fn watch(&mut self, prefix: &str, since: i64) -> Result<Watcher, Status> {
-        if since < self.oldest {
+        let Some(missed) = self.since(prefix, since) else {
             let message = format!("too old resource version: {since} ({})", self.oldest);
             return Err(Status::expired(message));
-        }
-        // Changes are ordered by revision.
-        let from = self.changes.partition_point(|(change, _)| change.object.revision <= since);
-        let newer = self.changes.range(from..).map(|(change, _)| change);
-        let missed =
-            newer.filter(|change| change.key.starts_with(prefix)).map(Arc::downgrade).collect();
+        };
+        let missed = missed.map(Arc::downgrade).collect();
         let (sender, live) = mpsc::channel(BACKLOG);
         let watchers = self.watchers.entry(prefix.to_string()).or_default();
         // Only before the list grows, so that opening a watch does not cost time for each other one.

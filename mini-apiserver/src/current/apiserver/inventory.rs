@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn every_key_leads_to_its_resource() {
-        let directories = Directories::new(Arc::new(Catalog::new([])));
+        let directories = Directories::new(Arc::default());
         for resource in directories.resources.values() {
             let namespace = if resource.is_namespaced { "default" } else { "" };
             let found = directories.find(&resource.key(namespace, "specs")).expect("served");

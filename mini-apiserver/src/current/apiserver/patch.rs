@@ -8,13 +8,13 @@ use apimachinery::{Cause, Resource, Status, yaml};
 use serde_json::{Value, json};
 
 use super::call::Call;
+use super::decoded::{Validation, check_name, conform};
+use super::hooks::admission::Admission;
 use super::patch_format::{Format, Patch};
-use super::respond::{self, Response, with_warnings};
+use super::respond::Response;
 use super::server::Server;
 use super::stored::Stored;
-use super::strategy::{self, Part};
-use super::write::{self, Validation};
-use super::writer;
+use super::{auth, change, create, write, writer};
 
 /// Changes an object by a patch.
 pub async fn patch(server: &Arc<Server>, call: &Call) -> Result<Response, Status> {
@@ -24,23 +24,21 @@ pub async fn patch(server: &Arc<Server>, call: &Call) -> Result<Response, Status
     let validation = Validation::of(call, "PatchOptions")?;
     let is_dry_run = call.query.is_dry_run("PatchOptions")?;
     let writer = writer::of(server, call, "PatchOptions")?;
+    let admission = Admission::new(server, call, is_dry_run).await?;
     if format == Format::Apply {
-        let (code, object) = apply(server, call, &writer, validation, is_dry_run).await?;
-        return Ok(respond::object(code, resource, call.form, &object));
+        let applied = Box::pin(apply(&admission, &writer, validation)).await;
+        return write::answer(admission, applied).await;
     }
     let patch = Patch::read(format, &call.body)?;
-    let part = Part::of(&call.target.subresource);
-    let mut warnings = Vec::new();
-    let updated = write::change(server, &call.target, is_dry_run, |old| {
-        let mut new;
-        (new, warnings) = patched(resource, &patch, &old.value, validation)?;
+    let mut propose = |old: &Stored| {
+        let (mut new, warnings) = patched(resource, &patch, &old.value, validation)?;
+        admission.warn(warnings);
         check_identity(call, &old.value, &new)?;
         managed::update(resource, &writer, Some(&old.value), &mut new);
-        strategy::prepare_update(&call.target, &old.value, &mut new, part)?;
         Ok(new)
-    });
-    let updated = updated.await?;
-    Ok(with_warnings(respond::object(200, resource, call.form, &updated), &warnings))
+    };
+    let updated = change::admit(&admission, &mut propose).await;
+    write::answer(admission, updated.map(|object| (200, object))).await
 }
 
 /// Returns the patched object in the shape of its schema, and warnings.
@@ -55,7 +53,7 @@ fn patched(
     new["apiVersion"] = resource.api_version().into();
     patch.apply(&resource.schema, &resource.ty, &mut new)?;
     let mut faults = patch.faults.clone();
-    let error = match write::conform(resource, &mut new, &mut faults) {
+    let error = match conform(resource, &mut new, &mut faults) {
         Err(error) => error,
         Ok(()) if validation != Validation::Strict || faults.is_empty() => {
             if validation == Validation::Ignore {
@@ -76,7 +74,7 @@ fn patched(
 /// Checks that a patch does not turn an object into another one.
 fn check_identity(call: &Call, old: &Value, new: &Value) -> Result<(), Status> {
     let (before, after) = (&old["metadata"], &new["metadata"]);
-    write::check_name(call, new)?;
+    check_name(call, new)?;
     match after["uid"].as_str().unwrap_or_default() {
         uid if !uid.is_empty() && before["uid"] != uid => {
             let cause = Cause::invalid("metadata.uid", &after["uid"], "field is immutable");
@@ -105,12 +103,11 @@ fn check_options(call: &Call, format: Format) -> Result<(), Status> {
 
 /// Applies an object, and creates it if it does not exist. Returns the status code and the object.
 async fn apply(
-    server: &Arc<Server>,
-    call: &Call,
+    admission: &Admission<'_>,
     writer: &Writer,
     validation: Validation,
-    is_dry_run: bool,
 ) -> Result<(u16, Arc<Stored>), Status> {
+    let Admission { server, call, .. } = *admission;
     let (target, resource) = (&call.target, &call.target.resource);
     let mut faults = Vec::new();
     let applied = yaml::parse(&call.body, &mut faults).map_err(|error| {
@@ -126,22 +123,20 @@ async fn apply(
                 faults.join("\n  ")
             )));
         }
-        write::conform(resource, &mut new, &mut Vec::new())
+        conform(resource, &mut new, &mut Vec::new())
             .map_err(|error| Status::new(500, "", error))?;
         Ok(new)
     };
     loop {
-        let updated = write::change(server, target, is_dry_run, |old| {
-            let mut new = merge(Some(&old.value))?;
-            check_identity(call, &old.value, &new)?;
-            let part = Part::of(&target.subresource);
-            strategy::prepare_update(target, &old.value, &mut new, part)?;
-            Ok(new)
-        });
-        match updated.await {
-            Err(status) if status.code == 404 && target.subresource.is_empty() => {}
+        let mut propose = |old: &Stored| {
+            let new = merge(Some(&old.value))?;
+            check_identity(call, &old.value, &new).map(|()| new)
+        };
+        match change::admit(admission, &mut propose).await {
+            Err(status) if status.reason == "NotFound" && target.subresource.is_empty() => {}
             updated => return Ok((200, updated?)),
         }
+        auth::check_create(server, &call.user, target)?;
         let mut new = merge(None)?;
         if let Some(uid) = new["metadata"]["uid"].as_str() {
             let why = format!(
@@ -150,12 +145,12 @@ async fn apply(
             );
             return Err(Status::conflict(resource, &target.name, &why));
         }
-        write::check_name(call, &new)?;
+        check_name(call, &new)?;
         // Unlike a POST, an apply may name a version of an absent object.
         if let Some(metadata) = new["metadata"].as_object_mut() {
             metadata.remove("resourceVersion");
         }
-        match write::insert(server, target, new, is_dry_run).await {
+        match create::admit(admission, new).await {
             // Another client has created it in the meantime: apply to its object.
             Err(status) if status.reason == "AlreadyExists" => {}
             created => return Ok((201, created?)),

@@ -5,10 +5,11 @@
 
 use std::time::Duration;
 
-use apimachinery::Status;
 use apimachinery::selector::Selector;
+use apimachinery::{Resource, Status};
 use serde_json::json;
 
+use super::convert;
 use super::form::Form;
 use super::options::{self, Token, Wanted};
 use super::request::{Query, Target};
@@ -43,6 +44,7 @@ pub async fn get(
         }
     };
     let object = found.ok_or_else(|| Status::not_found(&target.resource, &target.name))?;
+    let object = convert::prepare(server, &target.resource, object).await?;
     Ok(respond::object(200, &target.resource, form, &object))
 }
 
@@ -78,6 +80,7 @@ pub async fn select(
             wait_for(server, version).await?;
             if version == 0 || limit == 0 {
                 let (mut items, revision) = server.cache.list(&prefix);
+                convert::prepare_all(server, &target.resource, &mut items).await?;
                 items.retain(|(_, object)| selector.matches(&object.value));
                 let unreadable = server.cache.unreadable(&prefix);
                 return Ok((Page { items, revision, remaining: None, unreadable }, None));
@@ -96,7 +99,8 @@ pub async fn select(
             (token.key(&prefix), token.rv.max(0))
         }
     };
-    let page = read_page(server, &prefix, &after, limit, revision, &selector).await;
+    let page =
+        read_page(server, &target.resource, &prefix, &after, limit, revision, &selector).await;
     let page = page.map_err(|status| match (status.code, after.is_empty()) {
         (410, true) => Status::expired("The resourceVersion for the provided list is too old."),
         (410, false) => expired_page(&prefix, &after),
@@ -113,6 +117,7 @@ pub async fn select(
 /// Reads until `limit` selected objects are found. `remaining` is positive if there are more objects.
 async fn read_page(
     server: &Server,
+    resource: &Resource,
     prefix: &str,
     after: &str,
     limit: i64,
@@ -120,7 +125,11 @@ async fn read_page(
     selector: &Selector,
 ) -> Result<Page, Status> {
     let chunk = if selector.is_empty() || limit == 0 { limit } else { CHUNK.max(limit) };
-    let mut page = server.store.list(prefix, after, chunk, revision).await?;
+    let read = async |after: &str, revision| {
+        let mut page = server.store.list(prefix, after, chunk, revision).await?;
+        convert::prepare_all(server, resource, &mut page.items).await.map(|()| page)
+    };
+    let mut page = read(after, revision).await?;
     if selector.is_empty() {
         return Ok(page);
     }
@@ -141,7 +150,7 @@ async fn read_page(
         let remaining = page.remaining.unwrap_or(0) + items.len() as i64;
         match last {
             Some(last) if remaining > 0 && !is_full => {
-                page = server.store.list(prefix, &last, chunk, page.revision).await?;
+                page = read(&last, page.revision).await?;
             }
             _ => {
                 let (items, revision) = (selected, page.revision);

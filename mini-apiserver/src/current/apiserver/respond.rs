@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use apimachinery::{Resource, Status, json_text, yaml};
+use apimachinery::{Resource, Status, json_text, protobuf, yaml};
 use bytes::Bytes;
 use futures_util::Stream;
 use http::header::{CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH, RETRY_AFTER, VARY};
@@ -15,10 +15,10 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
 use serde_json::{Value, json};
 
-use super::convert;
-use super::form::{Form, Shape, metadata};
+use super::accept::Encoding;
+use super::form::{self, Form, Shape, metadata};
 use super::store::Page;
-use super::stored::Stored;
+use super::stored::{Stored, served};
 use crate::common::server::in_flight::InFlightPermit;
 use crate::common::server::respond::unreadable_warnings;
 pub use crate::common::server::respond::{success, with_warnings};
@@ -34,6 +34,10 @@ pub type Response = http::Response<Body>;
 /// Marks the response to a watch, which has no known end.
 #[derive(Clone, Copy)]
 struct Watched;
+
+/// Marks a JSON response that [`encode`] may convert to protobuf.
+#[derive(Clone, Copy)]
+struct Document;
 
 /// Returns a response with a complete body.
 pub fn build(code: u16, content_type: &'static str, body: impl Into<Bytes>) -> Response {
@@ -56,7 +60,9 @@ pub fn no_such_page() -> Response {
 
 /// Returns a JSON response.
 pub fn value(code: u16, value: &Value) -> Response {
-    build(code, "application/json", value.to_string())
+    let mut response = build(code, "application/json", value.to_string());
+    response.extensions_mut().insert(Document);
+    response
 }
 
 /// Adds an `ETag` to a response, and empties the response if the client has this version.
@@ -72,20 +78,27 @@ pub fn unless_known(mut response: Response, etag: &str, request: &HeaderMap) -> 
     response
 }
 
-/// Converts a response from JSON to YAML. Watches stay as they are.
-pub async fn to_yaml(response: Response) -> Response {
+/// Converts a JSON response to the encoding that its client prefers. Watches stay as they are, and so do
+/// documents that protobuf has no message for.
+pub async fn encode(response: Response, encoding: Encoding) -> Response {
     let is_json = response.headers().get(CONTENT_TYPE).is_some_and(|ty| ty == "application/json");
-    if !is_json || response.extensions().get::<Watched>().is_some() {
-        return response;
-    }
+    let (content_type, convert): (_, fn(&Value) -> Option<Vec<u8>>) = match encoding {
+        Encoding::Yaml if is_json && response.extensions().get::<Watched>().is_none() => {
+            ("application/yaml", |value| Some(yaml::write(value).into()))
+        }
+        Encoding::Protobuf if response.extensions().get::<Document>().is_some() => {
+            (protobuf::MEDIA_TYPE, protobuf::from_json)
+        }
+        _ => return response,
+    };
     let (mut head, body) = response.into_parts();
     let Ok(body) = body.collect().await;
-    let body = body.to_bytes();
-    let Ok(value) = json_text::decode(&body) else {
-        return http::Response::from_parts(head, Full::from(body).boxed_unsync());
-    };
-    head.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/yaml"));
-    http::Response::from_parts(head, Full::from(yaml::write(&value)).boxed_unsync())
+    let mut body = body.to_bytes();
+    if let Some(converted) = json_text::decode(&body).ok().as_ref().and_then(convert) {
+        head.headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+        body = converted.into();
+    }
+    http::Response::from_parts(head, Full::from(body).boxed_unsync())
 }
 
 /// Returns the response to a failed request.
@@ -116,15 +129,16 @@ pub fn lines(
             true => Poll::Pending,
         }
     });
-    let mut response = stream(chunks);
+    let mut response = stream("application/json", chunks);
     response.extensions_mut().insert(Watched);
     response
 }
 
 fn stream(
+    content_type: &'static str,
     chunks: impl Stream<Item = Result<Frame<Bytes>, Infallible>> + Send + 'static,
 ) -> Response {
-    build(200, "application/json", "").map(|_| StreamBody::new(chunks).boxed_unsync())
+    build(200, content_type, "").map(|_| StreamBody::new(chunks).boxed_unsync())
 }
 
 /// Passes a long response to its connection in parts, because a connection buffers each frame as a whole.
@@ -176,7 +190,7 @@ impl http_body::Body for Parts {
 pub fn object(code: u16, resource: &Resource, form: Form, object: &Stored) -> Response {
     let mut body = Vec::new();
     form.write(resource, object, true, &mut body);
-    build(code, "application/json", body)
+    build(code, form.content_type(), body)
 }
 
 /// Returns a list; `next` is the token of its next page. Items of built-in kinds omit `kind` and
@@ -201,6 +215,14 @@ pub fn list(
     let warnings = unreadable_warnings(&page.unreadable);
     let objects = page.items.iter().map(|(_, object)| &**object);
     let list = match form.shape {
+        Shape::Object | Shape::MetadataList if form.is_protobuf => {
+            let messages = objects.map(|object| {
+                let converted =
+                    (form.shape == Shape::Object).then(|| served(resource, object)).flatten();
+                form.message(resource, converted.as_ref().unwrap_or(object))
+            });
+            return Ok(with_warnings(messages_list(resource, form, &head, messages), &warnings));
+        }
         Shape::Object => {
             return Ok(with_warnings(objects_list(resource.clone(), &head, page.items), &warnings));
         }
@@ -230,32 +252,65 @@ fn objects_list(
     items: Vec<(String, Arc<Stored>)>,
 ) -> Response {
     let (version, kind) = (resource.api_version(), &resource.list_kind);
-    let mut text = format!(
+    let head = format!(
         "{{\"apiVersion\":\"{version}\",\"kind\":\"{kind}\",\"metadata\":{head},\"items\":["
-    )
-    .into_bytes();
+    );
     let mut items = items.into_iter();
+    chunked("application/json", head.into_bytes(), move |text| {
+        let Some((_, object)) = items.next() else {
+            text.extend_from_slice(b"]}");
+            return false;
+        };
+        write_item(&resource, &object, text);
+        if !items.as_slice().is_empty() {
+            text.push(b',');
+        }
+        true
+    })
+}
+
+/// Returns a list in protobuf. It shares the messages of its items with the cache.
+fn messages_list(
+    resource: &Resource,
+    form: Form,
+    head: &Value,
+    items: impl Iterator<Item = Bytes>,
+) -> Response {
+    let mut parts = vec![Bytes::from(form::field(1, "meta.v1.ListMeta", head))];
+    for message in items {
+        let mut start = Vec::new();
+        protobuf::begin(2, message.len(), &mut start);
+        parts.extend([start.into(), message]);
+    }
+    let head = form.head(resource, true, parts.iter().map(Bytes::len).sum());
+    let mut parts = parts.into_iter();
+    chunked(protobuf::MEDIA_TYPE, head, move |text| {
+        parts.next().map(|part| text.extend_from_slice(&part)).is_some()
+    })
+}
+
+/// Returns a response that begins with `text`. `next` appends to it, and returns `false` at the end.
+fn chunked(
+    content_type: &'static str,
+    mut text: Vec<u8>,
+    mut next: impl FnMut(&mut Vec<u8>) -> bool + Send + 'static,
+) -> Response {
     let mut is_open = true;
     let mut chunks = std::iter::from_fn(move || {
         while is_open && text.len() < CHUNK {
-            if let Some((_, object)) = items.next() {
-                write_item(&resource, &object, &mut text);
-                if !items.as_slice().is_empty() {
-                    text.push(b',');
-                }
-            } else {
-                text.extend_from_slice(b"]}");
-                is_open = false;
-            }
+            is_open = next(&mut text);
         }
         (!text.is_empty()).then(|| Bytes::from(std::mem::take(&mut text)))
     });
     let first = chunks.next().unwrap_or_default();
     match chunks.next() {
-        None => build(200, "application/json", first),
+        None => build(200, content_type, first),
         Some(second) => {
             let chunks = [first, second].into_iter().chain(chunks);
-            stream(futures_util::stream::iter(chunks.map(|chunk| Ok(Frame::data(chunk)))))
+            stream(
+                content_type,
+                futures_util::stream::iter(chunks.map(|chunk| Ok(Frame::data(chunk)))),
+            )
         }
     }
 }
@@ -264,7 +319,7 @@ fn write_item(resource: &Resource, object: &Stored, out: &mut Vec<u8>) {
     if resource.is_custom() {
         return Form::object().write(resource, object, true, out);
     }
-    let converted = convert::served(resource, object);
+    let converted = served(resource, object);
     out.push(b'{');
     out.extend_from_slice(converted.as_ref().unwrap_or(object).fields());
     out.push(b'}');

@@ -7,8 +7,9 @@ use harness_env::{Env, Lock, Rng, Tasks};
 use jiff::Timestamp;
 use tokio::sync::{Mutex, OnceCell};
 
-use super::cache::{Cache, DEFINITIONS};
+use super::cache::Cache;
 use super::catalog::Catalog;
+use super::hooks::registry::Registry;
 use super::settings::Settings;
 use super::signature::Signatures;
 use super::store::Store;
@@ -26,6 +27,8 @@ pub struct Server {
     pub cache: Arc<Cache>,
     /// The creation of an object in a namespace with quotas.
     pub quotas: Mutex<()>,
+    /// The webhooks and policies of users.
+    pub hooks: Registry,
     /// The limit on reads in flight.
     pub reads: InFlightLimit,
     /// The limit on writes in flight.
@@ -59,7 +62,8 @@ impl Server {
             store: Store::new(etcd, cache.clone(), tasks.executor()),
             cache,
             quotas: Mutex::default(),
-            catalog: Lock::new((Arc::new(Catalog::new([])), 0)),
+            catalog: Lock::default(),
+            hooks: Registry::new(env),
             config: config.clone(),
             settings,
             rng: Lock::new(env.rng("apiserver")),
@@ -73,9 +77,7 @@ impl Server {
         let mut catalog = self.catalog.lock();
         let revision = self.cache.definitions_revision();
         if revision != catalog.1 {
-            let (definitions, _) = self.cache.list(DEFINITIONS);
-            let definitions = definitions.iter().map(|(_, definition)| &definition.value);
-            if let Some(new) = catalog.0.with_definitions(definitions) {
+            if let Some(new) = catalog.0.refresh(&self.cache, catalog.1) {
                 catalog.0 = Arc::new(new);
             }
             catalog.1 = revision;

@@ -3,7 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use anatomy_proto::mvccpb::KeyValue;
-use apimachinery::{Status, json_text};
+use apimachinery::conversion::Conversion;
+use apimachinery::{Resource, Status, json_text, protobuf};
 use bytes::Bytes;
 use harness_env::Lock;
 use serde_json::Value;
@@ -17,6 +18,7 @@ pub struct Stored {
     /// The etcd revision of its last write.
     pub revision: i64,
     fields: OnceLock<Bytes>,
+    message: OnceLock<Bytes>,
 }
 
 impl Stored {
@@ -26,7 +28,7 @@ impl Stored {
             fields.remove("kind");
         }
         value["metadata"]["resourceVersion"] = revision.to_string().into();
-        Stored { value, revision, fields: OnceLock::new() }
+        Stored::converted(value, revision)
     }
 
     /// Creates an object that is not stored, for a dry run.
@@ -34,12 +36,12 @@ impl Stored {
         if let Some(fields) = value.as_object_mut() {
             fields.remove("kind");
         }
-        Stored { value, revision: 0, fields: OnceLock::new() }
+        Stored::converted(value, 0)
     }
 
     /// Creates a copy of an object in another version.
     pub fn converted(value: Value, revision: i64) -> Self {
-        Stored { value, revision, fields: OnceLock::new() }
+        Stored { value, revision, fields: OnceLock::new(), message: OnceLock::new() }
     }
 
     /// Decodes a value of etcd.
@@ -60,9 +62,15 @@ impl Stored {
         Ok(Stored::new(value, kv.mod_revision))
     }
 
-    /// Returns the length of [`Stored::fields`]; 0 if they were never asked for.
+    /// Returns the length of the encodings that were asked for.
     pub fn text_len(&self) -> usize {
-        self.fields.get().map_or(0, Bytes::len)
+        [&self.fields, &self.message].iter().filter_map(|text| text.get()).map(Bytes::len).sum()
+    }
+
+    /// Returns the protobuf message of an object of a built-in resource.
+    pub fn message(&self, resource: &Resource) -> &Bytes {
+        self.message
+            .get_or_init(|| protobuf::encode(&resource.schema, &resource.ty, &self.value).into())
     }
 
     /// Returns the members of the JSON object without its braces, and without `kind` and
@@ -73,6 +81,21 @@ impl Stored {
             Bytes::copy_from_slice(&text[1..text.len() - 1])
         })
     }
+}
+
+/// Converts a stored object to the version of `resource`, without a webhook. Returns `None` if it needs
+/// no change.
+pub fn served(resource: &Resource, object: &Stored) -> Option<Stored> {
+    let value = match &resource.custom {
+        Some(custom) => custom.to_served(&resource.api_version(), &object.value)?,
+        None => {
+            let conversion = Conversion::of(resource)?;
+            let mut value = object.value.clone();
+            conversion.to_served(&mut value);
+            value
+        }
+    };
+    Some(Stored::converted(value, object.revision))
 }
 
 /// Returns the value in etcd of an object. Its revision is that of the key.

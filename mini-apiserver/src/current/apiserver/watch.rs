@@ -1,4 +1,4 @@
-//! Handles WATCH: streams one line of JSON for each change until the watch expires.
+//! Handles WATCH: streams one line of JSON or one frame of protobuf for each change until the watch expires.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -7,13 +7,16 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use apimachinery::selector::Selector;
-use apimachinery::{Resource, Status};
+use apimachinery::{Resource, Status, protobuf};
+use harness_env::host::BoxFuture;
+use http::header::{CONTENT_TYPE, HeaderValue};
 use serde_json::{Value, json};
 use tokio::time::{Instant, Sleep};
 
 use super::cache::{Change, DEFINITIONS, EventType, Watcher};
 use super::catalog::Catalog;
-use super::form::Form;
+use super::convert;
+use super::form::{Form, Shape};
 use super::options::check_watch;
 use super::request::{Query, Target};
 use super::respond::{self, Response};
@@ -26,6 +29,9 @@ use crate::common::server::respond::unreadable_warnings;
 /// `nextBookmarkTime`).
 const BOOKMARK_PERIOD: Duration = Duration::from_secs(60);
 const LAST_BOOKMARK: Duration = Duration::from_secs(2);
+
+/// The media type of a watch in protobuf.
+const PROTOBUF_STREAM: &str = "application/vnd.kubernetes.protobuf;stream=watch";
 
 /// Starts a watch.
 pub async fn watch(
@@ -59,8 +65,10 @@ pub async fn watch(
         }
         (false, Some(version)) => (Vec::new(), version),
     };
-    let initial = if is_from_start { initial } else { Vec::new() };
-    Ok(match server.cache.watch(&prefix, since) {
+    let mut initial = if is_from_start { initial } else { Vec::new() };
+    let watcher = server.cache.watch(&prefix, since);
+    convert::prepare_all(server, &target.resource, &mut initial).await?;
+    let mut response = match watcher {
         Ok(watcher) => {
             let now = Instant::now();
             let follow = || server.cache.watch(DEFINITIONS, server.cache.revision());
@@ -69,6 +77,7 @@ pub async fn watch(
                 initial: initial.into_iter().map(|(_, object)| object).collect(),
                 initial_end: (send_initial == Some(true)).then_some(since),
                 watcher,
+                converting: None,
                 server: server.clone(),
                 selector,
                 resource: target.resource.clone(),
@@ -84,10 +93,35 @@ pub async fn watch(
             respond::with_warnings(respond::lines(move |cx, out| events.poll(cx, out)), &warnings)
         }
         Err(status) => {
-            let line = format!("{{\"type\":\"ERROR\",\"object\":{}}}\n", status.to_value());
-            respond::build(200, "application/json", line)
+            let mut event = Vec::new();
+            write_error(form, &status, &mut event);
+            respond::build(200, "application/json", event)
         }
-    })
+    };
+    if form.is_protobuf {
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF_STREAM));
+    }
+    Ok(response)
+}
+
+/// Appends an event whose object `write` appends.
+fn write_event(form: Form, event_type: &str, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    if form.is_protobuf {
+        let mut body = Vec::new();
+        write(&mut body);
+        return protobuf::event(event_type, &body, out);
+    }
+    out.extend_from_slice(format!("{{\"type\":\"{event_type}\",\"object\":").as_bytes());
+    write(out);
+    out.extend_from_slice(b"}\n");
+}
+
+fn write_error(form: Form, status: &Status, out: &mut Vec<u8>) {
+    let status = status.to_value();
+    let message = form.is_protobuf.then(|| protobuf::from_json(&status)).flatten();
+    write_event(form, "ERROR", out, |out| {
+        out.extend(message.unwrap_or_else(|| status.to_string().into()))
+    });
 }
 
 /// The events of a watch.
@@ -97,6 +131,8 @@ struct Events {
     /// The revision to report after them.
     initial_end: Option<i64>,
     watcher: Watcher,
+    /// The next change, while a webhook converts its objects.
+    converting: Option<BoxFuture<'static, Result<Change, Status>>>,
     /// The changes of definitions, for a custom resource.
     definitions: Option<Watcher>,
     server: Arc<Server>,
@@ -128,11 +164,25 @@ impl Events {
             }
             return Poll::Ready(true);
         }
+        if let Some(converting) = &mut self.converting {
+            let converted = ready!(converting.as_mut().poll(cx));
+            self.converting = None;
+            match &converted {
+                Ok(change) => self.write_change(change, out),
+                Err(status) => write_error(self.form, status, out),
+            }
+            return Poll::Ready(converted.is_ok());
+        }
         let is_served = self.is_served(cx);
         // Read before the poll: a later revision may belong to a change that has not arrived.
         let revision = self.server.cache.revision();
         match self.watcher.poll_next(cx) {
-            Poll::Ready(Some(change)) => self.write_change(&change, out),
+            Poll::Ready(Some(change)) => {
+                self.converting = self.convert(&change);
+                if self.converting.is_none() {
+                    self.write_change(&change, out);
+                }
+            }
             Poll::Ready(None) => return Poll::Ready(false),
             Poll::Pending if !is_served => return Poll::Ready(false),
             Poll::Pending => {
@@ -169,6 +219,23 @@ impl Events {
         true
     }
 
+    /// Starts the conversion of a change, if it needs a webhook. Only selectors read the previous object.
+    fn convert(&self, change: &Change) -> Option<BoxFuture<'static, Result<Change, Status>>> {
+        let compared = change.previous.as_ref().filter(|_| !self.selector.is_empty());
+        let mut objects = std::iter::once(&change.object).chain(compared);
+        objects
+            .find_map(|object| convert::converter(&self.server, &self.resource, &object.value))?;
+        let (server, resource) = (self.server.clone(), self.resource.clone());
+        let (mut change, is_compared) = (change.clone(), compared.is_some());
+        Some(Box::pin(async move {
+            change.object = convert::prepare(&server, &resource, change.object).await?;
+            if let Some(previous) = change.previous.take_if(|_| is_compared) {
+                change.previous = Some(convert::prepare(&server, &resource, previous).await?);
+            }
+            Ok(change)
+        }))
+    }
+
     /// Sets the timer to the next bookmark or the end.
     fn schedule(&mut self, now: Instant) {
         let last = self.end - LAST_BOOKMARK;
@@ -199,10 +266,10 @@ impl Events {
 
     fn write(&mut self, event_type: &str, object: &Stored, out: &mut Vec<u8>) {
         self.form.now = self.server.env.wall().unix();
-        out.extend_from_slice(format!("{{\"type\":\"{event_type}\",\"object\":").as_bytes());
-        self.form.write(&self.resource, object, self.is_first, out);
+        write_event(self.form, event_type, out, |out| {
+            self.form.write(&self.resource, object, self.is_first, out)
+        });
         self.is_first = false;
-        out.extend_from_slice(b"}\n");
     }
 
     fn write_bookmark(&self, revision: i64, annotations: Value, out: &mut Vec<u8>) {
@@ -210,10 +277,19 @@ impl Events {
         if !annotations.is_null() {
             metadata["annotations"] = annotations;
         }
-        let (version, kind) = (self.resource.api_version(), &self.resource.kind);
-        let object = json!({ "apiVersion": version, "kind": kind, "metadata": metadata });
-        out.extend_from_slice(
-            format!("{{\"type\":\"BOOKMARK\",\"object\":{object}}}\n").as_bytes(),
-        );
+        let form = self.form;
+        write_event(form, "BOOKMARK", out, |out| {
+            if let Shape::Table { .. } = form.shape {
+                let mut table = form.table(
+                    &self.resource,
+                    &[],
+                    json!({ "resourceVersion": revision.to_string() }),
+                );
+                table["columnDefinitions"] = Value::Null;
+                return out.extend_from_slice(table.to_string().as_bytes());
+            }
+            let bookmark = Stored::converted(json!({ "metadata": metadata }), revision);
+            form.write_as_stored(&self.resource, &bookmark, out);
+        });
     }
 }

@@ -2,18 +2,21 @@
 
 use std::sync::Arc;
 
-use apimachinery::apply::managed;
+use apimachinery::apply::managed::{self, Writer};
 use apimachinery::prepare::{self, Part};
 use apimachinery::{Cause, Resource, Schema, Status, decode, scale};
+use async_trait::async_trait;
 use serde_json::Value;
 
 use super::super::call::Call;
+use super::super::change::{self, Edit};
+use super::super::hooks::admission::{Admission, Write};
 use super::super::patch_format::{Format, Patch};
-use super::super::request::Verb;
+use super::super::request::{Target, Verb};
 use super::super::respond::{self, Response};
 use super::super::server::Server;
 use super::super::stored::Stored;
-use super::super::{convert, write, writer};
+use super::super::{convert, writer};
 
 /// Answers GET, PUT and PATCH.
 pub async fn handle(server: &Arc<Server>, call: &Call, verb: Verb) -> Result<Response, Status> {
@@ -21,7 +24,7 @@ pub async fn handle(server: &Arc<Server>, call: &Call, verb: Verb) -> Result<Res
     if verb == Verb::Get {
         let found = server.store.get(&target.key()).await?;
         let found = found.ok_or_else(|| Status::not_found(resource, &target.name))?;
-        return Ok(respond::value(200, &read(resource, &found)?));
+        return answer(server, resource, found).await;
     }
     let options = if verb == Verb::Patch { "PatchOptions" } else { "UpdateOptions" };
     let is_dry_run = call.query.is_dry_run(options)?;
@@ -30,30 +33,63 @@ pub async fn handle(server: &Arc<Server>, call: &Call, verb: Verb) -> Result<Res
         Verb::Patch => Wanted::Patch(Patch::read(Format::of(call)?, &call.body)?),
         _ => Wanted::Scale(super::read(server, call, "autoscaling/v1", "Scale")?),
     };
-    let changed = write::change(server, target, is_dry_run, |old| {
-        let new = wanted.apply(&read(resource, old)?)?;
+    let admission = Admission::new(server, call, is_dry_run).await?;
+    let mut edit = Scaling { admission: &admission, writer, wanted };
+    let response = match change::replace(server, target, is_dry_run, &mut edit).await {
+        Ok(changed) => answer(server, resource, changed).await,
+        Err(status) => Err(status),
+    };
+    admission.finish(response).await
+}
+
+/// Returns the answer with the scale of an object.
+async fn answer(
+    server: &Server,
+    resource: &Resource,
+    object: Arc<Stored>,
+) -> Result<Response, Status> {
+    let object = convert::prepare(server, resource, object).await?;
+    Ok(respond::value(200, &scale::read(resource, &convert::document(resource, &object))?))
+}
+
+/// A change of the number of replicas. Webhooks and policies see the `Scale`.
+struct Scaling<'a> {
+    admission: &'a Admission<'a>,
+    writer: Writer,
+    wanted: Wanted,
+}
+
+#[async_trait]
+impl Edit for Scaling<'_> {
+    fn calls_hooks(&self) -> bool {
+        self.admission.is_active()
+    }
+
+    async fn apply(&mut self, old: &Stored) -> Result<Value, Status> {
+        let Target { resource, name, .. } = &self.admission.call.target;
+        let before = scale::read(resource, &old.value)?;
+        let mut new = self.wanted.apply(&before)?;
+        self.admission.mutate(Write::Update(&before), &mut new).await?;
         let version = new["metadata"]["resourceVersion"].as_str().unwrap_or_default();
         if !version.is_empty() && old.value["metadata"]["resourceVersion"] != version {
-            return Err(Status::modified(resource, &target.name));
+            return Err(Status::modified(resource, name));
         }
         let mut object = old.value.clone();
         scale::write(resource, &mut object, &new);
         if new["spec"]["replicas"].as_i64().is_some_and(|replicas| replicas < 0) {
             let why = "must be greater than or equal to 0";
             let cause = Cause::invalid("spec.replicas", &new["spec"]["replicas"], why);
-            return Err(Status::invalid_kind("autoscaling", "Scale", &target.name, &[cause]));
+            return Err(Status::invalid_kind("autoscaling", "Scale", name, &[cause]));
         }
-        managed::update(resource, &writer, Some(&old.value), &mut object);
+        managed::update(resource, &self.writer, Some(&old.value), &mut object);
         prepare::update(resource, &old.value, &mut object, Part::Main);
         Ok(object)
-    });
-    Ok(respond::value(200, &read(resource, &*changed.await?)?))
-}
+    }
 
-/// Returns the scale of an object.
-fn read(resource: &Resource, object: &Stored) -> Result<Value, Status> {
-    let served = convert::served(resource, object);
-    scale::read(resource, &served.as_ref().unwrap_or(object).value)
+    async fn check(&mut self, target: &Target, old: &Value, new: &Value) -> Result<(), Status> {
+        let [old, new] = [old, new].map(|object| scale::read(&target.resource, object));
+        self.admission.validate(Write::Update(&old?), &target.resource, &new?).await
+    }
 }
 
 enum Wanted {
