@@ -104,7 +104,10 @@ impl Scheduler {
     }
 
     fn accept(&mut self, call: Notification) {
-        let Some(index) = self.register(call.tid) else { return };
+        let Some(index) = self.register(call.tid) else {
+            self.has_lost_thread |= self.listener.is_waiting(call.id);
+            return;
+        };
         self.threads[index].children = None;
         self.threads[index].interrupt(State::Calling(call));
         // Whether a reading of the clock is a call depends on real time, so it must not change the order.

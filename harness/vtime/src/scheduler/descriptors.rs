@@ -17,7 +17,7 @@ use crate::calls::Call;
 const POLLFD_SIZE: usize = 8;
 /// The most descriptors of one call. The kernel's limit is that of open files.
 const DESCRIPTORS_MAX: usize = 1 << 20;
-/// The events that `poll` reports even if nobody asks for them.
+/// The events that `poll` reports without being asked.
 const ALWAYS: PollFlags = PollFlags::ERR.union(PollFlags::HUP).union(PollFlags::NVAL);
 
 /// A call before its descriptors are copied.

@@ -53,6 +53,8 @@ pub(crate) struct Scheduler {
     creators: Vec<i32>,
     /// Whether a signal or the end of a thread may have ended waits since the last census.
     is_disturbed: bool,
+    /// Whether a thread lives whose files in /proc cannot be opened.
+    has_lost_thread: bool,
     watch: Watch,
 }
 
@@ -70,6 +72,7 @@ impl Scheduler {
             turns: 0,
             creators: Vec::new(),
             is_disturbed: false,
+            has_lost_thread: false,
             watch: Watch::new(),
         };
         scheduler.register(pid);

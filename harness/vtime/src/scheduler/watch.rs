@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Scheduler;
 use crate::clock::real_time;
-use crate::error::Error;
+use crate::error::{Context, Error};
 use crate::process::Process;
 
 /// The real time between two looks at a busy program.
@@ -35,6 +35,10 @@ impl Watch {
 
 impl Scheduler {
     pub(super) fn check_progress(&mut self) -> Result<(), Error> {
+        if self.has_lost_thread {
+            let cause = "its files in /proc cannot be opened; is the limit of open files too low?";
+            return Err(std::io::Error::other(cause)).to("follow a thread of the program");
+        }
         if self.watch.reads >= READS_MAX {
             return Err(Error::Spin { program: self.busy_program(), reads: READS_MAX });
         }
