@@ -8,7 +8,7 @@ mod question;
 
 use std::io::{Read, Write};
 use std::path::PathBuf;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
@@ -52,10 +52,23 @@ impl Workers {
     pub fn execute(&self, request: &Request) -> Result<Outcome, String> {
         let trace = request.against.as_deref().unwrap_or_default().to_vec();
         let question = TraceFile { header: Question::of(request, &self.build), trace }.to_bytes();
-        let question: Arc<[u8]> = question.map_err(|error| error.to_string())?.into();
+        self.exchange("answer", question.map_err(|error| error.to_string())?, parse)
+    }
+
+    /// As [`Workers::execute`], for the workers of another subcommand. `parse` reads the output of one.
+    ///
+    /// # Errors
+    /// A worker rejects the question, or all workers were lost.
+    pub fn exchange<T>(
+        &self,
+        subcommand: &str,
+        question: Vec<u8>,
+        parse: fn(&[u8]) -> Result<T, String>,
+    ) -> Result<T, String> {
+        let question: Arc<[u8]> = question.into();
         let mut last = String::new();
         for _ in 0..ATTEMPTS_MAX {
-            match self.ask(&question) {
+            match self.ask(subcommand, &question, parse) {
                 Ok(outcome) => return Ok(outcome),
                 Err(Failure::Rejected(message)) => return Err(message),
                 Err(Failure::Lost(message)) => last = message,
@@ -64,15 +77,20 @@ impl Workers {
         Err(format!("{ATTEMPTS_MAX} workers returned no result; the last one: {last}"))
     }
 
-    fn ask(&self, question: &Arc<[u8]>) -> Result<Outcome, Failure> {
+    fn ask<T>(
+        &self,
+        subcommand: &str,
+        question: &Arc<[u8]>,
+        parse: fn(&[u8]) -> Result<T, String>,
+    ) -> Result<T, Failure> {
         let name = format!(
-            "`{}{} answer`",
+            "`{}{} {subcommand}`",
             self.launcher.as_ref().map_or(String::new(), |launcher| format!("{launcher} ")),
             self.program.display()
         );
         let lost = |error: std::io::Error| Failure::Lost(format!("{name}: {error}"));
         let mut command = self.command();
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.arg(subcommand).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut worker = command.spawn().map_err(lost)?;
         let (stdin, question) = (worker.stdin.take(), Arc::clone(question));
         // A worker that rejects the question may not read all of it.
@@ -89,7 +107,8 @@ impl Workers {
         };
         crate::formats::check_line(Format::OUTCOME, &row)
             .map_err(|error| Failure::Rejected(format!("{name}: {error}")))?;
-        parse(status, &row).map_err(|why| {
+        let answer = if status.success() { parse(&row) } else { Err(status.to_string()) };
+        answer.map_err(|why| {
             let messages = messages.recv_timeout(self.timeout).unwrap_or_default();
             let messages = String::from_utf8_lossy(&messages).trim().to_owned();
             match status.code() {
@@ -103,24 +122,19 @@ impl Workers {
     }
 
     fn command(&self) -> Command {
-        let mut command = match &self.launcher {
+        match &self.launcher {
             None => Command::new(&self.program),
             Some(launcher) => {
                 let mut shell = Command::new("sh");
                 shell.arg("-c").arg(format!("exec {launcher} \"$@\"")).arg("sh").arg(&self.program);
                 shell
             }
-        };
-        command.arg("answer");
-        command
+        }
     }
 }
 
 /// Returns the outcome of a worker that succeeded.
-fn parse(status: ExitStatus, row: &[u8]) -> Result<Outcome, String> {
-    if !status.success() {
-        return Err(status.to_string());
-    }
+fn parse(row: &[u8]) -> Result<Outcome, String> {
     let row = TraceFile::<Outcome>::from_bytes(row);
     let TraceFile { header, trace } = row.map_err(|error| format!("incomplete row: {error}"))?;
     Ok(Outcome { digest_trace: trace, ..header })
