@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
+use super::test::args::TestArgs;
 use super::value_parsers::{self, Shard};
 use harness_analysis::cutsets::BarrierSearch;
 use harness_explore::sweep::pool;
 use harness_report::export::Period;
 use harness_scenario::outcome::Severity;
 
-/// Replays production outages on a simulated cluster and explains their causes.
+/// Tests operators on a simulated cluster, replays production outages on it and explains their causes.
 #[derive(Parser)]
 #[command(name = "anatomy", version, max_term_width = 100)]
 pub struct Cli {
@@ -23,6 +24,8 @@ pub struct Cli {
 
 #[derive(Subcommand)]
 pub enum Command {
+    /// Test an unchanged operator, in any language, under fault schedules in virtual time
+    Test(Box<TestArgs>),
     /// List the scenarios with their factors and levels
     List(ListArgs),
     /// Write a scenario file to start from
@@ -60,6 +63,9 @@ pub enum Command {
     Merge(MergeArgs),
     /// Execute one run for another program: a question on standard input, a row on standard output
     Answer,
+    /// Execute schedules for `anatomy test --through`
+    #[command(hide = true)]
+    TestWorker,
 }
 
 /// Options of commands that execute one configuration.

@@ -28,6 +28,7 @@ mod request;
 mod run;
 mod run_cost;
 mod sweep;
+mod test;
 #[cfg(test)]
 mod tests;
 pub mod value_parsers;
@@ -80,11 +81,15 @@ fn dispatch(
     runner: Runner,
     workers: fn(&WorkerArgs) -> Box<Execute<'static>>,
 ) -> Result<u8, CliError> {
-    let command = match Cli::try_parse_from(arguments)?.command {
+    let command = match Cli::try_parse_from(&arguments)?.command {
         Some(command) => command,
         None => Cli::try_parse_from(["anatomy", "run"])?.command.expect("a subcommand was given"),
     };
     match command {
+        Command::Test(args) => {
+            test::run::run(&args, arguments.iter().map(|it| it.to_string_lossy().into()).collect())
+        }
+        Command::TestWorker => test::worker::answer(&request::program_hash()),
         Command::List(args) => list::list(&args),
         Command::New(args) => new::new(&args),
         Command::Check(args) => check::check(&args),

@@ -1,0 +1,10 @@
+//! `anatomy test`: an unchanged operator under fault schedules. The library `anatomy` does the work.
+//!
+//! Exit status: 0 no violation; 1 a violation; 2 wrong usage, or a program that cannot run in virtual time.
+
+pub mod args;
+mod build;
+pub mod run;
+mod settings;
+mod verdict;
+pub mod worker;

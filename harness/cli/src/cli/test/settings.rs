@@ -1,0 +1,216 @@
+//! The settings of `anatomy test`: the content of `anatomy.toml`, to which the options add.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use harness_scenario::{Format, format_duration, read_text, read_toml};
+use serde::de::value::SeqAccessDeserializer;
+use serde::de::{self, IntoDeserializer, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::cli::value_parsers;
+
+const FORMAT: Format = Format::new("file of test settings", 1);
+/// The keys whose values keep their letter case.
+const FREE_TEXT: [&str; 13] = [
+    "command",
+    "directory",
+    "install",
+    "apply",
+    "delete",
+    "name",
+    "expression",
+    "ignore",
+    "env",
+    "state",
+    "replay",
+    "through",
+    "service-account",
+];
+/// The path that stands for standard input or output.
+pub const STANDARD_STREAM: &str = "-";
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Settings {
+    pub format: Option<u32>,
+    #[serde(deserialize_with = "words")]
+    pub command: Vec<String>,
+    /// The working directory of the command.
+    pub directory: Option<PathBuf>,
+    #[serde(deserialize_with = "list")]
+    pub install: Vec<PathBuf>,
+    pub workload: Vec<Step>,
+    pub check: Vec<Check>,
+    #[serde(deserialize_with = "list")]
+    pub ignore: Vec<String>,
+    #[serde(deserialize_with = "list")]
+    pub skip_check: Vec<String>,
+    pub schedules: Option<usize>,
+    pub faults: Option<Vec<String>>,
+    pub replicas: Option<u8>,
+    pub nodes: Option<u8>,
+    pub without_controllers: bool,
+    pub timeout: Option<Time>,
+    pub seed: Option<u64>,
+    #[serde(deserialize_with = "list")]
+    pub env: Vec<String>,
+    pub service_account: Option<String>,
+    pub webhook_port: Option<u16>,
+    pub stand_in: Vec<StandIn>,
+    pub busy_limit: Option<Time>,
+    pub without_namespaces: bool,
+    pub replay: Option<String>,
+    pub jobs: Option<usize>,
+    pub through: Option<String>,
+    pub worker_timeout: Option<Time>,
+}
+
+/// A step of the workload.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Step {
+    Apply(PathBuf),
+    Delete(PathBuf),
+}
+
+/// A condition in CEL.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Check {
+    pub name: Option<String>,
+    pub expression: String,
+    /// Whether it has to hold after every write, and not only at the end.
+    #[serde(default)]
+    pub always: bool,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct StandIn {
+    pub name: String,
+    pub port: u16,
+    #[serde(deserialize_with = "words")]
+    pub command: Vec<String>,
+    pub directory: Option<PathBuf>,
+    /// The path that returns its state.
+    pub state: Option<String>,
+}
+
+/// A duration, written as `90s` or `1h30m`.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Time(pub Duration);
+
+impl TryFrom<String> for Time {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        value_parsers::timeout(&text).map(Time)
+    }
+}
+
+impl From<Time> for String {
+    fn from(time: Time) -> String {
+        format_duration(time.0)
+    }
+}
+
+impl Settings {
+    /// Reads a file. Its paths and commands refer to its folder.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let located = |error: String| format!("{}: {error}", path.display());
+        let text = read_text(path).map_err(|error| located(error.to_string()))?;
+        FORMAT.of_toml(&text).map_err(|error| located(error.to_string()))?;
+        let mut settings: Settings = read_toml(&text, FORMAT, &FREE_TEXT).map_err(located)?;
+        if let Some(jobs) = settings.jobs {
+            value_parsers::jobs(&jobs.to_string()).map_err(located)?;
+        }
+        let Some(folder) = path.parent().filter(|folder| *folder != Path::new("")) else {
+            return Ok(settings);
+        };
+        let steps = settings.workload.iter_mut().map(|(Step::Apply(it) | Step::Delete(it))| it);
+        let directories = settings.stand_in.iter_mut().map(|it| &mut it.directory);
+        let directories = directories.chain([&mut settings.directory]);
+        let paths = directories.map(Option::get_or_insert_default).chain(steps);
+        for path in
+            paths.chain(&mut settings.install).filter(|it| **it != Path::new(STANDARD_STREAM))
+        {
+            *path = folder.join(&*path);
+        }
+        Ok(settings)
+    }
+
+    /// Adds the options. A command, a workload and faults replace those of the file, like single values.
+    pub fn with(self, options: Settings) -> Self {
+        let (command, directory) = match options.command.is_empty() {
+            true => (self.command, self.directory),
+            false => (options.command, None),
+        };
+        Settings {
+            format: self.format,
+            command,
+            directory,
+            install: [self.install, options.install].concat(),
+            workload: if options.workload.is_empty() { self.workload } else { options.workload },
+            check: [self.check, options.check].concat(),
+            ignore: [self.ignore, options.ignore].concat(),
+            skip_check: [self.skip_check, options.skip_check].concat(),
+            schedules: options.schedules.or(self.schedules),
+            faults: options.faults.or(self.faults),
+            replicas: options.replicas.or(self.replicas),
+            nodes: options.nodes.or(self.nodes),
+            without_controllers: options.without_controllers || self.without_controllers,
+            timeout: options.timeout.or(self.timeout),
+            seed: options.seed.or(self.seed),
+            env: [self.env, options.env].concat(),
+            service_account: options.service_account.or(self.service_account),
+            webhook_port: options.webhook_port.or(self.webhook_port),
+            stand_in: [self.stand_in, options.stand_in].concat(),
+            busy_limit: options.busy_limit.or(self.busy_limit),
+            without_namespaces: options.without_namespaces || self.without_namespaces,
+            replay: options.replay.or(self.replay),
+            jobs: options.jobs.or(self.jobs),
+            through: options.through.or(self.through),
+            worker_timeout: options.worker_timeout.or(self.worker_timeout),
+        }
+    }
+
+    /// Returns how many manifests come from standard input.
+    pub fn standard_inputs(&self) -> usize {
+        let steps = self.workload.iter().map(|(Step::Apply(path) | Step::Delete(path))| path);
+        steps.chain(&self.install).filter(|path| *path == Path::new(STANDARD_STREAM)).count()
+    }
+}
+
+/// Reads a list, or one string in its place.
+struct OneOrMany<T>(fn(&str) -> Vec<&str>, std::marker::PhantomData<T>);
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for OneOrMany<T> {
+    type Value = Vec<T>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string or a list of strings")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Vec<T>, E> {
+        self.0(text).into_iter().map(|item| T::deserialize(item.into_deserializer())).collect()
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Vec<T>, A::Error> {
+        Vec::deserialize(SeqAccessDeserializer::new(items))
+    }
+}
+
+fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Vec<T>, D::Error> {
+    from.deserialize_any(OneOrMany(|text| vec![text], Default::default()))
+}
+
+/// Reads a command: a list of words, or a line that the shell splits and then becomes.
+fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    from.deserialize_any(OneOrMany(
+        |line| vec!["sh", "-c", r#"eval "exec env $0""#, line],
+        Default::default(),
+    ))
+}
