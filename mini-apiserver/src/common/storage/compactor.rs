@@ -117,6 +117,10 @@ impl<E: Etcd> Etcd for Metered<E> {
         self.etcd.watch(request).await
     }
 
+    async fn grant_lease(&self, lifetime: Duration) -> Result<i64, EtcdError> {
+        self.etcd.grant_lease(lifetime).await
+    }
+
     fn pools(&self) -> Value {
         self.etcd.pools()
     }

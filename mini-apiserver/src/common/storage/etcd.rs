@@ -41,6 +41,10 @@ pub trait Etcd: Send + Sync + 'static {
     /// Watches keys.
     async fn watch(&self, request: pb::WatchCreateRequest)
     -> Result<Box<dyn EtcdWatch>, EtcdError>;
+    /// Returns a new lease, or 0 if the store has none and its keys do not expire.
+    async fn grant_lease(&self, _lifetime: Duration) -> Result<i64, EtcdError> {
+        Ok(0)
+    }
     /// Returns the state of the client's connections, for `/debug/etcd-clients`.
     fn pools(&self) -> Value;
 }

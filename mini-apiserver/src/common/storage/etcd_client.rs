@@ -1,5 +1,7 @@
 //! Implements [`Etcd`] with the etcd client.
 
+use std::time::Duration;
+
 use anatomy_proto::etcdserverpb as pb;
 use async_trait::async_trait;
 use mini_etcd::client;
@@ -30,6 +32,11 @@ impl Etcd for EtcdClient {
     ) -> Result<Box<dyn EtcdWatch>, EtcdError> {
         let stream = self.0.watch(request).await.map_err(failed)?;
         Ok(Box::new(ClientWatch(stream)))
+    }
+
+    async fn grant_lease(&self, lifetime: Duration) -> Result<i64, EtcdError> {
+        let request = pb::LeaseGrantRequest { ttl: lifetime.as_secs() as i64, id: 0 };
+        Ok(self.0.lease_grant(request).await.map_err(failed)?.id)
     }
 
     fn pools(&self) -> Value {

@@ -1,5 +1,7 @@
 //! Objects in etcd, as JSON.
 
+mod event_lease;
+
 use std::sync::Arc;
 
 use anatomy_proto::etcdserverpb as pb;
@@ -34,6 +36,7 @@ pub struct Store {
     etcd: Arc<dyn Etcd>,
     revisions: Arc<Revisions>,
     cache: Arc<Cache>,
+    event_lease: event_lease::EventLease,
 }
 
 /// A key that must have a revision for a write to succeed, and that the write changes.
@@ -61,7 +64,7 @@ impl Store {
     /// Creates a store; `cache` is used for objects that it has in the requested revision.
     pub fn new(etcd: Arc<dyn Etcd>, cache: Arc<Cache>, executor: Executor) -> Self {
         let revisions = Revisions::new(etcd.clone(), executor);
-        Store { etcd, revisions, cache }
+        Store { etcd, revisions, cache, event_lease: Default::default() }
     }
 
     /// Reads one object. The read is linearizable.
@@ -238,8 +241,9 @@ impl Store {
         expected: i64,
         guard: Option<Guard>,
     ) -> Result<Written, Status> {
+        let lease = self.event_lease.of(&*self.etcd, key).await.map_err(failed)?;
         let key = Bytes::copy_from_slice(key.as_bytes());
-        let put = pb::PutRequest { key: key.clone(), value, ..Default::default() };
+        let put = pb::PutRequest { key: key.clone(), value, lease, ..Default::default() };
         self.write(key, Request::RequestPut(put), expected, guard).await
     }
 
