@@ -7,9 +7,10 @@ use std::time::Duration;
 use harness_env::Env;
 use harness_sim::{Config, Exit, MachineSpec, Process, World};
 use mini_apiserver::cluster::Description;
+use mini_apiserver::current::selection::Controllers;
 use mini_apiserver::election::{Elector, LeaderLock};
-use mini_apiserver::housekeeping;
 use mini_apiserver::rest_client::{Client, Error, Identity, accessors};
+use mini_apiserver::{housekeeping, workloads};
 use serde_json::{Value, json};
 
 use crate::launch::{bare, start, start_member};
@@ -89,6 +90,10 @@ fn is_gone(object: Option<&Value>) -> bool {
     object.is_none()
 }
 
+fn has(pointer: &str, text: &str) -> impl Fn(Option<&Value>) -> bool {
+    move |object| object.is_some_and(|object| accessors::text(object, pointer) == text)
+}
+
 fn named(name: &str, mut object: Value) -> Value {
     object["metadata"]["name"] = name.into();
     object
@@ -144,6 +149,139 @@ fn claim_is_bound_at_once_and_kept_while_a_pod_uses_it() {
         client.delete_with(&format!("{SPACE}/pods/user"), &now).await?;
         until(&client, &path, is_gone).await;
         until(&client, &volume, is_gone).await;
+        Ok(())
+    });
+}
+
+#[test]
+fn delayed_claim_gets_a_volume_for_its_node_and_both_grow() {
+    run(|_, client| async move {
+        let zone = json!({ "key": accessors::ZONE_LABEL, "values": ["east"] });
+        let class = json!({
+            "provisioner": "mini-apiserver/simulated",
+            "volumeBindingMode": "WaitForFirstConsumer",
+            "reclaimPolicy": "Retain",
+            "allowVolumeExpansion": true,
+            "allowedTopologies": [{ "matchLabelExpressions": [zone] }],
+        });
+        client.create("/apis/storage.k8s.io/v1/storageclasses", &named("late", class)).await?;
+        let size = |size: &str| json!({ "resources": { "requests": { "storage": size } } });
+        let mut claim = json!({ "spec": size("1Gi") });
+        claim["spec"]["accessModes"] = json!(["ReadWriteOnce"]);
+        claim["spec"]["storageClassName"] = "late".into();
+        client.create(&format!("{SPACE}/persistentvolumeclaims"), &named("data", claim)).await?;
+        let path = format!("{SPACE}/persistentvolumeclaims/data");
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        assert_eq!(client.get(&path).await?["status"]["phase"], "Pending");
+        let selected = json!({ "annotations": { "volume.kubernetes.io/selected-node": "a" } });
+        client.patch_merge(&path, &json!({ "metadata": selected })).await?;
+        until(&client, &path, has("/status/capacity/storage", "1Gi")).await;
+        client.patch_merge(&path, &json!({ "spec": size("3Gi") })).await?;
+        until(&client, &path, has("/status/capacity/storage", "3Gi")).await;
+        let claim = client.delete(&path).await?;
+        assert!(claim["status"]["allocatedResourceStatuses"].is_null(), "{claim}");
+        let volume = accessors::text(&claim, "/spec/volumeName");
+        let volume = format!("/api/v1/persistentvolumes/{volume}");
+        until(&client, &volume, has("/status/phase", "Released")).await;
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        let spec = &client.get(&volume).await?["spec"];
+        assert_eq!(spec["capacity"]["storage"], "3Gi");
+        let term = &spec["nodeAffinity"]["required"]["nodeSelectorTerms"][0];
+        assert_eq!(term["matchExpressions"][0]["values"], json!(["east"]));
+        Ok(())
+    });
+}
+
+#[test]
+fn event_expires_an_hour_after_its_last_write() {
+    run(|_, client| async move {
+        let minutes = |count: u64| tokio::time::sleep(Duration::from_secs(count * 60));
+        let events = format!("{SPACE}/events");
+        for name in ["once", "again"] {
+            let event = json!({ "involvedObject": { "namespace": "default" }, "count": 1 });
+            client.create(&events, &named(name, event)).await?;
+        }
+        let count =
+            async || Ok::<_, Error>(accessors::items(&client.list(&events).await?, "/items").len());
+        minutes(10).await;
+        client.patch_merge(&format!("{events}/again"), &json!({ "count": 2 })).await?;
+        minutes(49).await;
+        assert_eq!(count().await?, 2);
+        minutes(3).await;
+        assert_eq!(count().await?, 1);
+        minutes(10).await;
+        assert_eq!(count().await?, 0);
+        Ok(())
+    });
+}
+
+fn template(more: Value) -> Value {
+    let mut template = json!({ "metadata": { "labels": { "app": "a" } }, "spec": more });
+    template["spec"]["containers"] = json!([{ "name": "c", "image": "c" }]);
+    template
+}
+
+/// As [`run`], with the selected controllers of both kinds.
+fn run_selected<F>(selected: Controllers, test: impl FnOnce(Env, Client) -> F + Send + 'static)
+where
+    F: Future<Output = Result<(), Error>> + Send + 'static,
+{
+    harness_sim::run(config(), move |world| async move {
+        start_control_plane(&world);
+        let server = bare(&world, "master").address;
+        world.start("master", "controllers", move |env| async move {
+            let client = |name: &str| housekeeping::limited_client(&env, server, name);
+            let config = housekeeping::Config::new(server);
+            tokio::join!(
+                workloads::run_selected(env.clone(), client("workloads"), selected),
+                housekeeping::run_selected(env.clone(), config, selected, client),
+            );
+            Ok(())
+        });
+        act(&world, test).await;
+    });
+}
+
+#[test]
+fn controllers_for_envtest_collect_garbage_and_leave_workloads_alone() {
+    run_selected(Controllers::ENVTEST, |_, client| async move {
+        client.create("/api/v1/namespaces", &named("new", json!({}))).await?;
+        let spec = json!({ "selector": { "matchLabels": { "app": "a" } }, "template": template(json!({})) });
+        let sets = "/apis/apps/v1/namespaces/new/replicasets";
+        let set = client.create(sets, &named("a", json!({ "spec": spec }))).await?;
+        let owner = json!({ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "a", "uid": accessors::uid(&set) });
+        let map = named("a", json!({ "metadata": { "ownerReferences": [owner] } }));
+        client.create("/api/v1/namespaces/new/configmaps", &map).await?;
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        assert_eq!(client.get(&format!("{sets}/a")).await?, set);
+        for plural in ["pods", "serviceaccounts"] {
+            let list = client.list(&format!("/api/v1/namespaces/new/{plural}")).await?;
+            assert!(accessors::items(&list, "/items").is_empty(), "{list}");
+        }
+        client.delete(&format!("{sets}/a")).await?;
+        until(&client, "/api/v1/namespaces/new/configmaps/a", is_gone).await;
+        client.delete("/api/v1/namespaces/new").await?;
+        until(&client, "/api/v1/namespaces/new", is_gone).await;
+        Ok(())
+    });
+}
+
+#[test]
+fn job_replaces_a_pod_that_was_deleted_before_it_had_a_node() {
+    run_selected(Controllers::ALL, |_, client| async move {
+        let template = template(json!({ "restartPolicy": "Never" }));
+        let job = json!({ "spec": { "podReplacementPolicy": "Failed", "template": template } });
+        let jobs = "/apis/batch/v1/namespaces/default/jobs";
+        client.create(jobs, &named("a", job)).await?;
+        let pods = format!("{SPACE}/pods");
+        until(&client, &pods, has("/items/0/status/phase", "Pending")).await;
+        let name =
+            accessors::text(&client.list(&pods).await?, "/items/0/metadata/name").to_string();
+        client.delete(&format!("{pods}/{name}")).await?;
+        let is_replaced =
+            |job: &Value| job["status"]["failed"] == 1 && job["status"]["active"] == 1;
+        until(&client, &format!("{jobs}/a"), |job| job.is_some_and(is_replaced)).await;
+        until(&client, &format!("{pods}/{name}"), is_gone).await;
         Ok(())
     });
 }

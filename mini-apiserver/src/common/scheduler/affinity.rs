@@ -93,16 +93,6 @@ impl<'a> Tolerations<'a> {
     }
 }
 
-/// Whether a toleration covers a taint.
-pub(crate) fn tolerates_taint(toleration: &Value, taint: &Value) -> bool {
-    let text = accessors::text;
-    let (effect, key) = (text(toleration, "/effect"), text(toleration, "/key"));
-    let exists = toleration["operator"] == "Exists";
-    (effect.is_empty() || taint["effect"] == effect)
-        && (key.is_empty() && exists || taint["key"] == key)
-        && (exists || text(toleration, "/value") == text(taint, "/value"))
-}
-
 #[test]
 fn pod_needs_affinity_and_tolerations_for_a_node() {
     use serde_json::json;

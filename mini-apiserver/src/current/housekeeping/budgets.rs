@@ -13,8 +13,8 @@ use harness_env::{Env, Tasks};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::events;
 use super::inventory::Inventory;
+use crate::common::controller::events::{Recorder, Subject};
 use crate::common::controller::queue::Queue;
 use crate::common::rest_client::informer::Informer;
 use crate::common::rest_client::throttle::Throttle;
@@ -26,6 +26,7 @@ struct Controller {
     inventory: Arc<Inventory>,
     budgets: Informer,
     pods: Informer,
+    events: Recorder,
     queue: Arc<Queue>,
 }
 
@@ -40,7 +41,10 @@ pub fn start(env: &Env, tasks: &Tasks, client: &Client, inventory: &Arc<Inventor
         let (budgets, pods) =
             (follow("/apis/policy/v1/poddisruptionbudgets"), follow("/api/v1/pods"));
         let queue = Arc::default();
-        Controller { env: env.clone(), client, inventory, budgets, pods, queue }.run().await;
+        let events = Recorder::start(&env, &tasks, client.clone(), "controllermanager", "");
+        Controller { env: env.clone(), client, inventory, budgets, pods, events, queue }
+            .run()
+            .await;
     });
 }
 
@@ -93,7 +97,10 @@ impl Controller {
         };
         if status != budget["status"] {
             if let Err(reason) = &scale {
-                self.warn(&budget, reason).await;
+                let (api_version, kind) = ("policy/v1", "PodDisruptionBudget");
+                let subject = Subject { api_version, kind, object: &budget, field_path: "" };
+                let message = format!("Failed to calculate the number of expected pods: {reason}");
+                self.events.warn(&subject, "CalculateExpectedPodCountFailed", &message);
             }
             let (namespace, name) = accessors::split(key);
             let path = format!(
@@ -104,15 +111,6 @@ impl Controller {
             self.client.update(&path, &updated).await?;
         }
         Ok(wait)
-    }
-
-    async fn warn(&self, budget: &Value, reason: &str) {
-        let object = self.inventory.ownership.lock().get(accessors::uid(budget)).cloned();
-        let Some(object) = object else { return };
-        let message = format!("Failed to calculate the number of expected pods: {reason}");
-        let kind = "CalculateExpectedPodCountFailed";
-        let event = events::warning(&self.env, "controllermanager", &object, kind, &message);
-        events::write(&self.client, &event).await;
     }
 
     /// Returns the number of pods that the controllers of `pods` want, or why it is unknown.

@@ -10,9 +10,9 @@ use apimachinery::deletion::{FOREGROUND, ORPHAN, Propagation};
 use harness_env::{Env, Tasks};
 use serde_json::{Value, json};
 
-use super::events;
 use super::inventory::Inventory;
 use super::ownership::{Action, Effects, Object, read_owners};
+use crate::common::controller::events::{Recorder, Subject};
 use crate::common::controller::queue::Queue;
 use crate::common::rest_client::throttle::Throttle;
 use crate::common::rest_client::{Client, Error, accessors, ignore_not_found};
@@ -36,7 +36,7 @@ pub fn start(env: &Env, tasks: &Tasks, client: &Client, inventory: &Arc<Inventor
         queue: Queue::default(),
         throttle: Throttle::default(),
     });
-    let (events_env, events_tasks) = (env.clone(), env.tasks());
+    let events = Recorder::start(env, tasks, client.clone(), "garbage-collector-controller", "");
     let shared = collector.clone();
     inventory.follow(env, tasks, client, move |effects: Effects| {
         effects.affected.iter().for_each(|uid| shared.queue.add(uid));
@@ -47,15 +47,11 @@ pub fn start(env: &Env, tasks: &Tasks, client: &Client, inventory: &Arc<Inventor
                  namespace {namespace:?}",
                 owner.api_version, owner.kind, owner.name, owner.uid
             );
-            let event = events::warning(
-                &events_env,
-                "garbage-collector-controller",
-                &object,
-                "OwnerRefInvalidNamespace",
-                &message,
-            );
-            let client = shared.client.clone();
-            events_tasks.spawn(async move { events::write(&client, &event).await });
+            let Object { api_version, kind, name, uid, .. } = &*object;
+            let object =
+                &json!({ "metadata": { "namespace": namespace, "name": name, "uid": uid } });
+            let subject = Subject { api_version, kind, object, field_path: "" };
+            events.warn(&subject, "OwnerRefInvalidNamespace", &message);
         }
     });
     for _ in 0..WORKERS {

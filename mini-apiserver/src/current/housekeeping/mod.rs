@@ -1,18 +1,19 @@
-//! The controllers of Kubernetes 1.35 that delete objects and prepare namespaces and volumes.
+//! The controllers of Kubernetes 1.35 that delete objects and prepare namespaces, roles and volumes.
 //!
 //! They follow the metadata of all objects with one watch ([`inventory`]) and read an object only
 //! before they change it.
 
 mod budgets;
 mod defaults;
-mod events;
 mod expiry;
 mod garbage;
 mod inventory;
 mod namespaces;
 mod ownership;
 mod quotas;
+mod roles;
 mod volumes;
+mod worker;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -126,8 +127,14 @@ pub async fn run_selected(
     if selected.has(Controller::TtlAfterFinished) {
         expiry::start(&env, &tasks, &client("ttl-after-finished-controller"), &inventory);
     }
-    let binder = client("persistent-volume-binder");
-    volumes::start(&env, &tasks, &binder, &inventory);
+    if selected.has(Controller::ClusterRoleAggregation) {
+        roles::start(&env, &tasks, &client("clusterrole-aggregation-controller"), &inventory);
+    }
+    let driver = client("volume-driver");
+    if selected.has_any(&volumes::CONTROLLERS) {
+        let clients = [client("persistent-volume-binder"), driver.clone()];
+        volumes::start(&env, &tasks, clients, &inventory, selected);
+    }
     // The inventory starts last, so that all controllers receive every change.
     if selected.has(Controller::GarbageCollector) {
         garbage::start(&env, &tasks, &client(COLLECTOR), &inventory);
@@ -135,7 +142,7 @@ pub async fn run_selected(
         inventory.follow(&env, &tasks, &client(COLLECTOR), drop);
     }
     if config.has_default_storage_class && selected.has(Controller::VolumeBinder) {
-        volumes::create_default_class(&binder).await;
+        volumes::create_default_class(&driver).await;
     }
     std::future::pending().await
 }

@@ -9,9 +9,9 @@ use serde_json::{Map, Value, json};
 
 use super::budgets::group_resource;
 use super::inventory::Inventory;
+use super::worker::work;
 use crate::common::controller::queue::Queue;
 use crate::common::rest_client::informer::Informer;
-use crate::common::rest_client::throttle::Throttle;
 use crate::common::rest_client::{Client, Error, accessors};
 
 /// The resources whose usage depends on the content of their objects.
@@ -60,21 +60,14 @@ impl Controller {
             objects.subscribe(move |change| add_all(accessors::namespace(change.object())));
         }
         self.inventory.subscribe(move |change| add_all(&change.object().namespace));
-        let throttle = Throttle::default();
-        loop {
-            let key = self.queue.next().await;
-            let result = self.sync(&key).await;
-            if let Err(error) = &result
-                && !error.is_conflict()
-                && let Some(times) = throttle.admit(&key)
-            {
-                tracing::info!(
-                    kind = "quota.sync-failed", quota = %key, times, %error,
-                    "cannot update the quota {key}: {error}"
-                );
-            }
-            self.queue.finish(&key, &result, u32::MAX);
-        }
+        let sync = |key: String| async move { self.sync(&key).await };
+        work(&self.queue, sync, |key, times, error| {
+            tracing::info!(
+                kind = "quota.sync-failed", quota = %key, times, %error,
+                "cannot update the quota {key}: {error}"
+            );
+        })
+        .await;
     }
 
     async fn sync(&self, key: &str) -> Result<(), Error> {

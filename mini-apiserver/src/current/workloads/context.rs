@@ -6,7 +6,7 @@ use std::time::Duration;
 use harness_env::{Env, Lock, Rng, Tasks};
 use serde_json::Value;
 
-use super::events::Recorder;
+use super::events::Recorders;
 use crate::common::controller::expectations::Expectations;
 use crate::common::controller::queue::Queue;
 use crate::common::election::format_time;
@@ -16,13 +16,16 @@ use crate::common::rest_client::{Client, Error, accessors};
 use crate::common::storage::names::random_suffix;
 use crate::current::selection::Controllers;
 
+/// The length of a generated name without its random part (`MaxGeneratedNameLength`).
+pub(super) const PREFIX_BYTES_MAX: usize = 58;
+
 /// The state that the controllers share.
 pub(super) struct Context {
     pub(super) env: Env,
     pub(super) client: Client,
     pub(super) tasks: Tasks,
     pub(super) selected: Controllers,
-    pub(super) events: Recorder,
+    pub(super) events: Recorders,
     pub(super) pods: Informer,
     pub(super) nodes: Informer,
     pub(super) services: Informer,
@@ -30,6 +33,7 @@ pub(super) struct Context {
     pub(super) slices: Informer,
     pub(super) deployments: Informer,
     pub(super) replica_sets: Informer,
+    pub(super) replication_controllers: Informer,
     pub(super) stateful_sets: Informer,
     pub(super) daemon_sets: Informer,
     pub(super) revisions: Informer,
@@ -38,6 +42,8 @@ pub(super) struct Context {
     pub(super) cron_jobs: Informer,
     /// Creations and deletions of pods that the informer has not shown yet, by uid of the owner.
     pub(super) expectations: Expectations,
+    /// The newest version of a pod that the informer has shown.
+    pods_version: Lock<u64>,
     names: Lock<Rng>,
     throttle: Throttle,
 }
@@ -50,7 +56,7 @@ impl Context {
         let context = Context {
             env: env.clone(),
             client: client.clone(),
-            events: Recorder::new(env, client),
+            events: Recorders::new(env, client),
             pods: follow("/api/v1/pods"),
             nodes: follow("/api/v1/nodes"),
             services: follow("/api/v1/services"),
@@ -58,6 +64,7 @@ impl Context {
             slices: follow("/apis/discovery.k8s.io/v1/endpointslices"),
             deployments: follow("/apis/apps/v1/deployments"),
             replica_sets: follow("/apis/apps/v1/replicasets"),
+            replication_controllers: follow("/api/v1/replicationcontrollers"),
             stateful_sets: follow("/apis/apps/v1/statefulsets"),
             daemon_sets: follow("/apis/apps/v1/daemonsets"),
             revisions: follow("/apis/apps/v1/controllerrevisions"),
@@ -65,7 +72,8 @@ impl Context {
             jobs: follow("/apis/batch/v1/jobs"),
             cron_jobs: follow("/apis/batch/v1/cronjobs"),
             expectations: Expectations::default(),
-            names: Lock::new(env.rng("names of pods")),
+            pods_version: Lock::default(),
+            names: Lock::new(env.rng("names of slices")),
             throttle: Throttle::default(),
             tasks,
             selected,
@@ -78,6 +86,8 @@ impl Context {
             let context = Arc::downgrade(&context);
             move |change: &Change| {
                 let (pod, Some(context)) = (change.object(), context.upgrade()) else { return };
+                let newest = version(pod).max(*context.pods_version.lock());
+                *context.pods_version.lock() = newest;
                 let (owner, key) = (accessors::controller_uid(pod), accessors::key(pod));
                 context.expectations.created(owner, &key);
                 if accessors::is_terminating(pod) || matches!(change, Change::Deleted(_)) {
@@ -88,7 +98,7 @@ impl Context {
         context
     }
 
-    fn informers(&self) -> [&Informer; 13] {
+    fn informers(&self) -> [&Informer; 14] {
         [
             &self.pods,
             &self.nodes,
@@ -97,6 +107,7 @@ impl Context {
             &self.slices,
             &self.deployments,
             &self.replica_sets,
+            &self.replication_controllers,
             &self.stateful_sets,
             &self.daemon_sets,
             &self.revisions,
@@ -104,6 +115,26 @@ impl Context {
             &self.jobs,
             &self.cron_jobs,
         ]
+    }
+
+    /// Expects the informer to show these creations and deletions, unless it has shown them already.
+    pub(super) fn expect_pods(&self, owner: &str, created: &[Value], deleted: &[&Value]) {
+        let new: Vec<String> = created.iter().map(accessors::key).collect();
+        let old: Vec<String> = deleted.iter().map(|pod| accessors::key(pod)).collect();
+        self.expectations.expect(owner, &new, &old);
+        for (key, pod) in new.iter().zip(created) {
+            if version(pod) <= *self.pods_version.lock() {
+                self.expectations.created(owner, key);
+            }
+        }
+        for (key, pod) in old.iter().zip(deleted) {
+            let known = self.pods.store.get(key);
+            if known.is_none_or(|it| {
+                accessors::uid(&it) != accessors::uid(pod) || accessors::is_terminating(&it)
+            }) {
+                self.expectations.deleted(owner, key);
+            }
+        }
     }
 
     /// Returns the current time in Unix seconds.
@@ -118,7 +149,8 @@ impl Context {
 
     /// Returns `prefix` with five random characters, as the server generates names.
     pub(super) fn random_name(&self, prefix: &str) -> String {
-        prefix.to_owned() + &random_suffix(&mut self.names.lock())
+        prefix.get(..PREFIX_BYTES_MAX).unwrap_or(prefix).to_owned()
+            + &random_suffix(&mut self.names.lock())
     }
 
     /// Starts `workers` that call `sync` with the keys of a queue. If `sync` returns a delay, the
@@ -202,6 +234,11 @@ impl Context {
     }
 }
 
+/// Returns the resource version of an object, which grows with each write to the cluster.
+pub(super) fn version(object: &Value) -> u64 {
+    accessors::resource_version(object).parse().unwrap_or(0)
+}
+
 /// Returns the path of an object. `collection` is as in [`Context::set_status`].
 pub(super) fn path(collection: &str, object: &Value) -> String {
     format!("{}/{}", collection_path(collection, object), accessors::name(object))
@@ -235,16 +272,38 @@ pub(super) fn enqueue_owner_within(
 ) {
     let queue = queue.clone();
     informer.subscribe(move |change| {
-        let object = change.object();
-        let owners = accessors::items(object, "/metadata/ownerReferences").iter();
-        let mut controllers = owners.filter(|owner| owner["controller"] == true);
-        if let Some(owner) = controllers.find(|owner| owner["kind"] == kind) {
-            let name = accessors::text(owner, "/name");
-            let key = accessors::join(accessors::namespace(object), name);
+        let (old, new) = match change {
+            Change::Updated(old, new) => (Some(old), new),
+            Change::Added(object) | Change::Deleted(object) => (None, object),
+        };
+        let old = old.filter(|old| accessors::controller(old) != accessors::controller(new));
+        let owners = old.into_iter().chain([new]).filter_map(|it| accessors::controller(it));
+        for owner in owners.filter(|owner| owner["kind"] == kind) {
+            let key = accessors::join(accessors::namespace(new), accessors::text(owner, "/name"));
             if delay.is_zero() {
                 queue.add(&key);
             } else {
                 queue.add_within(&key, delay);
+            }
+        }
+    });
+}
+
+/// Adds the `owners` of a namespace to a queue whenever it gets an object that one of them may adopt.
+pub(super) fn enqueue_adopters(informer: &Informer, owners: &Informer, queue: &Arc<Queue>) {
+    let (queue, owners) = (queue.clone(), owners.store.clone());
+    informer.subscribe(move |change| {
+        let is_news = match change {
+            Change::Added(_) => true,
+            Change::Updated(old, new) => {
+                accessors::controller(old).is_some()
+                    || old["metadata"]["labels"] != new["metadata"]["labels"]
+            }
+            Change::Deleted(_) => false,
+        };
+        if is_news && accessors::controller(change.object()).is_none() {
+            for owner in owners.namespace(accessors::namespace(change.object())) {
+                queue.add(&accessors::key(&owner));
             }
         }
     });

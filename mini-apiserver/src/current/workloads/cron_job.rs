@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use apimachinery::cron::Schedule;
+use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use super::context::{Context, collection_path, enqueue, enqueue_owner, path};
-use super::events::Subject;
-use super::pods::seconds;
+use super::pods::{Owner, seconds};
 use super::template;
 use crate::common::controller::queue::Queue;
 use crate::common::rest_client::{Error, accessors, ignore_not_found};
@@ -31,9 +31,14 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
     let own = in_namespace.into_iter().filter(|job| accessors::controller_uid(job) == uid);
     let own: Vec<Arc<Value>> = own.collect();
     let spec = &object["spec"];
-    remove_finished(&context, &own, "Complete", spec["successfulJobsHistoryLimit"].as_i64(), 3)
-        .await?;
-    remove_finished(&context, &own, "Failed", spec["failedJobsHistoryLimit"].as_i64(), 1).await?;
+    let owner = Owner { api_version: "batch/v1", kind: "CronJob", object: &object };
+    let limits =
+        [("Complete", "successfulJobsHistoryLimit", 3), ("Failed", "failedJobsHistoryLimit", 1)];
+    for (condition, field, default) in limits {
+        for job in surplus(&own, condition, spec[field].as_i64().unwrap_or(default)) {
+            delete_job(&context, &owner, job).await?;
+        }
+    }
     let active: Vec<&Value> =
         own.iter().map(|job| &**job).filter(|job| finished_as(job).is_none()).collect();
     let mut status = object["status"].as_object().cloned().unwrap_or_default();
@@ -51,18 +56,21 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
                 .as_i64()
                 .is_some_and(|limit| now > due.saturating_add(limit));
             let policy = accessors::text(&object, "/spec/concurrencyPolicy");
-            if !is_late && (policy != "Forbid" || active.is_empty()) {
+            let name = job_name(&object, due);
+            let is_created = own.iter().any(|job| accessors::name(job) == name);
+            if !is_late && policy == "Forbid" && !active.is_empty() && !is_created {
+                let message = "Not starting job because prior execution is running and concurrency \
+                               policy is Forbid";
+                owner.record(&context, "JobAlreadyActive", message.to_string());
+            } else if !is_late {
                 // The Job can be known before the status that the last call has written.
-                let name = job_name(&object, due);
-                let is_created = own.iter().any(|job| accessors::name(job) == name);
                 if policy == "Replace" && !is_created {
                     for job in &active {
-                        let options = json!({ "propagationPolicy": "Background" });
-                        context.client.delete_with(&path("batch/v1/jobs", job), &options).await?;
+                        delete_job(&context, &owner, job).await?;
                     }
                     references.clear();
                 }
-                let job = create_job(&context, &object, due).await?;
+                let job = create_job(&context, &owner, due).await?;
                 references.extend(job.as_ref().map(reference));
                 let time = jiff::Timestamp::from_second(due).unwrap_or_default().to_string();
                 status.insert("lastScheduleTime".to_string(), time.into());
@@ -71,8 +79,8 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
         let next = schedule.next(now, zone);
         wait = next.map(|next| Duration::from_secs((next - now).max(1) as u64));
     }
-    let ends = own.iter().filter_map(|job| job["status"]["completionTime"].as_str()).max();
-    if let Some(last) = ends {
+    let ends = own.iter().filter_map(|job| job["status"]["completionTime"].as_str());
+    if let Some(last) = ends.chain(object["status"]["lastSuccessfulTime"].as_str()).max() {
         status.insert("lastSuccessfulTime".to_string(), last.into());
     }
     status.remove("active");
@@ -80,6 +88,15 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
         status.insert("active".to_string(), references.into());
     }
     context.set_status("batch/v1/cronjobs", &object, status.into()).await?;
+    let before = accessors::items(&object, "/status/active");
+    for job in own.iter().filter(|job| before.iter().any(|it| it["uid"] == job["metadata"]["uid"]))
+    {
+        if let Some(condition) = finished_as(job) {
+            let message =
+                format!("Saw completed job: {}, condition: {condition}", accessors::name(job));
+            owner.record(&context, "SawCompletedJob", message);
+        }
+    }
     Ok(wait)
 }
 
@@ -109,23 +126,32 @@ fn finished_as(job: &Value) -> Option<&str> {
     finished.map(|condition| accessors::text(condition, "/type"))
 }
 
-async fn remove_finished(
-    context: &Context,
-    own: &[Arc<Value>],
-    condition: &str,
-    limit: Option<i64>,
-    default: i64,
-) -> Result<(), Error> {
+/// Returns the Jobs that have ended with a condition, except for the newest `kept`.
+fn surplus<'a>(own: &'a [Arc<Value>], condition: &str, kept: i64) -> Vec<&'a Arc<Value>> {
     let mut finished: Vec<&Arc<Value>> =
         own.iter().filter(|job| finished_as(job) == Some(condition)).collect();
-    finished.sort_by_key(|job| accessors::text(job, "/status/startTime").to_string());
-    let kept = limit.unwrap_or(default).max(0) as usize;
-    let surplus = finished.len().saturating_sub(kept);
-    for job in finished.into_iter().take(surplus) {
-        let options = json!({ "propagationPolicy": "Background" });
-        ignore_not_found(context.client.delete_with(&path("batch/v1/jobs", job), &options).await)?;
+    finished.sort_by_key(|job| accessors::text(job, "/status/startTime"));
+    finished.truncate(finished.len().saturating_sub(kept.max(0) as usize));
+    finished
+}
+
+async fn delete_job(context: &Context, owner: &Owner<'_>, job: &Value) -> Result<(), Error> {
+    let options = json!({ "propagationPolicy": "Background" });
+    let result = context.client.delete_with(&path("batch/v1/jobs", job), &options).await;
+    match &result {
+        Ok(_) => {
+            owner.record(
+                context,
+                "SuccessfulDelete",
+                format!("Deleted job {}", accessors::name(job)),
+            );
+        }
+        Err(error) if error.is_not_found() => {}
+        Err(error) => {
+            owner.warn(context, "FailedDelete", format!("Deleted job: {}", error.message()))
+        }
     }
-    Ok(())
+    ignore_not_found(result)
 }
 
 fn reference(job: &Value) -> Value {
@@ -145,10 +171,20 @@ fn job_name(object: &Value, due: i64) -> String {
 }
 
 /// Creates the Job of a time. Returns `None` if it exists already.
-async fn create_job(context: &Context, object: &Value, due: i64) -> Result<Option<Value>, Error> {
+async fn create_job(
+    context: &Context,
+    owner: &Owner<'_>,
+    due: i64,
+) -> Result<Option<Value>, Error> {
+    let object = owner.object;
     let template = &object["spec"]["jobTemplate"];
     let name = job_name(object, due);
-    let time = jiff::Timestamp::from_second(due).unwrap_or_default().to_string();
+    let time = jiff::Timestamp::from_second(due).unwrap_or_default();
+    let zone = object["spec"]["timeZone"].as_str().and_then(|zone| TimeZone::get(zone).ok());
+    let time = match zone.map(|zone| zone.to_offset(time)).filter(|offset| !offset.is_zero()) {
+        Some(offset) => time.display_with_offset(offset).to_string(),
+        None => time.to_string(),
+    };
     let mut job = json!({
         "metadata": {
             "name": name,
@@ -164,13 +200,14 @@ async fn create_job(context: &Context, object: &Value, due: i64) -> Result<Optio
     }
     match context.client.create(&collection_path("batch/v1/jobs", object), &job).await {
         Ok(created) => {
-            let subject = Subject { api_version: "batch/v1", kind: "CronJob", object };
-            let message = format!("Created job {name}");
-            context.events.record("cronjob-controller", &subject, "SuccessfulCreate", message);
+            owner.record(context, "SuccessfulCreate", format!("Created job {name}"));
             Ok(Some(created))
         }
         Err(error) if error.is_already_exists() => Ok(None),
-        Err(error) => Err(error),
+        Err(error) => {
+            owner.warn(context, "FailedCreate", format!("Error creating job: {}", error.message()));
+            Err(error)
+        }
     }
 }
 

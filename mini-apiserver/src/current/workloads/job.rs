@@ -5,32 +5,37 @@
 //! removed, and then the count replaces the uid. A crash between two steps counts no pod twice.
 //! Follows pkg/controller/job of Kubernetes 1.35.
 
+mod backoff;
 mod indexes;
 mod plan;
+mod pod;
+mod policy;
+mod progress;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use harness_env::Lock;
+use serde_json::Value;
 
-use super::context::{Context, enqueue_owner_within, path};
-use super::events::Subject;
-use super::pods::{self, Owner};
+use super::context::{Context, enqueue_owner_within, path, version};
+use super::pods::Owner;
 use crate::common::controller::pod_limits;
 use crate::common::controller::queue::Queue;
 use crate::common::rest_client::informer::Change;
 use crate::common::rest_client::{Error, accessors, ignore_not_found};
+use crate::current::finalizers;
+use plan::Memory;
+use pod::{FINALIZER, has_finalizer};
 
 /// `--concurrent-job-syncs`.
 const WORKERS: usize = 5;
-const FINALIZER: &str = "batch.kubernetes.io/job-tracking";
-const INDEX: &str = "batch.kubernetes.io/job-completion-index";
-
 /// How long the controller collects changes of pods and status before it processes them
 /// (`SyncJobBatchPeriod`).
 const BATCH: Duration = Duration::from_secs(1);
-const SOURCE: &str = "job-controller";
+/// The value of `managedBy` that means this controller.
+const MANAGER: &str = "kubernetes.io/job-controller";
 
 /// Starts the controller.
 pub(super) fn start(context: &Arc<Context>) {
@@ -49,52 +54,82 @@ pub(super) fn start(context: &Arc<Context>) {
         }
     });
     enqueue_owner_within(&context.pods, "Job", &queue, BATCH);
-    context.work("job", &queue, WORKERS, sync);
+    let memories = Arc::new(Lock::new(BTreeMap::<String, Memory>::new()));
+    context.work("job", &queue, WORKERS, move |context, key| {
+        let memories = memories.clone();
+        async move {
+            let known = memories.lock().remove(&key);
+            let job = context.jobs.store.get(&key);
+            let Some(job) = job.filter(|job| is_managed_here(job)) else {
+                return release_orphans(&context, &key).await.map(|()| None);
+            };
+            let uid = accessors::uid(&job).to_string();
+            let known = known.filter(|memory| memory.uid == uid);
+            let mut memory = known.unwrap_or_else(|| Memory { uid, ..Memory::default() });
+            let result = sync(&context, &job, &mut memory).await;
+            memories.lock().insert(key, memory);
+            result
+        }
+    });
 }
 
-async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Error> {
-    release_orphans(&context, accessors::split(&key).0).await?;
-    let Some(job) = context.jobs.store.get(&key) else { return Ok(None) };
-    let owner = Owner { api_version: "batch/v1", kind: "Job", object: &job };
-    let in_namespace = context.pods.store.namespace(accessors::namespace(&job));
-    let mut pods = owner.claim(&context.client, "v1/pods", in_namespace).await?;
-    let is_settled = context.expectations.is_satisfied(accessors::uid(&job));
-    let all: Vec<&Value> = pods.iter().map(|pod| &**pod).collect();
-    let mut plan = plan::plan(&job, &all, context.now());
-    let active = all.iter().filter(|pod| pods::is_active(pod)).count();
-    let admitted = owner.admit(&context, plan.create.len(), active);
-    plan.limit(*admitted.as_ref().unwrap_or(&0));
-    collect_finished(&context, &job, &all).await?;
-    if is_settled && !accessors::is_terminating(&job) {
-        let create = plan.create.iter().map(|index| new_pod(&owner, &context, *index)).collect();
-        for pod in &plan.discard {
-            release(&context, pod).await?;
-        }
-        let delete = plan.fail.into_iter().chain(plan.discard).collect();
-        owner.execute(&context, create, delete).await?;
+fn is_managed_here(job: &Value) -> bool {
+    job["spec"]["managedBy"].as_str().is_none_or(|manager| manager == MANAGER)
+}
+
+async fn sync(
+    context: &Context,
+    job: &Value,
+    memory: &mut Memory,
+) -> Result<Option<Duration>, Error> {
+    release_orphans(context, &accessors::key(job)).await?;
+    if memory.replaced.contains(&version(job)) {
+        // An older status would miss the pods that are released. The informer queues the newer one.
+        return Ok(None);
     }
-    let updated = write_status(&context, &job, plan.status).await?;
-    let mut released = BTreeMap::new();
+    memory.replaced.clear();
+    let owner = Owner { api_version: "batch/v1", kind: "Job", object: job };
+    let is_settled = context.expectations.is_satisfied(accessors::uid(job));
+    let in_namespace = context.pods.store.namespace(accessors::namespace(job));
+    let pods = owner.claim(&context.client, "v1/pods", in_namespace).await?;
+    let all: Vec<&Value> = pods.iter().map(|pod| &**pod).collect();
+    let tracked = all.iter().filter(|pod| has_finalizer(pod));
+    let tracked: BTreeSet<&str> = tracked.map(|pod| accessors::uid(pod)).collect();
+    memory.released.retain(|uid| tracked.contains(uid.as_str()));
+    let plan = plan::plan(job, &all, memory, is_settled, context.now());
+    let mut progress = plan.progress;
+    collect_finished(context, job, &all).await?;
+    let admitted = owner.admit(context, plan.create.len(), progress.active);
+    let create = plan.create.iter().take(*admitted.as_ref().unwrap_or(&0));
+    let create: Vec<Value> = create.map(|new| new.build(&owner)).collect();
+    for pod in &plan.discard {
+        release(context, pod).await?;
+        memory.released.insert(accessors::uid(pod).to_string());
+    }
+    let (created, delete) = (create.len(), [plan.stop, plan.discard].concat());
+    let done = owner.execute(context, create, delete).await;
+    if done.is_ok() {
+        progress.active += created;
+    }
+    let job = write_status(context, job, progress.status(), memory).await?;
+    memory.backoff = plan.backoff;
     for pod in plan.release {
-        released.insert(accessors::uid(pod).to_string(), release(&context, pod).await?);
+        release(context, pod).await?;
+        memory.released.insert(accessors::uid(pod).to_string());
     }
-    if released.is_empty() {
-        return admitted.map(|_| plan.wait);
+    progress.count_released(|uid| tracked.contains(uid) && !memory.released.contains(uid));
+    if done.is_ok() {
+        progress.finish();
     }
-    // The released pods can be counted now.
-    pods.retain(|known| !released.contains_key(accessors::uid(known)));
-    pods.extend(released.into_values().flatten().map(Arc::new));
-    let all: Vec<&Value> = pods.iter().map(|pod| &**pod).collect();
-    let plan = plan::plan(&updated, &all, context.now());
-    write_status(&context, &updated, plan.status).await?;
-    Ok(plan.wait)
+    write_status(context, &job, progress.status(), memory).await?;
+    done.and(admitted).map(|_| plan.wait)
 }
 
 /// Deletes the oldest counted pods of a Job that has more of them than half of its limit. In Kubernetes the
 /// pod garbage collector does so for the whole cluster (`--terminated-pod-gc-threshold`).
 async fn collect_finished(context: &Context, job: &Value, all: &[&Value]) -> Result<(), Error> {
     let is_counted = |pod: &&Value| {
-        accessors::is_finished(pod) && !plan::has_finalizer(pod) && !accessors::is_terminating(pod)
+        accessors::is_finished(pod) && !has_finalizer(pod) && !accessors::is_terminating(pod)
     };
     let mut counted: Vec<&Value> = all.iter().copied().filter(is_counted).collect();
     let surplus = counted.len().saturating_sub(pod_limits::pods_max(job).div_ceil(2));
@@ -108,14 +143,22 @@ async fn collect_finished(context: &Context, job: &Value, all: &[&Value]) -> Res
 }
 
 /// Replaces the status of a Job if it differs, and reports new conditions. Returns the stored Job.
-async fn write_status(context: &Context, job: &Value, status: Value) -> Result<Value, Error> {
+async fn write_status(
+    context: &Context,
+    job: &Value,
+    status: Value,
+    memory: &mut Memory,
+) -> Result<Value, Error> {
     let mut updated = job.clone();
     if job["status"] == status {
         return Ok(updated);
     }
     updated["status"] = status;
     let stored = context.write_status("batch/v1/jobs", &updated).await?;
-    let subject = Subject { api_version: "batch/v1", kind: "Job", object: job };
+    if version(&stored) != version(job) {
+        memory.replaced.push(version(job));
+    }
+    let owner = Owner { api_version: "batch/v1", kind: "Job", object: job };
     let before = accessors::items(job, "/status/conditions");
     for condition in accessors::items(&updated, "/status/conditions") {
         if before.contains(condition) {
@@ -123,38 +166,24 @@ async fn write_status(context: &Context, job: &Value, status: Value) -> Result<V
         }
         let text = |name: &str| accessors::text(condition, name).to_string();
         match (&*text("/type"), &*text("/status")) {
-            ("Complete", _) => {
-                context.events.record(SOURCE, &subject, "Completed", "Job completed".to_string());
-            }
-            ("Failed", _) => {
-                context.events.warn(SOURCE, &subject, &text("/reason"), text("/message"));
-            }
-            ("Suspended", "True") => {
-                context.events.record(SOURCE, &subject, "Suspended", text("/message"));
-            }
-            ("Suspended", _) => {
-                context.events.record(SOURCE, &subject, "Resumed", text("/message"));
-            }
+            ("Complete", _) => owner.record(context, "Completed", "Job completed".to_string()),
+            ("Failed", _) => owner.warn(context, &text("/reason"), text("/message")),
+            ("Suspended", "True") => owner.record(context, "Suspended", text("/message")),
+            ("Suspended", _) => owner.record(context, "Resumed", text("/message")),
             _ => {}
         }
     }
     Ok(stored)
 }
 
-/// Removes the Job's finalizer from a pod. Returns the pod, or `None` if it is already deleted.
-async fn release(context: &Context, pod: &Value) -> Result<Option<Value>, Error> {
-    let finalizers = accessors::items(pod, "/metadata/finalizers").iter();
-    let kept: Vec<&Value> = finalizers.filter(|name| **name != FINALIZER).collect();
-    let patch = json!({ "metadata": { "uid": accessors::uid(pod), "finalizers": kept } });
-    match context.client.patch_merge(&path("v1/pods", pod), &patch).await {
-        Ok(pod) => Ok(Some(pod)),
-        Err(error) if error.is_not_found() => Ok(None),
-        Err(error) => Err(error),
-    }
+/// Removes the Job's finalizer from a pod.
+async fn release(context: &Context, pod: &Value) -> Result<(), Error> {
+    finalizers::set(&context.client, &path("v1/pods", pod), pod, FINALIZER, false).await
 }
 
-/// Releases the pods of a namespace whose Job is gone. Another one can have its name.
-async fn release_orphans(context: &Context, namespace: &str) -> Result<(), Error> {
+/// Releases the pods in the namespace of `key` whose Job is gone. Another one can have its name.
+async fn release_orphans(context: &Context, key: &str) -> Result<(), Error> {
+    let (namespace, _) = accessors::split(key);
     let exists = |owner: &Value| {
         let key = accessors::join(namespace, accessors::text(owner, "/name"));
         context.jobs.store.get(&key).is_some_and(|job| job["metadata"]["uid"] == owner["uid"])
@@ -162,37 +191,9 @@ async fn release_orphans(context: &Context, namespace: &str) -> Result<(), Error
     for pod in context.pods.store.namespace(namespace) {
         let owners = accessors::items(&pod, "/metadata/ownerReferences").iter();
         let mut jobs = owners.filter(|owner| owner["kind"] == "Job");
-        if plan::has_finalizer(&pod) && !jobs.any(exists) {
+        if has_finalizer(&pod) && !jobs.any(exists) {
             release(context, &pod).await?;
         }
     }
     Ok(())
-}
-
-fn new_pod(owner: &Owner<'_>, context: &Context, index: Option<i64>) -> Value {
-    let job = owner.object;
-    let mut pod = owner.pod(context, &job["spec"]["template"]);
-    pod["metadata"]["finalizers"] = json!([FINALIZER]);
-    let Some(index) = index else { return pod };
-    let hostname = format!("{}-{index}", accessors::name(job));
-    let prefix = format!("{hostname}-");
-    let meta = &mut pod["metadata"];
-    meta["name"] = context.random_name(&prefix).into();
-    meta["generateName"] = prefix.into();
-    meta["labels"][INDEX] = index.to_string().into();
-    meta["annotations"][INDEX] = index.to_string().into();
-    if pod["spec"]["hostname"].is_null() {
-        pod["spec"]["hostname"] = hostname.into();
-    }
-    let field = json!({ "fieldPath": format!("metadata.labels['{INDEX}']") });
-    let variable = json!({ "name": "JOB_COMPLETION_INDEX", "valueFrom": { "fieldRef": field } });
-    for list in ["initContainers", "containers"] {
-        for container in pod["spec"][list].as_array_mut().into_iter().flatten() {
-            match container["env"].as_array_mut() {
-                Some(env) => env.push(variable.clone()),
-                None => container["env"] = json!([variable]),
-            }
-        }
-    }
-    pod
 }

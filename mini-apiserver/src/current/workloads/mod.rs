@@ -8,9 +8,11 @@ mod cron_job;
 mod daemon_set;
 mod deployment;
 mod endpoints;
+mod ephemeral;
 mod events;
 mod job;
 mod nodes;
+mod pod_garbage;
 mod pods;
 mod replica_set;
 mod revisions;
@@ -32,9 +34,10 @@ pub(crate) const CONTROLLERS: u32 = 8;
 type Start = fn(&Arc<Context>);
 
 /// The functions that start the controllers. One of them can serve several names.
-const STARTS: [(&[Controller], Start); 8] = [
+const STARTS: [(&[Controller], Start); 11] = [
     (&[Controller::Deployment], deployment::start),
     (&[Controller::ReplicaSet], replica_set::start),
+    (&[Controller::ReplicationController], replica_set::start_replication_controllers),
     (&[Controller::StatefulSet], stateful_set::start),
     (&[Controller::DaemonSet], daemon_set::start),
     (&[Controller::Job], job::start),
@@ -44,6 +47,8 @@ const STARTS: [(&[Controller], Start); 8] = [
         endpoints::start,
     ),
     (&[Controller::NodeLifecycle], nodes::start),
+    (&[Controller::EphemeralVolume], ephemeral::start),
+    (&[Controller::PodGarbageCollector], pod_garbage::start),
 ];
 
 /// Runs the controllers forever.

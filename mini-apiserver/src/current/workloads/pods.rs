@@ -1,10 +1,12 @@
 //! The pods of an owner: adoption, creation and deletion.
 
+use std::time::Duration;
+
 use apimachinery::selector::Selector;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use super::context::Context;
+use super::context::{Context, collection_path, path};
 use super::events::Subject;
 use super::template;
 use crate::common::controller::pod_limits;
@@ -34,7 +36,11 @@ impl Owner<'_> {
         collection: &str,
         objects: Vec<std::sync::Arc<Value>>,
     ) -> Result<Vec<std::sync::Arc<Value>>, Error> {
-        let selector = Selector::of_labels(&self.object["spec"]["selector"]);
+        let selector = &self.object["spec"]["selector"];
+        let selector = match self.kind {
+            "ReplicationController" => Selector::of_labels(&json!({ "matchLabels": selector })),
+            _ => Selector::of_labels(selector),
+        };
         let uid = accessors::uid(self.object);
         let (mut claimed, mut patches) = (Vec::new(), Vec::new());
         for object in objects {
@@ -54,6 +60,9 @@ impl Owner<'_> {
                 patches.push((object, can_adopt));
             }
         }
+        if patches.iter().any(|(_, adopts)| *adopts) {
+            self.check_alive(client).await?;
+        }
         for (object, adopts) in patches {
             let owners = accessors::items(&object, "/metadata/ownerReferences").iter();
             let mut owners: Vec<Value> =
@@ -65,13 +74,26 @@ impl Owner<'_> {
                     self.object,
                 ));
             }
-            let uid = accessors::uid(&object);
-            let patch = json!({ "metadata": { "uid": uid, "ownerReferences": owners } });
-            ignore_not_found(
-                client.patch_merge(&super::context::path(collection, &object), &patch).await,
-            )?;
+            let version = accessors::resource_version(&object);
+            let metadata = json!({ "resourceVersion": version, "ownerReferences": owners });
+            let patch = json!({ "metadata": metadata });
+            ignore_not_found(client.patch_merge(&path(collection, &object), &patch).await)?;
         }
         Ok(claimed)
+    }
+
+    /// Asks the apiserver whether the owner stays. The informer can lag behind the garbage collector,
+    /// which would delete the orphans that a deleted owner has adopted again.
+    async fn check_alive(&self, client: &Client) -> Result<(), Error> {
+        let collection = format!("{}/{}s", self.api_version, self.kind.to_lowercase());
+        let latest = client.get(&path(&collection, self.object)).await?;
+        if accessors::uid(&latest) == accessors::uid(self.object)
+            && !accessors::is_terminating(&latest)
+        {
+            return Ok(());
+        }
+        let status = json!({ "reason": "Conflict", "message": "the owner has just been deleted" });
+        Err(Error::from_status(409, &status, None))
     }
 
     /// Returns how many of the `missing` pods the owner creates now; it has `own` pods.
@@ -84,33 +106,16 @@ impl Owner<'_> {
         missing: usize,
         own: usize,
     ) -> Result<usize, Error> {
-        pod_limits::admit(self.object, missing, own, context.pods.store.count()).inspect_err(
-            |error| {
-                context.events.warn(
-                    &self.source(),
-                    &self.subject(),
-                    "FailedCreate",
-                    error.message(),
-                );
-            },
-        )
+        pod_limits::admit(self.object, missing, own, context.pods.store.count())
+            .inspect_err(|error| self.warn(context, "FailedCreate", error.message()))
     }
 
-    /// Returns a new pod of the owner with a random name.
-    pub(super) fn pod(&self, context: &Context, template: &Value) -> Value {
-        let prefix = format!("{}-", accessors::name(self.object));
-        let mut pod = self.named_pod(template, &context.random_name(&prefix));
-        pod["metadata"]["generateName"] = prefix.into();
-        pod
-    }
-
-    /// Returns a new pod of the owner with a name.
-    pub(super) fn named_pod(&self, template: &Value, name: &str) -> Value {
+    /// Returns a new pod of the owner. The apiserver generates its name.
+    pub(super) fn pod(&self, template: &Value) -> Value {
         let mut pod = template::pod(template);
         let owner = template::controller_reference(self.api_version, self.kind, self.object);
         pod["metadata"]["ownerReferences"] = json!([owner]);
-        pod["metadata"]["name"] = name.into();
-        pod["metadata"]["namespace"] = accessors::namespace(self.object).into();
+        pod["metadata"]["generateName"] = format!("{}-", accessors::name(self.object)).into();
         pod
     }
 
@@ -118,69 +123,93 @@ impl Owner<'_> {
     /// `context.expectations` is not satisfied for the owner's uid.
     ///
     /// # Errors
-    /// The first failure; the other requests are sent all the same.
+    /// The first failure. No further batch follows it.
     pub(super) async fn execute(
         &self,
         context: &Context,
         create: Vec<Value>,
         delete: Vec<&Value>,
     ) -> Result<(), Error> {
-        let owner = accessors::uid(self.object);
-        let collection = super::context::collection_path("v1/pods", self.object);
-        let keys = |pods: &mut dyn Iterator<Item = &Value>| -> Vec<String> {
-            pods.map(accessors::key).collect()
-        };
-        let (created, deleted) = (keys(&mut create.iter()), keys(&mut delete.iter().copied()));
-        context.expectations.expect(owner, &created, &deleted);
-        let creations = create.iter().zip(&created).map(async |(pod, key)| {
+        let collection = collection_path("v1/pods", self.object);
+        let creations = create.iter().map(async |pod| {
             let result = context.client.create(&collection, pod).await;
-            match &result {
-                Ok(_) => self.record(context, "SuccessfulCreate", "Created", pod),
-                Err(_) => context.expectations.created(owner, key),
-            }
-            result.map(drop)
+            self.report(context, "Create", result.as_ref().unwrap_or(pod), result.as_ref().err());
+            result
         });
-        let deletions = delete.iter().zip(&deleted).map(async |(pod, key)| {
+        let deletions = delete.iter().map(async |pod| {
             let path = format!("{collection}/{}", accessors::name(pod));
             let options = json!({ "preconditions": { "uid": accessors::uid(pod) } });
-            match context.client.delete_with(&path, &options).await {
-                Ok(_) => {
-                    self.record(context, "SuccessfulDelete", "Deleted", pod);
-                    Ok(())
-                }
-                Err(error) => {
-                    context.expectations.deleted(owner, key);
-                    if error.is_not_found() { Ok(()) } else { Err(error) }
-                }
+            let result = context.client.delete_with(&path, &options).await;
+            if !result.as_ref().is_err_and(Error::is_not_found) {
+                self.report(context, "Delete", pod, result.as_ref().err());
             }
+            ignore_not_found(result).map(|()| *pod)
         });
-        let (creations, deletions) = (creations.collect(), deletions.collect());
-        let (created, deleted) = tokio::join!(biased; in_batches(creations), in_batches(deletions));
-        created.and(deleted)
+        let creations = in_batches(creations.collect(), 1);
+        let deletions = in_batches(deletions.collect(), IN_FLIGHT_MAX);
+        let ((created, first), (deleted, second)) = tokio::join!(biased; creations, deletions);
+        context.expect_pods(accessors::uid(self.object), &created, &deleted);
+        first.and(second)
     }
 
-    fn record(&self, context: &Context, reason: &str, verb: &str, pod: &Value) {
-        let message = format!("{verb} pod: {}", accessors::name(pod));
+    /// Writes the Event about a creation or a deletion. `verb` is `Create` or `Delete`.
+    fn report(&self, context: &Context, verb: &str, pod: &Value, error: Option<&Error>) {
+        let (pod, set) = (accessors::name(pod), accessors::name(self.object));
+        let action = verb.to_lowercase();
+        let message = match (self.kind, error.map(Error::message)) {
+            (_, Some(why)) if why.ends_with("because it is being terminated") => return,
+            ("StatefulSet", None) => format!("{action} Pod {pod} in StatefulSet {set} successful"),
+            ("StatefulSet", Some(why)) => {
+                format!("{action} Pod {pod} in StatefulSet {set} failed error: {why}")
+            }
+            (_, None) => format!("{verb}d pod: {pod}"),
+            (_, Some(why)) if verb == "Create" => format!("Error creating: {why}"),
+            (_, Some(why)) => format!("Error deleting: {why}"),
+        };
+        match error {
+            None => self.record(context, &format!("Successful{verb}"), message),
+            Some(_) => self.warn(context, &format!("Failed{verb}"), message),
+        }
+    }
+
+    /// Writes an Event about the owner.
+    pub(super) fn record(&self, context: &Context, reason: &str, message: String) {
         context.events.record(&self.source(), &self.subject(), reason, message);
     }
 
+    /// Writes an Event about a problem of the owner.
+    pub(super) fn warn(&self, context: &Context, reason: &str, message: String) {
+        context.events.warn(&self.source(), &self.subject(), reason, message);
+    }
+
     fn source(&self) -> String {
-        format!("{}-controller", self.kind.to_lowercase())
+        format!("{}-controller", self.kind.trim_end_matches("Controller").to_lowercase())
     }
 
     fn subject(&self) -> Subject<'_> {
-        Subject { api_version: self.api_version, kind: self.kind, object: self.object }
+        Subject {
+            api_version: self.api_version,
+            kind: self.kind,
+            object: self.object,
+            field_path: "",
+        }
     }
 }
 
-/// Sends all requests, some at a time, and returns the first failure.
-async fn in_batches(requests: Vec<impl Future<Output = Result<(), Error>>>) -> Result<(), Error> {
-    let (mut requests, mut result) = (requests.into_iter(), Ok(()));
-    while requests.len() > 0 {
-        let results = join_all(requests.by_ref().take(IN_FLIGHT_MAX)).await;
-        result = result.and(results.into_iter().collect());
+/// Sends requests in batches that double from `size`, so that a refusal of all of them costs few
+/// (`slowStartBatch`). Returns the answers, and the first failure.
+async fn in_batches<T>(
+    requests: Vec<impl Future<Output = Result<T, Error>>>,
+    mut size: usize,
+) -> (Vec<T>, Result<(), Error>) {
+    let (mut requests, mut answers, mut failure) = (requests.into_iter(), Vec::new(), Ok(()));
+    while requests.len() > 0 && failure.is_ok() {
+        for result in join_all(requests.by_ref().take(size)).await {
+            failure = failure.and(result.map(|answer| answers.push(answer)));
+        }
+        size = (size * 2).min(IN_FLIGHT_MAX);
     }
-    result
+    (answers, failure)
 }
 
 /// Whether a pod counts towards the replicas of its owner.
@@ -194,6 +223,13 @@ pub(super) fn is_available(pod: &Value, least: i64, now: i64) -> bool {
         return false;
     }
     least == 0 || ready_since(pod).is_none_or(|since| since + least <= now)
+}
+
+/// Returns the time until the next of the ready pods becomes available.
+pub(super) fn next_available(pods: &[&Value], least: i64, now: i64) -> Option<Duration> {
+    let ready = pods.iter().filter(|pod| least > 0 && accessors::is_ready(pod));
+    let waits = ready.filter_map(|pod| u64::try_from(ready_since(pod)? + least - now).ok());
+    waits.filter(|wait| *wait > 0).min().map(Duration::from_secs)
 }
 
 /// Returns the time in Unix seconds since which a pod is ready.

@@ -1,5 +1,6 @@
 //! ControllerRevisions: the versions of a pod template, for `kubectl rollout history` and `undo`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use apimachinery::template_hash;
@@ -10,8 +11,8 @@ use super::pods::Owner;
 use super::template;
 use crate::common::rest_client::{Error, accessors, ignore_not_found};
 
-/// The label with the hash of a DaemonSet's template, on its revisions and pods.
-pub(super) const DAEMON_SET_HASH: &str = "controller-revision-hash";
+/// The label with the revision of a pod. The revisions of a DaemonSet have it too.
+pub(super) const POD_LABEL: &str = "controller-revision-hash";
 const STATEFUL_SET_HASH: &str = "controller.kubernetes.io/hash";
 
 /// The versions of an owner's template, oldest first; the last one is current.
@@ -36,11 +37,9 @@ impl Revisions {
         let newest = own.last().map_or(0, |revision| number(revision));
         let equal = own.iter().rfind(|revision| revision["data"] == data);
         match equal {
-            Some(equal) if number(equal) == newest => {
-                let revisions = Revisions(own);
-                revisions.truncate(context, object).await?;
-                return Ok(Some(revisions));
-            }
+            Some(equal) if number(equal) == newest => return Ok(Some(Revisions(own))),
+            // The garbage collector would delete a new revision, and so on without end.
+            _ if accessors::is_terminating(object) => {}
             Some(equal) => {
                 let patch = json!({ "revision": newest + 1 });
                 let path = path("apps/v1/controllerrevisions", equal);
@@ -51,7 +50,7 @@ impl Revisions {
                 let (label, hash) = if owner.kind == "DaemonSet" {
                     let collisions = collisions.and_then(|count| count.try_into().ok());
                     let template = &object["spec"]["template"];
-                    (DAEMON_SET_HASH, template_hash::of_template(template, collisions))
+                    (POD_LABEL, template_hash::of_template(template, collisions))
                 } else {
                     let hash = template_hash::of_revision(&data, collisions.unwrap_or(0));
                     (STATEFUL_SET_HASH, hash)
@@ -82,11 +81,30 @@ impl Revisions {
     }
 
     /// Deletes the oldest revisions beyond `revisionHistoryLimit`, except those in use.
-    async fn truncate(&self, context: &Context, object: &Value) -> Result<(), Error> {
+    ///
+    /// # Errors
+    /// A request failed.
+    pub(super) async fn truncate(
+        &self,
+        context: &Context,
+        owner: &Owner<'_>,
+        pods: &[&Value],
+    ) -> Result<(), Error> {
+        let object = owner.object;
         let kept = object["spec"]["revisionHistoryLimit"].as_i64().unwrap_or(10).max(0) as usize;
-        let current = object["status"]["currentRevision"].as_str();
-        let old = &self.0[..self.0.len().saturating_sub(kept + 1)];
-        for revision in old.iter().filter(|revision| Some(accessors::name(revision)) != current) {
+        let old = &self.0[..self.0.len() - 1];
+        if old.len() <= kept {
+            return Ok(());
+        }
+        let used = pods.iter().filter_map(|pod| pod["metadata"]["labels"][POD_LABEL].as_str());
+        let used: BTreeSet<&str> =
+            used.chain(object["status"]["currentRevision"].as_str()).collect();
+        let mut unused: Vec<&Arc<Value>> = old.iter().collect();
+        unused.retain(|revision| !used.contains(label(owner, revision)));
+        // The limit of a StatefulSet does not include the revisions in use.
+        let counted = if owner.kind == "DaemonSet" { old.len() } else { unused.len() };
+        unused.truncate(counted.saturating_sub(kept));
+        for revision in unused {
             let path = path("apps/v1/controllerrevisions", revision);
             ignore_not_found(context.client.delete(&path).await)?;
         }
@@ -101,6 +119,14 @@ impl Revisions {
     /// Returns the revision with this name.
     pub(super) fn find(&self, name: &str) -> Option<&Value> {
         self.0.iter().find(|revision| accessors::name(revision) == name).map(|revision| &**revision)
+    }
+}
+
+/// Returns the value of [`POD_LABEL`] for the pods of a revision.
+pub(super) fn label<'a>(owner: &Owner<'_>, revision: &'a Value) -> &'a str {
+    match owner.kind {
+        "DaemonSet" => revision["metadata"]["labels"][POD_LABEL].as_str().unwrap_or_default(),
+        _ => accessors::name(revision),
     }
 }
 

@@ -1,21 +1,23 @@
 //! StatefulSets: numbered pods, each with its own volume claims.
 
+mod claims;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::context::{Context, collection_path, enqueue, enqueue_owner};
+use super::context::{Context, enqueue, enqueue_adopters, enqueue_owner};
 use super::pods::{self, Owner};
-use super::revisions::Revisions;
+use super::revisions::{POD_LABEL as REVISION, Revisions};
 use crate::common::controller::pod_limits::BURST;
 use crate::common::controller::queue::Queue;
+use crate::common::rest_client::informer::Change;
 use crate::common::rest_client::{Error, accessors};
 
 /// `--concurrent-statefulset-syncs`.
 const WORKERS: usize = 5;
-const REVISION: &str = "controller-revision-hash";
 
 /// Starts the controller.
 pub(super) fn start(context: &Arc<Context>) {
@@ -23,6 +25,18 @@ pub(super) fn start(context: &Arc<Context>) {
     enqueue(&context.stateful_sets, &queue);
     enqueue_owner(&context.pods, "StatefulSet", &queue);
     enqueue_owner(&context.revisions, "StatefulSet", &queue);
+    enqueue_adopters(&context.pods, &context.stateful_sets, &queue);
+    // A new claim needs its owner, and a pod can wait for the end of an old one.
+    context.claims.subscribe({
+        let (queue, sets) = (queue.clone(), context.stateful_sets.store.clone());
+        move |change| {
+            if !matches!(change, Change::Updated(..)) {
+                let sets = sets.namespace(accessors::namespace(change.object()));
+                let sets = sets.iter().filter(|set| claims::is_of(set, change.object()));
+                sets.for_each(|set| queue.add(&accessors::key(set)));
+            }
+        }
+    });
     context.work("statefulset", &queue, WORKERS, sync);
 }
 
@@ -32,34 +46,67 @@ struct Plan<'a> {
     /// The numbers of new pods.
     create: Vec<i64>,
     delete: Vec<&'a Value>,
+    /// Whether the pods beyond `replicas` are next.
+    is_scaling_down: bool,
 }
 
 async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Error> {
     let Some(object) = context.stateful_sets.store.get(&key) else { return Ok(None) };
     let owner = Owner { api_version: "apps/v1", kind: "StatefulSet", object: &object };
     let Some(revisions) = Revisions::sync(&context, &owner).await? else { return Ok(None) };
-    let in_namespace = context.pods.store.namespace(accessors::namespace(&object));
-    let claimed = owner.claim(&context.client, "v1/pods", in_namespace).await?;
+    let is_settled = context.expectations.is_satisfied(accessors::uid(&object));
+    let mut members = context.pods.store.namespace(accessors::namespace(&object));
+    members.retain(|pod| number(&object, pod).is_some());
+    let claimed = owner.claim(&context.client, "v1/pods", members).await?;
     let all: Vec<&Value> = claimed.iter().map(|pod| &**pod).collect();
-    let newest = accessors::name(revisions.newest());
-    let mut admitted = Ok(0);
-    if context.expectations.is_satisfied(accessors::uid(&object))
-        && !accessors::is_terminating(&object)
-    {
-        let plan = plan(&object, &all, newest, context.now());
-        let mut create = Vec::new();
-        admitted = owner.admit(&context, plan.create.len(), all.len());
-        for number in plan.create.into_iter().take(*admitted.as_ref().unwrap_or(&0)) {
-            create_claims(&context, &object, number).await?;
-            create.push(new_pod(&owner, &revisions, number));
-        }
-        owner.execute(&context, create, plan.delete).await?;
+    let now = context.now();
+    let mut done = Ok(());
+    if is_settled && !accessors::is_terminating(&object) {
+        done = manage(&context, &owner, &revisions, &all).await;
     }
-    let status = status(&object, &all, newest, context.now());
-    let is_waiting = status["readyReplicas"] != status["availableReplicas"];
+    let status = status(&object, &all, accessors::name(revisions.newest()), now);
     context.set_status("apps/v1/statefulsets", &object, status).await?;
-    admitted?;
-    Ok(is_waiting.then(|| Duration::from_secs(1)))
+    revisions.truncate(&context, &owner, &all).await?;
+    let least = object["spec"]["minReadySeconds"].as_i64().unwrap_or(0);
+    done.map(|()| pods::next_available(&all, least, now))
+}
+
+/// Takes the next step for the pods and their claims.
+async fn manage(
+    context: &Context,
+    owner: &Owner<'_>,
+    revisions: &Revisions,
+    all: &[&Value],
+) -> Result<(), Error> {
+    let set = owner.object;
+    let plan = plan(set, all, accessors::name(revisions.newest()), context.now());
+    let mut claimed = Ok(());
+    for (number, pod) in all.iter().filter_map(|pod| Some((number(set, pod)?, *pod))) {
+        let is_surplus = !(first(set)..first(set) + wanted(set)).contains(&number);
+        if !is_surplus && pod["status"]["phase"] == "Pending" && !accessors::is_terminating(pod) {
+            claimed = claimed.and(claims::create(context, owner, number).await);
+        }
+        if !is_surplus || plan.is_scaling_down {
+            claims::set_owners(context, owner, number, pod, is_surplus).await?;
+        }
+    }
+    let admitted = owner.admit(context, plan.create.len(), all.len());
+    let mut create = Vec::new();
+    for number in plan.create.into_iter().take(*admitted.as_ref().unwrap_or(&0)) {
+        if claims::is_stale(context, set, number) {
+            continue;
+        }
+        if let Err(error) = claims::create(context, owner, number).await {
+            let (name, why) = (accessors::name(set), error.message());
+            let message =
+                format!("create Pod {name}-{number} in StatefulSet {name} failed error: {why}");
+            owner.warn(context, "FailedCreate", message);
+            claimed = Err(error);
+            break;
+        }
+        create.push(new_pod(owner, revisions, number));
+    }
+    owner.execute(context, create, plan.delete).await.and(claimed).and(admitted.map(drop))
 }
 
 fn first(set: &Value) -> i64 {
@@ -116,27 +163,26 @@ fn plan<'a>(set: &Value, all: &[&'a Value], newest: &str, now: i64) -> Plan<'a> 
         .filter(|(number, _)| !wanted.contains(number))
         .collect();
     surplus.sort_by_key(|(number, _)| std::cmp::Reverse(*number));
-    for (_, pod) in surplus {
-        if !accessors::is_terminating(pod) {
+    plan.is_scaling_down = !surplus.is_empty();
+    let first_unhealthy = surplus.iter().rfind(|(_, pod)| !is_healthy(pod)).map(|(at, _)| *at);
+    for (number, pod) in surplus {
+        // An unhealthy pod stays while one before it is unhealthy too.
+        let must_wait = is_ordered && !is_healthy(pod) && Some(number) != first_unhealthy;
+        if !accessors::is_terminating(pod) && !must_wait {
             plan.delete.push(pod);
         }
         if is_ordered {
             return plan;
         }
     }
-    if set["spec"]["updateStrategy"]["type"] == "OnDelete" || plan != Plan::default() {
+    let is_on_delete = set["spec"]["updateStrategy"]["type"] == "OnDelete";
+    if is_on_delete || !plan.create.is_empty() || !plan.delete.is_empty() {
         return plan;
     }
-    for number in wanted.rev().take_while(|number| *number >= first(set) + partition(set)) {
-        let Some(pod) = find(number) else { return plan };
-        if revision(pod) != newest && !accessors::is_terminating(pod) {
-            plan.delete.push(pod);
-            return plan;
-        }
-        if !is_healthy(pod) {
-            return plan;
-        }
-    }
+    let updated = wanted.rev().take_while(|number| *number >= first(set) + partition(set));
+    let is_outdated = |pod: &&Value| revision(pod) != newest && !accessors::is_terminating(pod);
+    let next = updated.filter_map(find).find(|pod| is_outdated(pod) || !is_healthy(pod));
+    plan.delete.extend(next.filter(is_outdated));
     plan
 }
 
@@ -144,11 +190,16 @@ fn new_pod(owner: &Owner<'_>, revisions: &Revisions, number: i64) -> Value {
     let set = owner.object;
     // Pods below the partition keep the template that they had.
     let current = set["status"]["currentRevision"].as_str().unwrap_or_default();
-    let old = (number < first(set) + partition(set)).then(|| revisions.find(current)).flatten();
+    let strategy = &set["spec"]["updateStrategy"];
+    let kept = match strategy["type"] == "RollingUpdate" && strategy["rollingUpdate"].is_null() {
+        true => set["status"]["currentReplicas"].as_i64().unwrap_or(0),
+        false => partition(set),
+    };
+    let old = (number < first(set) + kept).then(|| revisions.find(current)).flatten();
     let revision = old.unwrap_or(revisions.newest());
     let name = format!("{}-{number}", accessors::name(set));
-    let mut pod = owner.named_pod(&revision["data"]["spec"]["template"], &name);
-    pod["metadata"]["generateName"] = format!("{}-", accessors::name(set)).into();
+    let mut pod = owner.pod(&revision["data"]["spec"]["template"]);
+    pod["metadata"]["name"] = name.clone().into();
     let labels = &mut pod["metadata"]["labels"];
     labels[REVISION] = accessors::name(revision).into();
     labels["apps.kubernetes.io/pod-index"] = number.to_string().into();
@@ -164,7 +215,7 @@ fn new_pod(owner: &Owner<'_>, revisions: &Revisions, number: i64) -> Value {
         let named = |volume: &&Value| !names.contains(accessors::text(volume, "/name"));
         let kept = accessors::items(spec, "/volumes").iter().filter(named).cloned();
         let volumes = claims.iter().map(|claim| {
-            let source = json!({ "claimName": claim_name(set, claim, number) });
+            let source = json!({ "claimName": claims::name(set, claim, number) });
             json!({ "name": accessors::name(claim), "persistentVolumeClaim": source })
         });
         spec["volumes"] = volumes.chain(kept).collect();
@@ -172,50 +223,20 @@ fn new_pod(owner: &Owner<'_>, revisions: &Revisions, number: i64) -> Value {
     pod
 }
 
-fn claim_name(set: &Value, claim: &Value, number: i64) -> String {
-    format!("{}-{}-{number}", accessors::name(claim), accessors::name(set))
-}
-
-async fn create_claims(context: &Context, set: &Value, number: i64) -> Result<(), Error> {
-    for template in accessors::items(set, "/spec/volumeClaimTemplates") {
-        let (namespace, name) = (accessors::namespace(set), claim_name(set, template, number));
-        if context.claims.store.get(&accessors::join(namespace, &name)).is_some() {
-            continue;
-        }
-        let mut labels = set["spec"]["selector"]["matchLabels"].clone();
-        for (key, value) in template["metadata"]["labels"].as_object().into_iter().flatten() {
-            labels[key] = value.clone();
-        }
-        let mut claim = json!({
-            "metadata": { "name": name, "namespace": namespace, "labels": labels },
-            "spec": template["spec"],
-        });
-        if let Some(annotations) = template["metadata"].get("annotations") {
-            claim["metadata"]["annotations"] = annotations.clone();
-        }
-        let collection = collection_path("v1/persistentvolumeclaims", set);
-        match context.client.create(&collection, &claim).await {
-            Err(error) if !error.is_already_exists() => return Err(error),
-            _ => {}
-        }
-    }
-    Ok(())
-}
-
 fn status(set: &Value, all: &[&Value], newest: &str, now: i64) -> Value {
     let least = set["spec"]["minReadySeconds"].as_i64().unwrap_or(0);
-    let live: Vec<&Value> =
-        all.iter().copied().filter(|pod| !accessors::is_finished(pod)).collect();
-    let count = |counts: &dyn Fn(&Value) -> bool| live.iter().filter(|pod| counts(pod)).count();
+    let count = |counts: &dyn Fn(&Value) -> bool| all.iter().filter(|pod| counts(pod)).count();
     let updated = count(&|pod| revision(pod) == newest && !accessors::is_terminating(pod));
-    let ready = count(&accessors::is_ready);
+    let is_ready = |pod: &Value| pod["status"]["phase"] == "Running" && accessors::is_ready(pod);
+    let ready = count(&is_ready);
     let current = set["status"]["currentRevision"].as_str().filter(|name| !name.is_empty());
-    let is_complete = updated as i64 == wanted(set) && ready == updated && live.len() == updated;
+    let is_complete = set["spec"]["updateStrategy"]["type"] != "OnDelete"
+        && [updated, ready, all.len()].iter().all(|count| *count as i64 == wanted(set));
     let current = if is_complete { newest } else { current.unwrap_or(newest) };
     let mut status = json!({
         "observedGeneration": set["metadata"]["generation"],
-        "replicas": live.len(),
-        "availableReplicas": count(&|pod| pods::is_available(pod, least, now)),
+        "replicas": all.len(),
+        "availableReplicas": count(&|pod| is_ready(pod) && pods::is_available(pod, least, now)),
         "currentRevision": current,
         "updateRevision": newest,
         "collisionCount": set["status"]["collisionCount"].as_i64().unwrap_or(0),

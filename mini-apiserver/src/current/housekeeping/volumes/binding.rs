@@ -1,4 +1,4 @@
-//! Chooses the volume for a claim, and defines new volumes.
+//! Decides which volume fits a claim.
 
 use std::sync::Arc;
 
@@ -6,26 +6,25 @@ use apimachinery::quantity;
 use apimachinery::selector::Selector;
 use serde_json::{Value, json};
 
+use crate::common::controller::claims;
 use crate::common::rest_client::accessors;
 
 /// The provisioner whose volumes exist only as objects.
-const PROVISIONER: &str = "mini-apiserver/simulated";
+pub const PROVISIONER: &str = "mini-apiserver/simulated";
 /// The annotation with the provisioner of a volume.
-const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
+pub const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
+/// The annotation of a claim or a volume whose reference to the other is not from a user.
+pub const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
+pub const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
-/// Returns the StorageClass of claims that name none.
-pub fn default_class() -> Value {
-    json!({
-        "apiVersion": "storage.k8s.io/v1",
-        "kind": "StorageClass",
-        "metadata": {
-            "name": "standard",
-            "annotations": { "storageclass.kubernetes.io/is-default-class": "true" },
-        },
-        "provisioner": PROVISIONER,
-        "reclaimPolicy": "Delete",
-        "volumeBindingMode": "Immediate",
-    })
+pub fn annotation<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
+    object["metadata"]["annotations"][name].as_str()
+}
+
+/// Returns the class of a claim or a volume; `None` if it names none, not even an empty one.
+pub fn class_name(object: &Value) -> Option<&str> {
+    let old = annotation(object, "volume.beta.kubernetes.io/storage-class");
+    old.or(object["spec"]["storageClassName"].as_str())
 }
 
 /// Returns a reference to a claim for `claimRef`.
@@ -41,8 +40,15 @@ pub fn reference(claim: &Value) -> Value {
     })
 }
 
+/// Returns the key of the claim that a volume refers to.
+pub fn claim_key(volume: &Value) -> Option<String> {
+    let reference = volume["spec"].get("claimRef")?;
+    let text = |pointer| accessors::text(reference, pointer);
+    Some(format!("{}/{}", text("/namespace"), text("/name")))
+}
+
 /// Whether a volume is reserved for a claim, or for its name.
-fn is_reserved(volume: &Value, claim: &Value) -> bool {
+pub fn is_reserved(volume: &Value, claim: &Value) -> bool {
     let (reference, meta) = (&volume["spec"]["claimRef"], &claim["metadata"]);
     let uid = accessors::text(reference, "/uid");
     reference["name"] == meta["name"]
@@ -50,88 +56,69 @@ fn is_reserved(volume: &Value, claim: &Value) -> bool {
         && (uid.is_empty() || meta["uid"] == uid)
 }
 
-/// Returns the volume for a claim: the one that either names, else the smallest that fits.
-pub fn choose(claim: &Value, volumes: &[Arc<Value>]) -> Option<Arc<Value>> {
-    let named = accessors::text(claim, "/spec/volumeName");
-    let is_free = |volume: &Value| volume["spec"]["claimRef"].is_null();
-    if !named.is_empty() {
-        let mut volumes = volumes.iter().filter(|volume| accessors::name(volume) == named);
-        let volume = volumes.find(|volume| is_free(volume) || is_reserved(volume, claim));
-        return volume.cloned();
-    }
-    if let Some(volume) = volumes.iter().find(|volume| is_reserved(volume, claim)) {
-        return Some(volume.clone());
-    }
-    let fitting = volumes.iter().filter(|volume| is_free(volume) && fits(volume, claim));
-    fitting.min_by_key(|volume| size(&volume["spec"]["capacity"]["storage"])).cloned()
+/// Returns the volume for a claim that names none: one that is reserved for it, else the smallest free
+/// one with the fewest access modes. A delayed claim leaves the free ones to the scheduler.
+pub fn choose<'a>(claim: &Value, volumes: &'a [Arc<Value>], is_delayed: bool) -> Option<&'a Value> {
+    let mut volumes = volumes.iter().map(|volume| &**volume);
+    let selector = claim["spec"].get("selector").map(Selector::of_labels);
+    let is_free = |volume: &&Value| {
+        !is_delayed
+            && volume["spec"]["claimRef"].is_null()
+            && volume["status"]["phase"] == "Available"
+            && selector.as_ref().is_none_or(|it| it.matches_labels(&volume["metadata"]["labels"]))
+            && mismatch(volume, claim).is_none()
+    };
+    let rank = |volume: &&Value| {
+        let modes = accessors::items(volume, "/spec/accessModes").len();
+        (modes, size(&volume["spec"]["capacity"]))
+    };
+    let free = volumes.clone().filter(is_free);
+    let reserved =
+        volumes.find(|volume| is_reserved(volume, claim) && lack(volume, claim).is_none());
+    reserved.or_else(|| free.min_by_key(rank))
 }
 
-fn fits(volume: &Value, claim: &Value) -> bool {
+/// Returns why a claim cannot have a free volume (`checkVolumeSatisfyClaim`).
+pub fn mismatch(volume: &Value, claim: &Value) -> Option<String> {
+    let is_other = class_name(volume).unwrap_or_default() != class_name(claim).unwrap_or_default();
+    lack(volume, claim).or_else(|| is_other.then(|| "storageClassName does not match".to_string()))
+}
+
+/// Returns why a claim cannot even have a volume that is reserved for it.
+fn lack(volume: &Value, claim: &Value) -> Option<String> {
     let (offered, wanted) = (&volume["spec"], &claim["spec"]);
-    let text = |spec: &Value, field: &str| spec[field].as_str().unwrap_or_default().to_string();
-    let mode = |spec: &Value| spec["volumeMode"].as_str().unwrap_or("Filesystem").to_string();
-    let modes = accessors::items(wanted, "/accessModes");
-    !accessors::is_terminating(volume)
-        && text(offered, "storageClassName") == text(wanted, "storageClassName")
-        && mode(offered) == mode(wanted)
-        && modes.iter().all(|mode| accessors::items(offered, "/accessModes").contains(mode))
-        && size(&offered["capacity"]["storage"])
-            >= size(&wanted["resources"]["requests"]["storage"])
-        && (wanted["selector"].is_null()
-            || Selector::of_labels(&wanted["selector"])
-                .matches_labels(&volume["metadata"]["labels"]))
-}
-
-fn size(quantity: &Value) -> i128 {
-    quantity.as_str().and_then(|text| quantity::nanos(text).ok()).unwrap_or(0)
-}
-
-/// Returns a new volume for a claim; `None` if the class has another provisioner.
-pub fn provision(claim: &Value, class: &Value) -> Option<Value> {
-    if class["provisioner"] != PROVISIONER || !claim["spec"]["selector"].is_null() {
+    let differs = |field: &str, default: &str| {
+        offered[field].as_str().unwrap_or(default) != wanted[field].as_str().unwrap_or(default)
+    };
+    let modes = accessors::items(offered, "/accessModes");
+    let why = if accessors::is_terminating(volume) {
+        &format!("the volume is marked for deletion {:?}", accessors::name(volume))
+    } else if size(&offered["capacity"]) < size(&wanted["resources"]["requests"]) {
+        "requested PV is too small"
+    } else if differs("volumeAttributesClassName", "") {
+        "volumeAttributesClassName does not match"
+    } else if differs("volumeMode", "Filesystem") {
+        "incompatible volumeMode"
+    } else if !accessors::items(wanted, "/accessModes").iter().all(|mode| modes.contains(mode)) {
+        "incompatible accessMode"
+    } else {
         return None;
-    }
-    let name = format!("pvc-{}", accessors::uid(claim));
-    let spec = &claim["spec"];
-    Some(json!({
-        "apiVersion": "v1",
-        "kind": "PersistentVolume",
-        "metadata": { "name": name, "annotations": { PROVISIONED_BY: PROVISIONER } },
-        "spec": {
-            "accessModes": spec["accessModes"],
-            "capacity": { "storage": spec["resources"]["requests"]["storage"] },
-            "claimRef": reference(claim),
-            "hostPath": { "path": format!("/var/lib/volumes/{name}"), "type": "DirectoryOrCreate" },
-            "persistentVolumeReclaimPolicy": class["reclaimPolicy"],
-            "storageClassName": class["metadata"]["name"],
-            "volumeMode": spec["volumeMode"],
-        },
-    }))
+    };
+    Some(why.to_string())
 }
 
-/// Returns the phase of a volume. `claim` is the object with the name in its reference.
-pub fn phase(volume: &Value, claim: Option<&Value>) -> &'static str {
-    let uid = accessors::text(volume, "/spec/claimRef/uid");
-    match claim {
-        _ if uid.is_empty() => "Available",
-        Some(claim) if accessors::uid(claim) == uid => "Bound",
-        _ => "Released",
-    }
+/// Returns the `storage` of a list of resources, in billionths of a byte.
+pub fn size(resources: &Value) -> i128 {
+    resources["storage"].as_str().and_then(|text| quantity::nanos(text).ok()).unwrap_or(0)
 }
 
-/// Whether a released volume is deleted.
-pub fn is_reclaimed(volume: &Value) -> bool {
-    volume["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
-        && volume["metadata"]["annotations"][PROVISIONED_BY] == PROVISIONER
-}
-
-/// Whether a pod on a node uses a claim of its namespace.
-pub fn uses_claim(pod: &Value, claim: &str) -> bool {
-    let volumes = accessors::items(pod, "/spec/volumes").iter();
-    !accessors::text(pod, "/spec/nodeName").is_empty()
-        && volumes
-            .map(|volume| accessors::text(volume, "/persistentVolumeClaim/claimName"))
-            .any(|name| name == claim)
+/// Whether a pod has a claim of its namespace as a volume. An ephemeral one does not hold it after the
+/// containers have ended.
+pub fn uses_claim(pod: &Value, claim: &Value) -> bool {
+    let name = accessors::name(claim);
+    let is_owner = accessors::controller_uid(claim) == accessors::uid(pod)
+        && pod["metadata"]["deletionGracePeriodSeconds"] != 0;
+    claims::of(pod).any(|(own, volume)| own == name && (is_owner || volume["ephemeral"].is_null()))
 }
 
 #[cfg(test)]
@@ -157,34 +144,19 @@ mod tests {
                 "capacity": { "storage": size },
                 "storageClassName": "standard",
             },
+            "status": { "phase": "Available" },
         }))
     }
 
     #[test]
     fn claim_gets_the_smallest_volume_that_fits() {
         let volumes = [volume("a", "10Gi"), volume("b", "900Mi"), volume("c", "2Gi")];
-        let chosen = |claim: &Value| {
-            choose(claim, &volumes).map(|volume| accessors::name(&volume).to_string())
-        };
-        assert_eq!(chosen(&claim("1Gi")).as_deref(), Some("c"));
+        let chosen = |claim: &Value| choose(claim, &volumes, false).map(accessors::name);
+        assert_eq!(chosen(&claim("1Gi")), Some("c"));
         assert_eq!(chosen(&claim("1Ti")), None);
         let mut shared = claim("1Gi");
         shared["spec"]["accessModes"] = json!(["ReadWriteMany"]);
         assert_eq!(chosen(&shared), None);
-        let mut named = claim("1Gi");
-        named["spec"]["volumeName"] = "a".into();
-        assert_eq!(chosen(&named).as_deref(), Some("a"));
-    }
-
-    #[test]
-    fn provisioned_volume_belongs_to_its_claim_until_that_is_deleted() {
-        let (claim, mut class) = (claim("1Gi"), default_class());
-        let volume = Arc::new(provision(&claim, &class).expect("its own class"));
-        assert_eq!(choose(&claim, std::slice::from_ref(&volume)), Some(volume.clone()));
-        assert_eq!(phase(&volume, Some(&claim)), "Bound");
-        assert_eq!(phase(&volume, None), "Released");
-        assert!(is_reclaimed(&volume));
-        class["provisioner"] = "example.org/disks".into();
-        assert_eq!(provision(&claim, &class), None);
+        assert_eq!(choose(&claim("1Gi"), &volumes, true), None);
     }
 }

@@ -9,8 +9,7 @@ use std::time::Duration;
 use apimachinery::template_hash;
 use serde_json::{Map, Value, json};
 
-use super::context::{Context, collection_path, enqueue, enqueue_owner, path};
-use super::events::Subject;
+use super::context::{Context, collection_path, enqueue, enqueue_adopters, enqueue_owner, path};
 use super::pods::Owner;
 use super::template;
 use crate::common::controller::queue::Queue;
@@ -23,12 +22,14 @@ const REVISION: &str = "deployment.kubernetes.io/revision";
 const HISTORY: &str = "deployment.kubernetes.io/revision-history";
 const DESIRED: &str = "deployment.kubernetes.io/desired-replicas";
 const MAX: &str = "deployment.kubernetes.io/max-replicas";
+const CREATE_ERROR: &str = "ReplicaSetCreateError";
 
 /// Starts the controller.
 pub(super) fn start(context: &Arc<Context>) {
     let queue = Arc::new(Queue::default());
     enqueue(&context.deployments, &queue);
     enqueue_owner(&context.replica_sets, "Deployment", &queue);
+    enqueue_adopters(&context.replica_sets, &context.deployments, &queue);
     // A Deployment that recreates its pods waits for the end of the old ones.
     context.pods.subscribe({
         let (queue, context) = (queue.clone(), Arc::downgrade(context));
@@ -64,15 +65,16 @@ struct Sets<'a> {
 
 async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Error> {
     let Some(object) = context.deployments.store.get(&key) else { return Ok(None) };
-    let owner = Owner { api_version: "apps/v1", kind: "Deployment", object: &object };
+    let owner = owner(&object);
     let in_namespace = context.replica_sets.store.namespace(accessors::namespace(&object));
     let claimed = owner.claim(&context.client, "apps/v1/replicasets", in_namespace).await?;
     let sets = find_sets(&object, claimed.iter().map(|set| &**set).collect());
     if !accessors::is_terminating(&object) {
         let is_paused = object["spec"]["paused"] == true;
+        let is_quiet = !has_running_pods(&context, &sets.old);
         let is_changed = match sets.new {
             Some(new) => sync_revision(&context, &object, new, &sets.old).await?,
-            None if is_paused => false,
+            None if is_paused || !rollout::may_start(&object, &sets.old, is_quiet) => false,
             None => {
                 create_set(&context, &object, &sets.old).await?;
                 true
@@ -82,7 +84,6 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
             // The informer shows the change soon and queues the Deployment again.
             return Ok(None);
         }
-        let is_quiet = !has_running_pods(&context, &sets.old);
         for (set, replicas) in rollout::plan(&object, sets.new, &sets.old, is_quiet) {
             scale(&context, &object, set, replicas).await?;
         }
@@ -176,7 +177,15 @@ async fn create_set(context: &Context, deployment: &Value, old: &[&Value]) -> Re
                 return context.write_status("apps/v1/deployments", &updated).await.map(drop);
             }
         }
-        Err(error) => return Err(error),
+        Err(error) => {
+            let message = format!("Failed to create new replica set {name:?}: {}", error.message());
+            status::add_failure(&mut updated, CREATE_ERROR, &message, context.now());
+            owner(deployment).warn(context, CREATE_ERROR, message);
+            if updated != *deployment {
+                context.write_status("apps/v1/deployments", &updated).await?;
+            }
+            return Err(error);
+        }
         Ok(_) if replicas > 0 => record_scaling(context, deployment, &name, 0, replicas),
         Ok(_) => {}
     }
@@ -273,8 +282,11 @@ async fn scale(
 fn record_scaling(context: &Context, deployment: &Value, set: &str, from: i64, to: i64) {
     let direction = if to > from { "up" } else { "down" };
     let message = format!("Scaled {direction} replica set {set} from {from} to {to}");
-    let subject = Subject { api_version: "apps/v1", kind: "Deployment", object: deployment };
-    context.events.record("deployment-controller", &subject, "ScalingReplicaSet", message);
+    owner(deployment).record(context, "ScalingReplicaSet", message);
+}
+
+fn owner(deployment: &Value) -> Owner<'_> {
+    Owner { api_version: "apps/v1", kind: "Deployment", object: deployment }
 }
 
 /// Deletes old ReplicaSets beyond `revisionHistoryLimit` once the rollout is complete.

@@ -43,6 +43,11 @@ fn available(set: &Value) -> i64 {
     set["status"]["availableReplicas"].as_i64().unwrap_or(0)
 }
 
+/// Whether a new template can get its ReplicaSet. `is_quiet` is as in [`plan`].
+pub(super) fn may_start(deployment: &Value, old: &[&Value], is_quiet: bool) -> bool {
+    is_rolling(deployment) || is_quiet && old.iter().all(|set| replicas(set) == 0)
+}
+
 /// Returns the replicas of a new ReplicaSet.
 pub(super) fn first_replicas(deployment: &Value, old: &[&Value]) -> i64 {
     let running: i64 = old.iter().map(|set| replicas(set)).sum();
@@ -65,16 +70,17 @@ pub(super) fn plan<'a>(
     if let Some(plan) = plan_scaling(deployment, new, &all) {
         return plan;
     }
-    let Some(new) = new.filter(|_| deployment["spec"]["paused"] != true) else {
+    if deployment["spec"]["paused"] == true {
         return Vec::new();
-    };
+    }
     if !is_rolling(deployment) {
         let running: Vec<_> = old.iter().filter(|set| replicas(set) > 0).collect();
         if !running.is_empty() {
             return running.into_iter().map(|set| (*set, 0)).collect();
         }
-        return if is_quiet { vec![(new, wanted(deployment))] } else { Vec::new() };
+        return Vec::from_iter(new.filter(|_| is_quiet).map(|new| (new, wanted(deployment))));
     }
+    let Some(new) = new else { return Vec::new() };
     let total: i64 = all.iter().map(|set| replicas(set)).sum();
     let room = most(deployment) - total;
     if replicas(new) > wanted(deployment) {

@@ -47,6 +47,15 @@ pub(super) fn add_new_set(deployment: &mut Value, reason: &str, verb: &str, name
     }
 }
 
+/// Adds the condition that the rollout cannot start.
+pub(super) fn add_failure(deployment: &mut Value, reason: &str, message: &str, now: i64) {
+    if deadline(deployment).is_some() {
+        let mut conditions = Conditions::read(&deployment["status"], now);
+        conditions.set(PROGRESSING, "False", reason, message);
+        deployment["status"]["conditions"] = conditions.list.into();
+    }
+}
+
 /// Returns `progressDeadlineSeconds`, whose largest value means none.
 fn deadline(deployment: &Value) -> Option<i64> {
     let limit = deployment["spec"]["progressDeadlineSeconds"].as_i64();

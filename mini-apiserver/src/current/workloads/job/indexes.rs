@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The first and last indexes of ranges that neither overlap nor touch.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Indexes(BTreeMap<i64, i64>);
 
 impl Indexes {
@@ -38,6 +38,27 @@ impl Indexes {
 
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub(super) fn has(&self, index: i64) -> bool {
+        self.0.range(..=index).next_back().is_some_and(|(_, last)| *last >= index)
+    }
+
+    pub(super) fn count(&self) -> i64 {
+        self.0.iter().map(|(first, last)| last - first + 1).sum()
+    }
+
+    pub(super) fn union(&self, other: &Indexes) -> Self {
+        let mut union = self.clone();
+        other.0.iter().for_each(|(first, last)| union.insert(*first, *last));
+        union
+    }
+
+    /// Returns the part of the set below `count`.
+    pub(super) fn below(&self, count: i64) -> Self {
+        Indexes(
+            self.0.range(..count).map(|(first, last)| (*first, *last.min(&(count - 1)))).collect(),
+        )
     }
 
     /// Returns the indexes below `count` that the set lacks, in order.
@@ -82,6 +103,8 @@ mod tests {
             let mut indexes = Indexes::default();
             members.iter().for_each(|index| indexes.insert(*index, *index));
             prop_assert!(indexes.missing(30).eq((0..30).filter(|index| !members.contains(index))));
+            prop_assert!((0..40).all(|index| indexes.has(index) == members.contains(&index)));
+            prop_assert_eq!(indexes.below(30).count(), 30 - indexes.missing(30).count() as i64);
             prop_assert_eq!(Indexes::parse(&indexes.to_string()), indexes);
         }
     }
