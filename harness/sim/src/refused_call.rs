@@ -243,7 +243,7 @@ mod interposed {
     /// This call cannot end only the simulated process: it must not return or unwind, and std lets only one thread of
     /// a real process make it. So the test ends, but with a reason.
     #[unsafe(no_mangle)]
-    unsafe extern "C" fn exit(mut status: c_int) -> ! {
+    unsafe extern "C" fn exit(status: c_int) -> ! {
         if current::process().is_some() {
             let (_, caller) = super::find_caller(&Backtrace::force_capture().to_string());
             let text = format!(
@@ -253,7 +253,8 @@ mod interposed {
             );
             // The test harness captures `eprint!`, and would not live to show it.
             let _ = std::io::Write::write_all(&mut std::io::stderr(), text.as_bytes());
-            status = FAILED_TEST;
+            // SAFETY: it only ends the process. `exit` would first drop the state of this run, in the middle of a poll.
+            unsafe { libc::_exit(FAILED_TEST) };
         }
         real!(c"exit", fn(c_int) -> !, status)
     }
