@@ -7,6 +7,7 @@ use std::time::Duration;
 use harness_env::Lock;
 use harness_sim::{Config, Exit, MachineSpec, Process, Report, World};
 use mini_apiserver::cluster::{Description, Program};
+use mini_apiserver::kubelet::Rule;
 use mini_apiserver::rest_client::{Client, Identity};
 use tokio::time::sleep;
 
@@ -44,6 +45,7 @@ pub struct ClusterConfig {
     machines: Vec<String>,
     is_bare: bool,
     lacks_controllers: bool,
+    pub(crate) container_rules: Vec<Rule>,
     allows_signals: bool,
 }
 
@@ -131,6 +133,7 @@ impl Cluster {
         let address = SocketAddr::new(world.ip(CONTROL_PLANE), APISERVER_PORT);
         let mut description = Description::new(address).nodes(config.nodes);
         description.has_scheduler = config.nodes > 0;
+        description.container_rules.clone_from(&config.container_rules);
         description.has_controllers = !config.lacks_controllers;
         if config.is_bare {
             description = description.bare();

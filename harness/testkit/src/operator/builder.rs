@@ -239,6 +239,19 @@ impl OperatorTest {
         Ok(self)
     }
 
+    /// Makes containers fail in every run, by a rule such as `image=db:2 pull-error` or `pod=web-* oom times=2`
+    /// (`docs/fidelity/pods.md`).
+    ///
+    /// # Panics
+    /// If the text is no rule.
+    pub fn containers(mut self, rule: &str) -> Self {
+        self.settings
+            .cluster
+            .container_rules
+            .push(rule.parse().unwrap_or_else(|error| panic!("{error}")));
+        self
+    }
+
     /// Leaves out the controllers of the cluster, to test a program that replaces them.
     pub fn without_controllers(mut self) -> Self {
         self.settings.cluster = self.settings.cluster.without_controllers();

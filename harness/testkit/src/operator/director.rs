@@ -56,6 +56,8 @@ pub(crate) struct Director<'a> {
     pub start: Duration,
     /// The objects when the run was judged.
     pub end: Option<EndState>,
+    /// The time of a verdict after which the run went on, to look for a late repair.
+    pub judged_at: Option<Duration>,
 }
 
 impl Director<'_> {
@@ -254,6 +256,7 @@ impl Director<'_> {
             return Ok(());
         };
         let end = self.end.clone();
+        self.judged_at = Some(self.now());
         if is_strict
             && is_quiet
             && matches!(self.wait_for(expected, PATIENCE, case.has(END_STATE)).await, Ok(true))

@@ -76,7 +76,8 @@ async fn direct(
     purpose: Purpose,
 ) -> (RunResult, Findings) {
     let rest = Rest::new(settings.quiet_time, expected.tolerance.clone());
-    let mut director = Director { stage, settings, rest, start: Duration::ZERO, end: None };
+    let mut director =
+        Director { stage, settings, rest, start: Duration::ZERO, end: None, judged_at: None };
     let course = async {
         director
             .begin(if let Purpose::Variation(timing) = purpose { timing } else { Timing::Usual })
@@ -104,6 +105,11 @@ async fn direct(
     }
     let mut run =
         RunResult { log, ..RunResult::new(&mut stage.history.lock(), &stage.replicas, violation) };
+    let until = director.judged_at.unwrap_or(Duration::MAX);
+    run.history.retain(|entry| entry.at <= until);
+    run.log.retain(|(at, _)| *at <= until);
+    run.exits.retain(|(at, _)| *at <= until);
+    stage.mirror.lock().changes.retain(|change| change.at <= until);
     let answered =
         run.history.iter().filter_map(Entry::api).flat_map(|api| api.warnings.iter().cloned());
     run.warnings = answered.chain(stage.warnings.iter().cloned()).chain(missing).collect();

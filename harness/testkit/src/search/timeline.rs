@@ -37,10 +37,10 @@ pub(crate) fn describe(outcome: &RunResult, is_short: bool) -> String {
         next = index + 1;
     }
     if is_short {
-        lines.extend(ends(&outcome.exits, EXITS).cloned());
         lines.extend(
             select_log(outcome, &shown).into_iter().map(|index| outcome.log[index].clone()),
         );
+        lines.extend(ends(&outcome.exits, EXITS).cloned());
     } else {
         lines.extend(outcome.log.iter().chain(&outcome.exits).cloned());
     }
