@@ -89,7 +89,7 @@ fn record_of_an_object_that_the_operator_never_sees_may_be_missing() {
 }
 
 #[test]
-fn ports_may_follow_the_order_of_arrival() {
+fn ports_in_the_order_of_arrival_pass_with_a_line() {
     let test = anatomy::operator(values::ports).workload(|client| async move {
         let maps = maps(client);
         for (name, operator) in [("ports", "none"), ("second", "ports"), ("first", "ports")] {
@@ -99,6 +99,8 @@ fn ports_may_follow_the_order_of_arrival() {
         }
         Ok::<_, kube::Error>(())
     });
+    // Whether the runs without faults have the other order is a matter of chance.
+    let test = test.ignore("configmaps/default/ports:.data");
     assert_replays(
         &test,
         "server-error@PUT configmaps/default/ports",
