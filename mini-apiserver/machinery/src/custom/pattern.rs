@@ -168,6 +168,19 @@ fn escape(chars: &mut Peekable<CharIndices<'_>>, is_in_class: bool, out: &mut St
         }
         'b' | 'B' if !is_in_class => out.push_str(&format!("(?-u:\\{c})")),
         '<' | '>' => out.push(c),
+        'p' | 'P' | 'x' if chars.next_if(|(_, c)| *c == '{').is_some() => {
+            let is_negated = c != 'x' && chars.next_if(|(_, c)| *c == '^').is_some();
+            let other = if c == 'p' { 'P' } else { 'p' };
+            out.extend(['\\', if is_negated { other } else { c }, '{']);
+        }
+        'Q' => {
+            while let Some((_, c)) = chars.next() {
+                if c == '\\' && chars.next_if(|(_, c)| *c == 'E').is_some() {
+                    break;
+                }
+                out.push_str(&regex::escape(c.encode_utf8(&mut [0; 4])));
+            }
+        }
         c => out.extend(['\\', c]),
     }
 }
@@ -200,6 +213,8 @@ mod tests {
             (r"^[]a]$", "]", "["),
             (r"^[&&a]$", "&", "b"),
             (r"^[[:alpha:]]{2}$", "ab", "a1"),
+            (r"^[\p{L}\x{2F}]\p{^Lu}\z", "éa", "éA"),
+            (r"^\Qa.*\Eb$", "a.*b", "axb"),
             (r"^a\/b$", "a/b", "ab"),
             (r"(?i)^x{1,2}$", "XX", "xxx"),
         ] {

@@ -172,7 +172,11 @@ impl<'a> Checker<'a> {
         let name = name.trim_start_matches('.');
         let first = name.split('.').next().unwrap_or_default();
         if let Some((_, local)) = self.locals.iter().rfind(|(local, _)| *local == first) {
-            return (first == name).then(|| Facts { cost: 1, literal: None, ..local.clone() });
+            return (first == name).then(|| Facts {
+                cost: local.cost.max(1),
+                literal: None,
+                ..local.clone()
+            });
         }
         let is_type = TYPES.split(' ').any(|ty| ty == name)
             || PACKAGES.iter().any(|package| name.starts_with(package))

@@ -8,6 +8,9 @@ use super::super::macros;
 use super::super::types::Ty;
 use super::Checker;
 
+/// The variable for the target of `optMap`. cel-go repeats the target instead, and pays for each use.
+const OPTIONAL_TARGET: &str = "@target";
+
 impl<'a> Checker<'a> {
     /// Returns the range of a loop, with its keys or indexes and its values.
     fn range(&mut self, range: &'a Expression) -> [Facts<'a>; 3] {
@@ -38,7 +41,9 @@ impl<'a> Checker<'a> {
     pub(super) fn comprehension(&mut self, over: &'a ComprehensionExpr) -> Facts<'a> {
         let [range, key, value] = self.range(&over.iter_range);
         let start = self.check(&over.accu_init);
-        self.locals.push((&over.accu_var, start.clone()));
+        let is_repeated = over.accu_var == OPTIONAL_TARGET;
+        let cost = if is_repeated { start.cost } else { 0 };
+        self.locals.push((&over.accu_var, Facts { cost, ..start.clone() }));
         self.locals.push((&over.iter_var, if range.ty.name() == "list" { value } else { key }));
         let (condition, step) = (self.check(&over.loop_cond), self.check(&over.loop_step));
         self.expect(over.loop_cond.id, &Ty::of("bool"), &condition.ty);
@@ -46,7 +51,8 @@ impl<'a> Checker<'a> {
         self.locals.pop();
         let result = self.check(&over.result);
         self.locals.pop();
-        let once = range.cost.saturating_add(start.cost).saturating_add(result.cost);
+        let before = if is_repeated { 0 } else { range.cost.saturating_add(start.cost) };
+        let once = before.saturating_add(result.cost);
         let steps = range.size().saturating_mul(condition.cost.saturating_add(step.cost));
         let is_binding = matches!(&over.loop_cond.expr, Expr::Literal(LiteralValue::Boolean(goes_on))
             if !*goes_on.inner());
