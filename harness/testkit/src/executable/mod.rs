@@ -2,7 +2,7 @@
 //!
 //! Each replica is a simulated process that owns a child of `harness-vtime` and passes its bytes on ([`bridge`]). So
 //! a fault that kills or pauses that process, or skews its clock, does the same to the child. Faults, checks and reports
-//! are those of [`operator`](crate::operator).
+//! are those of [`operator`](mod@crate::operator).
 
 mod bridge;
 mod command;

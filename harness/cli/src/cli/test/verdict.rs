@@ -26,9 +26,9 @@ pub enum Verdict {
     /// The replayed schedule has violated no check.
     Replayed { timeline: String },
     /// A run has violated a check.
-    Failed { failure: Finding },
+    Failed { failure: Box<Finding> },
     /// The test could not run.
-    Error { failure: Finding },
+    Error { failure: Box<Finding> },
 }
 
 /// A [`Failure`] in the words of the command line. A worker returns it.
@@ -123,6 +123,7 @@ impl From<Finding> for Verdict {
             "workload" => failure.faults.is_empty(),
             _ => false,
         };
+        let failure = Box::new(failure);
         if is_wrong_use { Verdict::Error { failure } } else { Verdict::Failed { failure } }
     }
 }
