@@ -1,0 +1,192 @@
+//! `anatomy test` with the small Python programs of `tests/executables`, and the tutorial.
+
+use std::io::Write;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+/// A test of `buckets.py`, without the command.
+const BUCKETS: &str = "anatomy test --install manifests/crd.yaml --apply manifests/blue.yaml \
+                       --stand-in 'cloud:8080/buckets=python3 python/cloud.py' --timeout 2m";
+
+struct Ended {
+    status: i32,
+    output: String,
+    messages: String,
+}
+
+impl Ended {
+    fn assert(&self, status: i32, parts: &[&str]) {
+        let text = format!("{}{}", self.output, self.messages);
+        assert_eq!(self.status, status, "{text}");
+        for part in parts {
+            assert!(text.contains(part), "{part:?} is not in:\n{text}");
+        }
+    }
+
+    fn json(&self) -> Value {
+        serde_json::from_str(&self.output).expect(&self.messages)
+    }
+}
+
+/// Runs a line of the shell in `tests/executables`, with `anatomy` on the `PATH` and an empty folder `$OUT`.
+fn shell(line: &str) -> Ended {
+    let folder = Path::new(env!("CARGO_BIN_EXE_anatomy")).parent().unwrap();
+    let path = format!("{}:{}", folder.display(), std::env::var("PATH").unwrap());
+    let out = tempfile::tempdir().unwrap();
+    let mut command = Command::new("sh");
+    command
+        .args(["-c", line])
+        .current_dir(format!("{ROOT}/tests/executables"))
+        .stdin(Stdio::null());
+    for name in ["ANATOMY_SEED", "ANATOMY_JOBS", "ANATOMY_SCHEDULES"] {
+        command.env_remove(name);
+    }
+    let ended = command.env("PATH", path).env("OUT", out.path()).output().unwrap();
+    let [output, messages] = [ended.stdout, ended.stderr].map(|it| String::from_utf8(it).unwrap());
+    Ended { status: ended.status.code().unwrap(), output, messages }
+}
+
+#[test]
+fn bucket_created_twice_is_found_and_the_printed_command_replays_it() {
+    let line =
+        format!("{BUCKETS} --faults lost-answer --json -- python3 python/buckets.py --faulty");
+    let ended = shell(&line);
+    ended.assert(1, &["outside/cloud", "operator | creating the bucket <sky>"]);
+    let failure = &ended.json()["failure"];
+    assert_eq!(
+        (&failure["faults"][0], &failure["repeatable"]),
+        (&"lost-answer".into(), &true.into())
+    );
+    let replay = failure["command"].as_str().unwrap();
+    shell(replay).assert(1, &[failure["title"].as_str().unwrap(), "cloud | 127.0.0.1"]);
+    shell(&replay.replace(" --faulty", "")).assert(0, &["← lost-answer", "no violation"]);
+
+    let through = shell(&line.replace("--json", "--json --jobs 2 --through 'env WORKER=1'")).json();
+    assert_eq!(&through["failure"], failure);
+}
+
+#[test]
+fn shards_through_workers_add_up_to_all_schedules() {
+    let count = |shard: &str| {
+        let options = format!("--schedules 3 --shard {shard} --json");
+        let result = shell(&format!("{BUCKETS} {options} -- python3 python/buckets.py")).json();
+        assert_eq!(
+            (&result["format"], &result["verdict"]),
+            (&1.into(), &"passed".into()),
+            "{result}"
+        );
+        result["coverage"]["summary"]["single"].as_u64().unwrap()
+    };
+    assert_eq!((count("0/2"), count("1/2 --through env --jobs 1")), (2, 1));
+}
+
+#[test]
+fn settings_saved_on_windows_refer_to_their_folder_and_their_check_fails_in_junit() {
+    let settings = r#"Command = "python3 python/buckets.py"
+install = "-"
+timeout = "1m"
+workload = [{ apply = "manifests/blue.yaml" }, { delete = "manifests/blue.yaml" }]
+[[stand_in]]
+name = "cloud"
+port = 8080
+command = ["python3", "python/cloud.py"]
+state = "/buckets"
+[[check]]
+name = "No <orphans>"
+expression = "outside.cloud.buckets.size() == objects.widgets.size()""#;
+    let line = format!(
+        r#"cp -r python manifests "$OUT" && cd "$OUT/python" &&
+        printf '\357\273\277%s' '{}' > ../anatomy.toml &&
+        anatomy test --config ../anatomy.toml --junit < ../manifests/crd.yaml"#,
+        settings.replace('\n', "\r\n")
+    );
+    let ended = shell(&line);
+    ended.assert(1, &[]);
+    let document = roxmltree::Document::parse(&ended.output).unwrap();
+    let failure = document.descendants().find(|node| node.has_tag_name("failure")).unwrap();
+    assert_eq!(failure.attribute("type"), Some("No <orphans>"));
+    assert!(failure.text().unwrap().contains("creating the bucket <sky>"), "{}", ended.output);
+}
+
+#[test]
+fn program_that_exits_fails_with_its_last_lines() {
+    shell(r#"anatomy test -- sh -c 'printf "\033[31mcannot start"; exit 3'"#)
+        .assert(1, &["exit status 3", "operator | cannot start\n"]);
+}
+
+#[test]
+fn program_that_would_wait_in_real_time_ends_the_test_with_a_sentence() {
+    shell("anatomy test -- python3 -c 'import signal; signal.alarm(5)'")
+        .assert(2, &["calls alarm"]);
+}
+
+#[test]
+fn program_without_namespaces_runs_after_a_warning() {
+    let options = BUCKETS.replace("8080", &free_port().to_string());
+    shell(&format!("{options} --without-namespaces --schedules 2 -- python3 python/buckets.py"))
+        .assert(0, &["it can reach the real network", "no violation in 3 runs"]);
+}
+
+fn free_port() -> u16 {
+    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+}
+
+#[test]
+fn misspelt_resource_in_a_check_is_no_empty_list() {
+    let options = "--check 'objects.widget.all(it, false)'";
+    shell(&format!("{BUCKETS} {options} -- python3 python/buckets.py"))
+        .assert(1, &["widget, in: objects.widget"]);
+}
+
+#[test]
+fn wrong_use_names_its_cause() {
+    for (options, cause) in [
+        ("", "the command is missing"),
+        ("-- ./no-such-manager", "cannot start `./no-such-manager`"),
+        ("--install nowhere -- true", "cannot read nowhere"),
+        ("--install - -- true", "standard input has no objects"),
+        ("--apply Cargo.toml -- true", "Cargo.toml"),
+        ("--config Cargo.toml", "Cargo.toml: line"),
+        ("--faults kil -- true", "lost-answer"),
+        ("--skip-check all -- true", "end-state"),
+        ("--check 'objects.' -- true", "the check `objects.`"),
+        ("--replicas 0 -- true", "--replicas"),
+        ("--env NAME -- true", "NAME=VALUE"),
+        ("--stand-in 'a b:1=true' -- true", "the name of a stand-in"),
+        ("--replay nonsense -- true", "--replay"),
+        ("--json --junit -- true", "both write"),
+        ("--junit no/such/folder.xml -- true", "--junit no/such/folder.xml"),
+    ] {
+        let ended = shell(&format!("anatomy test {options}"));
+        ended.assert(2, &[cause]);
+        assert!(ended.output.is_empty(), "{options}");
+    }
+}
+
+#[test]
+fn tutorial_finds_the_bug_of_its_kopf_project() {
+    if shell("command -v kopf").status != 0 {
+        assert!(
+            std::env::var("ANATOMY_EXECUTABLES").as_deref() != Ok("required"),
+            "kopf is missing"
+        );
+        // Bypasses the capture of the test's output.
+        return writeln!(std::io::stderr(), "skipped: kopf is not on the PATH").unwrap();
+    }
+    let tutorial = std::fs::read_to_string(format!("{ROOT}/docs/testing-executables.md")).unwrap();
+    let section = tutorial.split("\n## ").find(|it| it.starts_with("A kopf project")).unwrap();
+    let blocks: Vec<_> =
+        section.split("```").skip(1).step_by(2).filter_map(|it| it.split_once('\n')).collect();
+    let [("python", source), ("sh", command), ("text", report), ..] = blocks[..] else {
+        panic!("{blocks:?}")
+    };
+    assert!(
+        std::fs::read_to_string(format!("{ROOT}/tests/executables/kopf/faulty.py"))
+            .unwrap()
+            .contains(source)
+    );
+    shell(command).assert(1, &[report.lines().next().unwrap()]);
+}

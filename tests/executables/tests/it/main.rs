@@ -1,0 +1,85 @@
+//! Real programs under faults. Each of our own is found when it is faulty, and passes when it is fixed.
+
+mod controller_manager;
+mod programs;
+
+use anatomy::{Failure, OperatorTest};
+
+use programs::*;
+
+/// Returns the failure of a test, which has to be found with one fault and to repeat.
+fn found(test: OperatorTest) -> Failure {
+    let failure = test.run().expect_err("the program is faulty");
+    assert!(failure.faults().len() == 1 && failure.is_repeatable(), "{failure}");
+    failure
+}
+
+/// Runs a test that has to pass. Two runs without faults that differ would be a warning.
+fn passes(test: OperatorTest) {
+    let coverage = test.coverage().unwrap();
+    assert!(coverage.warnings.iter().all(|it| !it.contains("differ")), "{coverage}");
+    assert!(coverage.faults.len() >= 5, "{coverage}");
+}
+
+#[test]
+fn go_operator_that_writes_its_status_first_is_found_with_its_log() {
+    if is_installed("widgets-go") {
+        let failure = found(go(&["--faulty"]));
+        assert_eq!(failure.check(), "colors", "{failure}");
+        assert!(failure.to_string().contains("\"writing the status\""), "{failure}");
+        go(&[]).replay(&failure.schedule());
+    }
+}
+
+#[test]
+fn fixed_go_operator_passes_with_two_replicas() {
+    if is_installed("widgets-go") {
+        passes(go(&[]).replicas(2).schedules(30));
+    }
+}
+
+#[test]
+fn webhook_of_go_operator_sets_the_default_under_faults() {
+    if is_installed("widgets-go") {
+        let test = go(&["--webhook"]).install_manifests(manifests("webhook"));
+        let is_grey = "objects.widgets.map(widget, widget.spec.color) == ['grey']";
+        let test = test.apply(manifests("colorless")).check_expression("grey", is_grey).unwrap();
+        test.faults(["kill", "webhook-outage"]).schedules(6).run().unwrap();
+    }
+}
+
+#[test]
+fn kopf_handler_that_cannot_run_twice_is_found_with_its_log() {
+    if is_installed("kopf") {
+        let failure = found(kopf("faulty.py").faults(["lost-answer"]));
+        assert!(failure.timeline(false).contains("already exists"), "{failure}");
+        assert!(failure.schedule().contains("POST configmaps/default/sky"), "{failure}");
+    }
+}
+
+#[test]
+fn fixed_kopf_operator_passes() {
+    if is_installed("kopf") {
+        passes(kopf("fixed.py").schedules(12));
+    }
+}
+
+#[test]
+fn rust_operator_that_does_not_retry_is_found() {
+    let failure = found(rust(&["--faulty"]));
+    assert_eq!(failure.check(), "colors", "{failure}");
+    rust(&[]).replay(&failure.schedule());
+}
+
+#[test]
+fn fixed_rust_operator_passes() {
+    passes(rust(&[]).schedules(40));
+}
+
+#[test]
+fn rust_operator_handles_sigterm_and_starts_again() {
+    let timeline =
+        rust(&[]).try_replay("terminate@PATCH configmaps/default/sky#1").unwrap().unwrap();
+    let (_, later) = timeline.split_once("| stopped by a signal").expect(&timeline);
+    assert!(later.contains("| reconciled sky"), "{timeline}");
+}

@@ -1,0 +1,48 @@
+//! The tests of the example programs, without their budgets. The benchmark uses them too.
+
+use std::io::Write;
+
+use anatomy::{Executable, Manifests, OperatorTest};
+
+pub const FOLDER: &str = env!("CARGO_MANIFEST_DIR");
+/// The check that each Widget has its ConfigMap.
+pub const COLORS: &str = "objects.widgets.all(widget, objects.configmaps.exists(map,
+    map.metadata.name == widget.metadata.name && map.data.color == widget.spec.color))";
+
+pub fn manifests(name: &str) -> Manifests {
+    Manifests::read(format!("{FOLDER}/manifests/{name}.yaml")).unwrap()
+}
+
+/// Returns whether a program is on the `PATH`; `.ci/executables` installs them. If not, its test is skipped, unless
+/// `ANATOMY_EXECUTABLES=required`.
+pub fn is_installed(program: &str) -> bool {
+    let Err(error) = Executable::new([program]).check() else { return true };
+    assert!(std::env::var("ANATOMY_EXECUTABLES").as_deref() != Ok("required"), "{error}");
+    // Bypasses the capture of the test's output.
+    writeln!(std::io::stderr(), "skipped: {error}").unwrap();
+    false
+}
+
+/// A user creates a Widget and changes it.
+pub fn widgets(command: impl Into<Executable>) -> OperatorTest {
+    anatomy::executable(command)
+        .install_manifests(manifests("crd"))
+        .apply(manifests("blue"))
+        .apply(manifests("red"))
+        .check_expression("colors", COLORS)
+        .unwrap()
+}
+
+/// The operator in Go, as its service account.
+pub fn go(flags: &[&str]) -> OperatorTest {
+    widgets([&["widgets-go"], flags].concat()).install_manifests(manifests("rbac"))
+}
+
+pub fn kopf(file: &str) -> OperatorTest {
+    let file = format!("{FOLDER}/kopf/{file}");
+    widgets(["kopf", "run", "--all-namespaces", "--standalone", &file])
+}
+
+pub fn rust(flags: &[&str]) -> OperatorTest {
+    widgets([&[env!("CARGO_BIN_EXE_widgets-rust")], flags].concat())
+}
