@@ -10,10 +10,10 @@ use mini_apiserver::cluster::Description;
 use mini_apiserver::current::selection::Controllers;
 use mini_apiserver::election::{Elector, LeaderLock};
 use mini_apiserver::rest_client::{Client, Error, Identity, accessors};
-use mini_apiserver::{housekeeping, workloads};
+use mini_apiserver::{Version, housekeeping, workloads};
 use serde_json::{Value, json};
 
-use crate::launch::{bare, start, start_member};
+use crate::launch::{Rig, bare, start, start_member};
 
 const SPACE: &str = "/api/v1/namespaces/default";
 
@@ -284,6 +284,27 @@ fn job_replaces_a_pod_that_was_deleted_before_it_had_a_node() {
         until(&client, &format!("{pods}/{name}"), is_gone).await;
         Ok(())
     });
+}
+
+#[tokio::test(start_paused = true)]
+async fn answer_warns_about_a_field_without_behaviour() {
+    let rig = Rig::new().await;
+    let _apiserver = rig.apiserver(Version::V1_35).await;
+    let warnings = async |method: &str, path: &str, form: &str, body: Value| {
+        let answer = rig.send(method, path, Some((form, &body))).await;
+        assert!(answer.status().is_success(), "{}", answer.body());
+        let headers = answer.headers().get_all("warning").iter();
+        Vec::from_iter(headers.map(|text| text.to_str().expect("text").to_string()))
+    };
+    let (services, path) = (format!("{SPACE}/services"), format!("{SPACE}/services/a"));
+    let service = json!({ "spec": { "type": "LoadBalancer", "ports": [{ "port": 80 }] } });
+    let wanted =
+        ["299 - \"mini-apiserver ignores Service spec.type: no load balancer gets an address\""];
+    assert_eq!(warnings("POST", &services, "application/json", named("a", service)).await, wanted);
+    let form = "application/merge-patch+json";
+    let patch = |kind: &str| json!({ "spec": { "type": kind } });
+    assert_eq!(warnings("PATCH", &path, form, patch("NodePort")).await, [""; 0]);
+    assert_eq!(warnings("PATCH", &path, form, patch("LoadBalancer")).await, wanted);
 }
 
 #[test]

@@ -35,7 +35,9 @@ impl Revisions {
             owner.claim(&context.client, "apps/v1/controllerrevisions", in_namespace).await?;
         own.sort_by_key(|revision| number(revision));
         let newest = own.last().map_or(0, |revision| number(revision));
-        let equal = own.iter().rfind(|revision| revision["data"] == data);
+        let equal = own.iter().rfind(|revision| {
+            template::is_same(&revision["data"]["spec"]["template"], &object["spec"]["template"])
+        });
         match equal {
             Some(equal) if number(equal) == newest => return Ok(Some(Revisions(own))),
             // The garbage collector would delete a new revision, and so on without end.

@@ -25,6 +25,18 @@ pub(super) fn pod(template: &Value) -> Value {
     pod
 }
 
+/// Whether two templates are equal. Earlier releases stored them without `serviceAccount`, the old name
+/// of `serviceAccountName`, and an upgrade must not replace pods.
+pub(super) fn is_same(one: &Value, other: &Value) -> bool {
+    fn fields(template: &Value) -> impl Iterator<Item = (&String, &Value)> {
+        let spec = template["spec"].as_object().into_iter().flatten();
+        spec.filter(|(name, _)| *name != "serviceAccount")
+    }
+    one["metadata"] == other["metadata"]
+        && fields(one).count() == fields(other).count()
+        && fields(one).all(|(name, value)| other["spec"].get(name) == Some(value))
+}
+
 /// Returns a number or a percentage of `total` (`maxSurge`, `maxUnavailable`).
 pub(crate) fn share(value: &Value, total: i64, round_up: bool) -> i64 {
     match value {
@@ -42,4 +54,12 @@ pub(crate) fn share(value: &Value, total: i64, round_up: bool) -> i64 {
 fn share_of_a_percentage_rounds_as_asked() {
     assert_eq!((share(&json!("25%"), 2, true), share(&json!("25%"), 2, false)), (1, 0));
     assert_eq!(share(&json!(3), 10, true), 3);
+}
+
+#[test]
+fn template_of_an_earlier_release_equals_its_completed_form() {
+    let old = json!({ "spec": { "serviceAccountName": "a" } });
+    let new = |name| json!({ "spec": { "serviceAccountName": name, "serviceAccount": name } });
+    assert!(is_same(&old, &new("a")) && is_same(&new("a"), &old));
+    assert!(!is_same(&old, &new("b")) && !is_same(&json!({ "spec": {} }), &old));
 }

@@ -110,7 +110,7 @@ fn has_template(set: &Value, deployment: &Value) -> bool {
     if let Some(labels) = template["metadata"]["labels"].as_object_mut() {
         labels.remove(HASH);
     }
-    template == deployment["spec"]["template"]
+    template::is_same(&template, &deployment["spec"]["template"])
 }
 
 fn revision(object: &Value) -> i64 {
