@@ -24,13 +24,14 @@ impl FromStr for TokenFile {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut users = BTreeMap::new();
-        let lines = text.trim_start_matches('\u{feff}').lines().zip(1..);
-        for (line, number) in lines.filter(|(line, _)| !line.trim().is_empty()) {
+        let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
+        let is_blank = |line: &str| line.chars().all(|c| c == ',' || c.is_whitespace());
+        for (line, number) in lines.zip(1..).filter(|(line, _)| !is_blank(line)) {
             let fields = split(line).ok_or(format!("line {number}: a quote is not closed"))?;
             let [token, name, uid, more @ ..] = &fields[..] else {
                 return Err(format!(
-                    "line {number}: must have at least 3 columns (token, user name, user uid), \
-                     found {}",
+                    "line {number}: must have at least 3 columns (token, user name, user uid) \
+                     separated by commas, found {}",
                     fields.len()
                 ));
             };
@@ -66,9 +67,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn file_as_saved_on_windows_gives_the_same_users() {
+    fn file_as_editors_save_it_gives_the_same_users() {
         let file: TokenFile =
-            "\u{feff}a, ann ,1,\"dev, ops\"\r\n\r\n\"b\",\"b\"\"o\",\r\n".parse().unwrap();
+            "\u{feff}a, ann ,1,\"dev, ops\"\r,,\r\n\"b\",\"b\"\"o\",\r\n".parse().unwrap();
         let ann = file.get("a").expect("a user");
         assert_eq!(ann.groups, ["dev", "ops", "system:authenticated"]);
         assert_eq!((&*ann.name, &*file.get("b").expect("a user").name), ("ann", "b\"o"));
