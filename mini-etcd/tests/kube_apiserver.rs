@@ -1,9 +1,8 @@
-//! Runs a stock kube-apiserver 1.20 with a member as its store.
+//! Runs a stock kube-apiserver with a member as its store.
 //!
-//! Debian has no package of it. The source package `kubernetes` 1.20.2 builds one with `make
-//! WHAT=cmd/kube-apiserver`; Go 1.18 or newer needs the vendored `reflect2` 1.0.2, since 1.0.1
-//! depends on the layout of older Go maps. The test runs if `ANATOMY_KUBE_APISERVER` names the
-//! program, and otherwise prints that it was skipped. It also needs `openssl` and `curl`.
+//! The program is the one that `ANATOMY_KUBE_APISERVER` names, or else the one on the `PATH`. Without
+//! it the test prints that it was skipped; with `ANATOMY_UPSTREAM=required`, as in `.ci/run`, it fails.
+//! It also needs `openssl` and `curl`.
 //! `tests/it/server/kubernetes.rs` sends the same requests without an apiserver.
 
 #[path = "it/port/mod.rs"]
@@ -102,12 +101,14 @@ const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
 #[tokio::test]
 async fn stock_kube_apiserver_works_with_a_member_and_survives_its_restart() {
-    let Ok(program) = std::env::var("ANATOMY_KUBE_APISERVER") else {
-        let message =
-            "\nSKIPPED: ANATOMY_KUBE_APISERVER names no kube-apiserver, so this proves nothing\n";
+    let program = std::env::var("ANATOMY_KUBE_APISERVER").unwrap_or("kube-apiserver".into());
+    if let Err(error) = Command::new(&program).arg("--version").output().await {
+        let is_required = std::env::var("ANATOMY_UPSTREAM").is_ok_and(|it| it == "required");
+        assert!(!is_required, "{program} is not installed: {error}");
+        let message = format!("\nSKIPPED stock kube-apiserver: {program} is not installed\n");
         drop(std::io::stderr().write_all(message.as_bytes()));
         return;
-    };
+    }
     let dir = Dir::new("kube-apiserver");
     let member = Member::new("m");
     let all = [member.clone()];
