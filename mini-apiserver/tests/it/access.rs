@@ -1,1 +1,5 @@
-//! Tests: access.
+//! Tests of users, permissions, tokens and TLS.
+
+mod answers;
+mod secure_port;
+mod simulated;

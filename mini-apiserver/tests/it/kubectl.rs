@@ -62,7 +62,8 @@ fn manifests() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kubectl")
 }
 
-fn is_installed(program: &str) -> bool {
+/// Whether a client is on the `PATH`. It must be if `ANATOMY_KUBECTL` is `required`.
+pub fn is_installed(program: &str) -> bool {
     let found = Command::new(program).arg("version").output().is_ok();
     let is_required = std::env::var_os("ANATOMY_KUBECTL").is_some_and(|value| value == "required");
     assert!(found || !is_required, "{program} is not installed");

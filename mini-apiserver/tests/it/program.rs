@@ -72,7 +72,7 @@ impl Program {
         let text = std::fs::read_to_string(self.kubeconfig()).expect("a kubeconfig");
         let config: Value = serde_json::from_str(&text).expect("JSON");
         let url = config["clusters"][0]["cluster"]["server"].as_str().expect("a server");
-        url.trim_start_matches("http://").parse().expect("an address")
+        url.split_once("://").expect("a URL").1.parse().expect("an address")
     }
 
     /// Waits until the server responds, and returns a client with its machine.

@@ -1,0 +1,146 @@
+//! Tests of the program's flags for TLS.
+
+use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use http::Request;
+use mini_apiserver::tls::{Authority, Connector, KeyPair};
+use serde_json::Value;
+
+use crate::envtest::https::Client;
+use crate::program::{Program, refusal};
+
+const SECRETS: &str = "/api/v1/secrets";
+
+/// Returns the settings of a client without a certificate, and the certificate in the kubeconfig.
+fn read_kubeconfig(program: &Program) -> (Connector, KeyPair) {
+    let text = std::fs::read(program.kubeconfig()).expect("a kubeconfig");
+    let config: Value = serde_json::from_slice(&text).expect("JSON");
+    let decode = |value: &Value| {
+        String::from_utf8(STANDARD.decode(value.as_str().expect("text")).expect("base64"))
+            .expect("PEM")
+    };
+    let authority = decode(&config["clusters"][0]["cluster"]["certificate-authority-data"]);
+    let user = &config["users"][0]["user"];
+    let pair =
+        KeyPair::new(decode(&user["client-certificate-data"]), decode(&user["client-key-data"]));
+    (Connector::new(authority.as_bytes()).expect("a bundle"), pair.expect("a pair"))
+}
+
+/// Returns the status and the message of a GET that also claims to come from an administrator.
+async fn get(
+    program: &Program,
+    tls: &Connector,
+    pair: Option<&KeyPair>,
+    path: &str,
+) -> (u16, String) {
+    let tls =
+        pair.map_or(Ok(tls.clone()), |pair| tls.clone().with_certificate(pair)).expect("a pair");
+    let request = Request::get(path).header("x-remote-user", "admin");
+    let sent = Client::new(program.address(), Some(tls)).send(request, String::new()).await;
+    let (status, body) = sent.expect("a response");
+    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+    (status, body["message"].as_str().unwrap_or_default().to_string())
+}
+
+fn write(dir: &Path, name: &str, text: impl AsRef<[u8]>) -> String {
+    std::fs::write(dir.join(name), text).expect("a file");
+    dir.join(name).display().to_string()
+}
+
+#[tokio::test]
+async fn only_certificates_of_the_client_authority_name_users() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let [known, other] = [(); 2].map(|()| Authority::new("users").expect("a key"));
+    let saved_on_windows = format!("\u{feff}{}", known.certificate().replace('\n', "\r\n"));
+    let file = write(dir.path(), "ca.crt", saved_on_windows);
+    let program = Program::start("authority", &["--no-nodes", "--client-ca-file", &file]);
+    let (tls, admin) = read_kubeconfig(&program);
+    assert_eq!(get(&program, &tls, Some(&admin), SECRETS).await.0, 200);
+    for (pair, status, expected) in [
+        (known.client("root", Some("system:masters")).ok(), 200, ""),
+        (known.client("ann", None).ok(), 403, "User \"ann\" cannot list"),
+        (None, 403, "User \"system:anonymous\" cannot list"),
+        (other.client("root", Some("system:masters")).ok(), 401, "Unauthorized"),
+        (known.server(&["root"]).ok(), 401, "Unauthorized"),
+    ] {
+        let (found, message) = get(&program, &tls, pair.as_ref(), SECRETS).await;
+        assert!(found == status && message.contains(expected), "{found} {message}");
+    }
+    let stranger = Connector::new(other.certificate().as_bytes()).expect("a bundle");
+    let sent =
+        Client::new(program.address(), Some(stranger)).send(Request::get("/"), String::new()).await;
+    assert!(sent.unwrap_err().to_string().ends_with("certificate signed by unknown authority"));
+
+    let mut plain = std::net::TcpStream::connect(program.address()).expect("it listens");
+    plain.write_all(b"GET /api HTTP/1.1\r\n\r\n").expect("it reads");
+    let mut answer = String::new();
+    plain.read_to_string(&mut answer).expect("an answer");
+    assert!(answer.ends_with("Client sent an HTTP request to an HTTPS server.\n"), "{answer}");
+}
+
+#[tokio::test]
+async fn kubeconfig_outlasts_a_restart_with_the_same_certificate_folder() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let dir = dir.path().join("new").display().to_string();
+    let program = Program::start("kept-first", &["--no-nodes", "--cert-dir", &dir]);
+    let (tls, admin) = read_kubeconfig(&program);
+    let mode = std::fs::metadata(program.kubeconfig()).expect("a file").permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
+    assert_eq!(get(&program, &tls, None, "/healthz").await.0, 200);
+    drop(program);
+    for closed in ["--anonymous-auth=false", "--authorization-mode=AlwaysAllow"] {
+        let program = Program::start("kept-second", &["--no-nodes", "--cert-dir", &dir, closed]);
+        assert_eq!(get(&program, &tls, Some(&admin), SECRETS).await.0, 200);
+        assert_eq!(get(&program, &tls, None, "/healthz").await.0, 401);
+    }
+}
+
+#[test]
+fn bad_file_is_refused_with_its_flag_and_the_cause() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let authority = Authority::new("test").expect("a key");
+    let [pair, other] = [(); 2].map(|()| authority.server(&["localhost"]).expect("valid"));
+    let file = |name: &str, text: &str| write(dir.path(), name, text);
+    let (certificate, key) = (file("crt", &pair.certificate), file("key", &pair.key));
+    let (foreign, cut) = (file("foreign", &other.key), file("cut", &pair.certificate[..200]));
+    let garbage = file("garbage", "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n");
+    let wide = write(dir.path(), "wide", b"\xff\xfea\0,\0");
+    let absent = dir.path().join("absent").display().to_string();
+    for (flag, file, expected) in [
+        ("--tls-cert-file", &key, "failed to find any PEM data in certificate input"),
+        ("--tls-cert-file", &cut, "failed to find any PEM data in certificate input"),
+        ("--tls-cert-file", &absent, "No such file"),
+        ("--tls-private-key-file", &certificate, "failed to find PEM block"),
+        ("--tls-private-key-file", &garbage, "failed to parse private key"),
+        ("--tls-private-key-file", &foreign, "private key does not match public key"),
+        ("--client-ca-file", &key, "unable to load root certificates"),
+        ("--token-auth-file", &key, "line 1: must have at least 3 columns"),
+        ("--token-auth-file", &wide, "expected text in UTF-8"),
+        ("--service-account-key-file", &garbage, "does not contain any valid RSA or ECDSA"),
+        ("--service-account-signing-key-file", &certificate, "failed to find PEM block"),
+    ] {
+        let good = ["--tls-cert-file", &certificate, "--tls-private-key-file", &key];
+        let message = refusal(&[&good[..], &[flag, file]].concat());
+        assert!(
+            message.contains(&format!("{flag} {file}: ")) && message.contains(expected),
+            "{message}"
+        );
+    }
+    let message = refusal(&["--secure-port=0", "--version-profile=1.7"]);
+    assert!(message.contains("Kubernetes 1.7 has no TLS"), "{message}");
+    let message = refusal(&["--disable-admission-plugins=ServiceAcount"]);
+    assert!(message.contains("plugin \"ServiceAcount\" is unknown"), "{message}");
+}
+
+#[test]
+fn plain_port_beyond_loopback_gets_a_warning() {
+    // With this directory the program ends before it serves a request.
+    let start = |flags: &[&str]| refusal(&[&["--data-dir", "/dev/null/none"], flags].concat());
+    assert!(start(&["--bind-address=0.0.0.0"]).contains("has no authentication"));
+    assert!(!start(&["--bind-address=0.0.0.0", "--secure-port=0"]).contains("warning"));
+    assert!(!start(&[]).contains("warning"));
+}
