@@ -49,12 +49,13 @@ impl Listener {
         let result = unsafe {
             libc::ioctl(self.0.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call)
         };
-        (result == 0).then_some(Notification {
-            id: call.id,
-            tid: call.pid as i32,
-            number: call.data.nr,
-            arguments: call.data.args,
-        })
+        if result != 0 {
+            // A signal has ended that call, but there can be others.
+            let is_withdrawn = std::io::Error::last_os_error().raw_os_error() == Some(libc::ENOENT);
+            return is_withdrawn.then(|| self.receive(Duration::ZERO)).flatten();
+        }
+        let (id, tid) = (call.id, call.pid as i32);
+        Some(Notification { id, tid, number: call.data.nr, arguments: call.data.args })
     }
 
     /// Ends a call. It has no effect if a signal has ended the call before.

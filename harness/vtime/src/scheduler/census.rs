@@ -50,13 +50,6 @@ impl Scheduler {
             }
             timeout *= 2;
         }
-        // A thread whose call we have not received yet looks blocked too.
-        while let Some(call) = self.listener.receive(Duration::ZERO) {
-            self.accept(call);
-            if self.threads.iter().any(Thread::is_running) {
-                return;
-            }
-        }
     }
 
     /// Returns whether every thread still waits. Otherwise marks those that run.
@@ -66,10 +59,11 @@ impl Scheduler {
         for thread in &mut self.threads {
             let is_asleep = |task: &Task| task.status().is_some_and(|status| status.state == 'S');
             let has_woken = match &thread.state {
-                State::Blocked { switches } => thread
-                    .task
-                    .status()
-                    .is_none_or(|it| it.state == 'R' || it.switches != *switches),
+                // A thread that has woken can show `S` again before it has left its core, so that comes first.
+                State::Blocked { switches } => {
+                    !matches!(thread.task.blocking_call(), Ok(Some(_)))
+                        || thread.task.status().is_none_or(|it| it.switches != *switches)
+                }
                 // The state comes first: a thread that has woken withdraws its call before it sleeps again.
                 State::Calling(call) | State::Parked(super::Parked { call, .. })
                     if is_disturbed =>
@@ -83,6 +77,14 @@ impl Scheduler {
                 thread.may_block = true;
                 is_quiet = false;
             }
+        }
+        // A thread whose call we have not received yet looks blocked too.
+        if is_quiet
+            && self.threads.iter().any(|thread| matches!(thread.state, State::Blocked { .. }))
+            && let Some(call) = self.listener.receive(Duration::ZERO)
+        {
+            self.accept(call);
+            is_quiet = false;
         }
         if !is_quiet {
             self.is_disturbed |= is_disturbed;

@@ -17,6 +17,12 @@ fn subprocesses_of_a_shell_share_its_clock() {
 }
 
 #[test]
+fn shell_that_wakes_from_many_subprocesses_is_never_taken_for_idle() {
+    let script = "for n in $(seq 500); do last=$(echo $n | cat); done; echo $last";
+    assert_eq!(run(launch(&["sh", "-c", script])).unwrap(), ["0 500"]);
+}
+
+#[test]
 fn each_wait_of_python_takes_its_virtual_time() {
     let waits =
         ["sleep", "lock", "select", "poll", "epoll", "asyncio", "join", "subprocess", "semaphore"];
