@@ -232,6 +232,9 @@ impl Decoder<'_> {
                         *item = without_null(of);
                     }
                     self.value(of, item, at, owner)?;
+                    if **of == Type::Quantity {
+                        quantity::round_to_thousandths(item);
+                    }
                 }
             }
             (Type::Struct(index), Value::Object(fields)) => {

@@ -52,3 +52,8 @@ fn text_of<'a>(object: &'a serde_json::Value, name: &str) -> &'a str {
 fn items(list: &serde_json::Value) -> impl DoubleEndedIterator<Item = &serde_json::Value> {
     list.as_array().into_iter().flatten()
 }
+
+/// Returns the entries of a map; none for any other value.
+fn entries(map: &serde_json::Value) -> impl Iterator<Item = (&String, &serde_json::Value)> {
+    map.as_object().into_iter().flatten()
+}

@@ -3,7 +3,10 @@
 //! The canonical form follows k8s.io/apimachinery/pkg/api/resource: no fraction, and the largest
 //! suffix that needs none.
 
-const NANO: i128 = 1_000_000_000;
+use serde_json::Value;
+
+/// The quantity 1 in billionths.
+pub const ONE: i128 = 1_000_000_000;
 const BINARY: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 const DECIMAL: [(&str, i32); 10] = [
     ("n", -9),
@@ -32,6 +35,21 @@ pub(crate) enum Format {
 /// The text is no quantity.
 pub fn nanos(text: &str) -> Result<i128, String> {
     parse(text).map(|(nanos, _)| nanos)
+}
+
+/// Returns a quantity of an object in billionths; 0 if it is absent.
+pub fn amount(quantity: &Value) -> i128 {
+    quantity.as_str().and_then(|text| nanos(text).ok()).unwrap_or(0)
+}
+
+/// Rounds a quantity away from zero to thousandths, the precision of lists of resources.
+pub(crate) fn round_to_thousandths(quantity: &mut Value) {
+    let Some(text) = quantity.as_str() else { return };
+    let rest = if text.contains(['n', 'u', 'e']) { amount(quantity) % 1_000_000 } else { 0 };
+    if rest != 0 {
+        let rounded = (amount(quantity) - rest).saturating_add(rest.signum() * 1_000_000);
+        *quantity = write_like(rounded, text).into();
+    }
 }
 
 /// Returns the canonical form of a quantity.
@@ -104,8 +122,8 @@ fn write(nanos: i128, format: Format) -> String {
     if nanos == 0 {
         return "0".to_string();
     }
-    if format == Format::Binary && nanos.abs() >= 1024 * NANO && nanos % NANO == 0 {
-        let mut value = nanos / NANO;
+    if format == Format::Binary && nanos.abs() >= 1024 * ONE && nanos % ONE == 0 {
+        let mut value = nanos / ONE;
         let mut exponent = 0;
         while value % 1024 == 0 && exponent + 1 < BINARY.len() {
             value /= 1024;

@@ -1,18 +1,27 @@
-//! The usage that ResourceQuotas limit (apiserver 1.35 `pkg/quota/v1/evaluator/core`). Scopes are not
-//! evaluated.
+//! The usage that ResourceQuotas limit (apiserver 1.35 `pkg/quota/v1/evaluator/core`).
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::{items, quantity};
+use crate::quantity::{self, ONE, amount};
+use crate::{entries, items, prepare, text_of};
 
 /// Amounts by the keys of quotas, in billionths.
 pub type Usage = BTreeMap<String, i128>;
 
-const ONE: i128 = 1_000_000_000;
+/// The scopes to which a quota can be limited.
+pub(crate) const SCOPES: [&str; 7] = [
+    "BestEffort",
+    "CrossNamespacePodAffinity",
+    "NotBestEffort",
+    "NotTerminating",
+    "PriorityClass",
+    "Terminating",
+    "VolumeAttributesClass",
+];
 /// Resources in the core group that can be counted without `count/`.
-const COUNTED: [&str; 7] = [
+pub(crate) const COUNTED: [&str; 7] = [
     "configmaps",
     "persistentvolumeclaims",
     "pods",
@@ -39,7 +48,10 @@ pub fn usage(resource: &str, object: &Value) -> Usage {
     match resource {
         "pods" => {
             for (name, amount) in pod_amounts(spec, "requests") {
-                if COMPUTE.contains(&name.as_str()) || name == "ephemeral-storage" {
+                if COMPUTE.contains(&name.as_str())
+                    || name == "ephemeral-storage"
+                    || name.starts_with("hugepages-")
+                {
                     usage.insert(name.clone(), amount);
                 }
                 usage.insert(format!("requests.{name}"), amount);
@@ -50,9 +62,17 @@ pub fn usage(resource: &str, object: &Value) -> Usage {
         "persistentvolumeclaims" => {
             let storage = amount(&spec["resources"]["requests"]["storage"]);
             usage.insert("requests.storage".to_string(), storage);
+            if let Some(class) = spec["storageClassName"].as_str() {
+                let key = |name| format!("{class}.storageclass.storage.k8s.io/{name}");
+                usage.extend([(key("requests.storage"), storage), (key(resource), ONE)]);
+            }
         }
         "services" => {
-            let ports = items(&spec["ports"]).filter(|port| port["nodePort"].is_number()).count();
+            // A new Service is counted before it has its ports.
+            let gets_ports =
+                prepare::needs_node_ports(spec) && spec["allocateLoadBalancerNodePorts"] != false;
+            let has_port = |port: &&Value| gets_ports || port["nodePort"].is_number();
+            let ports = items(&spec["ports"]).filter(has_port).count();
             usage.insert("services.nodeports".to_string(), ports as i128 * ONE);
             if spec["type"] == "LoadBalancer" {
                 usage.insert("services.loadbalancers".to_string(), ONE);
@@ -63,44 +83,90 @@ pub fn usage(resource: &str, object: &Value) -> Usage {
     usage
 }
 
-fn amount(quantity: &Value) -> i128 {
-    quantity::nanos(quantity.as_str().unwrap_or_default()).unwrap_or(0)
+/// Returns the `requests` or `limits` of the containers of a pod together. An init container runs
+/// beside the sidecars before it, and before all other containers.
+pub(crate) fn container_sums(spec: &Value, kind: &str) -> Usage {
+    let (mut running, mut peak) = (Usage::new(), Usage::new());
+    let first = items(&spec["initContainers"]).map(|it| (it, it["restartPolicy"] == "Always"));
+    for (container, stays) in first.chain(items(&spec["containers"]).map(|it| (it, true))) {
+        for (name, value) in entries(&container["resources"][kind]) {
+            let before = running.entry(name.clone()).or_default();
+            let sum = before.saturating_add(amount(value));
+            *before = if stays { sum } else { *before };
+            peak.entry(name.clone()).and_modify(|peak| *peak = sum.max(*peak)).or_insert(sum);
+        }
+    }
+    peak
 }
 
-/// Returns what the containers of a pod need together. An init container runs before the others.
+/// Returns the `requests` or `limits` of a pod: its own, or those of its containers.
+pub(crate) fn pod_sums(spec: &Value, kind: &str) -> Usage {
+    let mut sums = container_sums(spec, kind);
+    sums.extend(
+        entries(&spec["resources"][kind]).map(|(name, value)| (name.clone(), amount(value))),
+    );
+    sums
+}
+
 fn pod_amounts(spec: &Value, kind: &str) -> Usage {
-    let mut total = Usage::new();
-    let (sidecars, first): (Vec<_>, Vec<_>) = items(&spec["initContainers"])
-        .partition(|container| container["restartPolicy"] == "Always");
-    let amounts = |container: &Value| {
-        let amounts = container["resources"][kind].as_object().cloned().unwrap_or_default();
-        amounts.into_iter().map(|(name, quantity)| (name, amount(&quantity)))
+    let mut sums = pod_sums(spec, kind);
+    for (name, overhead) in entries(&spec["overhead"]) {
+        if kind == "requests" || sums.contains_key(name) {
+            let sum = sums.entry(name.clone()).or_default();
+            *sum = sum.saturating_add(amount(overhead));
+        }
+    }
+    sums
+}
+
+/// Whether an object is in all scopes of a quota, and so counts for it.
+pub fn covers(quota: &Value, resource: &str, object: &Value) -> bool {
+    let spec = &object["spec"];
+    let is_in = |scope: &str, operator: &str, values: &Value| {
+        let is_selected = |class: &str| match operator {
+            "In" => items(values).any(|value| value == class),
+            "NotIn" => items(values).all(|value| value != class),
+            operator => class.is_empty() == (operator == "DoesNotExist"),
+        };
+        let (is_negated, name) = scope.strip_prefix("Not").map_or((false, scope), |it| (true, it));
+        match (resource, name) {
+            ("pods", "BestEffort") => (prepare::qos_class(spec) == "BestEffort") != is_negated,
+            ("pods", "Terminating") => spec["activeDeadlineSeconds"].is_number() != is_negated,
+            ("pods", "PriorityClass") => is_selected(text_of(spec, "priorityClassName")),
+            ("pods", "CrossNamespacePodAffinity") => prepare::affinity_terms(spec)
+                .any(|term| term["namespaces"].is_array() || term["namespaceSelector"].is_object()),
+            ("persistentvolumeclaims", "VolumeAttributesClass") => {
+                is_selected(text_of(spec, "volumeAttributesClassName"))
+            }
+            _ => false,
+        }
     };
-    for (name, amount) in items(&spec["containers"]).chain(sidecars).flat_map(amounts) {
-        let total = total.entry(name).or_default();
-        *total = total.saturating_add(amount);
-    }
-    for (name, amount) in first.into_iter().flat_map(amounts) {
-        let total = total.entry(name).or_default();
-        *total = amount.max(*total);
-    }
-    total
+    let mut scopes = items(&quota["spec"]["scopes"]).filter_map(Value::as_str);
+    scopes.all(|scope| is_in(scope, "Exists", &Value::Null))
+        && items(&quota["spec"]["scopeSelector"]["matchExpressions"])
+            .all(|it| is_in(text_of(it, "scopeName"), text_of(it, "operator"), &it["values"]))
 }
 
 /// Returns why a quota forbids a new object; `used` is the usage of the existing ones.
 pub fn refusal(quota: &Value, resource: &str, object: &Value, used: &Usage) -> Option<String> {
     let name = quota["metadata"]["name"].as_str().unwrap_or_default();
     let hard = quota["spec"]["hard"].as_object()?;
-    if resource == "pods" {
+    if resource == "pods" && !object["spec"]["resources"].is_object() {
         let missing: Vec<String> = hard.keys().filter_map(|key| missing(key, object)).collect();
         if !missing.is_empty() {
             return Some(format!("failed quota: {name}: must specify {}", missing.join("; ")));
         }
     }
-    let requested = usage(resource, object);
+    excess(quota, &usage(resource, object), used)
+}
+
+/// Returns why a quota has no room for `requested` beside `used`.
+pub fn excess(quota: &Value, requested: &Usage, used: &Usage) -> Option<String> {
+    let name = text_of(&quota["metadata"], "name");
+    let hard = quota["spec"]["hard"].as_object()?;
     let amount_of = |usage: &Usage, key: &str| usage.get(key).copied().unwrap_or(0);
     let exceeded = hard.iter().filter(|(key, limit)| {
-        let requested = amount_of(&requested, key);
+        let requested = amount_of(requested, key);
         requested > 0 && amount_of(used, key).saturating_add(requested) > amount(limit)
     });
     let exceeded: Vec<_> = exceeded.collect();
@@ -113,7 +179,7 @@ pub fn refusal(quota: &Value, resource: &str, object: &Value, used: &Usage) -> O
     (!exceeded.is_empty()).then(|| {
         format!(
             "exceeded quota: {name}, requested: {}, used: {}, limited: {}",
-            list(&|key, limit| quantity::write_like(amount_of(&requested, key), limit)),
+            list(&|key, limit| quantity::write_like(amount_of(requested, key), limit)),
             list(&|key, limit| quantity::write_like(amount_of(used, key), limit)),
             list(&|_, limit| limit.to_string()),
         )
@@ -152,6 +218,19 @@ mod tests {
         let usage = usage("pods", &pod("500m"));
         assert_eq!((usage["cpu"], usage["requests.memory"]), (2 * ONE, (1 << 30) * ONE));
         assert_eq!(usage["pods"], ONE);
+    }
+
+    #[test]
+    fn quota_with_scopes_covers_only_the_pods_in_all_of_them() {
+        let class = json!({ "scopeName": "PriorityClass", "operator": "In", "values": ["high"] });
+        let selector = json!({ "matchExpressions": [class] });
+        let quota = json!({ "spec": { "scopes": ["NotBestEffort"], "scopeSelector": selector } });
+        let mut pod = pod("1");
+        assert!(!covers(&quota, "pods", &pod));
+        pod["spec"]["priorityClassName"] = "high".into();
+        assert!(covers(&quota, "pods", &pod));
+        assert!(!covers(&quota, "pods", &json!({ "spec": { "priorityClassName": "high" } })));
+        assert!(!covers(&quota, "secrets", &pod));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::fmt;
 use serde_json::{Map, Value, json};
 
 pub(crate) use core::add_name_label;
-pub(crate) use workload::complete_job;
+pub(crate) use workload::add_job_labels;
 
 /// The fields of a struct.
 type Fields = Map<String, Value>;
@@ -56,8 +56,12 @@ const TABLE: &[Row] = &[
     ("core.v1.ImageVolumeSource", core::add_image_volume_policy),
     ("core.v1.LimitRangeItem", core::complete_limit),
     ("core.v1.Namespace", core::add_name_label),
+    ("core.v1.NodeSpec", core::add_pod_ranges),
     ("core.v1.NodeStatus", core::add_allocatable),
+    ("core.v1.PersistentVolume", core::complete_volume),
     ("core.v1.Pod", core::complete_pod),
+    ("core.v1.PodSpec", core::add_service_account),
+    ("core.v1.PodStatus", core::add_pod_addresses),
     ("core.v1.ReplicationController", workload::complete_replication_controller),
     ("core.v1.Secret", core::encode_texts),
     ("core.v1.Service", core::add_ip_modes),

@@ -34,10 +34,16 @@ pub fn complete_replication_controller(fields: &mut Fields) {
     add_labels(fields, labels);
 }
 
-pub fn complete_job(fields: &mut Fields) {
+/// A Job without labels has those of its pods. Go shares the map, so these include the labels that the
+/// server generates after decoding.
+pub fn add_job_labels(job: &mut Value) {
+    let Some(fields) = job.as_object_mut() else { return };
     if let Some(labels) = template_labels(fields) {
         add_labels(fields, labels);
     }
+}
+
+pub fn complete_job(fields: &mut Fields) {
     let Some(Value::Object(spec)) = fields.get_mut("spec") else { return };
     if !spec.contains_key("parallelism") {
         add(spec, "completions", 1);

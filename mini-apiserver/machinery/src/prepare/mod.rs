@@ -4,15 +4,21 @@
 //! to the server, and each subresource changes one part. The functions follow `PrepareForCreate` and
 //! `PrepareForUpdate` in kubernetes 1.35 pkg/registry/*/*/strategy.go.
 
+mod disabled;
 mod job;
 mod pod;
 mod service;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde_json::{Value, json};
 
 use crate::decode::default_of;
-use crate::{Resource, defaults, items};
+use crate::{Resource, defaults, items, text_of};
 
+pub(crate) use job::labels as job_labels;
+pub use pod::add_tolerations;
+pub(crate) use pod::{APP_ARMOR, affinity_terms, containers, qos_class};
 pub use service::{needs_cluster_ip, needs_node_ports};
 
 /// The part of an object that a write changes.
@@ -52,6 +58,8 @@ pub fn create(resource: &Resource, object: &mut Value, now: &str) {
         object["metadata"]["generation"] = 1.into();
     }
     let kind = resource.id();
+    disabled::drop(resource, &Value::Null, object);
+    drop_redundant(resource, object);
     // A kubelet registers its node with its status.
     if resource.has_status() && kind != ("", "nodes") {
         let default = (!resource.is_custom()).then(|| default_of(resource, "status")).flatten();
@@ -67,6 +75,7 @@ pub fn create(resource: &Resource, object: &mut Value, now: &str) {
         }
         ("", "pods") => pod::create(object, now),
         ("", "persistentvolumeclaims") => {
+            add_data_sources(&mut object["spec"]);
             add_item(&mut object["metadata"], "finalizers", "kubernetes.io/pvc-protection");
         }
         ("", "persistentvolumes") => {
@@ -76,7 +85,13 @@ pub fn create(resource: &Resource, object: &mut Value, now: &str) {
         ("", "services") => service::create(object),
         ("apiextensions.k8s.io", _) => add_stored_version(object),
         ("apps", "daemonsets") => set_template_generation(object, 1),
-        ("batch", "jobs") => job::create(object),
+        ("storage.k8s.io", "volumeattributesclasses") => {
+            add_item(&mut object["metadata"], "finalizers", "kubernetes.io/vac-protection");
+        }
+        ("batch", "jobs") => {
+            job::create(object);
+            defaults::add_job_labels(object);
+        }
         _ => {}
     }
 }
@@ -101,22 +116,32 @@ pub fn update(resource: &Resource, old: &Value, new: &mut Value, part: Part) {
         }
         Part::Resources => pod::keep_all_but_resources(old, new),
     }
-    for field in [
-        "name",
-        "generateName",
-        "namespace",
-        "uid",
-        "resourceVersion",
-        "creationTimestamp",
-        "deletionTimestamp",
-        "deletionGracePeriodSeconds",
-        "generation",
-    ] {
+    for field in ["name", "namespace", "uid", "resourceVersion", "creationTimestamp", "generation"]
+    {
         copy(&old["metadata"], &mut new["metadata"], field);
     }
+    // Validation refuses an update that tries to begin a deletion.
+    for field in ["deletionTimestamp", "deletionGracePeriodSeconds"] {
+        if part != Part::Main || !old["metadata"][field].is_null() {
+            copy(&old["metadata"], &mut new["metadata"], field);
+        }
+    }
+    disabled::drop(resource, old, new);
     if part == Part::Main {
+        drop_redundant(resource, new);
         match kind {
+            ("", "namespaces") => copy(old, new, "spec"),
+            // An earlier release has stored `dataSource` alone.
+            ("", "persistentvolumeclaims")
+                if old["spec"]["dataSource"].is_null()
+                    || old["spec"]["dataSourceRef"].is_object() =>
+            {
+                add_data_sources(&mut new["spec"]);
+            }
+            ("", "pods") => pod::update(old, new),
             ("", "services") => service::update(old, new),
+            ("batch", "jobs") => defaults::add_job_labels(new),
+            ("certificates.k8s.io", _) => copy(old, new, "spec"),
             ("apiextensions.k8s.io", _) => add_stored_version(new),
             ("apps", "daemonsets") if old["spec"]["template"] != new["spec"]["template"] => {
                 let generation =
@@ -126,9 +151,69 @@ pub fn update(resource: &Resource, old: &Value, new: &mut Value, part: Part) {
             _ => {}
         }
     }
-    if resource.writes.counts_generation && part != Part::Status && is_changed(resource, old, new) {
+    let is_counted = match kind {
+        ("scheduling.k8s.io", "priorityclasses") => false,
+        ("storage.k8s.io", "csidrivers") => true,
+        _ => resource.writes.counts_generation,
+    };
+    if is_counted && part != Part::Status && is_changed(resource, old, new) {
         let generation = old["metadata"]["generation"].as_i64().unwrap_or(0).saturating_add(1);
         new["metadata"]["generation"] = generation.into();
+    }
+}
+
+/// Drops repeated owners, and fields that mean nothing in their kind.
+fn drop_redundant(resource: &Resource, object: &mut Value) {
+    if let Some(Value::Array(owners)) = object.pointer_mut("/metadata/ownerReferences")
+        && owners.len() > 1
+    {
+        let mut seen = BTreeSet::new();
+        owners.retain(|owner| seen.insert(owner.to_string()));
+    }
+    match resource.id() {
+        ("", "serviceaccounts") => {
+            let secrets = object.get_mut("secrets").and_then(Value::as_array_mut);
+            for secret in secrets.into_iter().flatten().filter_map(Value::as_object_mut) {
+                secret.retain(|field, _| field == "name");
+            }
+        }
+        ("", "services") if !needs_cluster_ip(object) => {
+            set(&mut object["spec"], "internalTrafficPolicy", None);
+        }
+        _ => {}
+    }
+}
+
+/// Adds the times that the server keeps in a changed status. `now` is the time in RFC 3339.
+pub fn add_times(resource: &Resource, old: &Value, new: &mut Value, now: &str) {
+    match resource.id() {
+        ("", "persistentvolumes") => {
+            let (field, before) = ("lastPhaseTransitionTime", &old["status"]);
+            let Some(after) = new.get_mut("status") else { return };
+            if after.get(field).is_none() {
+                copy(before, after, field);
+            }
+            if after.get("phase") != before.get("phase") && after.get(field) == before.get(field) {
+                after[field] = now.into();
+            }
+        }
+        ("certificates.k8s.io", _) if old["status"] != new["status"] => {
+            let key = |it: &Value| [&it["type"], &it["status"]].map(Value::to_string);
+            let conditions = items(&old["status"]["conditions"]);
+            let known: BTreeMap<_, _> =
+                conditions.map(|it| (key(it), &it["lastTransitionTime"])).collect();
+            let conditions = new.pointer_mut("/status/conditions").and_then(Value::as_array_mut);
+            for condition in conditions.into_iter().flatten() {
+                let since =
+                    known.get(&key(condition)).and_then(|time| time.as_str()).unwrap_or(now);
+                for (field, time) in [("lastUpdateTime", now), ("lastTransitionTime", since)] {
+                    if condition[field].is_null() {
+                        condition[field] = time.into();
+                    }
+                }
+            }
+        }
+        _ => {}
     }
 }
 
@@ -136,16 +221,44 @@ fn keep_all_but_status(resource: &Resource, old: &Value, new: &mut Value) {
     let (status, meta) = (new["status"].take(), new["metadata"].take());
     *new = old.clone();
     set(new, "status", Some(status).filter(|status| !status.is_null()));
-    let fields: &[&str] = match resource.is_custom() {
-        true => &["managedFields"],
-        false => &["labels", "annotations", "managedFields"],
+    let fields: &[&str] = match resource.id() {
+        _ if resource.is_custom() => &[],
+        ("apps", "deployments") => &["annotations", "finalizers", "ownerReferences"],
+        ("", "pods") => &["labels", "annotations", "finalizers"],
+        ("" | "apps" | "autoscaling" | "batch" | "certificates.k8s.io" | "policy", _)
+        | (_, "ingresses" | "customresourcedefinitions") => {
+            &["labels", "annotations", "finalizers", "ownerReferences"]
+        }
+        _ => &[],
     };
-    for field in fields {
+    for field in fields.iter().chain(&["managedFields"]) {
         copy(&meta, &mut new["metadata"], field);
     }
-    if resource.id() == ("", "pods") && new["status"]["qosClass"].is_null() {
-        copy(&old["status"], &mut new["status"], "qosClass");
+    if resource.id() == ("", "pods") {
+        pod::keep_status(&old["status"], &mut new["status"]);
     }
+}
+
+/// `dataSource` is the older form of `dataSourceRef`, for claims and snapshots only.
+fn add_data_sources(spec: &mut Value) {
+    let field = |name: &str| spec.get(name).cloned();
+    let (source, reference) = (field("dataSource"), field("dataSourceRef"));
+    // Sources in other namespaces are a feature that is off.
+    let reference = reference.filter(|reference| text_of(reference, "namespace").is_empty());
+    let is_known = |source: &Value| {
+        let kind = (text_of(source, "apiGroup"), text_of(source, "kind"));
+        matches!(
+            kind,
+            ("", "PersistentVolumeClaim") | ("snapshot.storage.k8s.io", "VolumeSnapshot")
+        )
+    };
+    let mut source = match &reference {
+        Some(reference) => source.or_else(|| Some(reference.clone())),
+        None => source.filter(is_known),
+    };
+    source.iter_mut().for_each(|source| set(source, "namespace", None));
+    set(spec, "dataSourceRef", reference.or_else(|| source.clone()));
+    set(spec, "dataSource", source);
 }
 
 /// Replaces an object by the old one, except the owners of its fields.
@@ -161,6 +274,8 @@ fn is_changed(resource: &Resource, old: &Value, new: &Value) -> bool {
     let is_status_part = resource.is_custom() && !resource.has_status();
     let ignored = if is_status_part { &["metadata"][..] } else { &["metadata", "status"] };
     differs(old, new, ignored)
+        || resource.id() == ("discovery.k8s.io", "endpointslices")
+            && old["metadata"].get("labels") != new["metadata"].get("labels")
         || resource.id() == ("apps", "deployments")
             && old["metadata"].get("annotations") != new["metadata"].get("annotations")
 }

@@ -24,31 +24,36 @@ fn needs_health_check_port(service: &Value) -> bool {
 }
 
 pub fn create(service: &mut Value) {
-    let spec = &mut service["spec"];
-    if spec["clusterIPs"].is_null() && spec["clusterIP"].is_string() {
-        spec["clusterIPs"] = json!([spec["clusterIP"]]);
-    }
-    if spec["clusterIP"].is_null() && spec["clusterIPs"][0].is_string() {
-        spec["clusterIP"] = spec["clusterIPs"][0].clone();
-    }
-    add_families(service);
+    add_cluster_ips(&Value::Null, &mut service["spec"]);
+    add_families(&Value::Null, service);
 }
 
-fn add_families(service: &mut Value) {
+/// Chooses the families of a Service in a cluster with IPv4.
+fn add_families(old: &Value, service: &mut Value) {
     if !needs_cluster_ip(service) {
         return;
     }
-    let spec = &mut service["spec"];
+    let mut spec = service["spec"].take();
+    let get = |spec: &Value, field: &str| spec.get(field).cloned().unwrap_or_default();
     // Endpoints without a selector can have any family.
-    let is_open = spec["clusterIP"] == "None" && spec["selector"].is_null();
-    if spec["ipFamilies"].is_null() {
-        let is_dual = is_open && spec["ipFamilyPolicy"] != "SingleStack";
-        spec["ipFamilies"] = if is_dual { json!(["IPv4", "IPv6"]) } else { json!(["IPv4"]) };
+    let is_open = get(&spec, "clusterIP") == "None" && spec.get("selector").is_none();
+    if spec.get("ipFamilyPolicy").is_none() {
+        let usual = if is_open { "RequireDualStack" } else { "SingleStack" };
+        spec["ipFamilyPolicy"] = old["spec"]["ipFamilyPolicy"].as_str().unwrap_or(usual).into();
     }
-    if spec["ipFamilyPolicy"].is_null() {
-        let is_dual = spec["ipFamilies"].as_array().is_some_and(|families| families.len() > 1);
-        spec["ipFamilyPolicy"] = if is_dual { "RequireDualStack" } else { "SingleStack" }.into();
+    let is_single = spec["ipFamilyPolicy"] == "SingleStack";
+    let mut families = get(&spec, "ipFamilies").as_array().cloned().unwrap_or_default();
+    if is_single && old["spec"]["ipFamilies"].as_array() == Some(&families) {
+        families.truncate(1);
     }
+    if families.is_empty() && !text_of(&spec, "clusterIP").contains(':') {
+        families.push("IPv4".into());
+    }
+    if is_open && !is_single && families.len() == 1 {
+        families.push(if families[0] == "IPv4" { "IPv6" } else { "IPv4" }.into());
+    }
+    spec["ipFamilies"] = families.into();
+    service["spec"] = spec;
 }
 
 pub fn update(old: &Value, new: &mut Value) {
@@ -64,24 +69,25 @@ pub fn update(old: &Value, new: &mut Value) {
     {
         copy(&old["spec"], &mut new["spec"], "healthCheckNodePort");
     }
+    add_cluster_ips(&old["spec"], &mut new["spec"]);
     drop_useless(old, new);
-    add_families(new);
+    add_families(old, new);
+}
+
+/// A client that knows only `clusterIP` changes the list too.
+fn add_cluster_ips(old: &Value, new: &mut Value) {
+    let is_kept = new.get("clusterIPs").is_none_or(|list| *list == old["clusterIPs"]);
+    if new.get("clusterIP") != old.get("clusterIP") && is_kept {
+        let address = new.get("clusterIP").cloned();
+        set(new, "clusterIPs", address.map(|address| json!([address])));
+    }
 }
 
 fn keep_cluster_ip(old: &Value, new: &mut Value) {
-    let is_same = |new: &Value, field: &str| old.get(field) == new.get(field);
-    if new.get("clusterIP").is_none() && new.get("clusterIPs").is_none() {
-        copy(old, new, "clusterIP");
-        copy(old, new, "clusterIPs");
-    } else if !is_same(new, "clusterIP")
-        && (is_same(new, "clusterIPs") || new.get("clusterIPs").is_none())
-    {
-        // A client that knows only the older field changes that one.
-        let address = new.get("clusterIP").cloned();
-        set(new, "clusterIPs", address.map(|address| json!([address])));
-    } else if new.get("clusterIP").is_none() || new.get("clusterIPs").is_none() {
-        copy(old, new, "clusterIP");
-        copy(old, new, "clusterIPs");
+    for field in ["clusterIP", "clusterIPs"] {
+        if new.get(field).is_none() {
+            copy(old, new, field);
+        }
     }
 }
 
@@ -98,7 +104,7 @@ fn keep_node_ports(old: &Value, new: &mut Value) {
         used_node_ports(old).intersection(&used_node_ports(new)).copied().collect();
     let by_name: BTreeMap<&str, &Value> =
         ports(old).map(|old| (text_of(old, "name"), old)).collect();
-    for port in new["spec"]["ports"].as_array_mut().into_iter().flatten() {
+    for port in new.pointer_mut("/spec/ports").and_then(Value::as_array_mut).into_iter().flatten() {
         if port.get("nodePort").is_some() {
             continue;
         }
@@ -118,12 +124,19 @@ fn drop_useless(old: &Value, new: &mut Value) {
         gone.extend(["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"]);
     }
     if needs_node_ports(&old["spec"]) && !needs_node_ports(&new["spec"]) {
-        gone.push("externalTrafficPolicy");
         if used_node_ports(old).is_superset(&used_node_ports(new)) {
-            for port in new["spec"]["ports"].as_array_mut().into_iter().flatten() {
+            for port in
+                new.pointer_mut("/spec/ports").and_then(Value::as_array_mut).into_iter().flatten()
+            {
                 set(port, "nodePort", None);
             }
         }
+    }
+    let is_external = |spec: &Value| {
+        needs_node_ports(spec) || spec["type"] == "ClusterIP" && spec["externalIPs"].is_array()
+    };
+    if is_external(&old["spec"]) && !is_external(&new["spec"]) {
+        gone.push("externalTrafficPolicy");
     }
     if needs_health_check_port(old) && !needs_health_check_port(new) {
         gone.push("healthCheckNodePort");

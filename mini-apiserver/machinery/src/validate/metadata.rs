@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::formats::{self, Check};
-use super::{Errors, check_text, items};
+use super::{Errors, addresses, check_text, items, texts};
 use crate::bounds::is_full;
 use crate::decode::At;
 use crate::{Cause, Resource};
@@ -14,7 +14,10 @@ const ANNOTATIONS_MAX: usize = 256 << 10;
 /// Returns the rule for the names of a kind.
 fn name_rule(resource: &Resource) -> Check {
     match resource.id() {
-        ("", "namespaces") => formats::label,
+        _ if resource.is_custom() => formats::subdomain,
+        ("", "namespaces") | ("apps", "statefulsets") => formats::label,
+        ("networking.k8s.io", "ipaddresses") => addresses::canonical_ip,
+        ("", "events") | ("policy", _) | ("certificates.k8s.io", _) => formats::path_segment,
         ("", "services") => formats::service_name,
         ("rbac.authorization.k8s.io", _) | ("apiregistration.k8s.io", _) => formats::path_segment,
         _ => formats::subdomain,
@@ -27,11 +30,7 @@ pub fn create(resource: &Resource, object: &Value, errors: &mut Errors) {
     let meta = &object["metadata"];
     let rule = name_rule(resource);
     if let Some(prefix) = meta["generateName"].as_str() {
-        // The letters that follow make a dash at the end valid.
-        let name = match prefix.strip_suffix('-') {
-            Some(start) => format!("{start}a"),
-            None => prefix.to_string(),
-        };
+        let name = texts::with_letter(prefix);
         let at = At::Field(&at, "generateName");
         errors.extend(
             rule(&name)
@@ -50,8 +49,15 @@ pub fn create(resource: &Resource, object: &Value, errors: &mut Errors) {
 }
 
 /// Checks the metadata of a changed object.
-pub fn update(resource: &Resource, object: &Value, errors: &mut Errors) {
-    common(resource, &object["metadata"], &At::Field(&At::Root, "metadata"), errors);
+pub fn update(resource: &Resource, old: &Value, new: &Value, errors: &mut Errors) {
+    let (meta, at) = (&new["metadata"], At::Field(&At::Root, "metadata"));
+    for field in ["deletionTimestamp", "deletionGracePeriodSeconds"] {
+        if old["metadata"][field] != meta[field] {
+            let at = At::Field(&at, field).to_string();
+            errors.push(Cause::invalid(at, &meta[field], "field is immutable"));
+        }
+    }
+    common(resource, meta, &at, errors);
 }
 
 fn common(resource: &Resource, meta: &Value, at: &At<'_>, errors: &mut Errors) {
@@ -106,9 +112,13 @@ fn owners(owners: &Value, at: &At<'_>, errors: &mut Errors) {
         }
         let text = |field: &str| owner[field].as_str().unwrap_or_default();
         for field in ["apiVersion", "kind", "name", "uid"] {
-            if text(field).is_empty() {
+            // What counts of `apiVersion` is the version after its group.
+            let (value, is_version) = (text(field), field == "apiVersion");
+            let lacks_version =
+                is_version && (value.ends_with('/') || value.matches('/').count() > 1);
+            if value.is_empty() || lacks_version {
                 let at = At::Field(at, field).to_string();
-                errors.push(Cause::invalid(at, &"".into(), "must not be empty"));
+                errors.push(Cause::invalid(at, &value.into(), "must not be empty"));
             }
         }
         if (text("apiVersion"), text("kind")) == ("v1", "Event") {
@@ -144,19 +154,20 @@ fn two_controllers(owners: &Value, at: &At<'_>, first: &str, second: &str) -> Ca
 fn finalizers(resource: &Resource, finalizers: &Value, at: &At<'_>, errors: &mut Errors) {
     // These groups belong to other servers than the rest, with fewer rules.
     let extensions = ["apiextensions.k8s.io", "apiregistration.k8s.io"];
-    let is_free = resource.is_custom() || extensions.contains(&resource.group.as_str());
+    // These kinds have no rules for metadata beyond those of all objects.
+    let others = ["admissionregistration.k8s.io", "policy"];
+    let is_free = resource.is_custom()
+        || resource.id() == ("", "events")
+        || extensions.iter().chain(&others).any(|group| resource.group == *group);
     let has = |name: &str| items(finalizers).any(|finalizer| finalizer == name);
     for (index, finalizer) in items(finalizers).enumerate() {
         if is_full(errors) {
             return;
         }
         let name = finalizer.as_str().unwrap_or_default();
-        let at = At::Index(at, index);
-        check_text(name, formats::qualified_name, &at, errors);
-        let is_standard = matches!(name, "kubernetes" | "orphan" | "foregroundDeletion");
-        if !is_free && !name.contains('/') && !is_standard {
-            let why = "name is neither a standard finalizer name nor is it fully qualified";
-            errors.push(Cause::invalid(at.to_string(), finalizer, why));
+        check_text(name, formats::qualified_name, at, errors);
+        if !is_free {
+            check_text(name, texts::finalizer, &At::Index(at, index), errors);
         }
     }
     if has("orphan") && has("foregroundDeletion") {

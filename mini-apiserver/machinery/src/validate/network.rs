@@ -1,108 +1,108 @@
-//! Checks of services and ingresses.
+//! Checks of services, addresses and webhook rules that `data/rules` cannot express.
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::addresses::{self, Cidr, parse_ip};
+use super::check_text;
 use super::scope::{Function, Scope};
-use super::{Errors, check_text, formats, items};
-use crate::bounds::is_full;
 use crate::decode::At;
-use crate::prepare::needs_node_ports;
-use crate::{Cause, text_of};
+use crate::{Cause, items, text_of};
 
 pub const FUNCTIONS: &[(&str, Function)] = &[
-    ("backend_port", backend_port),
-    ("external_name", external_name),
-    ("ingress", ingress),
-    ("ingress_host", ingress_host),
-    ("ingress_path", ingress_path),
-    ("service_ports", service_ports),
+    ("cluster_ips", cluster_ips),
+    ("exceptions", exceptions),
+    ("families", families),
+    ("padded_ranges", |scope| {
+        for (index, range) in items(scope.value).filter_map(Value::as_str).enumerate() {
+            check_text(range.trim(), addresses::cidr, &At::Index(scope.at, index), scope.errors);
+        }
+    }),
+    ("port_numbers", port_numbers),
+    ("source_ranges", |scope| {
+        let text = scope.value.as_str().unwrap_or_default().trim();
+        for range in text.split(',').filter(|_| !text.is_empty()) {
+            check_text(range.trim(), addresses::cidr, scope.at, scope.errors);
+        }
+    }),
+    ("wildcards", wildcards),
 ];
 
-fn service_ports(scope: &Scope<'_>, errors: &mut Errors) {
-    let spec = scope.parent;
-    let ports: Vec<&Value> = items(scope.value).collect();
-    let needs_ports = spec["type"] != "ExternalName" && spec["clusterIP"] != "None";
-    if ports.is_empty() && needs_ports {
-        errors.push(Cause::required(scope.at.to_string(), ""));
-    }
-    let has_node_ports = needs_node_ports(spec);
-    let (mut names, mut numbers) = (BTreeSet::new(), BTreeSet::new());
-    for (index, port) in ports.iter().enumerate() {
-        if is_full(errors) {
-            return;
-        }
-        let at = At::Index(scope.at, index);
-        let name_at = At::Field(&at, "name");
-        match port["name"].as_str().unwrap_or_default() {
-            "" if ports.len() > 1 => errors.push(Cause::required(name_at.to_string(), "")),
-            "" => {}
-            name => {
-                check_text(name, formats::label, &name_at, errors);
-                if !names.insert(name) {
-                    errors.push(Cause::duplicate(name_at.to_string(), &port["name"]));
-                }
-            }
-        }
-        if !port["nodePort"].is_null() && !has_node_ports {
-            let kind = spec["type"].as_str().unwrap_or_default();
-            let why = format!("may not be used when `type` is '{kind}'");
-            errors.push(Cause::forbidden(At::Field(&at, "nodePort").to_string(), &why));
-        }
-        if !numbers.insert((port["port"].as_i64(), text_of(port, "protocol"))) {
+fn port_numbers(scope: &mut Scope<'_>) {
+    let mut seen = BTreeSet::new();
+    for (index, port) in items(scope.value).enumerate() {
+        if !seen.insert((port["port"].as_i64(), text_of(port, "protocol"))) {
             // Clients see the fields of Go's internal type.
-            let mut cause = Cause::duplicate(at.to_string(), &Value::Null);
-            cause.message = format!(
+            let message = format!(
                 "Duplicate value: {{\"Name\":\"\",\"Protocol\":{},\"AppProtocol\":null,\"Port\":{},\
                  \"TargetPort\":0,\"NodePort\":0}}",
                 port["protocol"], port["port"]
             );
-            errors.push(cause);
+            scope.add(format_args!("[{index}]"), |at| {
+                Cause::new("FieldValueDuplicate", at, message)
+            });
         }
     }
 }
 
-fn external_name(scope: &Scope<'_>, errors: &mut Errors) {
-    if scope.parent["type"] != "ExternalName" {
-        return;
-    }
-    match scope.value.as_str().unwrap_or_default().trim_end_matches('.') {
-        "" => errors.push(Cause::required(scope.at.to_string(), "")),
-        name => check_text(name, formats::subdomain, scope.at, errors),
-    }
-}
-
-fn ingress(scope: &Scope<'_>, errors: &mut Errors) {
-    if scope.value["rules"].is_null() && scope.value["defaultBackend"].is_null() {
-        let why = "either `defaultBackend` or `rules` must be specified";
-        errors.push(Cause::invalid(scope.at.to_string(), &json!([]), why));
+/// A list of addresses or ranges has at most one of each family.
+fn families(scope: &mut Scope<'_>) {
+    let texts = items(scope.value).map(|item| item.as_str().unwrap_or(text_of(item, "ip")));
+    let mut seen = BTreeSet::new();
+    if !texts.into_iter().all(|text| seen.insert(text.contains(':'))) {
+        scope.invalid("", scope.value, "may specify no more than one IP for each IP family");
     }
 }
 
-fn ingress_host(scope: &Scope<'_>, errors: &mut Errors) {
-    let host = scope.value.as_str().unwrap_or_default();
-    if !host.is_empty() {
-        check_text(host.strip_prefix("*.").unwrap_or(host), formats::subdomain, scope.at, errors);
-    }
-}
-
-fn ingress_path(scope: &Scope<'_>, errors: &mut Errors) {
-    let needs_path = matches!(scope.parent["pathType"].as_str(), Some("Exact" | "Prefix"));
-    let path = scope.value.as_str().unwrap_or_default();
-    if (needs_path || !path.is_empty()) && !path.starts_with('/') {
-        errors.push(Cause::invalid(scope.at.to_string(), &path.into(), "must be an absolute path"));
-    }
-}
-
-fn backend_port(scope: &Scope<'_>, errors: &mut Errors) {
-    let (name, number) = (&scope.value["name"], &scope.value["number"]);
-    let at = scope.at.to_string();
-    match (name.is_null(), number.is_null()) {
-        (true, true) => errors.push(Cause::required(at, "port name or number is required")),
-        (false, false) => {
-            errors.push(Cause::invalid(at, scope.value, "cannot set both port name & port number"));
+/// The addresses of a Service belong to its families, of which this cluster has only IPv4.
+fn cluster_ips(scope: &mut Scope<'_>) {
+    for (index, text) in items(scope.value).enumerate() {
+        let Some(address) = text.as_str().and_then(parse_ip) else { continue };
+        let suffix = format_args!("[{index}]");
+        match scope.parent["ipFamilies"][index].as_str() {
+            Some(family @ ("IPv4" | "IPv6")) if address.is_ipv4() != (family == "IPv4") => {
+                let why =
+                    format!("expected an {family} value as indicated by `ipFamilies[{index}]`");
+                scope.invalid(suffix, text, &why);
+            }
+            None if address.is_ipv6() => {
+                scope.invalid(suffix, scope.value, "IPv6 is not configured on this cluster");
+            }
+            _ => {}
         }
-        _ => {}
+    }
+}
+
+fn exceptions(scope: &mut Scope<'_>) {
+    let Some(whole) = Cidr::parse(text_of(scope.parent, "cidr")) else { return };
+    for (index, text) in items(scope.value).enumerate() {
+        let part = text.as_str().and_then(Cidr::parse);
+        if part.is_some_and(|part| !whole.contains(part.address) || part.prefix <= whole.prefix) {
+            scope.invalid(format_args!("[{index}]"), text, "must be a strict subset of `cidr`");
+        }
+    }
+}
+
+/// In the rule of a webhook, no resource follows a wildcard that covers it.
+fn wildcards(scope: &mut Scope<'_>) {
+    let names = || items(scope.value).filter_map(Value::as_str);
+    let mut seen = BTreeSet::new();
+    for (index, name) in names().enumerate() {
+        let Some((resource, part)) = name.split_once('/') else { continue };
+        for (a, b) in [(resource, "*"), ("*", part)].into_iter().filter(|it| seen.contains(it)) {
+            let why = format!("if '{a}/{b}' is present, must not specify {name}");
+            scope.invalid(format_args!("[{index}]"), &name.into(), &why);
+        }
+        seen.insert((resource, part));
+    }
+    if seen.contains(&("*", "*")) && names().count() > 1 {
+        scope.invalid("", scope.value, "if '*/*' is present, must not specify other resources");
+    }
+    // Kubernetes looks only at the last one.
+    let last = names().rfind(|name| !name.is_empty() && !name.contains('/'));
+    if names().any(|name| name == "*") && last != Some("*") {
+        let why = "if '*' is present, must not specify other resources without subresources";
+        scope.invalid("", scope.value, why);
     }
 }

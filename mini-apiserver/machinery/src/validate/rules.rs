@@ -1,234 +1,241 @@
-//! Applies the rules of `data/rules.txt`.
+//! Applies the rules of `data/rules` to an object.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use super::formats::{self, Check};
-use super::scope::{Function, Scope};
-use super::{Errors, check_text, core, network, other, pod, workload};
+use super::Errors;
+use super::condition::{Condition, compare};
+use super::equality::is_same_except;
+use super::path::{Found, Path};
+use super::scope::{Frame, Scope};
+use super::table::{Line, Rule, TABLE};
 use crate::bounds::is_full;
 use crate::decode::At;
-use crate::schema::{Schema, Type};
-use crate::{Cause, Resource};
-
-enum Rule {
-    Required(String),
-    Min(i64),
-    Max(i64),
-    Port,
-    OneOf(Vec<&'static str>),
-    Format(Check),
-    Keys(Check),
-    Unique(&'static str),
-    Function(Function),
-    Each(Function),
-}
-
-/// The rules of a field. Without a name they belong to the struct.
-struct FieldRules {
-    name: &'static str,
-    ty: Option<Type>,
-    rules: Vec<Rule>,
-}
-
-/// The rules of all built-in types, by the index of the type.
-static RULES: LazyLock<Vec<Vec<FieldRules>>> =
-    LazyLock::new(|| parse(include_str!("../../data/rules.txt")));
-
-fn format(name: &str) -> Option<Check> {
-    let format: Check = match name {
-        "label" => formats::label,
-        "subdomain" => formats::subdomain,
-        "service_name" => formats::service_name,
-        "path_segment" => formats::path_segment,
-        "qualified_name" => formats::qualified_name,
-        "config_key" => formats::config_key,
-        "variable_name" => formats::variable_name,
-        "port_name" => formats::port_name,
-        _ => return None,
-    };
-    Some(format)
-}
-
-/// # Panics
-/// If the table, which is part of the program, is malformed.
-fn parse(text: &'static str) -> Vec<Vec<FieldRules>> {
-    let schema = Schema::builtin();
-    let mut all: Vec<Vec<FieldRules>> = schema.structs().iter().map(|_| Vec::new()).collect();
-    let mut current = 0;
-    for line in text.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
-        let Some(line) = line.strip_prefix("  ") else {
-            let Some(Type::Struct(index)) = schema.find(line) else {
-                panic!("rules.txt: unknown type {line}")
-            };
-            current = index;
-            continue;
-        };
-        let mut words = line.split(' ').peekable();
-        let name = words.next_if(|word| !word.starts_with('@')).unwrap_or_default();
-        let field = schema.get(current).field(name);
-        assert!(name.is_empty() || field.is_some(), "rules.txt: unknown field {line}");
-        let rules =
-            words.map(|word| parse_rule(word).unwrap_or_else(|| panic!("rules.txt: {line}")));
-        let ty = field.map(|field| field.ty.clone());
-        all[current].push(FieldRules { name, ty, rules: rules.collect() });
-    }
-    all
-}
-
-fn parse_rule(word: &'static str) -> Option<Rule> {
-    let function = |name: &str| {
-        let tables = [core::FUNCTIONS, network::FUNCTIONS, other::FUNCTIONS, pod::FUNCTIONS];
-        let mut known = tables.into_iter().chain([workload::FUNCTIONS]).flatten();
-        known.find(|(known, _)| *known == name).map(|(_, function)| *function)
-    };
-    Some(match word.split_once('=') {
-        Some(("required", why)) => Rule::Required(why.replace('_', " ")),
-        Some(("min", min)) => Rule::Min(min.parse().ok()?),
-        Some(("max", max)) => Rule::Max(max.parse().ok()?),
-        Some(("enum", values)) => Rule::OneOf(values.split(',').collect()),
-        Some(("keys", name)) => Rule::Keys(format(name)?),
-        Some(("unique", field)) => Rule::Unique(field),
-        Some(_) => return None,
-        None => match word {
-            "required" => Rule::Required(String::new()),
-            "port" => Rule::Port,
-            word => match word.split_once('@') {
-                Some(("", name)) => Rule::Function(function(name)?),
-                Some(("each", name)) => Rule::Each(function(name)?),
-                _ => Rule::Format(format(word)?),
-            },
-        },
-    })
-}
+use crate::prepare::Part;
+use crate::schema::Type;
+use crate::{Cause, Resource, items};
 
 /// Returns the values that a field of a built-in type can have, if they are listed. `of` is the index of
 /// the type.
 pub fn allowed_values(of: usize, field: &str) -> Option<&'static [&'static str]> {
-    let rules = RULES[of].iter().filter(|rules| rules.name == field);
-    rules.flat_map(|rules| &rules.rules).find_map(|rule| match rule {
+    let lines = TABLE.sections[of].lines.iter().filter(|line| {
+        line.shared.is_empty() && line.paths.iter().any(|path| path.is_field(field))
+    });
+    lines.flat_map(|line| &line.rules).find_map(|rule| match rule {
         Rule::OneOf(values) => Some(&values[..]),
         _ => None,
     })
 }
 
-/// Checks an object of a built-in kind.
-pub fn check(resource: &Resource, object: &Value, errors: &mut Errors) {
-    if resource.id() == ("apps", "statefulsets") {
-        let object = workload::with_claimed_volumes(object.clone());
-        check_type(&resource.ty, &object, &At::Root, None, errors);
-    } else if !resource.is_custom() {
-        check_type(&resource.ty, object, &At::Root, None, errors);
+/// Checks an object of a built-in kind. `change` has its predecessor and the part that changes.
+pub fn check(
+    resource: &Resource,
+    object: &Value,
+    change: Option<(&Value, Part)>,
+    errors: &mut Errors,
+) {
+    let Type::Struct(ty) = resource.ty else { return };
+    let (old, part) = change.map_or((&Value::Null, None), |(old, part)| (old, Some(part)));
+    let found = Found { value: object, old, at: &At::Root };
+    let frame = Frame { ty, found, outer: None, part, texts: RefCell::default() };
+    // A kubelet registers its node with its status.
+    let is_whole = part.is_none() && resource.id() == ("", "nodes");
+    let is_written = |field: &str| is_whole || (field == "status") == (part == Some(Part::Status));
+    check_struct(&frame, &is_written, errors);
+}
+
+fn check_struct(frame: &Frame<'_>, is_written: &dyn Fn(&str) -> bool, errors: &mut Errors) {
+    let (section, Found { value, old, at }) = (&TABLE.sections[frame.ty], frame.found);
+    for line in section.lines.iter().filter(|line| is_written(line.paths[0].head())) {
+        let mut run = Run { line, frame, shared: OnceCell::new(), seen: BTreeSet::new(), errors };
+        for path in &line.paths {
+            path.walk(frame.found, &mut |found| run.visit(path, found));
+        }
+    }
+    let ty = TABLE.schema.get(frame.ty);
+    for (name, value) in value.as_object().into_iter().flatten() {
+        let is_open = (value.is_object() || value.is_array())
+            && name != "metadata"
+            && is_written(name)
+            && !section.placed.contains(&name.as_str());
+        if is_open && let Some(field) = ty.field(name) {
+            let found = Found { value, old: &old[name], at: &At::Field(at, name) };
+            descend(&field.ty, found, frame, errors);
+        }
     }
 }
 
-/// Checks a value, and the items of a list by the rules of its field; `of` has these and the struct.
-fn check_type(
-    ty: &Type,
-    value: &Value,
-    at: &At<'_>,
-    of: Option<(&Value, &[Rule])>,
-    errors: &mut Errors,
-) {
-    match (ty, value) {
-        (Type::Struct(index), Value::Object(_)) => {
-            for field in &RULES[*index] {
-                check_field(field, value, at, errors);
+/// Checks the structs in a value.
+fn descend(ty: &Type, found: Found<'_>, outer: &Frame<'_>, errors: &mut Errors) {
+    let Found { value, old, at } = found;
+    match ty {
+        Type::Struct(ty) if value.is_object() && !is_full(errors) => {
+            let (part, texts) = (outer.part, RefCell::default());
+            check_struct(
+                &Frame { ty: *ty, found, outer: Some(outer), part, texts },
+                &|_| true,
+                errors,
+            );
+        }
+        Type::List(list) => {
+            for (index, value) in items(value).enumerate() {
+                let found = Found { value, old: &old[index], at: &At::Index(at, index) };
+                descend(&list.item, found, outer, errors);
             }
         }
-        (Type::List(list), Value::Array(items)) => {
-            let (names, mut seen) = (&OnceCell::new(), BTreeSet::new());
-            for (index, item) in items.iter().enumerate() {
-                if is_full(errors) {
-                    return;
-                }
-                let at = At::Index(at, index);
-                check_type(&list.item, item, &at, None, errors);
-                let Some((parent, rules)) = of else { continue };
-                for rule in rules {
-                    match rule {
-                        Rule::Each(function) => {
-                            function(&Scope { parent, value: item, at: &at, names }, errors);
-                        }
-                        Rule::Unique(field)
-                            if item[*field]
-                                .as_str()
-                                .is_some_and(|name| !seen.insert((field, name))) =>
-                        {
-                            let at = At::Field(&at, field).to_string();
-                            errors.push(Cause::duplicate(at, &item[*field]));
-                        }
-                        _ => {}
-                    }
-                }
+        Type::Map(of) => {
+            for (key, value) in value.as_object().into_iter().flatten() {
+                descend(of, Found { value, old: &old[key], at: &At::Key(at, key) }, outer, errors);
             }
         }
         _ => {}
     }
 }
 
-fn check_field(field: &FieldRules, parent: &Value, parent_at: &At<'_>, errors: &mut Errors) {
-    let Some(ty) = &field.ty else {
-        let scope = Scope { parent, value: parent, at: parent_at, names: &OnceCell::new() };
-        for rule in &field.rules {
-            if let Rule::Function(function) = rule {
-                function(&scope, errors);
-            }
-        }
-        return;
-    };
-    let value = &parent[field.name];
-    let at = At::Field(parent_at, field.name);
-    let is_absent = value.is_null() || ty.is_empty(value);
-    for rule in &field.rules {
-        if let (Rule::Required(why), true) = (rule, is_absent) {
-            errors.push(Cause::required(at.to_string(), why));
-            // Other rules would repeat this error.
-            if field.rules.iter().all(|rule| !matches!(rule, Rule::Function(_))) {
-                return;
-            }
-        }
-        check_rule(rule, parent, value, is_absent, &at, errors);
-    }
-    check_type(ty, value, &at, Some((parent, &field.rules)), errors);
+/// One line, applied to one struct.
+struct Run<'a> {
+    line: &'a Line,
+    frame: &'a Frame<'a>,
+    /// Whether the conditions hold that are the same for all values.
+    shared: OnceCell<bool>,
+    /// The keys of `unique`, or the first member of `union`.
+    seen: BTreeSet<String>,
+    errors: &'a mut Errors,
 }
 
-fn check_rule(
-    rule: &Rule,
-    parent: &Value,
-    value: &Value,
-    is_absent: bool,
-    at: &At<'_>,
-    errors: &mut Errors,
-) {
-    let mut invalid = |why: String| errors.push(Cause::invalid(at.to_string(), value, &why));
-    match rule {
-        Rule::Function(function) => {
-            function(&Scope { parent, value, at, names: &OnceCell::new() }, errors)
+impl Run<'_> {
+    fn visit(&mut self, path: &Path, found: Found<'_>) {
+        let (line, frame) = (self.line, self.frame);
+        let is_checked = path.is_set(found.value) || line.is_always;
+        let is_due = |rule: &Rule| match rule {
+            Rule::Required => found.value.is_null() || path.ty.is_empty(found.value),
+            Rule::Immutable { .. } => frame.part.is_some() && found.value != found.old,
+            _ => is_checked,
+        };
+        if !line.rules.iter().any(is_due) || is_full(self.errors) {
+            return;
         }
-        Rule::Min(min) if value.as_i64().is_some_and(|number| number < *min) => match min {
-            1 => invalid("must be greater than 0".to_string()),
-            min => invalid(format!("must be greater than or equal to {min}")),
-        },
-        Rule::Max(max) if value.as_i64().is_some_and(|number| number > *max) => {
-            invalid(format!("must be less than or equal to {max}"));
+        let hold = |all: &[Condition]| all.iter().all(|condition| condition.holds(frame, found));
+        if !*self.shared.get_or_init(|| hold(&line.shared)) || !hold(&line.each) {
+            return;
         }
-        Rule::Port if value.as_i64().is_some_and(|port| !(1..=65_535).contains(&port)) => {
-            invalid("must be between 1 and 65535, inclusive".to_string());
-        }
-        _ if is_absent => {}
-        Rule::OneOf(values) if values.iter().all(|known| value != known) => {
-            errors.push(Cause::not_supported(at.to_string(), value, values));
-        }
-        Rule::Format(format) => check_text(value.as_str().unwrap_or_default(), *format, at, errors),
-        Rule::Keys(format) => {
-            for key in value.as_object().into_iter().flatten().map(|(key, _)| key) {
-                check_text(key, *format, &At::Key(at, key), errors);
+        let at = match line.at.map(|at| (at, at.split_at(1))) {
+            None => *found.at,
+            Some((".", _)) => *frame.found.at,
+            Some((_, ("/", path))) => At::Field(&At::Root, path),
+            Some((_, ("+", path))) => At::Field(found.at, path),
+            Some((path, _)) => At::Field(frame.found.at, path),
+        };
+        for rule in line.rules.iter().filter(|rule| is_due(rule)) {
+            match rule {
+                Rule::Required => {
+                    let why = line.message.unwrap_or_default();
+                    return self.errors.push(Cause::required(at.to_string(), why));
+                }
+                Rule::Fields => descend(&path.ty, Found { at: &at, ..found }, frame, self.errors),
+                Rule::Union if self.seen.insert(String::new()) => {
+                    descend(&path.ty, found, frame, self.errors);
+                }
+                Rule::Function(function) => {
+                    let object = frame.outwards().last().unwrap_or(frame).found.value;
+                    let (parent, Found { value, old, .. }) = (frame.found.value, found);
+                    function(&mut Scope {
+                        object,
+                        parent,
+                        value,
+                        old,
+                        at: &at,
+                        errors: self.errors,
+                    });
+                }
+                Rule::Format(format) => {
+                    let text = found.value.as_str().unwrap_or_default();
+                    super::check_text(text, *format, &at, self.errors);
+                }
+                rule => {
+                    let cause = self.judge(rule, path, found, &at);
+                    self.errors.extend(cause);
+                }
             }
         }
-        _ => {}
+    }
+
+    /// Applies a rule that finds at most one fault.
+    fn judge(&mut self, rule: &Rule, path: &Path, found: Found<'_>, at: &At<'_>) -> Option<Cause> {
+        let message = self.line.message;
+        let zero;
+        // A fault of a whole struct must read the same when another of its fields changes.
+        let is_whole = path.head().is_empty();
+        let value = if found.value.is_null() || is_whole {
+            zero = if is_whole { "".into() } else { path.ty.zero() };
+            &zero
+        } else {
+            found.value
+        };
+        let invalid = |why: &str| Cause::invalid(at.to_string(), value, message.unwrap_or(why));
+        let forbidden = || Cause::forbidden(at.to_string(), message.unwrap_or_default());
+        let is = |order: Ordering, bound: i64| compare(value, &bound.into()) == Some(order);
+        match rule {
+            Rule::Forbidden | Rule::Union => Some(forbidden()),
+            Rule::Invalid => Some(invalid("")),
+            Rule::Missing => Some(Cause::not_found(at.to_string(), value)),
+            Rule::Positive => {
+                (!is(Ordering::Greater, 0)).then(|| invalid("must be greater than zero"))
+            }
+            Rule::Range(min, max) => {
+                let is_outside = min.is_some_and(|min| is(Ordering::Less, min))
+                    || max.is_some_and(|max| is(Ordering::Greater, max));
+                is_outside.then(|| invalid(&range(*min, *max)))
+            }
+            Rule::Items(max) => {
+                let count = value.as_object().map_or(items(value).count(), |map| map.len());
+                (count > *max).then(|| {
+                    let message = format!("Too many: {count}: must have at most {max} items");
+                    Cause::new("FieldValueTooMany", at.to_string(), message)
+                })
+            }
+            Rule::Bytes(max) if value.as_str()?.len() > *max => Some(match message {
+                Some(_) => invalid(""),
+                None => Cause::too_long(at.to_string(), *max),
+            }),
+            Rule::OneOf(values) if values.iter().all(|known| value != known) => {
+                Some(match message {
+                    Some(_) => invalid(""),
+                    None => Cause::not_supported(at.to_string(), value, values),
+                })
+            }
+            Rule::Unique(fields) => {
+                let key = match fields[..] {
+                    [] => value.clone(),
+                    [field] => value[field].clone(),
+                    _ => fields.iter().map(|field| value[field].clone()).collect(),
+                };
+                (!self.seen.insert(key.to_string())).then(|| match message {
+                    Some(_) => invalid(""),
+                    None => Cause::duplicate(at.to_string(), &key),
+                })
+            }
+            Rule::Immutable { except, is_forbidden } => {
+                let is_same =
+                    is_same_except(&TABLE.schema, &path.ty, found.old, found.value, except);
+                (!is_same).then(|| match is_forbidden {
+                    true => forbidden(),
+                    false => invalid("field is immutable"),
+                })
+            }
+            _ => None,
+        }
+    }
+}
+
+fn range(min: Option<i64>, max: Option<i64>) -> String {
+    match (min, max.unwrap_or_default()) {
+        (Some(min), end) if max.is_some() => format!("must be between {min} and {end}, inclusive"),
+        (Some(1), _) => "must be greater than 0".to_string(),
+        (Some(min), _) => format!("must be greater than or equal to {min}"),
+        (None, max) => format!("must be less than or equal to {max}"),
     }
 }

@@ -138,3 +138,37 @@ fn image_of_a_pod_can_change() {
     };
     assert_eq!(update(resource, &pod("a:1"), &pod("a:2"), Part::Main), []);
 }
+
+#[test]
+fn stored_invalid_object_can_change_but_gets_no_new_fault() {
+    let resource = find("deployments");
+    let volumes = json!([{ "name": "a", "emptyDir": {} }, { "name": "b", "secret": {} }]);
+    let spec = json!({ "containers": [{ "name": "c", "image": "i" }], "volumes": volumes });
+    let template = json!({ "metadata": { "labels": { "a": "b" } }, "spec": spec });
+    let spec = json!({ "selector": { "matchLabels": { "a": "b" } }, "template": template });
+    let meta = json!({ "name": "d", "finalizers": ["a.b/c"] });
+    let old = decode(resource, json!({ "metadata": meta, "spec": spec }));
+    assert_eq!(create(resource, &old).len(), 1);
+    let nameless = |name: &str| json!({ "name": name, "secret": { "defaultMode": 420 } });
+    for (pointer, value, count) in [
+        ("/metadata/finalizers", json!([]), 0),
+        ("/spec/replicas", json!(3), 0),
+        ("/spec/template/spec/volumes", json!([nameless("b")]), 0),
+        ("/spec/template/spec/volumes", json!([nameless("a"), nameless("b")]), 1),
+        ("/spec/replicas", json!(-1), 1),
+    ] {
+        let mut new = old.clone();
+        *new.pointer_mut(pointer).expect(pointer) = value;
+        assert_eq!(update(resource, &old, &new, Part::Main).len(), count, "{new}");
+    }
+}
+
+#[test]
+fn default_that_a_stored_object_lacks_is_no_change() {
+    let resource = find("pods");
+    let spec = json!({ "serviceAccountName": "a", "containers": [{ "name": "c", "image": "i" }] });
+    let new = decode(resource, json!({ "spec": spec }));
+    let mut old = new.clone();
+    assert!(old["spec"].as_object_mut().expect("a spec").remove("serviceAccount").is_some());
+    assert_eq!(update(resource, &old, &new, Part::Main), []);
+}

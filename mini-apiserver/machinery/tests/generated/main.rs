@@ -8,7 +8,7 @@
 //! the variable, it compares `resources.txt` with the recorded discovery of a real server.
 //!
 //! Kubernetes has the rest in functions, so it is written by hand, and the generator keeps it: the
-//! headers, the defaults of known fields, the last words of a resource, `rules.txt` and `openapi.txt`.
+//! headers, the defaults of known fields, the last words of a resource, `rules/` and `openapi.txt`.
 
 mod go;
 mod resources;

@@ -12,15 +12,9 @@ use apimachinery::{Cause, Resource, Status};
 use serde_json::{Value, json};
 
 use super::server::Server;
+use super::settings::Settings;
 use super::store::Guard;
 
-/// The first address of the service range, a /16.
-const ADDRESSES: u32 = u32::from_be_bytes([10, 96, 0, 0]);
-/// The first offset for services that do not request an address. Lower offsets are for services
-/// with a fixed address, such as DNS.
-const DYNAMIC: u32 = 256;
-const OFFSETS: u32 = 1 << 16;
-const PORTS: std::ops::RangeInclusive<u32> = 30_000..=32_767;
 /// The key of the guard. It is outside of `/registry/`, because it is no object.
 const GUARD: &str = "/allocations/services";
 
@@ -98,7 +92,7 @@ pub async fn allocate(
     server.cache.reached(revision).await;
     let mut used = InUse::read(server, &resource.prefix(""), &service["metadata"]["uid"]);
     let before: BTreeSet<u32> = old.into_iter().flat_map(|old| ports(&old["spec"])).collect();
-    let causes = check(&used, &before, old, &service["spec"]);
+    let causes = check(server.settings(), &used, &before, old, &service["spec"]);
     if !causes.is_empty() {
         let name = service["metadata"]["name"].as_str().unwrap_or_default();
         return Err(Status::invalid(resource, name, &causes));
@@ -123,16 +117,25 @@ pub async fn allocate(
 }
 
 /// Checks the address and the ports that a client has requested.
-fn check(used: &InUse, before: &BTreeSet<u32>, old: Option<&Value>, spec: &Value) -> Vec<Cause> {
+fn check(
+    settings: &Settings,
+    used: &InUse,
+    before: &BTreeSet<u32>,
+    old: Option<&Value>,
+    spec: &Value,
+) -> Vec<Cause> {
     let mut causes = Vec::new();
     let wanted = spec["clusterIP"].as_str().filter(|address| *address != "None");
     let kept = old.and_then(|old| old["spec"]["clusterIP"].as_str());
     if let Some(address) = wanted.filter(|address| kept != Some(*address)) {
-        let number = address.parse::<Ipv4Addr>().map(u32::from);
-        let why = match number {
-            Ok(number) if number & !(OFFSETS - 1) != ADDRESSES => format!(
-                "the provided IP ({address}) is not in the valid range. The range of valid IPs is \
-                 10.96.0.0/16"
+        let range = settings.service_range;
+        let offset = address
+            .parse::<Ipv4Addr>()
+            .map(|it| it.to_bits().wrapping_sub(range.first().to_bits()));
+        let why = match offset {
+            // The first and the last address are those of the network and of its broadcasts.
+            Ok(offset) if !(1..range.size().saturating_sub(1)).contains(&offset) => format!(
+                "the provided IP ({address}) is not in the valid range. The range of valid IPs is {range}"
             ),
             Ok(_) if used.addresses.contains(address) => {
                 "provided IP is already allocated".to_string()
@@ -145,38 +148,48 @@ fn check(used: &InUse, before: &BTreeSet<u32>, old: Option<&Value>, spec: &Value
             causes.push(Cause::invalid("spec.clusterIPs", &json!([address]), &why));
         }
     }
-    for (index, port) in spec["ports"].as_array().into_iter().flatten().enumerate() {
-        let Some(number) = port["nodePort"].as_u64().and_then(|port| u32::try_from(port).ok())
-        else {
-            continue;
-        };
+    let range = &settings.node_ports;
+    let ports = spec["ports"].as_array().into_iter().flatten().enumerate();
+    let ports =
+        ports.map(|(index, port)| (format!("spec.ports[{index}].nodePort"), &port["nodePort"]));
+    let of_checks = ("spec.healthCheckNodePort".to_string(), &spec["healthCheckNodePort"]);
+    for (at, port) in ports.chain([of_checks]).filter(|(_, port)| port.is_number()) {
+        let number = port.as_u64().and_then(|port| u32::try_from(port).ok()).unwrap_or(0);
         let why = match number {
             number if before.contains(&number) => continue,
-            number if !PORTS.contains(&number) => {
-                "provided port is not in the valid range. The range of valid ports is 30000-32767"
+            number if !range.contains(&number) => format!(
+                "provided port is not in the valid range. The range of valid ports is {}-{}",
+                range.start(),
+                range.end()
+            ),
+            number if used.ports.contains(&number) => {
+                "provided port is already allocated".to_string()
             }
-            number if used.ports.contains(&number) => "provided port is already allocated",
             _ => continue,
         };
-        let at = format!("spec.ports[{index}].nodePort");
-        causes.push(Cause::invalid(at, &port["nodePort"], why));
+        causes.push(Cause::invalid(at, port, &why));
     }
     causes
 }
 
 fn free_address(server: &Server, used: &InUse) -> Result<String, Status> {
-    let span = OFFSETS - 1 - DYNAMIC;
-    let start = server.random(|rng| rng.below(u64::from(span))) as u32;
-    let offsets = (0..span).map(|step| DYNAMIC + (start + step) % span);
-    let mut addresses = offsets.map(|offset| Ipv4Addr::from(ADDRESSES + offset).to_string());
+    let range = server.settings().service_range;
+    // The lowest addresses are left to services that request one, such as DNS, while others are free.
+    let fixed = if range.size() <= 16 { 2 } else { (range.size() / 16).clamp(16, 256) };
+    let span = range.size().saturating_sub(1 + fixed);
+    let start = server.random(|rng| rng.below(u64::from(span.max(1)))) as u32;
+    let offsets = (0..span).map(|step| fixed + (start + step) % span).chain(2..fixed);
+    let first = range.first().to_bits();
+    let mut addresses = offsets.map(|offset| Ipv4Addr::from(first + offset).to_string());
     let free = addresses.find(|address| !used.addresses.contains(address));
     free.ok_or_else(|| Status::internal("failed to allocate a serviceIP: range is full"))
 }
 
 fn free_port(server: &Server, used: &mut InUse) -> Result<u32, Status> {
-    let span = PORTS.end() - PORTS.start() + 1;
+    let range = &server.settings().node_ports;
+    let span = range.end() - range.start() + 1;
     let start = server.random(|rng| rng.below(u64::from(span))) as u32;
-    let mut ports = (0..span).map(|step| PORTS.start() + (start + step) % span);
+    let mut ports = (0..span).map(|step| range.start() + (start + step) % span);
     let free = ports.find(|port| !used.ports.contains(port));
     let free =
         free.ok_or_else(|| Status::internal("failed to allocate a nodePort: range is full"))?;

@@ -64,6 +64,10 @@ impl Edit for Admitted<'_> {
         auth::admit(server, &call.user, &call.target, Some(&old.value), &new)?;
         let part = Part::of(&call.target.subresource);
         strategy::prepare_update(&call.target, &old.value, &mut new, part)?;
+        if part == Part::Status {
+            let now = server.now().to_string();
+            apimachinery::prepare::add_times(&call.target.resource, &old.value, &mut new, &now);
+        }
         Ok(new)
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use apimachinery::conversion::Conversion;
-use apimachinery::{Cause, Resource, Status, nesting};
+use apimachinery::{Resource, Status, nesting, validate};
 use serde_json::Value;
 
 use super::allocate::allocate;
@@ -35,6 +35,7 @@ pub async fn insert(
 pub async fn admit(admission: &Admission<'_>, mut object: Value) -> Result<Arc<Stored>, Status> {
     let Admission { server, call, is_dry_run, .. } = *admission;
     admission.mutate(Write::Create, &mut object).await?;
+    strategy::add_requester(&call.target, &call.user, &mut object);
     auth::admit(server, &call.user, &call.target, None, &object)?;
     store(server, &call.target, object, is_dry_run, Some(admission)).await
 }
@@ -51,8 +52,8 @@ async fn store(
         conversion.to_stored(&mut object);
     }
     let stored = converted.as_ref().unwrap_or(target);
-    if target.resource.group == "events.k8s.io" && object["eventTime"].is_null() {
-        strategy::refuse(stored, &object, &[Cause::required("eventTime", "")])?;
+    if target.resource.group == "events.k8s.io" {
+        strategy::refuse(stored, &object, &validate::newer_event(None, &object))?;
     }
     let mut turn = policy::take_turn(server, &target.namespace).await;
     let warnings = strategy::prepare_create(server, stored, &mut object).await?;

@@ -1,4 +1,4 @@
-//! Namespace policies that new objects have to respect: limits, quotas and pod security.
+//! Policies that valid objects have to respect: limits, quotas, pod security and those of classes.
 //!
 //! Quotas count the objects in the cache, so that simultaneous requests to several apiservers can exceed
 //! them.
@@ -8,11 +8,11 @@ use std::sync::Arc;
 use apimachinery::pod_security::{self, Level};
 use apimachinery::quota::{self, Usage};
 use apimachinery::validate::warnings;
-use apimachinery::{Status, limits};
+use apimachinery::{Status, limits, quantity};
 use serde_json::Value;
 use tokio::sync::MutexGuard;
 
-use super::admission::{find, forbidden, limit_ranges, limits_of};
+use super::admission::{find, forbidden, limit_ranges, limits_of, list, storage_class_of};
 use super::request::Target;
 use super::server::Server;
 use super::stored::Stored;
@@ -30,17 +30,14 @@ pub async fn check(
 ) -> Result<Vec<String>, Status> {
     let mut found = warnings::create(&target.resource, object);
     if target.namespace.is_empty() {
+        check_default_priority(server, target, object)?;
         return Ok(found);
     }
     if let Some((_, spec)) = warnings::pod_spec(&target.resource, object) {
         found.extend(check_security(server, target, object, spec).await?);
     }
-    if matches!(target.resource.id(), ("", "pods" | "persistentvolumeclaims")) {
-        let ranges = limit_ranges(server, &target.namespace);
-        let why = limits::refusal(&limits_of(&ranges), &target.resource.plural, object);
-        why.map_or(Ok(()), |why| Err(forbidden(&target.resource, object, &why)))?;
-    }
-    check_quotas(server, target, object)?;
+    check_limits(server, target, object)?;
+    check_quotas(server, target, None, object)?;
     Ok(found)
 }
 
@@ -54,12 +51,70 @@ pub async fn check_update(
     old: &Value,
     new: &Value,
 ) -> Result<Vec<String>, Status> {
-    if target.resource.id() == ("", "persistentvolumeclaims") && old["spec"] != new["spec"] {
-        let ranges = limit_ranges(server, &target.namespace);
-        let why = limits::refusal(&limits_of(&ranges), &target.resource.plural, new);
-        why.map_or(Ok(()), |why| Err(forbidden(&target.resource, new, &why)))?;
+    if target.namespace.is_empty() && old["globalDefault"] != new["globalDefault"] {
+        check_default_priority(server, target, new)?;
+    }
+    let is_measured = match target.resource.id() {
+        ("", "persistentvolumeclaims" | "services") => true,
+        ("", "pods") => target.subresource == "resize",
+        _ => false,
+    };
+    if is_measured && old["spec"] != new["spec"] {
+        // Binding a claim must not fail for a limit that is younger than the claim.
+        if old["spec"]["resources"] != new["spec"]["resources"] || target.subresource == "resize" {
+            check_limits(server, target, new)?;
+            check_expansion(server, target, old, new).await?;
+        }
+        check_quotas(server, target, Some(old), new)?;
     }
     Ok(Vec::new())
+}
+
+fn check_limits(server: &Server, target: &Target, object: &Value) -> Result<(), Status> {
+    if !matches!(target.resource.id(), ("", "pods" | "persistentvolumeclaims")) {
+        return Ok(());
+    }
+    let ranges = limit_ranges(server, &target.namespace);
+    let why = limits::refusal(&limits_of(&ranges), &target.resource.plural, object);
+    why.map_or(Ok(()), |why| Err(forbidden(&target.resource, object, &why)))
+}
+
+/// A claim can grow only if its class allows it.
+async fn check_expansion(
+    server: &Server,
+    target: &Target,
+    old: &Value,
+    new: &Value,
+) -> Result<(), Status> {
+    let size = |claim: &Value| quantity::amount(&claim["spec"]["resources"]["requests"]["storage"]);
+    if size(new) <= size(old) || !server.settings().has_plugin("PersistentVolumeClaimResize") {
+        return Ok(());
+    }
+    let name = storage_class_of(old).unwrap_or_default();
+    let class = find(server, "storage.k8s.io", "v1", "storageclasses", "", name).await?;
+    if class.is_some_and(|class| class.value["allowVolumeExpansion"] == true) {
+        return Ok(());
+    }
+    let why = "only dynamically provisioned pvc can be resized and the storageclass that \
+               provisions the pvc must support resize";
+    Err(forbidden(&target.resource, new, why))
+}
+
+fn check_default_priority(server: &Server, target: &Target, class: &Value) -> Result<(), Status> {
+    let (group, plural) = ("scheduling.k8s.io", "priorityclasses");
+    let is_default = target.resource.id() == (group, plural) && class["globalDefault"] == true;
+    if !is_default || !server.settings().has_plugin("Priority") {
+        return Ok(());
+    }
+    let classes = list(server, group, plural, "");
+    let defaults = classes.iter().filter(|other| other.value["globalDefault"] == true);
+    let mut names = defaults.filter_map(|other| other.value["metadata"]["name"].as_str());
+    names.find(|name| class["metadata"]["name"] != *name).map_or(Ok(()), |name| {
+        let why = format!(
+            "PriorityClass {name} is already marked as default. Only one default can exist"
+        );
+        Err(forbidden(&target.resource, class, &why))
+    })
 }
 
 async fn check_security(
@@ -69,7 +124,9 @@ async fn check_security(
     spec: &Value,
 ) -> Result<Option<String>, Status> {
     let namespace = find(server, "", "v1", "namespaces", "", &target.namespace).await?;
-    let Some(namespace) = namespace else { return Ok(None) };
+    let Some(namespace) = namespace.filter(|_| server.settings().has_plugin("PodSecurity")) else {
+        return Ok(None);
+    };
     let labels = &namespace.value["metadata"]["labels"];
     let judge = |mode: &str| {
         let name = labels[format!("{SECURITY}{mode}")].as_str()?;
@@ -87,10 +144,11 @@ async fn check_security(
 }
 
 /// Returns the quotas of a namespace.
-fn quotas(server: &Server, namespace: &str) -> Vec<(String, Arc<Stored>)> {
-    let catalog = server.catalog();
-    let quotas = catalog.find("", "v1", "resourcequotas").filter(|_| !namespace.is_empty());
-    quotas.map(|quotas| server.cache.list(&quotas.prefix(namespace)).0).unwrap_or_default()
+fn quotas(server: &Server, namespace: &str) -> Vec<Arc<Stored>> {
+    match !namespace.is_empty() && server.settings().has_plugin("ResourceQuota") {
+        true => list(server, "", "resourcequotas", namespace),
+        false => Vec::new(),
+    }
 }
 
 /// Waits for the end of other creations if the namespace has quotas. The result has to be kept until the
@@ -102,21 +160,41 @@ pub async fn take_turn<'a>(server: &'a Server, namespace: &str) -> Option<MutexG
     }
 }
 
-fn check_quotas(server: &Server, target: &Target, object: &Value) -> Result<(), Status> {
+/// Checks a new object, or what an object uses beyond its predecessor.
+fn check_quotas(
+    server: &Server,
+    target: &Target,
+    old: Option<&Value>,
+    object: &Value,
+) -> Result<(), Status> {
     let quotas = quotas(server, &target.namespace);
     if quotas.is_empty() {
         return Ok(());
     }
     let resource = target.resource.qualified();
-    let mut used = Usage::new();
-    for (_, existing) in server.cache.list(&target.resource.prefix(&target.namespace)).0 {
-        for (key, amount) in quota::usage(&resource, &existing.value) {
-            let sum = used.entry(key).or_default();
-            *sum = sum.saturating_add(amount);
+    let (existing, _) = server.cache.list(&target.resource.prefix(&target.namespace));
+    let usages: Vec<Usage> =
+        existing.iter().map(|(_, it)| quota::usage(&resource, &it.value)).collect();
+    let is_covered = |quota: &Value, object: &Value| quota::covers(quota, &resource, object);
+    for quota in quotas.iter().map(|quota| &quota.value).filter(|quota| is_covered(quota, object)) {
+        let mut used = Usage::new();
+        let covered =
+            existing.iter().zip(&usages).filter(|((_, it), _)| is_covered(quota, &it.value));
+        for (key, amount) in covered.flat_map(|(_, usage)| usage) {
+            let sum = used.entry(key.clone()).or_default();
+            *sum = sum.saturating_add(*amount);
         }
+        let why = match old.map(|old| quota::usage(&resource, old)) {
+            None => quota::refusal(quota, &resource, object, &used),
+            Some(before) => {
+                let mut added = quota::usage(&resource, object);
+                for (key, amount) in &mut added {
+                    *amount = amount.saturating_sub(before.get(key).copied().unwrap_or(0));
+                }
+                quota::excess(quota, &added, &used)
+            }
+        };
+        why.map_or(Ok(()), |why| Err(forbidden(&target.resource, object, &why)))?;
     }
-    let mut why = quotas
-        .iter()
-        .filter_map(|(_, quota)| quota::refusal(&quota.value, &resource, object, &used));
-    why.next().map_or(Ok(()), |why| Err(forbidden(&target.resource, object, &why)))
+    Ok(())
 }

@@ -1,12 +1,18 @@
 //! Completes new and changed objects, and rejects forbidden changes.
 
+use apimachinery::conversion::Conversion;
 pub use apimachinery::prepare::Part;
+use apimachinery::validate::warnings;
 use apimachinery::{Cause, Status, prepare, validate};
 use serde_json::{Value, json};
 
 use super::request::Target;
 use super::server::Server;
 use super::{admission, policy};
+
+mod certificate;
+
+pub use certificate::add_requester;
 
 /// Prepares a new object, and returns warnings about it.
 ///
@@ -23,8 +29,8 @@ pub async fn prepare_create(
     }
     let meta = &mut object["metadata"];
     let text = |name: &str| meta[name].as_str().unwrap_or_default().to_string();
-    let (name, prefix, namespace) = (text("name"), text("generateName"), text("namespace"));
-    if !namespace.is_empty() && namespace != target.namespace {
+    let namespace = text("namespace");
+    if !namespace.is_empty() && !target.namespace.is_empty() && namespace != target.namespace {
         return Err(Status::bad_request(
             "the namespace of the provided object does not match the namespace sent on the request",
         ));
@@ -41,21 +47,55 @@ pub async fn prepare_create(
         admission::check_namespace(server, target, object).await?;
     }
     let meta = &mut object["metadata"];
-    if name.is_empty() && !prefix.is_empty() {
-        meta["name"] = (prefix + &server.random_suffix()).into();
-    }
     if !target.namespace.is_empty() {
         meta["namespace"] = target.namespace.clone().into();
+    } else if let Some(meta) = meta.as_object_mut() {
+        // Tools that render manifests often put a namespace on every object.
+        meta.remove("namespace");
     }
     let now = server.now().to_string();
     meta["uid"] = server.random_uid().into();
     meta["creationTimestamp"] = now.as_str().into();
     drop_system_fields(object);
     admission::change(server, target, object).await?;
+    let meta = &mut object["metadata"];
+    let has_name = meta["name"].as_str().is_some_and(|name| !name.is_empty());
+    if let Some(prefix) = meta["generateName"].as_str().filter(|it| !has_name && !it.is_empty()) {
+        // With its five letters, the name still fits into a label.
+        let prefix: String = prefix.chars().take(58).collect();
+        meta["name"] = (prefix + &server.random_suffix()).into();
+    }
+    // Kubernetes lets a LimitRange have no name.
+    if target.resource.id() == ("", "limitranges") && object["metadata"]["name"].is_null() {
+        object["metadata"]["name"] = server.random_uid().into();
+    }
     prepare::create(&target.resource, object, &now);
-    let causes = validate::create(&target.resource, object);
+    let mut causes = validate::create(&target.resource, object);
+    if !server.settings().allows_privileged {
+        causes.extend(privileged(target, object));
+    }
+    if target.resource.group == certificate::GROUP {
+        causes.extend(certificate::check_request(server, target, object)?);
+    }
     refuse(target, object, &causes)?;
     policy::check(server, target, object).await
+}
+
+/// Returns a fault for each privileged container.
+fn privileged(target: &Target, object: &Value) -> Vec<Cause> {
+    let Some((path, spec)) = warnings::pod_spec(&target.resource, object) else {
+        return Vec::new();
+    };
+    let mut causes = Vec::new();
+    for list in ["containers", "initContainers"] {
+        for (index, container) in spec[list].as_array().into_iter().flatten().enumerate() {
+            if container["securityContext"]["privileged"] == true {
+                let at = format!("{path}.{list}[{index}].securityContext.privileged");
+                causes.push(Cause::forbidden(at, "disallowed by cluster policy"));
+            }
+        }
+    }
+    causes
 }
 
 /// Removes the fields that only the server sets.
@@ -115,5 +155,17 @@ pub fn prepare_update(
         return Err(Status::modified(resource, name));
     }
     prepare::update(resource, old, new, part);
-    Ok(())
+    let causes = match (resource.id(), part) {
+        (("events.k8s.io", _), _) => {
+            let [mut old, mut new] = [old.clone(), new.clone()];
+            Conversion::Event.to_stored(&mut old);
+            Conversion::Event.to_stored(&mut new);
+            validate::newer_event(Some(&old), &new)
+        }
+        ((certificate::GROUP, _), Part::Status) => {
+            certificate::prepare_status(&target.subresource, old, new)
+        }
+        _ => Vec::new(),
+    };
+    refuse(target, new, &causes)
 }

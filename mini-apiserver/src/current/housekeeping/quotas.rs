@@ -73,7 +73,7 @@ impl Controller {
     async fn sync(&self, key: &str) -> Result<(), Error> {
         let Some(quota) = self.quotas.store.get(key) else { return Ok(()) };
         let (namespace, name) = accessors::split(key);
-        let (used, hard) = (self.usage(namespace), &quota["spec"]["hard"]);
+        let (used, hard) = (self.usage(&quota, namespace), &quota["spec"]["hard"]);
         let amount = |(key, limit): (&String, &Value)| {
             let amount = used.get(key).copied().unwrap_or(0);
             let limit = limit.as_str().unwrap_or_default();
@@ -90,24 +90,27 @@ impl Controller {
         Ok(())
     }
 
-    /// Returns what the objects of a namespace use together.
-    fn usage(&self, namespace: &str) -> Usage {
+    /// Returns what the objects of a namespace use together within the scopes of a quota.
+    fn usage(&self, quota: &Value, namespace: &str) -> Usage {
         let mut total = Usage::new();
-        let mut add = |usage: Usage| {
-            for (key, amount) in usage {
+        let mut add = |resource: &str, object: &Value| {
+            if !quota::covers(quota, resource, object) {
+                return;
+            }
+            for (key, amount) in quota::usage(resource, object) {
                 let sum = total.entry(key).or_default();
                 *sum = sum.saturating_add(amount);
             }
         };
         for (plural, objects) in &self.measured {
             for object in objects.store.namespace(namespace) {
-                add(quota::usage(plural, &object));
+                add(plural, &object);
             }
         }
         for object in self.inventory.ownership.lock().objects() {
             let resource = group_resource(&object.link);
             if object.namespace == namespace && !MEASURED.contains(&resource.as_str()) {
-                add(quota::usage(&resource, &Value::Null));
+                add(&resource, &Value::Null);
             }
         }
         total

@@ -23,6 +23,10 @@ pub async fn create(server: &Arc<Server>, call: &Call) -> Result<Response, Statu
         let cause = Cause::required("target.name", "");
         return Err(Status::invalid_kind("", "Binding", name, &[cause]));
     };
+    if let Some(kind) = binding["target"].get("kind").filter(|kind| *kind != "Node") {
+        let cause = Cause::not_supported("target.kind", kind, &["Node", "<empty>"]);
+        return Err(Status::invalid_kind("", "Binding", name, &[cause]));
+    }
     let catalog = server.catalog();
     let pods = catalog.find("", "v1", "pods").expect("a built-in resource");
     let target = Target {
@@ -37,6 +41,14 @@ pub async fn create(server: &Arc<Server>, call: &Call) -> Result<Response, Statu
     };
     let now = server.now().to_string();
     write::change(server, &target, is_dry_run, |old| {
+        let (wanted, uid) = (binding["metadata"]["uid"].as_str(), &old.value["metadata"]["uid"]);
+        if let Some(wanted) = wanted.filter(|wanted| uid != wanted) {
+            let uid = uid.as_str().unwrap_or_default();
+            let why = format!(
+                "Precondition failed: UID in precondition: {wanted}, UID in object meta: {uid}"
+            );
+            return Err(conflict(why));
+        }
         if old.value["metadata"]["deletionTimestamp"].is_string() {
             let why = format!("pod {name} is being deleted, cannot be assigned to a host");
             return Err(conflict(why));
@@ -45,8 +57,14 @@ pub async fn create(server: &Arc<Server>, call: &Call) -> Result<Response, Statu
             let why = format!("pod {name} is already assigned to node {current:?}");
             return Err(conflict(why));
         }
+        if old.value["spec"]["schedulingGates"].is_array() {
+            return Err(conflict(format!("pod {name} has non-empty .spec.schedulingGates")));
+        }
         let mut pod = old.value.clone();
         pod["spec"]["nodeName"] = node.into();
+        if let Some(status) = pod["status"].as_object_mut() {
+            status.remove("nominatedNodeName");
+        }
         for (key, value) in binding["metadata"]["annotations"].as_object().into_iter().flatten() {
             pod["metadata"]["annotations"][key] = value.clone();
         }
