@@ -51,6 +51,7 @@ impl Client {
     }
 
     /// Creates a client without credentials that trusts one certificate.
+    #[expect(deprecated, reason = "ring has no post-quantum algorithms, which tests do not need")]
     pub fn with_tls(address: SocketAddr, trusted: CertificateDer<'static>) -> Self {
         let mut roots = RootCertStore::empty();
         roots.add(trusted).expect("a certificate");
