@@ -56,6 +56,7 @@ fn collect(value: &Value, objects: &mut Vec<(&'static Resource, Value)>) {
 fn recorded_objects_keep_their_form_when_decoded() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/reference");
     let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|f| f.unwrap().path()).collect();
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "json"));
     files.sort();
     let mut objects = Vec::new();
     for file in &files {

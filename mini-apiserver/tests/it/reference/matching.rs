@@ -153,11 +153,45 @@ impl Bindings {
 
     /// Compares a body and adds a line to `differences` for each field that differs.
     pub fn compare(&mut self, expected: &Value, found: &Value, differences: &mut Vec<String>) {
-        // A body with type and metadata is complete, others are cut to the fields that matter.
-        let has_type = expected.get("kind").is_some() && expected.get("apiVersion").is_some();
-        let is_complete = has_type && expected["metadata"].is_object();
-        let found = reshape(expected, found);
-        self.compare_at("", expected, &found, is_complete, differences);
+        self.compare_at(
+            "",
+            expected,
+            &reshape(expected, found),
+            is_complete(expected),
+            differences,
+        );
+    }
+
+    /// Returns a recorded body with the parts replaced in which `found` differs. The rest keeps its
+    /// placeholders and cuts.
+    pub fn refresh(&self, expected: &Value, found: &Value) -> Value {
+        self.refresh_at(expected, &reshape(expected, found), is_complete(expected))
+    }
+
+    fn refresh_at(&self, expected: &Value, found: &Value, is_complete: bool) -> Value {
+        let mut differences = Vec::new();
+        self.clone().compare_at("", expected, found, is_complete, &mut differences);
+        match (expected, found) {
+            _ if differences.is_empty() => expected.clone(),
+            (Value::Object(expected), Value::Object(found)) => {
+                let field = |(name, found): (&String, &Value)| match expected.get(name) {
+                    Some(old) => Some((name.clone(), self.refresh_at(old, found, is_complete))),
+                    None if is_complete && name != "managedFields" => {
+                        Some((name.clone(), found.clone()))
+                    }
+                    None => None,
+                };
+                Value::Object(found.iter().filter_map(field).collect())
+            }
+            (Value::Array(expected), Value::Array(found)) => {
+                let item = |(index, found): (usize, &Value)| match expected.get(index) {
+                    Some(old) => self.refresh_at(old, found, is_complete),
+                    None => found.clone(),
+                };
+                found.iter().enumerate().map(item).collect()
+            }
+            _ => found.clone(),
+        }
     }
 
     fn compare_at(
@@ -234,6 +268,11 @@ impl Bindings {
     }
 }
 
+/// A body with type and metadata is complete, others are cut to the fields that matter.
+fn is_complete(body: &Value) -> bool {
+    body.get("kind").is_some() && body.get("apiVersion").is_some() && body["metadata"].is_object()
+}
+
 fn short(value: &Value) -> String {
     let text = value.to_string();
     match text.char_indices().nth(700) {
@@ -262,4 +301,12 @@ fn complete_body_may_have_no_other_fields() {
     let mut differences = Vec::new();
     Bindings::default().compare(&expected, &found, &mut differences);
     assert_eq!(differences.len(), 2, "{differences:?}");
+}
+
+#[test]
+fn refreshed_body_keeps_its_placeholders_and_cuts() {
+    let recorded = serde_json::json!({"uid": "<uid-1>", "data": {"a": "1", "gone": "2"}});
+    let found = serde_json::json!({"uid": "u", "data": {"a": "3"}, "cut": true});
+    let fresh = serde_json::json!({"uid": "<uid-1>", "data": {"a": "3"}});
+    assert_eq!(Bindings::default().refresh(&recorded, &found), fresh);
 }

@@ -6,12 +6,13 @@
 //! cut` selects the recorded fields), and `differences.json` the steps whose answer differs on purpose,
 //! with the reason, or with a reason for each field that differs. `open.json` lists the steps that differ
 //! because the server lacks something. A step that differs and is in neither file fails the test, and so
-//! does a listed step that does not differ.
+//! does a listed step that does not differ. `tests/reference/README.md` says how to [record] answers.
 
 mod cut;
 pub mod matching;
 mod node;
 mod open_api;
+mod record;
 mod replay;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,8 +21,12 @@ use serde_json::Value;
 
 use replay::{Difference, replay};
 
+fn path(file: &str) -> String {
+    format!("{}/tests/reference/{file}.json", env!("CARGO_MANIFEST_DIR"))
+}
+
 fn read(file: &str) -> Value {
-    let path = format!("{}/tests/reference/{file}.json", env!("CARGO_MANIFEST_DIR"));
+    let path = path(file);
     let text = std::fs::read(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
     serde_json::from_slice(&text).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
@@ -29,6 +34,12 @@ fn read(file: &str) -> Value {
 /// Replays a file and compares the differences with the known ones. `REFERENCE_STORY` selects the
 /// stories whose name contains it, and shows the differences of open steps too.
 fn check(file: &str) {
+    if let Ok(server) = std::env::var("ANATOMY_UPDATE_REFERENCE") {
+        let server = server.parse().expect("ANATOMY_UPDATE_REFERENCE is IP:PORT");
+        if let Some(fresh) = record::record(read(file), &read("setup")[file], server) {
+            std::fs::write(path(file), format!("{fresh:#}\n")).expect("the file can be written");
+        }
+    }
     let only = std::env::var("REFERENCE_STORY").unwrap_or_default();
     let mut found = replay(&read(file), &read("setup")[file], &only);
     let reasons: BTreeMap<String, Value> =
@@ -61,7 +72,7 @@ fn check(file: &str) {
     let stale = |step: &&String| !found.iter().any(|difference| difference.step == **step);
     let stale: Vec<&String> = known.iter().filter(|_| only.is_empty()).filter(stale).collect();
     let mut report = String::new();
-    for Difference { step, texts } in &new {
+    for Difference { step, texts, .. } in &new {
         report += &format!("\n{step}\n    {}\n", texts.join("\n    "));
     }
     for step in &stale {

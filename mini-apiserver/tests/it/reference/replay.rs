@@ -36,6 +36,8 @@ pub struct Difference {
     pub step: String,
     /// The fields that differ.
     pub texts: Vec<String>,
+    /// The fields of `response` with which the recording would agree.
+    pub response: Value,
 }
 
 /// Replays all stories, each after its requests in `setup`, and returns the steps that differ in
@@ -57,7 +59,10 @@ pub fn replay(file: &Value, setup: &Value, only: &str) -> Vec<Difference> {
         let etcd = SocketAddr::new(world.ip("master"), 2379);
         let (restarts, mut restarted) = mpsc::unbounded_channel();
         let client = world.start("client", "client", move |env| async move {
-            let client = Client::new(env, server, etcd, restarts);
+            let (endpoints, generation) = (vec![etcd], Generation::Grpc105);
+            let config = mini_etcd::client::Config { endpoints, generation };
+            let etcd = mini_etcd::client::Client::new(&env, "client", config);
+            let client = Client::new(env, server, Some(Control { etcd, restarts }));
             client.wait_until_ready().await;
             let stories = file["stories"].as_array().expect("a list of stories");
             let lacks_managers = !file.to_string().contains("managedFields");
@@ -104,10 +109,16 @@ pub(super) struct Client {
     pub(super) addresses: Lock<u8>,
     pool: Pool,
     server: SocketAddr,
+    /// `None` for a server that the test has not started.
+    control: Option<Control>,
+    tasks: Tasks,
+}
+
+/// What some stories need besides requests.
+pub(super) struct Control {
     etcd: mini_etcd::client::Client,
     /// Asks for a restart of the apiserver, with or without service accounts for all pods.
     restarts: mpsc::UnboundedSender<bool>,
-    tasks: Tasks,
 }
 
 /// A watch that a story has opened.
@@ -125,18 +136,14 @@ struct Watch {
 }
 
 impl Client {
-    fn new(
-        env: Env,
-        server: SocketAddr,
-        etcd: SocketAddr,
-        restarts: mpsc::UnboundedSender<bool>,
-    ) -> Self {
+    pub(super) fn new(env: Env, server: SocketAddr, control: Option<Control>) -> Self {
         let pool = Pool::new(&env, 1, Duration::from_secs(1));
-        let config =
-            mini_etcd::client::Config { endpoints: vec![etcd], generation: Generation::Grpc105 };
-        let etcd = mini_etcd::client::Client::new(&env, "client", config);
         let (tasks, addresses) = (env.tasks(), Lock::default());
-        Client { env, addresses, pool, server, etcd, restarts, tasks }
+        Client { env, addresses, pool, server, control, tasks }
+    }
+
+    fn control(&self) -> Result<&Control, String> {
+        self.control.as_ref().ok_or_else(|| "it needs a compaction or a restart".to_string())
     }
 
     /// Returns the current version of the store.
@@ -168,7 +175,7 @@ impl Client {
             } else if entry["compact"] == true {
                 let revision = self.version().await?;
                 let request = CompactionRequest { revision, physical: true };
-                self.etcd.compact(request).await.map_err(|error| error.to_string())?;
+                self.control()?.etcd.compact(request).await.map_err(|error| error.to_string())?;
                 self.restart(false).await?;
             } else if entry["restart"].is_object() {
                 self.restart(entry["restart"]["admits_service_accounts"] == true).await?;
@@ -191,7 +198,10 @@ impl Client {
     }
 
     async fn restart(&self, admits_service_accounts: bool) -> Result<(), String> {
-        self.restarts.send(admits_service_accounts).map_err(|error| error.to_string())?;
+        self.control()?
+            .restarts
+            .send(admits_service_accounts)
+            .map_err(|error| error.to_string())?;
         tokio::time::sleep(PAUSE).await;
         self.wait_until_ready().await;
         Ok(())
@@ -247,7 +257,7 @@ impl Client {
         Ok(connection.sender.send_request(builder.body(Full::new(body))?).await?)
     }
 
-    async fn replay(
+    pub(super) async fn replay(
         &self,
         story: &str,
         steps: &Value,
@@ -289,9 +299,10 @@ impl Client {
             } else {
                 let cut = &setup[format!("{story}, {number}, cut")];
                 let is_unordered = setup[format!("{story}, unordered")] == true;
-                let texts = compare(expected, response, cut, is_unordered, &mut bindings).await;
+                let (texts, response) =
+                    compare(expected, response, cut, is_unordered, &mut bindings).await;
                 if !texts.is_empty() {
-                    differences.push(Difference { step: name, texts });
+                    differences.push(Difference { step: name, texts, response });
                 }
             }
             self.prepare(&setup[format!("{story}, after {number}")], &mut bindings).await?;
@@ -374,7 +385,8 @@ impl Watch {
             let (expected, found) = (types(&expected), types(&events));
             texts.push(format!("expected events {expected:?}\n        found           {found:?}"));
         }
-        (!texts.is_empty()).then_some(Difference { step: self.step, texts })
+        let response = json!({ "events": bindings.refresh(&expected.into(), &events.into()) });
+        (!texts.is_empty()).then_some(Difference { step: self.step, texts, response })
     }
 }
 
@@ -399,9 +411,11 @@ async fn compare(
     cut: &Value,
     is_unordered: bool,
     bindings: &mut Bindings,
-) -> Vec<String> {
+) -> (Vec<String>, Value) {
     let mut texts = Vec::new();
     let status = response.status().as_u16();
+    let mut fresh = expected.clone();
+    fresh["status"] = status.into();
     if expected["status"] != status {
         texts.push(format!("expected status {}, found {status}", expected["status"]));
     }
@@ -419,11 +433,12 @@ async fn compare(
                 .all(|(expected, found)| bindings.matches(expected, found));
         if !is_equal {
             texts.push(format!("header {name}: expected {expected:?}, found {found:?}"));
+            fresh["headers"][name] = json!(found);
         }
     }
     let body = match response.into_body().collect().await {
         Ok(body) => body.to_bytes(),
-        Err(error) => return vec![format!("the body ended early: {error}")],
+        Err(error) => return (vec![format!("the body ended early: {error}")], fresh),
     };
     let found = serde_json::from_slice(&body)
         .unwrap_or_else(|_| Value::String(String::from_utf8_lossy(&body).into_owned()));
@@ -436,6 +451,9 @@ async fn compare(
     }
     if !expected["body"].is_null() {
         bindings.compare(&expected["body"], &found, &mut texts);
+        if !texts.is_empty() {
+            fresh["body"] = bindings.refresh(&expected["body"], &found);
+        }
     }
-    texts
+    (texts, fresh)
 }
