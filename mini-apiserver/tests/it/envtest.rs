@@ -206,6 +206,20 @@ async fn chosen_controllers_run_and_tokens_have_the_given_key() {
     assert_eq!(review["status"]["user"]["username"], "system:serviceaccount:default:default");
 }
 
+#[tokio::test]
+async fn services_have_addresses_in_the_range_of_envtest() {
+    let cache = tempfile::tempdir().expect("a folder");
+    let environment = Environment::start(&assets(cache.path(), &[]), &[]).await;
+    let path = "/api/v1/namespaces/default/services";
+    let spec = json!({ "clusterIP": "10.0.0.77", "ports": [{ "port": 80 }] });
+    let service = json!({ "metadata": { "name": "web" }, "spec": spec }).to_string();
+    environment.admin.send(Request::post(path), service).await.expect("a response");
+    let (_, list) =
+        environment.admin.send(Request::get(path), String::new()).await.expect("a list");
+    let list: Value = serde_json::from_slice(&list).expect("JSON");
+    assert_eq!([0, 1].map(|at| &list["items"][at]["spec"]["clusterIP"]), ["10.0.0.1", "10.0.0.77"]);
+}
+
 #[test]
 fn folder_with_another_etcd_is_left_alone() {
     let dir = tempfile::tempdir().expect("a folder");
