@@ -61,7 +61,7 @@ pub struct Flags {
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = true, action = ArgAction::Set)]
     strict_reconfig_check: bool,
-    /// Size of the store in bytes at which writes are rejected: 0 for 2 GiB or a sixteenth of
+    /// Size of the store in bytes at which writes are rejected: 0 for 2 GiB or an eighth of
     /// `ulimit -v`, negative for no limit
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     quota_backend_bytes: i64,

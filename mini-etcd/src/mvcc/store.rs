@@ -83,6 +83,11 @@ impl Store {
         self.bytes
     }
 
+    /// Returns the number of records: one for each kept change of a key.
+    pub fn record_count(&self) -> u64 {
+        self.records.len() as u64
+    }
+
     /// Returns the range of revisions.
     pub fn extent(&self) -> Extent {
         Extent { revision: self.current, compacted: self.compacted }

@@ -66,6 +66,8 @@ pub struct Config {
     pub max_request_bytes: usize,
     /// The store size in bytes at which writes are rejected; `None` for no limit.
     pub quota_bytes: Option<u64>,
+    /// The number of stored revisions of keys that has the same effect; `None` for no limit.
+    pub quota_revisions: Option<u64>,
     /// The interval at which the remaining time of long leases is logged.
     pub lease_checkpoints: Option<Duration>,
     /// The policy of automatic compaction.
@@ -82,11 +84,14 @@ pub enum AutoCompaction {
 }
 
 impl Config {
-    /// Lowers the quota under this process's `ulimit -v`, so that writes are refused before the memory
-    /// ends. The store is in memory, where a short key takes eight times the bytes that the quota counts.
+    /// Lowers the quotas under this process's `ulimit -v`, so that writes are refused before the memory
+    /// ends. The store is in memory. A snapshot needs several times its size, and a key needs up to
+    /// 1.5 KiB while a transaction returns and deletes it.
     pub fn fit_quota_to_address_space(&mut self) {
-        if let (Some(quota), Ok(bytes)) = (&mut self.quota_bytes, rlimit::Resource::AS.get_soft()) {
-            *quota = (*quota).min(bytes / 16);
+        let limit = rlimit::Resource::AS.get_soft().ok().filter(|bytes| *bytes != rlimit::INFINITY);
+        if let (Some(quota), Some(bytes)) = (&mut self.quota_bytes, limit) {
+            *quota = (*quota).min(bytes / 8);
+            self.quota_revisions = Some(bytes / 4096);
         }
     }
 
@@ -123,6 +128,7 @@ impl Config {
             max_txn_ops: 128,
             max_request_bytes: 1536 << 10,
             quota_bytes: Some(2 << 30),
+            quota_revisions: None,
             lease_checkpoints: (profile >= Profile::V3_4).then_some(Duration::from_secs(300)),
             auto_compaction: None,
         }

@@ -12,14 +12,17 @@ use anatomy_proto::etcdserverpb::{
 use super::apply_kv::put_cost;
 use super::rpc_error::RpcError;
 use super::shared::Shared;
+use crate::mvcc::Store;
 
 /// The estimated size of a lease (etcdserver/quota.go `leaseOverhead`).
 const LEASE_COST: u64 = 64;
 
 impl Shared {
     /// Whether the database exceeds its quota, or would do so with `cost` more bytes.
-    pub fn is_over_quota(&self, records: u64, cost: u64) -> bool {
-        self.config.quota_bytes.is_some_and(|quota| self.database.size(records).0 + cost >= quota)
+    pub fn is_over_quota(&self, store: &Store, cost: u64) -> bool {
+        let bytes = || self.database.size(store.bytes()).0 + cost;
+        self.config.quota_bytes.is_some_and(|quota| bytes() >= quota)
+            || self.config.quota_revisions.is_some_and(|quota| store.record_count() >= quota)
     }
 
     /// Returns the request that raises this member's `NOSPACE` alarm.
@@ -35,8 +38,7 @@ impl Shared {
     /// [`RpcError::NoSpace`].
     pub async fn check_quota(&self, request: &InternalRaftRequest) -> Result<(), RpcError> {
         let Some(cost) = cost(request) else { return Ok(()) };
-        let records = self.state().store.bytes();
-        if !self.is_over_quota(records, cost) {
+        if !self.is_over_quota(&self.state().store, cost) {
             return Ok(());
         }
         // Without a quorum the alarm cannot be raised; the request is rejected anyway.

@@ -63,7 +63,7 @@ impl Node {
             }
             self.shared.leases.set(state.lessor.is_watching());
             self.shared.subscriptions.notify(&state.store, before);
-            (outcome, !state.is_full() && self.shared.is_over_quota(state.store.bytes(), 0))
+            (outcome, !state.is_full() && self.shared.is_over_quota(&state.store, 0))
         };
         self.shared.resolve(id, outcome);
         if is_alarm {

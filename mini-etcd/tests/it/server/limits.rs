@@ -53,6 +53,20 @@ async fn nested_puts_count_towards_the_quota() {
 }
 
 #[tokio::test]
+async fn short_keys_count_towards_the_quota_of_revisions() {
+    let mut world = World::new("revision-quota", 0, Profile::V3_4);
+    let config = Config::new("m", port::free(), port::free(), Profile::V3_4);
+    world.add(Config { quota_revisions: Some(3), ..config });
+    let mut kv = world.client(0).await.kv();
+    for key in ["a", "b", "c", "d"] {
+        let put = anatomy_proto::etcdserverpb::PutRequest { key: key.into(), ..Default::default() };
+        let refusal =
+            kv.put(put).await.err().and_then(|status| RpcError::of_text(status.message()));
+        assert_eq!(refusal, (key == "d").then_some(RpcError::NoSpace));
+    }
+}
+
+#[tokio::test]
 async fn second_member_in_one_directory_is_refused_until_the_first_has_stopped() {
     let dir = Dir::new("locked");
     for disk in [Some(dir.as_ref().to_owned()), None] {
