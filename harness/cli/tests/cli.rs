@@ -18,6 +18,14 @@ fn output_has_no_colours_without_a_terminal() {
     assert!(text.contains("monzo-2017") && !text.contains('\u{1b}'), "{text}");
 }
 
+#[test]
+fn outcome_of_a_newer_format_is_not_overwritten() {
+    let (path, text) = (concat!(env!("CARGO_TARGET_TMPDIR"), "/newer.json"), r#"{"format": 2}"#);
+    std::fs::write(path, text).expect("a file");
+    assert_rejected(&["run", "quiet-etcd", "--json", path], &["format 2, which is newer"]);
+    assert_eq!(std::fs::read_to_string(path).expect("the file"), text);
+}
+
 /// A copy of a built-in scenario with `from` replaced by `to`.
 struct File(PathBuf);
 

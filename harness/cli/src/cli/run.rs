@@ -14,7 +14,7 @@ use harness_env::Lock;
 use harness_explore::sweep::{RunKey, pool};
 use harness_report::terminal;
 use harness_scenario::outcome::Event;
-use harness_scenario::{Calendar, EventSink, Format, Runner, suggest};
+use harness_scenario::{Calendar, EventSink, Format, FormatError, Runner, suggest};
 
 /// Runs a scenario and prints its result.
 pub fn run(args: &RunArgs, runner: Runner) -> Result<u8, CliError> {
@@ -34,7 +34,15 @@ pub fn run(args: &RunArgs, runner: Runner) -> Result<u8, CliError> {
     if !sinks.is_empty() {
         request.on_event = Some(Arc::new(move |event| sinks.iter().for_each(|sink| sink(event))));
     }
-    args.json.iter().try_for_each(|path| check_writable("--json", path))?;
+    if let Some(path) = &args.json {
+        check_writable("--json", path)?;
+        let old = path.is_file().then(|| std::fs::read_to_string(path).ok()).flatten();
+        if let Some(Err(newer @ FormatError::Newer { .. })) =
+            old.map(|old| Format::OUTCOME.of_json(&old))
+        {
+            return Err(CliError::Usage(format!("--json: {}: {newer}", path.display())));
+        }
+    }
 
     let view = LiveView::start(&mut request);
     let result = pool::execute(runner, request.clone());
