@@ -28,6 +28,14 @@ pub struct Calendar {
 }
 
 impl Calendar {
+    /// Formats a clock time, with its day unless that is the day of time zero.
+    pub fn time_and_day(&self, at: f64) -> String {
+        match self.date(at) == self.date(0.0) {
+            true => self.time(at),
+            false => format!("{} on {}", self.time(at), self.day(at)),
+        }
+    }
+
     /// Returns the calendar with this time zero. Without an offset it is in UTC.
     ///
     /// # Errors

@@ -461,9 +461,11 @@ fn invalid_fault_is_rejected_with_its_line_and_the_allowed_values() {
         assert_eq!(error.line(), at + line, "{does}: {error}");
     }
     // Without a bank, all machines belong to members.
-    let error =
-        etcd_with("on = \"zone {zone}\"", "on = \"etcd-1\"").expect_err("an unknown target");
-    assert!(error.to_string().contains("`etcd-1` does not exist; allowed: \"all\""), "{error}");
+    let with = |name| etcd_with("on = \"zone {zone}\"", &format!("on = \"zone {{zone}}, {name}\""));
+    with("etcd-1").expect("the name on the timeline");
+    let error = with("node-1").expect_err("an unknown target");
+    let expected = "`node-1` does not exist; allowed: a machine's name, \"all\"";
+    assert!(error.to_string().contains(expected), "{error}");
 }
 
 #[test]

@@ -39,6 +39,9 @@ pub struct ButFor {
     pub reaches: bool,
     /// The impact on all journeys in the counterfactual, in lost seconds.
     pub lost_seconds: f64,
+    /// Whether the outage ends in the run, but lasts until the end of the counterfactual.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub never_ends: bool,
     /// The first event that differs; none if the runs are identical.
     pub first: Option<Difference>,
     /// Kinds of events that are only on the timeline of the run.
@@ -165,6 +168,8 @@ fn compare(
         severity: row.severity,
         reaches: row.reaches(target),
         lost_seconds: row.lost_seconds(),
+        never_ends: base.outage.is_some_and(|outage| outage.ended.is_some())
+            && row.outage.is_some_and(|outage| outage.ended.is_none()),
         first: first.map(|first| name_omitted_step(first, &base.steps, &row.steps)),
         gone,
         new,
@@ -231,6 +236,7 @@ pub(super) fn by_impact(change: &ButFor, severity: Severity, lost_seconds: f64) 
     match change.lost_seconds - lost_seconds {
         _ if change.severity > severity => Role::Worsens,
         _ if change.severity < severity => Role::Improves,
+        _ if change.never_ends => Role::Worsens,
         more if more > noise => Role::Worsens,
         more if more < -noise => Role::Improves,
         _ => Role::Unchanged,

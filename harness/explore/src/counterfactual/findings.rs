@@ -41,7 +41,8 @@ impl Explanation {
         let target = self.target.name();
         if !self.reaches {
             return vec![format!(
-                "The run does not reach {target}, so there is nothing to explain."
+                "The run does not reach {target}, so there is nothing to explain. The comparison is of \
+                 the journeys alone; `anatomy run` shows when the control plane is down."
             )];
         }
         let none = self
@@ -62,7 +63,12 @@ impl Explanation {
             Role::RedundantCause => "redundant cause".to_owned(),
             Role::Undecided => format!("undecided: prevents {target}, perhaps by chance"),
             Role::Barrier => format!("the change prevents {target}"),
-            Role::Worsens if change.reaches && !self.reaches => format!("leads to {target}"),
+            Role::Worsens if change.reaches && !self.reaches => {
+                format!("leads to {}", change.severity.name())
+            }
+            Role::Worsens if change.never_ends && is_off => {
+                "ends the outage, which otherwise outlasts the run".to_owned()
+            }
             Role::Worsens if is_off => "limits the outage, which is worse without it".to_owned(),
             Role::Worsens => "the change makes it worse".to_owned(),
             Role::Improves if is_off => "only adds to the outage".to_owned(),

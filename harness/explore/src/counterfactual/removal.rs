@@ -37,7 +37,7 @@ pub fn describe_action(action: &Action) -> String {
 /// Describes a step: `14:00:20 ops: scale replicas=0 service=auth`.
 pub fn describe_step(scenario: &Scenario, act: &Act, step: &Step) -> String {
     let at = scenario.calendar.offset_of(act.starts.plus(step.at));
-    let (time, action) = (scenario.calendar.time(at), describe_action(&step.action));
+    let (time, action) = (scenario.calendar.time_and_day(at), describe_action(&step.action));
     let factor = step.factor.as_ref().map_or(String::new(), |name| format!(" (part of {name})"));
     format!("{time} {}: {action}{factor}", step.actor)
 }

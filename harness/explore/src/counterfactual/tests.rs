@@ -48,6 +48,21 @@ fn effect_through_operators_is_marked_as_mediated() {
 }
 
 #[test]
+fn window_in_a_short_act_is_found_to_seconds_and_names_only_tried_times() {
+    let mut search = WindowSearch::new(0, 10, 175);
+    while let times @ [_, ..] = &search.next()[..] {
+        search.record_results(&Vec::from_iter(times.iter().map(|at| (*at, *at <= 52))));
+    }
+    let window = search.window("backup");
+    assert!(window.latest >= 47 && window.no_more.is_some_and(|at| at <= 57), "{window:?}");
+    let text = window.describe(&harness_scenario::outcome::fixtures::request().scenario.calendar);
+    assert!(
+        text.starts_with("backup from 14:10:00 until 14:10:") && text.contains("not at"),
+        "{text}"
+    );
+}
+
+#[test]
 fn time_windows_of_steps_are_found() {
     let explanation = explained(|plan| plan.timing = true);
     let window = |factor: &str| {

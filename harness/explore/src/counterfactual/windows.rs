@@ -13,8 +13,9 @@ use crate::runs::{Extent, RunQuery, RunSummary, Runs};
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Calendar, End};
 
-/// The precision of the ends.
-const RESOLUTION_SECONDS: i64 = 120;
+/// The precision of the ends is a fortieth of the act, within these seconds.
+const RESOLUTION_MIN: i64 = 5;
+const RESOLUTION_MAX: i64 = 120;
 /// The number of times to check between the ends.
 const INNER_SAMPLES: i64 = 5;
 
@@ -27,33 +28,44 @@ pub struct Window {
     pub taken: i64,
     /// The earliest time in the window.
     pub earliest: i64,
-    /// The latest time before the window; none if the window begins with the act.
+    /// The latest time before the window; none if the first time tried is in it.
     pub not_yet: Option<i64>,
     /// The latest time in the window.
     pub latest: i64,
-    /// The earliest time after the window; none if the window ends with the act.
+    /// The earliest time after the window; none if the last time tried is in it.
     pub no_more: Option<i64>,
     /// Times between the ends that do not lead to the severity.
     pub holes: Vec<i64>,
 }
 
 impl Window {
-    /// Describes the window: `mesh-restart from any time until 15:20:00, not at 14:30:00`.
+    /// Returns the times that were tried and do not lead to the severity, in order.
+    pub fn excluded(&self) -> impl Iterator<Item = i64> {
+        self.not_yet.into_iter().chain(self.holes.iter().copied()).chain(self.no_more)
+    }
+
+    /// Describes the window by times that were tried: `mesh-restart from 14:07:00 until 15:20:00, not
+    /// at 15:21:30`.
     pub fn describe(&self, calendar: &Calendar) -> String {
         let clock = |at: i64| calendar.time(at as f64);
-        let end =
-            |time: i64, beyond: Option<i64>| beyond.map_or("any time".to_owned(), |_| clock(time));
-        let (from, until) = (end(self.earliest, self.not_yet), end(self.latest, self.no_more));
-        let holes: Vec<String> = self.holes.iter().map(|at| clock(*at)).collect();
-        let but =
-            if holes.is_empty() { String::new() } else { format!(", not at {}", holes.join(", ")) };
-        format!("{} from {from} until {until}{but}", self.factor)
+        let excluded: Vec<String> = self.excluded().map(clock).collect();
+        let but = match excluded.is_empty() {
+            true => String::new(),
+            false => format!(", not at {}", excluded.join(", ")),
+        };
+        let (from, until) = (clock(self.earliest), clock(self.latest));
+        format!("{} from {from} until {until}{but} (a few times tried, with one seed)", self.factor)
     }
+}
+
+fn resolution(start: i64, end: i64) -> i64 {
+    ((end - start) / 40).clamp(RESOLUTION_MIN, RESOLUTION_MAX)
 }
 
 /// The search for one window, without the runs themselves.
 #[derive(Clone, Debug)]
 pub struct WindowSearch {
+    resolution: i64,
     taken: i64,
     start: i64,
     end: i64,
@@ -70,9 +82,10 @@ impl WindowSearch {
     /// Starts a search between `start` and `end`. `taken` is a time in the window.
     pub fn new(start: i64, taken: i64, end: i64) -> Self {
         WindowSearch {
+            resolution: resolution(start, end),
             taken,
-            start,
-            end,
+            start: start.min(taken),
+            end: end.max(taken),
             earliest: taken,
             not_yet: None,
             latest: taken,
@@ -91,7 +104,7 @@ impl WindowSearch {
             times.retain(|time| *time != self.taken);
             return times;
         }
-        let middle = |a: i64, b: i64| (b - a > RESOLUTION_SECONDS).then_some(a + (b - a) / 2);
+        let middle = |a: i64, b: i64| (b - a > self.resolution).then_some(a + (b - a) / 2);
         times.extend(self.not_yet.and_then(|not_yet| middle(not_yet, self.earliest)));
         times.extend(self.no_more.and_then(|no_more| middle(self.latest, no_more)));
         if times.is_empty() && !self.inside {
@@ -123,8 +136,8 @@ impl WindowSearch {
     }
 
     fn ends_are_found(&self) -> bool {
-        self.not_yet.is_none_or(|not_yet| self.earliest - not_yet <= RESOLUTION_SECONDS)
-            && self.no_more.is_none_or(|no_more| no_more - self.latest <= RESOLUTION_SECONDS)
+        self.not_yet.is_none_or(|not_yet| self.earliest - not_yet <= self.resolution)
+            && self.no_more.is_none_or(|no_more| no_more - self.latest <= self.resolution)
     }
 
     pub(super) fn window(self, factor: &str) -> Window {
@@ -160,8 +173,8 @@ pub fn windows(
     });
     let search = |step: &MovableStep| {
         // A step at the very end of the act would have no effect within the run.
-        let last = end.floor() as i64 - RESOLUTION_SECONDS;
-        WindowSearch::new(start.ceil() as i64, step.due.round() as i64, last)
+        let (start, end) = (start.ceil() as i64, end.floor() as i64);
+        WindowSearch::new(start, step.due.round() as i64, end - resolution(start, end))
     };
     let mut searches: Vec<WindowSearch> = steps.iter().map(search).collect();
     loop {

@@ -22,7 +22,7 @@ pub struct RunSummary {
     pub stopped_at: Option<Severity>,
     /// When the run first reached each severity above `ok`.
     pub reached: Vec<Reached>,
-    /// The impact on each journey in the main act.
+    /// The impact on each journey, in all acts.
     pub impact: Vec<Impact>,
     /// The outage, if there was one.
     pub outage: Option<Outage>,
@@ -102,14 +102,12 @@ impl RunSummary {
         outcome: &Outcome,
         against: Option<(&str, usize)>,
     ) -> Self {
-        let main = outcome.acts.iter().find(|act| act.name == scenario.main_act().name);
-        let since = main.map_or(f64::MAX, |act| act.start);
         RunSummary {
             seed: outcome.seed,
             severity: outcome.severity,
             stopped_at: outcome.stopped_at,
             reached: outcome.reached.clone(),
-            impact: impact(outcome, since),
+            impact: impact(outcome, f64::MIN),
             outage: outcome.outage(),
             acts: outcome.acts.clone(),
             steps: outcome.steps.clone(),

@@ -23,6 +23,7 @@ impl CutSet {
             Replication::Confirmed if self.fresh.hits < self.fresh.runs => {
                 "confirmed as a risk, but not sufficient: the outcome also depends on the seed"
             }
+            Replication::Undecided => "neither confirmed nor refuted",
             other => other.name(),
         }
     }

@@ -70,7 +70,9 @@ pub fn causes(report: &Report) -> Option<Causes> {
     let Report { scenario, outcome, .. } = report;
     let (class, from, to, text) = match outcome.outage() {
         Some(outage) => {
-            let text = format!("Outage of {}", duration(outage.seconds()));
+            let periods = outcome.outage_periods(scenario);
+            let text =
+                format!("Outage of {}", duration(periods.iter().map(|one| one.seconds()).sum()));
             let to = outage.began as f64 + outage.seconds();
             ("outage", outage.began as f64, to, text)
         }

@@ -12,11 +12,10 @@ use serde::Serialize;
 use super::Report;
 use super::alerts::Alerts;
 use harness_explore::runs::summary;
-use harness_scenario::Scenario;
-use harness_scenario::SystemKind;
-use harness_scenario::outcome::buckets::{Bucket, WIDTH};
+use harness_scenario::outcome::buckets::{Bucket, WIDTH, missed_buckets};
 use harness_scenario::outcome::event_kind::RECONCILED;
 use harness_scenario::outcome::{JourneyOutcome, Outage, Phase};
+use harness_scenario::{Outcome, Scenario, SystemKind};
 
 const MINUTE: i64 = 60;
 const HOUR: i64 = 3600;
@@ -28,6 +27,8 @@ const BUDGET_PERIOD: f64 = 30.0 * 86_400.0;
 pub struct Impact {
     /// The time from the start of the outage to its final end.
     pub outage: f64,
+    /// The same without breaks and without the time between acts.
+    pub failing: f64,
     /// The duration of the total outage.
     pub total: f64,
     /// The number of requests of all journeys.
@@ -53,7 +54,7 @@ pub struct Impact {
     /// The number of lost or repeated writes and payments; none for incomplete runs.
     #[serde(rename = "wrong")]
     pub data_errors: Option<usize>,
-    /// The impact on each journey in the main act.
+    /// The impact on each journey.
     pub journeys: Vec<JourneyImpact>,
 }
 
@@ -88,26 +89,24 @@ pub struct JourneyImpact {
 /// Returns the impact of a run.
 pub fn impact(report: &Report) -> Impact {
     let Report { scenario, outcome, events, .. } = report;
-    let main = outcome.main_period();
-    let (from, to) = main.map_or((0.0, 0.0), |main| (main.start, main.end));
-    let alerts = Alerts::of(events, to);
-    let outage = outcome.outage();
-    let lost = summary::impact(outcome, from);
-    let journeys =
-        outcome.journeys.iter().zip(&lost).map(|(journey, lost)| {
-            journey_impact(scenario, &alerts, journey, lost.lost_seconds, from)
-        });
+    let alerts = Alerts::of(events, outcome.acts.last().map_or(0.0, |act| act.end));
+    let (outage, periods) = (outcome.outage(), outcome.outage_periods(scenario));
+    let lost = summary::impact(outcome, f64::MIN);
+    let journeys = outcome.journeys.iter().zip(&lost);
+    let journeys = journeys
+        .map(|(journey, lost)| journey_impact(scenario, &alerts, journey, lost.lost_seconds));
     let complete = outcome.until.is_none() && outcome.stopped_at.is_none();
     Impact {
         outage: outage.map_or(0.0, |outage| outage.seconds()),
-        total: outcome.phases.iter().filter(|one| one.name == "total").map(Phase::seconds).sum(),
+        failing: periods.iter().map(Phase::seconds).sum(),
+        total: periods.iter().filter(|one| one.name == "total").map(Phase::seconds).sum(),
         requests: outcome.journeys.iter().map(|journey| journey.requests).sum(),
         failed: outcome.journeys.iter().map(|journey| Bucket::sum(&journey.buckets).failed()).sum(),
         lost: lost.iter().map(|one| one.lost_seconds).sum(),
         blast_radius: blast_radius(&outcome.journeys),
         detected_after: outage.and_then(|outage| detected_after(report, outage.began as f64)),
         mitigated_after: outage.and_then(|outage| mitigated(report, outage)),
-        undetected: is_monitored(scenario).then(|| undetected(&outcome.phases, &alerts)),
+        undetected: is_monitored(scenario).then(|| undetected(&periods, &alerts)),
         replayed_payments: replayed_payments(report),
         data_errors: complete.then(|| outcome.violations.iter().filter(|v| v.data_loss).count()),
         journeys: journeys.collect(),
@@ -123,6 +122,11 @@ pub fn detected_after(report: &Report, from: f64) -> Option<f64> {
 /// Returns whether the last requests of a journey met its objective.
 pub fn ends_well(buckets: &[Bucket], objective: f64) -> bool {
     buckets.iter().rev().find_map(Bucket::ratio).is_none_or(|ratio| ratio >= objective)
+}
+
+/// Returns whether failures that end at `at` last until a gap between acts, so that their end is unknown.
+pub fn ends_with_its_act(outcome: &Outcome, at: f64) -> bool {
+    outcome.gaps().any(|(act, next)| at > act.end - WIDTH as f64 && at <= next.start)
 }
 
 /// Returns the objective of a journey.
@@ -141,18 +145,12 @@ fn journey_impact(
     alerts: &Alerts,
     journey: &JourneyOutcome,
     lost: f64,
-    from: f64,
 ) -> JourneyImpact {
     let known = scenario.workload.journeys.iter().find(|known| known.name == journey.name);
     let objective = objective(scenario, &journey.name);
-    let inside: Vec<Bucket> =
-        journey.buckets.iter().copied().filter(|bucket| bucket.start as f64 >= from).collect();
-    let ratios = inside.iter().filter_map(Bucket::ratio);
-    let missed: Vec<f64> = inside
-        .iter()
-        .filter(|bucket| bucket.ratio().is_some_and(|ratio| ratio < objective))
-        .map(|bucket| bucket.start as f64)
-        .collect();
+    let ratios = journey.buckets.iter().filter_map(Bucket::ratio);
+    let missed = missed_buckets(&journey.buckets, objective);
+    let missed: Vec<f64> = missed.into_iter().map(|start| start as f64).collect();
     let undetected =
         missed.iter().filter(|at| !alerts.is_firing(&[journey.name.as_str()], **at)).count();
     let first = missed.first().copied();
@@ -169,7 +167,7 @@ fn journey_impact(
         missed: (missed.len() as i64 * WIDTH) as f64,
         undetected: is_monitored(scenario).then_some((undetected as i64 * WIDTH) as f64),
         detected_after: first.zip(detected).map(|(first, (since, _))| since - first),
-        burn: allowed.map(|allowed| worst_hour(&inside) / allowed),
+        burn: allowed.map(|allowed| worst_hour(&journey.buckets) / allowed),
         budget: allowed.map(|allowed| lost / (BUDGET_PERIOD * allowed)),
     }
 }
@@ -177,13 +175,14 @@ fn journey_impact(
 /// Returns the failed share in the worst hour, or in the whole time if it is shorter.
 fn worst_hour(buckets: &[Bucket]) -> f64 {
     let end = buckets.last().map_or(0, |last| last.start + WIDTH);
-    let whole = |n: &usize| *n == 0 || buckets[*n].start + HOUR <= end;
+    let begins_act = |n: usize| n == 0 || buckets[n].start - buckets[n - 1].start > HOUR;
+    let whole = |n: &usize| begins_act(*n) || buckets[*n].start + HOUR <= end;
     let share = |n: usize| {
         let until = buckets[n].start + HOUR;
         let hour = Bucket::sum(buckets[n..].iter().take_while(|bucket| bucket.start < until));
         hour.failed() as f64 / hour.requests.max(1) as f64
     };
-    (0..buckets.len()).take_while(whole).map(share).fold(0.0, f64::max)
+    (0..buckets.len()).filter(whole).map(share).fold(0.0, f64::max)
 }
 
 /// Returns the highest number of journeys with a success ratio below 50 % at the same time.
@@ -198,10 +197,10 @@ fn blast_radius(journeys: &[JourneyOutcome]) -> usize {
 }
 
 /// Returns the time from the start of the outage until every critical journey has met its objective
-/// for a minute; none if the run ended earlier.
+/// for a minute; none if the run or the act ended earlier.
 fn mitigated(report: &Report, outage: Outage) -> Option<f64> {
     let Report { scenario, outcome, .. } = report;
-    let ended = outage.ended?;
+    let ended = outage.ended.filter(|ended| !ends_with_its_act(outcome, *ended as f64))?;
     let mut over = ended;
     for known in scenario.workload.journeys.iter().filter(|known| known.critical) {
         let journey = outcome.journeys.iter().find(|journey| journey.name == known.name)?;

@@ -9,7 +9,9 @@ use super::impact::{self, Impact};
 use super::{Report, cause};
 use crate::terminal::{duration, thousands};
 use harness_scenario::outcome::buckets::{Bucket, WIDTH as BUCKET};
-use harness_scenario::outcome::{JourneyOutcome, MissedObjectives, Outage, Phase, Severity};
+use harness_scenario::outcome::{
+    Downtime, JourneyOutcome, MissedObjectives, Outage, Phase, Severity,
+};
 
 /// The time after the start of the outage in which its first journeys fail.
 const FIRST_FAILURES: i64 = 300;
@@ -62,34 +64,44 @@ pub fn overview(report: &Report) -> Overview {
                 degradation(report, missed),
                 causes(report, began),
                 detection(report, impact::detected_after(report, began)),
-                "No critical journey failed for a minute.".to_owned(),
+                "No critical journey failed for a simulated minute.".to_owned(),
                 recovery(report, missed),
             ],
             (None, None) => vec!["Every journey met its objective.".to_owned()],
         }
         .into_iter()
-        .chain(beyond_journeys(report))
+        .chain(beyond_journeys(report, began))
         .collect(),
         figures: figures(report, &impact, missed.as_ref()),
     }
 }
 
 /// Describes the failures that the success ratios of the journeys do not show.
-fn beyond_journeys(report: &Report) -> impl Iterator<Item = String> {
+fn beyond_journeys(report: &Report, began: f64) -> impl Iterator<Item = String> {
     let Report { scenario, outcome, .. } = report;
-    let more = |count: usize| match count {
+    let calendar = &scenario.calendar;
+    let more = |which: &str, count: usize| match count {
         1 => String::new(),
-        count => format!(" (the first of {count})"),
+        count => format!(" (the {which} of {count})"),
     };
-    let downtime = outcome.downtimes.first().map(|first| {
-        let (text, more) = (first.describe(&scenario.calendar), more(outcome.downtimes.len()));
-        format!("The control plane was down: {text}{more}.")
+    let end = outcome.acts.last().map_or(0.0, |act| act.end);
+    let seconds = |one: &&Downtime| (one.end.unwrap_or(end) - one.start) as i64;
+    let downtime = outcome.downtimes.iter().rev().max_by_key(seconds).map(|longest| {
+        let (text, more) = (longest.describe(calendar), more("longest", outcome.downtimes.len()));
+        match calendar.date(longest.start) {
+            date if date == calendar.date(began) => {
+                format!("The control plane was down: {text}{more}.")
+            }
+            date => format!("On {date}, the control plane was down: {text}{more}."),
+        }
     });
+    let gap = outcome.failing_gaps(scenario).into_iter().next();
+    let gap = gap.map(|text| format!("The failures may have lasted longer: {text}."));
     let violation = outcome.violations.first().map(|first| {
-        let more = more(outcome.violations.len());
+        let more = more("first", outcome.violations.len());
         format!("The checker “{}” found a violation{more}.", first.checker)
     });
-    downtime.into_iter().chain(violation)
+    gap.into_iter().chain(downtime).chain(violation)
 }
 
 fn figures(
@@ -99,10 +111,12 @@ fn figures(
 ) -> Vec<(String, String)> {
     let (name, length, detected, mitigated) = match missed {
         _ if impact.outage > 0.0 => {
-            ("Outage, start to end", impact.outage, impact.detected_after, impact.mitigated_after)
+            ("Outage", impact.failing, impact.detected_after, impact.mitigated_after)
         }
         Some(missed) => {
-            let mitigated = has_recovered(report, missed).then_some(missed.to - missed.from);
+            let is_seen = !impact::ends_with_its_act(report.outcome, missed.to);
+            let mitigated =
+                (is_seen && has_recovered(report, missed)).then_some(missed.to - missed.from);
             let detected = impact::detected_after(report, missed.from);
             ("Objective missed", missed.journeys[0].1, detected, mitigated)
         }
@@ -126,7 +140,7 @@ fn figures(
     let figures = [
         (name, duration(length)),
         ("Time to detect", detected),
-        ("Objectives met again after", after(mitigated, "never")),
+        ("Objectives met again after", after(mitigated, "not seen")),
         (failed.as_str(), thousands(impact.failed)),
     ];
     figures.map(|(name, value)| (name.to_owned(), value)).into()
@@ -156,6 +170,9 @@ fn degradation(report: &Report, missed: &MissedObjectives) -> String {
 
 fn recovery(report: &Report, missed: &MissedObjectives) -> String {
     match has_recovered(report, missed) {
+        true if impact::ends_with_its_act(report.outcome, missed.to) => {
+            "From the next act on, every journey met its objective.".to_owned()
+        }
         true => {
             let at = report.scenario.calendar.time(missed.to);
             format!("From {at}, every journey met its objective.")
@@ -179,11 +196,11 @@ fn start(report: &Report, outage: Outage) -> String {
         [one] => (*one).to_owned(),
         [most @ .., last] => format!("{} and {last}", most.join(", ")),
     };
-    let (began, mut length) = (outage.began as f64, duration(outage.seconds()));
-    let phases = report.outcome.phases.iter().filter(|phase| phase.is_outage());
-    let breaks = outage.seconds() - phases.map(Phase::seconds).sum::<f64>();
-    if breaks > 0.0 {
-        length += &format!(", including {} between its periods", duration(breaks));
+    let (began, periods) = (outage.began as f64, report.outcome.outage_periods(report.scenario));
+    let mut length = duration(periods.iter().map(Phase::seconds).sum());
+    let breaks = periods.windows(2).filter(|pair| pair[0].end < pair[1].start).count();
+    if breaks > 0 {
+        length += &format!(" in all, in {} periods", breaks + 1);
     }
     format!(
         "On {} at {}, requests of {names} began to fail, and the outage lasted {length}.",
@@ -254,5 +271,9 @@ fn mitigation(report: &Report, outage: Outage) -> String {
     let Some(ended) = outage.ended.map(|ended| ended as f64) else {
         return "The outage had not ended when the run ended.".to_owned();
     };
-    format!("The outage ended at {}.", report.scenario.calendar.minute(ended))
+    let at = report.scenario.calendar.minute(ended);
+    match impact::ends_with_its_act(report.outcome, ended) {
+        true => format!("It lasted until its act ended at {at}, and was over when the next began."),
+        false => format!("The outage ended at {at}."),
+    }
 }

@@ -33,6 +33,7 @@ pub fn html(report: &Report) -> String {
             seed => report.outcome.seed,
             digest => report.outcome.digest.as_str(),
             build => report.build,
+            later_act => later_act(report),
             faults => Value::from(Serde(faults)),
             settings => Value::from(Serde(&report.outcome.settings)),
             overview => Value::from(Serde(overview::overview(report))),
@@ -61,6 +62,12 @@ pub fn html(report: &Report) -> String {
             impact => Value::from_safe_string(embedded(&impact::impact(report))),
         },
     )
+}
+
+/// Returns the first act of the charts over time, if they leave out earlier ones.
+fn later_act(report: &Report) -> Option<String> {
+    let (first, main) = report.outcome.acts.first().zip(report.outcome.main_period())?;
+    (first.start < main.start).then_some(main.name)
 }
 
 /// Renders the initial frame of the replay as SVG; none if the run has no replay.

@@ -91,7 +91,7 @@ fn figures(report: &Report, impact: &Impact) -> Vec<(String, String)> {
         }
         add(
             "time to mitigate: until the critical journeys meet their objectives",
-            after(impact.mitigated_after, "not within the run"),
+            after(impact.mitigated_after, "not within the simulated time"),
         );
     }
     let (failed, requests) = (thousands(impact.failed), thousands(impact.requests));

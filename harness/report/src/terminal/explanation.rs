@@ -145,23 +145,19 @@ fn windows(page: &mut String, scenario: &Scenario, found: &Explanation) {
         return;
     }
     heading(page, &format!("Time windows for {}", found.target.name()));
-    let mut table = Table::new(&["step", "taken", "from", "until", "except"]);
+    let mut table = Table::new(&["step", "taken", "from", "until", "not at"]);
     for one in &found.windows {
-        let end = |time: i64, beyond: Option<i64>| match beyond {
-            Some(_) => clock(scenario, time as f64),
-            None => "any time".to_owned(),
-        };
-        let holes: Vec<_> = one.holes.iter().map(|at| clock(scenario, *at as f64)).collect();
+        let time = |at: i64| clock(scenario, at as f64);
         table.row([
             one.factor.clone(),
-            clock(scenario, one.taken as f64),
-            end(one.earliest, one.not_yet),
-            end(one.latest, one.no_more),
-            holes.join(", "),
+            time(one.taken),
+            time(one.earliest),
+            time(one.latest),
+            one.excluded().map(time).collect::<Vec<_>>().join(", "),
         ]);
     }
     *page += &table.text();
-    page.push('\n');
+    note(page, "Each time was tried with this seed, and so were five between `from` and `until`.");
 }
 
 fn necessity(page: &mut String, found: &Explanation) {

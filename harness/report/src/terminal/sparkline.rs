@@ -26,7 +26,11 @@ pub(super) fn sparklines(scenario: &Scenario, outcome: &Outcome) -> String {
 
     let mut page = String::new();
     let each = if step == 1 { "minute".to_owned() } else { format!("{step} minutes") };
-    heading(&mut page, &format!("Success ratio per {each}"));
+    let all = match outcome.acts.first().is_some_and(|first| first.start < act.start) {
+        true => format!(" from the act {} on, and of all acts", act.name),
+        false => String::new(),
+    };
+    heading(&mut page, &format!("Success ratio per {each}{all}"));
     for journey in &outcome.journeys {
         let sparkline: String = (0..columns).map(|n| cell(journey, &act, n, step)).collect();
         let share = format!("{:5.1} %", journey.success_ratio * 100.0);

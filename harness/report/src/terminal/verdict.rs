@@ -92,7 +92,12 @@ pub fn causal_chain(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
         // The text of a fault is a whole sentence.
         let is_step = link.kind.starts_with("step.") && !FaultAction::is_reported_by(&link.kind);
         let actor = if is_step { format!("{} ", link.actor) } else { String::new() };
-        format!("{date}, {time}: {actor}{}", link.text)
+        let result = match link.step.and_then(|n| outcome.steps.get(n)).map(|step| step.result) {
+            Some(StepResult::Failed) if link.origin.is_some() => " (failed)",
+            Some(StepResult::Unfinished) if link.origin.is_some() => " (unfinished)",
+            _ => "",
+        };
+        format!("{date}, {time}: {actor}{}{result}", link.text)
     };
     outcome.causal_chain.iter().map(describe).collect()
 }

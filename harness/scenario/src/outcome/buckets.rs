@@ -3,7 +3,7 @@
 //! A request counts in the bucket in which it began, so a request that times out makes the bucket
 //! bad in which the user began to wait.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -59,6 +59,22 @@ impl Bucket {
     }
 }
 
+/// Returns the starts of the buckets in which a journey missed its objective. Less than a minute
+/// without requests between two such buckets counts too.
+pub fn missed_buckets(buckets: &[Bucket], objective: f64) -> Vec<i64> {
+    let (mut missed, mut is_missing) = (Vec::<i64>::new(), false);
+    for bucket in buckets {
+        let Some(ratio) = bucket.ratio() else { continue };
+        let is_near = |last: &&i64| is_missing && bucket.start - **last <= MINUTE as i64 * WIDTH;
+        let from = missed.last().filter(is_near).map_or(bucket.start, |last| last + WIDTH);
+        is_missing = ratio < objective;
+        if is_missing {
+            missed.extend((from..=bucket.start).step_by(WIDTH as usize));
+        }
+    }
+    missed
+}
+
 /// The buckets of every journey. All journeys have the same buckets: those with a request of any
 /// journey.
 #[derive(Clone, Debug, Default)]
@@ -70,6 +86,19 @@ pub struct Table {
 }
 
 impl Table {
+    /// Adds empty buckets to those of each journey, so that all have the same.
+    pub(super) fn of_buckets<'b>(journeys: impl Iterator<Item = &'b [Bucket]> + Clone) -> Self {
+        let starts: BTreeSet<i64> = journeys.clone().flatten().map(|bucket| bucket.start).collect();
+        let column = |buckets: &[Bucket]| {
+            let at = |&start: &i64| {
+                let found = buckets.binary_search_by_key(&start, |bucket| bucket.start);
+                found.map_or(Bucket { start, ..Bucket::default() }, |n| buckets[n])
+            };
+            starts.iter().map(at).collect()
+        };
+        Table { journeys: journeys.map(column).collect(), starts: starts.into_iter().collect() }
+    }
+
     /// Counts samples. Samples of unknown journeys are left out.
     pub fn of(journeys: &[Journey], samples: &[Sample]) -> Self {
         let numbers: BTreeMap<&str, usize> =

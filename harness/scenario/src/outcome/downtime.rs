@@ -31,7 +31,7 @@ pub struct Downtime {
 impl Downtime {
     /// Describes the period with its times.
     pub fn describe(&self, calendar: &Calendar) -> String {
-        let from = super::periods::moment(calendar, self.start);
+        let from = calendar.time_and_day(self.start);
         match self.end {
             Some(end) => {
                 let lasted = describe_duration(end.floor() - self.start.floor());

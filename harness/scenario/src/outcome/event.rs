@@ -198,7 +198,7 @@ impl StepOutcome {
 
     /// Describes the step with its time and why it has its result.
     pub fn describe(&self, calendar: &crate::Calendar) -> String {
-        let at = super::periods::moment(calendar, self.decided_at());
+        let at = calendar.time_and_day(self.decided_at());
         format!("{} by {} at {at}: {}", self.keyword(), self.actor, self.why)
     }
 

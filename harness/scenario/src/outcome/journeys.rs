@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::buckets::{Bucket, Table, WIDTH};
+use super::buckets::{Bucket, Table, WIDTH, missed_buckets};
+use super::severity::Severity;
 use crate::Journey;
 
 /// The results of a journey.
@@ -46,13 +47,24 @@ pub(super) fn summaries(table: &Table, journeys: &[Journey]) -> Vec<JourneyOutco
     journeys.iter().zip(&table.journeys).map(summary).collect()
 }
 
-/// Describes the journeys that send less than one request a bucket. Buckets without requests do not
-/// count, so the severity can miss their outage.
-pub(super) fn too_sparse(known: &[Journey], outcomes: &[JourneyOutcome]) -> Vec<String> {
-    let sparse = known.iter().zip(outcomes).filter(|(known, _)| known.rate * (WIDTH as f64) < 1.0);
+/// Describes the journeys that send less than one request a bucket and, in a run without an outage,
+/// those with empty buckets among their failures. Such buckets do not count, so the severity can miss
+/// an outage.
+pub(super) fn too_sparse(
+    known: &[Journey],
+    outcomes: &[JourneyOutcome],
+    severity: Severity,
+) -> Vec<String> {
+    let is_sparse = |(known, journey): &(&Journey, &JourneyOutcome)| {
+        let is_empty =
+            |start: &i64| journey.buckets.binary_search_by_key(start, |b| b.start).is_err();
+        let has_holes = || missed_buckets(&journey.buckets, known.objective).iter().any(is_empty);
+        known.rate * (WIDTH as f64) < 1.0 || (severity < Severity::Partial && has_holes())
+    };
+    let sparse = known.iter().zip(outcomes).filter(is_sparse);
     let describe = |(_, journey): (_, &JourneyOutcome)| {
         format!(
-            "too few requests to judge {}: {} in all, at a `rate` below one in {WIDTH} s, so an \
+            "too few requests to judge {}: {} in all, with intervals of {WIDTH} s without any, so an \
              outage can be missed",
             journey.name, journey.requests
         )
@@ -79,10 +91,7 @@ impl MissedObjectives {
             let Some(known) = known.iter().find(|known| known.name == journey.name) else {
                 continue;
             };
-            let is_missed =
-                |bucket: &&Bucket| bucket.ratio().is_some_and(|ratio| ratio < known.objective);
-            let missed: Vec<i64> =
-                journey.buckets.iter().filter(is_missed).map(|bucket| bucket.start).collect();
+            let missed = missed_buckets(&journey.buckets, known.objective);
             if !missed.is_empty() {
                 journeys.push((journey.name.clone(), (missed.len() as i64 * WIDTH) as f64));
             }

@@ -9,6 +9,7 @@ pub mod digest_trace;
 mod downtime;
 mod event;
 pub mod event_kind;
+mod failing;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
 mod journeys;
@@ -94,7 +95,8 @@ pub struct Outcome {
     /// The first time of each severity above `ok`.
     #[serde(default)]
     pub reached: Vec<Reached>,
-    /// The reasons for the severity, then the journeys with too few requests to judge.
+    /// The reasons for the severity, then the journeys with too few requests to judge, and the
+    /// failures on both sides of a gap between acts.
     pub reasons: Vec<String>,
     /// The steps that may have led to the outage and the first failures, in order of time. One run
     /// cannot show which of them are causes: see [`TimelineEntry::tested`].
@@ -158,10 +160,10 @@ impl Outcome {
         let (severity, mut reasons) =
             severity::judge(&table, journeys, &severities, lost, world, &scenario.calendar);
         let summaries = journeys::summaries(&table, journeys);
-        reasons.extend(journeys::too_sparse(journeys, &summaries));
+        reasons.extend(journeys::too_sparse(journeys, &summaries, severity));
         let settings = request.settings.clone();
         let assumed = scenario.factors.iter().filter(|factor| factor.assumption);
-        Outcome {
+        let mut outcome = Outcome {
             scenario: scenario.name.clone(),
             seed: request.seed,
             assumptions: assumed
@@ -192,7 +194,9 @@ impl Outcome {
             leftover_sockets: record.leftover_sockets,
             digest_trace: record.digest_trace,
             diverged: record.diverged,
-        }
+        };
+        outcome.reasons.extend(outcome.failing_gaps(scenario));
+        outcome
     }
 
     /// Returns the outage, if there was one.

@@ -62,7 +62,7 @@ pub(super) fn describe(starts: &[i64], marks: &[Mark], calendar: &Calendar) -> O
             let (start, end) = (starts[*first], starts[*last] + WIDTH);
             let breaks = period.iter().filter(|n| marks[**n] == Mark::Break).count() as i64;
             let lasted = describe_duration((end - start - breaks * WIDTH) as f64);
-            let (from, to) = (moment(calendar, start as f64), calendar.time(end as f64));
+            let (from, to) = (calendar.time_and_day(start as f64), calendar.time(end as f64));
             periods.push(match breaks {
                 0 => format!("for {lasted} from {from} to {to}"),
                 _ => format!("with breaks, for {lasted} in all, between {from} and {to}"),
@@ -74,12 +74,4 @@ pub(super) fn describe(starts: &[i64], marks: &[Mark], calendar: &Calendar) -> O
         periods.push(format!("in {more} later periods"));
     }
     (!periods.is_empty()).then(|| periods.join(", and "))
-}
-
-/// Formats a clock time, with its day unless that is the day of time zero.
-pub(super) fn moment(calendar: &Calendar, at: f64) -> String {
-    match calendar.date(at) == calendar.date(0.0) {
-        true => calendar.time(at),
-        false => format!("{} on {}", calendar.time(at), calendar.day(at)),
-    }
 }

@@ -36,7 +36,8 @@ impl Phase {
 pub struct Outage {
     /// When the outage began.
     pub began: i64,
-    /// When the outage finally ended, or `None` if it did not.
+    /// When the outage finally ended, or `None` if it did not. For an end between two acts, it is
+    /// the end of the first.
     pub ended: Option<i64>,
     /// When the run ended.
     pub watched_until: i64,
@@ -47,7 +48,8 @@ impl Outage {
     pub(super) fn of(phases: &[Phase]) -> Option<Self> {
         let began = phases.iter().find(|phase| phase.is_outage())?.start;
         let last = phases.last()?;
-        let ended = (last.name == "recovered").then_some(last.start);
+        let last_outage = phases.iter().rfind(|phase| phase.is_outage())?;
+        let ended = (last.name == "recovered").then_some(last_outage.end);
         Some(Outage { began, ended, watched_until: last.end })
     }
 

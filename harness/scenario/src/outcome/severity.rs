@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::buckets::{MINUTE, Table, WIDTH};
+use super::buckets::{MINUTE, Table, WIDTH, missed_buckets};
 use super::periods::{self, Mark};
 use crate::{Calendar, Journey, SystemKind, describe_duration};
 
@@ -134,6 +134,16 @@ pub(super) fn severity_by_bucket(table: &Table, journeys: &[Journey]) -> Vec<Buc
     table.starts.iter().enumerate().map(|(n, start)| (*start, failures.severity(n))).collect()
 }
 
+/// As [`severity_by_bucket`], but `Ok` for the breaks within a period.
+pub(super) fn failing_buckets(table: &Table, journeys: &[Journey]) -> Vec<BucketSeverity> {
+    let failures = Failures::of(table, journeys);
+    let severity = |n: usize| match failures.recurring[n].max(failures.critical[n]) {
+        Mark::Down => failures.severity(n),
+        Mark::Break | Mark::Outside => Severity::Ok,
+    };
+    table.starts.iter().enumerate().map(|(n, start)| (*start, severity(n))).collect()
+}
+
 /// Returns for each bucket whether every journey through the mesh was below 5 %; none without
 /// requests.
 fn all_down(table: &Table, journeys: &[Journey]) -> Vec<Option<bool>> {
@@ -182,8 +192,7 @@ pub(super) fn judge(
     }
     let mut missed = Vec::new();
     for (journey, buckets) in journeys.iter().zip(&table.journeys) {
-        let ratios = buckets.iter().filter_map(super::buckets::Bucket::ratio);
-        let below = ratios.filter(|ratio| *ratio < journey.objective).count();
+        let below = missed_buckets(buckets, journey.objective).len();
         if below > 0 {
             severity = severity.max(Severity::Degraded);
             let seconds = (below as i64 * WIDTH) as f64;

@@ -81,6 +81,8 @@ pub fn but_for(page: &mut String, report: &Report) {
     table(page, &heads, rows);
     if let Some(seeds) = &found.seeds {
         let _ = writeln!(page, "Necessity and sufficiency over {}.\n", line(seeds));
+    } else {
+        page.push_str("Necessity and sufficiency need `anatomy explain --necessity-seeds N`.\n\n");
     }
     let preventing = found.rows.iter().filter(|row| row.prevents);
     commands(

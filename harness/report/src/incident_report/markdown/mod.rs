@@ -45,7 +45,7 @@ pub fn markdown(report: &Report) -> String {
     let described = |steps: Vec<&TimelineEntry>| {
         steps.into_iter().map(|step| describe_action(report, step)).collect::<Vec<_>>()
     };
-    section(&mut page, "Injected faults", described(faults));
+    section(&mut page, "Injected faults and repairs", described(faults));
     section(&mut page, "Actions and evidence", described(actions));
     section(&mut page, "Steps without the intended effect", card.ineffective);
     let lessons = lessons_learned::lessons_learned(report, &impact::impact(report));

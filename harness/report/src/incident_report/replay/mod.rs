@@ -163,12 +163,12 @@ pub fn replay(report: &Report) -> Option<Replay> {
 }
 
 /// Returns the time of the initial frame, in seconds from the scenario's zero: the middle of the
-/// worst phase. Without an outage it is the bucket with the most failed requests, or the middle of
+/// worst period. Without an outage it is the bucket with the most failed requests, or the middle of
 /// the main act.
 fn initial_time(report: &Report) -> f64 {
     let outcome = report.outcome;
-    let find = |name: &str| outcome.phases.iter().find(|phase| phase.name == name);
-    if let Some(phase) = find("total").or_else(|| find("partial")) {
+    let periods = outcome.outage_periods(report.scenario).into_iter().rev();
+    if let Some(phase) = periods.max_by_key(|one| (one.name == "total", one.end - one.start)) {
         return f64::midpoint(phase.start as f64, phase.end as f64);
     }
     let mut failures: BTreeMap<i64, u64> = BTreeMap::new();

@@ -151,21 +151,30 @@ pub fn phase_bands(report: &Report, clock: &ReplayClock) -> Vec<Band> {
         let (from, to) = (clock.percent(phase.start as f64), clock.percent(phase.end as f64));
         Band { name: phase.name.clone(), percent: from, width: to - from }
     };
-    report.outcome.phases.iter().filter(|phase| phase.is_outage()).map(band).collect()
+    report.outcome.outage_periods(report.scenario).iter().map(band).collect()
 }
 
 /// Returns the phase at each time.
 pub fn phase_track(report: &Report, clock: &ReplayClock) -> Track {
     let mut track = Track::default();
     track.push(0.0, Health::Ok, "no outage");
-    for phase in &report.outcome.phases {
-        let (health, text) = match phase.name.as_str() {
-            "partial" => (Health::Degraded, "partial outage"),
+    let periods = report.outcome.outage_periods(report.scenario);
+    for (n, period) in periods.iter().enumerate() {
+        let (health, text) = match period.name.as_str() {
             "total" => (Health::Down, "total outage"),
-            "recovered" => (Health::Ok, "recovered"),
-            _ => (Health::Ok, "no outage"),
+            _ => (Health::Degraded, "partial outage"),
         };
-        track.push(clock.second(phase.start as f64), health, text);
+        track.push(clock.second(period.start as f64), health, text);
+        let end = clock.second(period.end as f64);
+        let next =
+            periods.get(n + 1).map_or(clock.seconds(), |next| clock.second(next.start as f64));
+        if end < next {
+            track.push(
+                end,
+                Health::Ok,
+                if n + 1 < periods.len() { "a break" } else { "recovered" },
+            );
+        }
     }
     track
 }

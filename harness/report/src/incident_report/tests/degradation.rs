@@ -61,7 +61,7 @@ fn overview_of_a_degradation_names_the_missed_objectives() {
         "No run has tested what caused this. The earliest event that may have mattered was 10 min \
          before the failures.",
         "No alert fired.",
-        "No critical journey failed for a minute.",
+        "No critical journey failed for a simulated minute.",
         "From 02:19:30, every journey met its objective.",
     ];
     assert_eq!(overview.sentences, sentences);

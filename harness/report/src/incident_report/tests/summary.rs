@@ -78,7 +78,7 @@ fn time_without_requests_is_no_recovery() {
     };
     let [html, _] = pages(&request.scenario, &Outcome::of(&request, record), &[]);
     assert!(html.contains("No later request shows that all of them recovered."));
-    assert!(html.contains("<dt>Objectives met again after</dt><dd>never</dd>"));
+    assert!(html.contains("<dt>Objectives met again after</dt><dd>not seen</dd>"));
 }
 
 #[test]
