@@ -55,7 +55,7 @@ where
 impl ControlPlane {
     /// Starts all programs of the masters.
     pub fn start(world: World, topology: &Topology, config: &Config) -> Self {
-        let mut masters = Vec::new();
+        let (mut masters, version) = (Vec::new(), config.cluster.apiserver.version);
         for master in &topology.masters {
             let unit = |name: &str, program: Program| {
                 let unit = Unit::new(world, &master.name, name, program);
@@ -75,7 +75,7 @@ impl ControlPlane {
                 server: local,
                 leader_lock: config.leader_lock,
                 identity: master.name.clone(),
-                version: config.cluster.apiserver.version,
+                version,
             };
             let mut housekeeping = config.cluster.housekeeping();
             housekeeping.server = local;
@@ -95,7 +95,11 @@ impl ControlPlane {
                 "kube-scheduler",
                 until_stopped(move |env| {
                     let scheduling = scheduling.clone();
-                    async move { scheduler::run(env, scheduling).await.map_err(|e| e.to_string()) }
+                    async move {
+                        scheduler::run_release(env, scheduling, version)
+                            .await
+                            .map_err(|e| e.to_string())
+                    }
                 }),
             );
             let units = vec![apiserver, manager, scheduling];
