@@ -233,6 +233,10 @@ impl Client {
         let uri: String = path.chars().map(encode).collect();
         let mut builder = Request::builder().method(method).uri(uri);
         let mut headers = json!({ "Accept": "application/json" });
+        if self.control.is_none() {
+            // Servers in Go refuse a request without it.
+            headers["Host"] = self.server.to_string().into();
+        }
         if !request["body"].is_null() {
             headers["Content-Type"] = "application/json".into();
         }
