@@ -19,6 +19,7 @@ pub mod limits;
 pub mod nesting;
 pub mod openapi;
 pub mod patch;
+mod pod_resources;
 pub mod pod_security;
 pub mod prepare;
 pub mod protobuf;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::bounds::{FAULTS_MAX, is_full};
 use crate::quantity::{self, ONE, amount};
-use crate::{entries, items, quota, text_of};
+use crate::{entries, items, text_of};
 
 /// The annotation that lists what has been added to a pod.
 const ANNOTATION: &str = "kubernetes.io/limit-ranger";
@@ -102,7 +102,7 @@ pub fn refusal(limits: &[&Value], plural: &str, object: &Value) -> Option<String
                 let write = |name: &str, sum| {
                     quantity::write_like(sum, if name == "cpu" { "1" } else { "1Ki" })
                 };
-                let sums = quota::pod_sums(spec, kind).into_iter();
+                let sums = crate::pod_resources::pod_sums(spec, kind).into_iter();
                 sums.map(|(name, sum)| (name.clone(), write(&name, sum))).collect()
             };
             let resources = json!({ "requests": sums("requests"), "limits": sums("limits") });

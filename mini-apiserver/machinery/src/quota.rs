@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::pod_resources::pod_sums;
 use crate::quantity::{self, ONE, amount};
 use crate::{entries, items, prepare, text_of};
 
@@ -81,31 +82,6 @@ pub fn usage(resource: &str, object: &Value) -> Usage {
         _ => {}
     }
     usage
-}
-
-/// Returns the `requests` or `limits` of the containers of a pod together. An init container runs
-/// beside the sidecars before it, and before all other containers.
-pub(crate) fn container_sums(spec: &Value, kind: &str) -> Usage {
-    let (mut running, mut peak) = (Usage::new(), Usage::new());
-    let first = items(&spec["initContainers"]).map(|it| (it, it["restartPolicy"] == "Always"));
-    for (container, stays) in first.chain(items(&spec["containers"]).map(|it| (it, true))) {
-        for (name, value) in entries(&container["resources"][kind]) {
-            let before = running.entry(name.clone()).or_default();
-            let sum = before.saturating_add(amount(value));
-            *before = if stays { sum } else { *before };
-            peak.entry(name.clone()).and_modify(|peak| *peak = sum.max(*peak)).or_insert(sum);
-        }
-    }
-    peak
-}
-
-/// Returns the `requests` or `limits` of a pod: its own, or those of its containers.
-pub(crate) fn pod_sums(spec: &Value, kind: &str) -> Usage {
-    let mut sums = container_sums(spec, kind);
-    sums.extend(
-        entries(&spec["resources"][kind]).map(|(name, value)| (name.clone(), amount(value))),
-    );
-    sums
 }
 
 fn pod_amounts(spec: &Value, kind: &str) -> Usage {

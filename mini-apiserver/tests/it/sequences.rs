@@ -72,7 +72,8 @@ async fn controllers_leave_the_recorded_objects_after_each_step() {
     };
     let mut scripts = Script::read_all();
     let sequences = async {
-        let api = || Api::Ours(Client::new(&env, "test", address, Identity::User("admin".into())));
+        let api =
+            || Api::Ours(Client::new(&env, "test", address, Identity::User("admin".into())).into());
         add_nodes(&mut api()).await;
         // Virtual time costs nothing, so each state also has to last.
         let runs = selected(&mut scripts).into_iter();

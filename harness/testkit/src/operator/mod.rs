@@ -32,6 +32,7 @@ mod rest;
 mod rewrites;
 mod single_run;
 mod stage;
+mod subject;
 mod times;
 mod tolerance;
 mod variation;

@@ -7,14 +7,14 @@ use bytes::Bytes;
 use harness_env::{Env, Lock};
 use harness_sim::{Process, World};
 use http::{Request, Response};
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
+use http_body_util::Full;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::api::Api;
 use super::host::Host;
 use super::mirror::Mirror;
+use super::webhooks::read;
 use crate::service::{ClientSettings, HttpService};
 
 /// The machine of the stand-ins, and the port of the first one.
@@ -116,10 +116,4 @@ impl Outside {
                 .map_err(|error| format!("the state of {} cannot be read: {error}", self.name)),
         )
     }
-}
-
-/// Reads a whole request. `None` if its connection has ended.
-pub(crate) async fn read(request: Request<Incoming>) -> Option<Request<Vec<u8>>> {
-    let (head, body) = request.into_parts();
-    Some(Request::from_parts(head, body.collect().await.ok()?.to_bytes().into()))
 }

@@ -11,9 +11,9 @@ use mini_etcd::client::{self, Generation};
 use serde_json::Value;
 
 use super::api::Api;
-use super::case::Operator;
+use super::case::{Check, Operator};
 use super::checks::INSTALL;
-use super::connections::{Connections, Program};
+use super::connections::{Connections, Program, program};
 use super::host::{Host, Launch, Launches};
 use super::installer;
 use super::interference::OtherClients;
@@ -274,4 +274,17 @@ async fn start_idle(world: World, machine: &str, name: &str) -> Env {
         std::future::pending().await
     });
     receiver.await.expect("the process runs until the end")
+}
+
+impl Check {
+    /// Returns the program that executes the check now.
+    pub fn program(&self, stage: &Stage) -> Program {
+        match self.clone() {
+            Check::Function(program) => program,
+            Check::Objects(check) => {
+                let objects = stage.mirror.lock().objects.clone();
+                program(move |_| std::future::ready(check(&objects)))
+            }
+        }
+    }
 }

@@ -15,14 +15,14 @@ use harness_env::{Env, Lock};
 use harness_http::Limits;
 use harness_sim::World;
 use http::{Request, Response};
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
 use mini_apiserver::tls::{self, Acceptor, Authority, KeyPair};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
 use super::api::text;
 use super::connections::Connections;
-use super::outside::read;
 use crate::search::{Effect, Injector};
 
 /// The port of the relay, and of each replica.
@@ -161,4 +161,10 @@ pub(crate) async fn serve(
     };
     tls::serve(&tasks, listener, acceptor, Limits::default(), answer).await;
     Ok(())
+}
+
+/// Reads a whole request. `None` if its connection has ended.
+pub(crate) async fn read(request: Request<Incoming>) -> Option<Request<Vec<u8>>> {
+    let (head, body) = request.into_parts();
+    Some(Request::from_parts(head, body.collect().await.ok()?.to_bytes().into()))
 }

@@ -29,7 +29,7 @@ pub(crate) fn describe(outcome: &RunResult, is_short: bool) -> String {
     let mut lines: Vec<(Duration, String)> = Vec::new();
     let mut next = 0;
     for index in shown.iter().copied().chain([history.len()]) {
-        let at = history.get(index).map_or(outcome.simulated, |entry| entry.at);
+        let at = history.get(index).or(history.last()).map_or(Duration::ZERO, |entry| entry.at);
         if index > next {
             lines.push((at, format!("… {} more", index - next)));
         }

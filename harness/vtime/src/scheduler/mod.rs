@@ -104,7 +104,8 @@ impl Scheduler {
             let current = self.index(self.current).filter(|index| calling(&self.threads[*index]));
             // The usual case needs no census: the current thread goes on.
             let is_calm = self.creators.is_empty() && !self.is_disturbed;
-            if !(current.is_some() && is_calm) && !self.take_census() {
+            let goes_on = current.is_some() && is_calm;
+            if !goes_on && !self.take_census() {
                 continue;
             }
             if let Some(index) = current.or_else(|| self.threads.iter().position(calling)) {

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::{Fields, add, add_entries, items, text};
-use crate::{quantity, quota};
+use crate::{pod_resources, quantity};
 
 /// Returns the pull policy of an image: `Always` for the tag `latest`, which an image without a tag
 /// and without a digest has too.
@@ -74,11 +74,12 @@ pub fn complete_pod(fields: &mut Fields) {
 /// A pod with limits of its own requests what its containers request, or else its limits.
 fn complete_pod_resources(spec: &mut Fields) {
     let whole = Value::Object(std::mem::take(spec));
-    let [requests, limits] = ["requests", "limits"].map(|kind| quota::container_sums(&whole, kind));
+    let [requests, limits] =
+        ["requests", "limits"].map(|kind| pod_resources::container_sums(&whole, kind));
     let Value::Object(whole) = whole else { return };
     *spec = whole;
     let Some(Value::Object(resources)) = spec.get_mut("resources") else { return };
-    let select = |sums: quota::Usage, is_wanted: &dyn Fn(&str) -> bool| -> Fields {
+    let select = |sums: pod_resources::Amounts, is_wanted: &dyn Fn(&str) -> bool| -> Fields {
         let sums = sums.into_iter().filter(|(name, _)| is_wanted(name));
         let like = |name: &str| if name == "cpu" { "1" } else { "1Ki" };
         sums.map(|(name, sum)| (name.clone(), quantity::write_like(sum, like(&name)).into()))

@@ -123,13 +123,14 @@ fn drop_useless(old: &Value, new: &mut Value) {
     if needs_cluster_ip(old) && !needs_cluster_ip(new) {
         gone.extend(["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"]);
     }
-    if needs_node_ports(&old["spec"]) && !needs_node_ports(&new["spec"]) {
-        if used_node_ports(old).is_superset(&used_node_ports(new)) {
-            for port in
-                new.pointer_mut("/spec/ports").and_then(Value::as_array_mut).into_iter().flatten()
-            {
-                set(port, "nodePort", None);
-            }
+    if needs_node_ports(&old["spec"])
+        && !needs_node_ports(&new["spec"])
+        && used_node_ports(old).is_superset(&used_node_ports(new))
+    {
+        for port in
+            new.pointer_mut("/spec/ports").and_then(Value::as_array_mut).into_iter().flatten()
+        {
+            set(port, "nodePort", None);
         }
     }
     let is_external = |spec: &Value| {

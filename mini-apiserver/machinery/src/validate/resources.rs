@@ -155,7 +155,7 @@ fn requests(scope: &mut Scope<'_>) {
 fn pod_resources(scope: &mut Scope<'_>) {
     let (spec, resources) = (scope.parent, scope.value);
     for kind in ["limits", "requests"] {
-        let sums = quota::container_sums(spec, kind);
+        let sums = crate::pod_resources::container_sums(spec, kind);
         for (name, value) in entries(&resources[kind]) {
             let suffix = format_args!(".{kind}[{name}]");
             if !matches!(name.as_str(), "cpu" | "memory") && !is_huge(name) {

@@ -78,11 +78,13 @@ pub fn unless_known(mut response: Response, etag: &str, request: &HeaderMap) -> 
     response
 }
 
+type Convert = fn(&Value) -> Option<Vec<u8>>;
+
 /// Converts a JSON response to the encoding that its client prefers. Watches stay as they are, and so do
 /// documents that protobuf has no message for.
 pub async fn encode(response: Response, encoding: Encoding) -> Response {
     let is_json = response.headers().get(CONTENT_TYPE).is_some_and(|ty| ty == "application/json");
-    let (content_type, convert): (_, fn(&Value) -> Option<Vec<u8>>) = match encoding {
+    let (content_type, convert): (_, Convert) = match encoding {
         Encoding::Yaml if is_json && response.extensions().get::<Watched>().is_none() => {
             ("application/yaml", |value| Some(yaml::write(value).into()))
         }

@@ -34,7 +34,7 @@ const LONG_AGO: &str = "2001-01-01T00:00:00Z";
 
 /// The server of a run.
 pub enum Api {
-    Ours(Client),
+    Ours(Box<Client>),
     Upstream(Box<upstream::Client>),
 }
 

@@ -19,7 +19,7 @@ pub fn is_installed(program: &str) -> bool {
     let Err(error) = Executable::new([program]).check() else { return true };
     assert!(std::env::var("ANATOMY_EXECUTABLES").as_deref() != Ok("required"), "{error}");
     // Bypasses the capture of the test's output.
-    writeln!(std::io::stderr(), "skipped: {error}").unwrap();
+    let _ = writeln!(std::io::stderr(), "SKIPPED: {error}");
     false
 }
 
