@@ -103,8 +103,9 @@ fn repair_for_the_final_checks_does_not_look_like_a_recovery() {
 
 #[test]
 fn heal_before_the_first_effect_of_a_fault_has_an_effect_and_is_no_candidate() {
+    // No member runs on etcd-9.
     let (idle, outage) = (
-        (9, "packet-loss", "from = 'etcd-1', to = 'etcd-2', amount = '0.1%'"),
+        (9, "partition", "from = 'etcd-1', to = 'etcd-9'"),
         (20, "power-off", "on = 'all members'"),
     );
     let run = etcd(1, &[idle, (10, "heal", ""), (11, "heal", ""), outage]);

@@ -194,7 +194,8 @@ fn outage_is_partial_with_an_apiserver_that_never_writes_null() {
     let resources = lost_quotas(outcome);
     assert!(resources.contains(&"endpoints") && resources.contains(&"secrets"), "{resources:?}");
     assert_eq!(outcome.severity, Severity::Partial);
-    assert_eq!(start_of(outcome, "partial"), Some(0));
+    // Half of the few requests in the first ten seconds can still succeed.
+    assert!(matches!(start_of(outcome, "partial"), Some(0 | 10)));
     assert!(is_ended_by(APISERVER_RESTART, outcome), "{:?}", phases(outcome));
 }
 
