@@ -81,7 +81,7 @@ fn the_two_control_planes_do_not_import_each_other() {
     let parts: Vec<_> = entries(&source).into_iter().filter(|path| path.is_dir()).collect();
     assert_eq!(
         Vec::from_iter(parts.iter().map(|path| name(path))),
-        ["cluster", "common", "current", "legacy"]
+        ["cluster", "common", "current", "legacy", "program"]
     );
     for part in ["common", "current", "legacy"] {
         for path in files(&source.join(part), ".rs") {
