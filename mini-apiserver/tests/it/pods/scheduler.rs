@@ -170,21 +170,29 @@ fn describe(pod: &Value) -> String {
 
 async fn play_all(server: Server) {
     let file = yaml(include_str!("scheduler.yaml"));
+    // On a busy machine, Kubernetes can decide before its caches have the previous step. Ours runs in
+    // virtual time, and has one attempt.
+    let attempts = if matches!(server, Server::Upstream(_)) { 3 } else { 1 };
     let mut player = Player { server, namespace: String::new() };
     for step in accessors::items(&file, "/before") {
         player.step(step).await.expect("it expects nothing");
     }
     let mut failures = Vec::new();
     for (name, sequence) in file["sequences"].as_object().expect("sequences by name") {
-        player.namespace.clone_from(name);
-        if let Err(why) = player.play(sequence, &file["nodes"]).await {
-            failures.push(format!("{name}: {why}"));
+        let mut result = Ok(());
+        for attempt in 1..=attempts {
+            player.namespace = format!("{name}-{attempt}");
+            result = player.play(sequence, &file["nodes"]).await;
+            // The waiting pods go first, so that none takes the place of another.
+            let now = json!({ "gracePeriodSeconds": 0 });
+            for path in ["~/pods?fieldSelector=spec.nodeName%3D", "~/pods", "/api/v1/nodes"] {
+                player.send("DELETE", path, &now).await;
+            }
+            if result.is_ok() {
+                break;
+            }
         }
-        // The waiting pods go first, so that none takes the place of another.
-        let now = json!({ "gracePeriodSeconds": 0 });
-        for path in ["~/pods?fieldSelector=spec.nodeName%3D", "~/pods", "/api/v1/nodes"] {
-            player.send("DELETE", path, &now).await;
-        }
+        failures.extend(result.err().map(|why| format!("{name}: {why}")));
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
