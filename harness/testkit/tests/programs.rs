@@ -179,10 +179,15 @@ fn service_that_loses_an_accepted_order_is_found() {
             .workload(send_order)
             .check("the order is stored", check_order)
     };
-    let report = test(true).try_test().expect_err("the service is faulty");
-    println!("{report}");
-    for part in ["the order is not stored", "faults (fewest: 1", "after POST shop/order"] {
-        assert!(report.contains(part), "{part:?} is not in this report:\n{report}");
+    // A failed write loses the order, and so does a partition after the answer.
+    let cases =
+        [(test(true), "KV/Put"), (test(true).faults(["partition"]), "after POST shop/order")];
+    for (faulty, moment) in cases {
+        let report = faulty.try_test().expect_err("the service is faulty");
+        println!("{report}");
+        for part in ["the order is not stored", "faults (fewest: 1", moment] {
+            assert!(report.contains(part), "{part:?} is not in this report:\n{report}");
+        }
     }
     test(false).test();
 }
