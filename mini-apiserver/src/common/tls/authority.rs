@@ -59,7 +59,7 @@ impl Authority {
         self.issue(params, ExtendedKeyUsagePurpose::ServerAuth)
     }
 
-    /// Issues the certificate of a user, who can belong to a group.
+    /// Issues a client certificate for a user name and an optional group.
     ///
     /// # Errors
     /// As [`Authority::new`].

@@ -12,7 +12,7 @@ use crate::current::rbac::User;
 /// A request for an object or a collection.
 #[derive(Clone)]
 pub struct Call {
-    /// The user as whom the request acts.
+    /// The effective user, after impersonation.
     pub user: Arc<User>,
     /// The object or the collection.
     pub target: Target,

@@ -17,7 +17,7 @@ use super::tokens;
 use crate::current::rbac::User;
 use crate::current::rbac::user::{ANONYMOUS, AUTHENTICATED, MASTERS, UNAUTHENTICATED};
 
-/// Returns the user as whom a request acts.
+/// Returns the effective user of a request.
 ///
 /// # Errors
 /// 401 if the credentials are invalid, 403 if their owner may not impersonate another user.

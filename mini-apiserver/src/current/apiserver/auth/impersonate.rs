@@ -10,7 +10,7 @@ use crate::current::rbac::{Attributes, User};
 
 const AUTHENTICATION: &str = "authentication.k8s.io";
 
-/// Returns the user as whom `sender` asks to act; `None` if it asks for none.
+/// Returns the user that `sender` impersonates; `None` without impersonation.
 ///
 /// # Errors
 /// 400 if the request names no user, 403 if the sender may not act as that one.

@@ -1,4 +1,4 @@
-//! Decides who has sent a request, and whether that user may do so.
+//! Authenticates and authorises requests.
 
 mod admit;
 mod authenticate;

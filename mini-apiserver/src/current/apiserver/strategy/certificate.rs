@@ -14,7 +14,7 @@ use crate::current::rbac::User;
 
 pub const GROUP: &str = "certificates.k8s.io";
 
-/// Writes into a new request who has sent it. Objects of other kinds stay as they are.
+/// Records the requesting user in a new CertificateSigningRequest. Other kinds stay unchanged.
 pub fn add_requester(target: &Target, user: &User, object: &mut Value) {
     let spec = object.get_mut("spec").and_then(Value::as_object_mut);
     let Some(spec) = spec.filter(|_| target.resource.group == GROUP) else { return };
