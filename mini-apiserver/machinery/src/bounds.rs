@@ -66,6 +66,18 @@ impl ObjectCount {
             false => Ok(()),
         }
     }
+
+    /// Counts the objects of a value before it is copied.
+    pub(crate) fn add_those_in(&mut self, value: &Value) -> Result<(), String> {
+        match value {
+            Value::Array(items) => items.iter().try_for_each(|item| self.add_those_in(item)),
+            Value::Object(fields) => {
+                self.add()?;
+                fields.values().try_for_each(|field| self.add_those_in(field))
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Schedules of CronJobs: five fields, or a name such as `@daily`.
+//! Schedules of CronJobs: five fields, a name such as `@daily`, or `@every` with a duration.
 
 use jiff::civil::{DateTime, Weekday};
 use jiff::tz::TimeZone;
@@ -9,7 +9,7 @@ const MONTHS: [&str; 12] =
 const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
 /// A parsed schedule.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schedule {
     minutes: u64,
     hours: u64,
@@ -18,6 +18,9 @@ pub struct Schedule {
     weekdays: u64,
     /// Whether days of the month and of the week are both restricted: then one of them suffices.
     is_either_day: bool,
+    /// The seconds of `@every`, and the time from which they count.
+    interval: Option<i64>,
+    start: i64,
 }
 
 impl Schedule {
@@ -33,6 +36,13 @@ impl Schedule {
             "@weekly" => "0 0 * * 0",
             "@daily" | "@midnight" => "0 0 * * *",
             "@hourly" => "0 * * * *",
+            text if text.starts_with("@every ") => {
+                let duration = &text["@every ".len()..];
+                let seconds = seconds(duration).ok_or_else(|| {
+                    format!("failed to parse duration {text}: time: invalid duration {duration:?}")
+                })?;
+                return Ok(Schedule { interval: Some(seconds.max(1)), ..Schedule::default() });
+            }
             text if text.starts_with('@') => {
                 return Err(format!("unrecognized descriptor: {text}"));
             }
@@ -46,7 +56,9 @@ impl Schedule {
                 fields.join(" ")
             ));
         };
-        let is_free = |field: &str| field.starts_with('*') || field.starts_with('?');
+        // A star with a step restricts the days too.
+        let is_free =
+            |field: &str| field.split(',').any(|it| matches!(it, "*" | "?" | "*/1" | "?/1"));
         Ok(Schedule {
             minutes: field(minutes, 0, 59, &[])?,
             hours: field(hours, 0, 23, &[])?,
@@ -54,12 +66,22 @@ impl Schedule {
             months: field(months, 1, 12, &MONTHS)?,
             weekdays: field(weekdays, 0, 6, &DAYS)?,
             is_either_day: !is_free(days) && !is_free(weekdays),
+            ..Schedule::default()
         })
+    }
+
+    /// Sets the time from which the intervals of `@every` count, in Unix seconds.
+    #[must_use]
+    pub fn since(self, start: i64) -> Self {
+        Schedule { start, ..self }
     }
 
     /// Returns the first time after `after`, both in Unix seconds. An unknown or empty time zone is
     /// UTC. Returns `None` if there is no such time within five years, for example on 30 February.
     pub fn next(&self, after: i64, zone: &str) -> Option<i64> {
+        if let Some(interval) = self.interval {
+            return Some(after + interval - (after - self.start).rem_euclid(interval));
+        }
         let zone = if zone.is_empty() {
             TimeZone::UTC
         } else {
@@ -101,6 +123,31 @@ fn has(bits: u64, value: i8) -> bool {
     bits & (1 << value) != 0
 }
 
+/// Returns the whole seconds of a duration in Go's notation, such as `1h30m`.
+fn seconds(text: &str) -> Option<i64> {
+    let is_number = |c: char| c.is_ascii_digit() || c == '.';
+    let (mut rest, mut sum) = (text.strip_prefix(['+', '-']).unwrap_or(text), 0.0);
+    if rest.is_empty() || rest == "0" {
+        return rest.parse().ok();
+    }
+    while !rest.is_empty() {
+        let (number, after) = rest.split_at(rest.find(|c| !is_number(c))?);
+        let (unit, after) = after.split_at(after.find(is_number).unwrap_or(after.len()));
+        let unit = match unit {
+            "h" => 3600.0,
+            "m" => 60.0,
+            "s" => 1.0,
+            "ms" => 1e-3,
+            "us" | "µs" | "μs" => 1e-6,
+            "ns" => 1e-9,
+            _ => return None,
+        };
+        (rest, sum) = (after, sum + number.parse::<f64>().ok()? * unit);
+    }
+    let sign = if text.starts_with('-') { -1 } else { 1 };
+    (sum < i64::MAX as f64 / 1e9).then_some(sign * sum as i64)
+}
+
 /// Parses a field to the bits of its values.
 fn field(text: &str, least: u32, most: u32, names: &[&str]) -> Result<u64, String> {
     let number = |part: &str| {
@@ -114,7 +161,7 @@ fn field(text: &str, least: u32, most: u32, names: &[&str]) -> Result<u64, Strin
         }
     };
     let mut bits = 0;
-    for part in text.split(',') {
+    for part in text.split(',').filter(|part| !part.is_empty()) {
         let (range, step) = match part.split_once('/') {
             Some((range, step)) => (range, Some(number(step)?)),
             None => (part, None),
@@ -160,6 +207,7 @@ mod tests {
             ("*/5 * * * *", "2026-12-17T22:01:00Z", "2026-12-17T22:05:00Z"),
             ("0 0 * * *", "2026-12-31T00:00:00Z", "2027-01-01T00:00:00Z"),
             ("30 4 1,15 * 5", "2026-12-02T00:00:00Z", "2026-12-04T04:30:00Z"),
+            ("0 0 */10 * 5", "2026-12-02T00:00:00Z", "2026-12-04T00:00:00Z"),
             ("0 9 * * mon-fri", "2026-12-18T10:00:00Z", "2026-12-21T09:00:00Z"),
             ("0 0 29 2 *", "2026-01-01T00:00:00Z", "2028-02-29T00:00:00Z"),
         ] {
@@ -168,6 +216,12 @@ mod tests {
             assert_eq!(schedule.next(second(after), ""), Some(second(expected)), "{schedule:?}");
         }
         assert_eq!(Schedule::parse("0 0 30 2 *").unwrap().next(0, ""), None);
+    }
+
+    #[test]
+    fn intervals_count_from_the_start() {
+        let schedule = Schedule::parse("@every 1m30.5s").unwrap().since(1000);
+        assert_eq!([1000, 1089, 1090].map(|it| schedule.next(it, "").unwrap()), [1090, 1090, 1180]);
     }
 
     #[test]

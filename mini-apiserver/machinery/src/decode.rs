@@ -6,8 +6,8 @@
 
 use std::fmt;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{GeneralPurpose, PAD, STANDARD};
+use base64::{Engine, alphabet};
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
@@ -63,7 +63,11 @@ impl At<'_> {
 pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, serde_json::Error> {
     let mut deserializer = serde_json::Deserializer::from_slice(text);
     let objects = &mut ObjectCount::default();
-    let value = Seed { at: &At::Root, faults, objects }.deserialize(&mut deserializer)?;
+    let value = Seed { at: &At::Root, faults, objects }.deserialize(&mut deserializer);
+    let value = value.map_err(|error| match error.to_string().starts_with("recursion limit") {
+        true => Error::custom("exceeded max depth: the limit is 127 levels"),
+        false => error,
+    })?;
     deserializer.end()?;
     Ok(value)
 }
@@ -201,16 +205,16 @@ impl Decoder<'_> {
             (Type::IntOrString, Value::String(_)) => {}
             (Type::IntOrString, Value::Number(number)) if number.is_i64() => {}
             (Type::Bytes, Value::String(text)) => {
-                if let Err(error) = STANDARD.decode(&*text) {
-                    return Err(base64_error(&error, text));
+                if STANDARD.decode(&*text).is_err() {
+                    *text = canonical_base64(text)?;
                 }
             }
             (Type::Time, Value::String(text)) => {
-                let time = parse_time(text)?;
+                let time = parse_time(text, "")?;
                 *value = time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into();
             }
             (Type::MicroTime, Value::String(text)) => {
-                let time = parse_time(text)?;
+                let time = parse_time(text, ".000000")?;
                 *value = time.strftime("%Y-%m-%dT%H:%M:%S.%6fZ").to_string().into();
             }
             (Type::Quantity, Value::String(_) | Value::Number(_)) => {
@@ -345,13 +349,31 @@ fn short(name: &str) -> &str {
     name.rsplit('.').next().unwrap_or(name)
 }
 
-fn parse_time(text: &str) -> Result<jiff::Timestamp, String> {
-    text.parse::<jiff::Timestamp>().map_err(|_| {
+/// Reads RFC 3339. Unless `decimals` is empty, the time must have exactly as many.
+fn parse_time(text: &str, decimals: &str) -> Result<jiff::Timestamp, String> {
+    let shape = text.replace(|c: char| c.is_ascii_digit(), "0").replace(',', ".");
+    let rest = shape.strip_prefix("0000-00-00T00:00:00");
+    let fraction =
+        rest.and_then(|rest| ["Z", "+00:00", "-00:00"].iter().find_map(|it| rest.strip_suffix(it)));
+    let has_shape = fraction.is_some_and(|fraction| decimals.is_empty() || fraction == decimals);
+    text.parse().ok().filter(|_| has_shape).ok_or_else(|| {
+        let (rest, part) = match (rest, text.get(19..)) {
+            (Some(_), Some(rest)) if !decimals.is_empty() => (rest, decimals),
+            _ => (text, "2006"),
+        };
         format!(
-            "parsing time {text:?} as \"2006-01-02T15:04:05Z07:00\": cannot parse {text:?} as \
-             \"2006\""
+            "parsing time {text:?} as \"2006-01-02T15:04:05{decimals}Z07:00\": cannot parse {rest:?} \
+             as {part:?}"
         )
     })
+}
+
+/// Go skips the ends of lines, and the bits after the last byte.
+fn canonical_base64(text: &str) -> Result<String, String> {
+    const GO: GeneralPurpose =
+        GeneralPurpose::new(&alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
+    let text = text.replace(['\r', '\n'], "");
+    GO.decode(&text).map(|bytes| STANDARD.encode(bytes)).map_err(|it| base64_error(&it, &text))
 }
 
 fn base64_error(error: &base64::DecodeError, text: &str) -> String {
@@ -370,6 +392,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn refusal_of_deep_json_names_the_limit() {
+        let nested = |levels| "[".repeat(levels) + &"]".repeat(levels);
+        assert!(parse(nested(127).as_bytes(), &mut Vec::new()).is_ok());
+        let error = parse(nested(128).as_bytes(), &mut Vec::new()).unwrap_err();
+        assert_eq!(error.to_string(), "exceeded max depth: the limit is 127 levels");
+    }
 
     fn decode(kind: &str, mut value: Value) -> Result<(Value, Vec<String>), String> {
         let schema = Schema::builtin();

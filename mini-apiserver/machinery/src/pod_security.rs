@@ -69,6 +69,16 @@ const VOLUMES: [&str; 8] = [
 
 /// Returns all violations of a level in a pod's spec as one text; empty if there are none.
 pub fn violations(level: Level, spec: &Value) -> String {
+    let found = find(level, spec).into_iter().map(|(what, how)| format!("{what} ({how})"));
+    found.collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the [`violations`] without their details.
+pub fn reasons(level: Level, spec: &Value) -> String {
+    find(level, spec).into_iter().map(|(what, _)| what).collect::<Vec<_>>().join(", ")
+}
+
+fn find(level: Level, spec: &Value) -> Violations {
     let mut found = Vec::new();
     if level >= Level::Baseline {
         baseline(spec, &mut found);
@@ -76,9 +86,7 @@ pub fn violations(level: Level, spec: &Value) -> String {
     if level >= Level::Restricted {
         restricted(spec, &mut found);
     }
-    let found: Vec<String> =
-        found.into_iter().map(|(what, how)| format!("{what} ({how})")).collect();
-    found.join(", ")
+    found
 }
 
 type Violations = Vec<(&'static str, String)>;

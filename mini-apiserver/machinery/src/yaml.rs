@@ -34,6 +34,7 @@ pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, String> {
         anchored_bytes: 0,
         repeated_bytes: 0,
         objects: ObjectCount::default(),
+        anchored_objects: ObjectCount::default(),
         faults,
     };
     loop {
@@ -52,7 +53,9 @@ struct Reader<'a, 'b> {
     anchored_bytes: usize,
     /// The size of the values that aliases have repeated.
     repeated_bytes: usize,
+    /// The mappings of the document, with those that aliases have repeated.
     objects: ObjectCount,
+    anchored_objects: ObjectCount,
     faults: &'b mut Vec<String>,
 }
 
@@ -75,6 +78,7 @@ impl<'a> Reader<'a, '_> {
             Event::Alias(anchor) => {
                 let value = self.anchors.get(&anchor).unwrap_or(&Value::Null);
                 count_copy(value, &mut self.repeated_bytes)?;
+                self.objects.add_those_in(value)?;
                 if is_deeper(value, DEPTH_MAX - depth) {
                     return Err(format!("yaml: line {}: exceeded max depth", span.start.line()));
                 }
@@ -98,6 +102,7 @@ impl<'a> Reader<'a, '_> {
         };
         if anchor != 0 {
             count_copy(&value, &mut self.anchored_bytes)?;
+            self.anchored_objects.add_those_in(&value)?;
             self.anchors.insert(anchor, value.clone());
         }
         Ok(value)
@@ -259,6 +264,16 @@ mod tests {
         let error = parse(("a0: &a0 [x]\n".to_string() + &chain).as_bytes(), &mut Vec::new());
         assert_eq!(error.unwrap_err(), "yaml: line 124: exceeded max depth");
         assert!(parse("[".repeat(5000).as_bytes(), &mut Vec::new()).is_err());
+    }
+
+    #[test]
+    fn mappings_that_aliases_repeat_count_towards_the_limit_of_objects() {
+        let text = |aliases| {
+            format!("a: &a [{}]\nb: [{}]", ["{}"; 1000].join(","), vec!["*a"; aliases].join(","))
+        };
+        assert_eq!(read(&text(200))["b"][199][999], json!({}));
+        let error = parse(text(250).as_bytes(), &mut Vec::new()).unwrap_err();
+        assert_eq!(error, "the document has more than 250000 objects");
     }
 
     proptest! {

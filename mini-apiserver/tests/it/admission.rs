@@ -1,12 +1,13 @@
 //! Tests of webhooks, admission policies and answers in protobuf.
 //!
-//! The scenarios of `webhooks`, `policies` and `conversion` run against the program, and with the same
+//! The scenarios of `webhooks`, `policies`, `conversion` and `texts` run against the program, and with the same
 //! assertions against kube-apiserver if it is installed.
 
 mod conversion;
 mod hook;
 mod policies;
 mod simulated;
+mod texts;
 mod webhooks;
 
 use std::time::Duration;
@@ -61,7 +62,7 @@ fn warnings(answer: &Answer) -> String {
 
 type Scenario = fn(&mut Client, &Hook);
 
-const SCENARIOS: [Scenario; 7] = [
+const SCENARIOS: [Scenario; 11] = [
     webhooks::bad_answers,
     webhooks::mutation,
     webhooks::operations,
@@ -69,6 +70,10 @@ const SCENARIOS: [Scenario; 7] = [
     policies::invalid_expressions,
     conversion::versions,
     conversion::default_status,
+    texts::patterns,
+    texts::values,
+    texts::warnings_about_pods,
+    texts::pod_security,
 ];
 
 /// Runs all scenarios, also after one has failed.

@@ -1,11 +1,15 @@
 //! Regular expressions in the syntax of Go (RE2).
 
+mod alphabet;
+mod translate;
+
 use std::collections::BTreeMap;
-use std::iter::Peekable;
-use std::str::CharIndices;
 use std::sync::Arc;
 
 use regex::{Regex, RegexBuilder};
+
+use alphabet::Alphabet;
+use translate::translate;
 
 /// The length of an expression in bytes. Its syntax tree can be a thousand times as large.
 const LENGTH_MAX: usize = 16 << 10;
@@ -23,6 +27,11 @@ pub fn check_length(text: &str) -> Result<(), String> {
         true => Err(format!("a regular expression must have at most {LENGTH_MAX} bytes")),
         false => Ok(()),
     }
+}
+
+/// Returns the error of Go for an expression that compiles here. Stored definitions can have one.
+pub fn fault_in_go(text: &str) -> Option<String> {
+    translate(text).1
 }
 
 /// The expressions of a schema. Generated schemas repeat a few of them thousands of times.
@@ -54,12 +63,17 @@ impl Patterns {
 
 /// Compiles an expression with a growing limit of its size, since the crate does not report the size.
 fn compile(text: &str) -> (Result<Pattern, String>, usize) {
-    let mut builder = RegexBuilder::new(&translate(text));
+    let (expression, _) = translate(text);
+    let has_large_class = expression.contains("\\p") || expression.contains("\\P");
+    let (alphabet, reduced) =
+        has_large_class.then(|| Alphabet::reduce(&expression)).flatten().unzip();
+    let mut builder = RegexBuilder::new(&reduced.unwrap_or(expression));
     let mut bytes = COMPILED_BYTES_MIN;
     loop {
         match builder.size_limit(bytes).build() {
             Ok(regex) => {
-                return (Ok(Pattern { text: text.to_string(), regex: regex.into(), bytes }), bytes);
+                let (text, alphabet) = (text.to_string(), alphabet.map(Arc::new));
+                return (Ok(Pattern { text, regex: regex.into(), alphabet, bytes }), bytes);
             }
             Err(regex::Error::CompiledTooBig(_)) if bytes < COMPILED_BYTES_MAX => bytes *= 4,
             Err(error) => return (Err(error.to_string()), bytes),
@@ -73,6 +87,8 @@ pub struct Pattern {
     /// The text.
     pub text: String,
     regex: Arc<Regex>,
+    /// The alphabet of `regex`, unless it has all characters.
+    alphabet: Option<Arc<Alphabet>>,
     #[cfg_attr(not(feature = "cel"), expect(dead_code))]
     bytes: usize,
 }
@@ -101,100 +117,28 @@ impl Pattern {
     /// Returns the parts of a text that match.
     #[cfg(feature = "cel")]
     pub fn find_all<'a>(&'a self, text: &'a str) -> impl Iterator<Item = &'a str> {
-        self.regex.find_iter(text).map(|found| found.as_str())
+        let mut found: Box<dyn Iterator<Item = &str>> =
+            Box::new(self.regex.find_iter(text).map(|found| found.as_str()));
+        if let Some(alphabet) = self.alphabet.as_ref().filter(|_| !text.is_ascii()) {
+            let spelled = alphabet.spell(text);
+            let [own, theirs] = [text, &spelled].map(|text| {
+                text.char_indices().map(|(at, _)| at).chain([text.len()]).collect::<Vec<_>>()
+            });
+            let place = |at: usize| own[theirs.partition_point(|other| *other < at)];
+            let parts =
+                self.regex.find_iter(&spelled).map(|it| &text[place(it.start())..place(it.end())]);
+            found = Box::new(parts.collect::<Vec<_>>().into_iter());
+        }
+        found
     }
 
     /// Whether any part of a text matches.
     pub fn matches(&self, text: &str) -> bool {
-        self.regex.is_match(text)
-    }
-}
-
-/// Translates an expression from Go's syntax to that of the crate `regex`, where `\d` also matches
-/// digits outside of ASCII, and some characters are operators that Go takes literally.
-fn translate(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 16);
-    let mut chars = text.char_indices().peekable();
-    let mut is_in_class = false;
-    while let Some((at, c)) = chars.next() {
-        match c {
-            '\\' => escape(&mut chars, is_in_class, &mut out),
-            '[' if is_in_class && !text[at..].starts_with("[:") => out.push_str("\\["),
-            '[' if is_in_class => {
-                let end = text[at..].find(":]").map_or(text.len(), |end| at + end + 2);
-                out.push_str(&text[at..end]);
-                while chars.next_if(|(at, _)| *at < end).is_some() {}
-            }
-            '[' => {
-                is_in_class = true;
-                out.push('[');
-                if chars.next_if(|(_, c)| *c == '^').is_some() {
-                    out.push('^');
-                }
-                // A bracket at the beginning is a member.
-                if chars.next_if(|(_, c)| *c == ']').is_some() {
-                    out.push_str("\\]");
-                }
-            }
-            ']' => {
-                is_in_class = false;
-                out.push(']');
-            }
-            '&' | '~' if is_in_class => out.extend(['\\', c]),
-            '{' if !is_in_class && !is_repetition(&text[at + 1..]) => out.push_str("\\{"),
-            c => out.push(c),
+        match &self.alphabet {
+            Some(alphabet) if !text.is_ascii() => self.regex.is_match(&alphabet.spell(text)),
+            _ => self.regex.is_match(text),
         }
     }
-    out
-}
-
-fn escape(chars: &mut Peekable<CharIndices<'_>>, is_in_class: bool, out: &mut String) {
-    let Some((_, c)) = chars.next() else {
-        out.push('\\');
-        return;
-    };
-    match c {
-        'd' | 'w' | 's' | 'D' | 'W' | 'S' => {
-            let members = match c.to_ascii_lowercase() {
-                'd' => "0-9",
-                'w' => "0-9A-Za-z_",
-                _ => "\\t\\n\\f\\r ",
-            };
-            let not = if c.is_ascii_uppercase() { "^" } else { "" };
-            match is_in_class && not.is_empty() {
-                true => out.push_str(members),
-                false => out.push_str(&format!("[{not}{members}]")),
-            }
-        }
-        'b' | 'B' if !is_in_class => out.push_str(&format!("(?-u:\\{c})")),
-        '<' | '>' => out.push(c),
-        'p' | 'P' | 'x' if chars.next_if(|(_, c)| *c == '{').is_some() => {
-            let is_negated = c != 'x' && chars.next_if(|(_, c)| *c == '^').is_some();
-            let other = if c == 'p' { 'P' } else { 'p' };
-            out.extend(['\\', if is_negated { other } else { c }, '{']);
-        }
-        'Q' => {
-            while let Some((_, c)) = chars.next() {
-                if c == '\\' && chars.next_if(|(_, c)| *c == 'E').is_some() {
-                    break;
-                }
-                out.push_str(&regex::escape(c.encode_utf8(&mut [0; 4])));
-            }
-        }
-        c => out.extend(['\\', c]),
-    }
-}
-
-/// Whether a repetition such as `2}` or `1,3}` follows a brace.
-fn is_repetition(rest: &str) -> bool {
-    let end = rest.find(|c: char| !c.is_ascii_digit() && c != ',');
-    let Some(bounds) = end.filter(|end| rest[*end..].starts_with('}')).map(|end| &rest[..end])
-    else {
-        return false;
-    };
-    let (min, max) = bounds.split_once(',').unwrap_or((bounds, ""));
-    let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    !min.is_empty() && is_number(min) && is_number(max)
 }
 
 #[cfg(test)]
@@ -224,9 +168,28 @@ mod tests {
         assert!(Pattern::new("a(").is_err());
     }
 
+    #[test]
+    fn repeated_class_of_unicode_is_small() {
+        let (pattern, bytes) = compile(r"^[\p{L}\p{N} ]{1,256}$");
+        assert!(pattern.expect("it is valid").matches("Köln 東京"));
+        assert!(bytes < 1 << 20, "{bytes}");
+    }
+
     proptest! {
+        #[cfg(feature = "cel")]
         #[test]
-        fn compiler_never_panics(text in "[a\\[\\]\\\\(){}:^&~dwsbB0-9,|*+?.-]{0,20}") {
+        fn reduced_alphabet_finds_the_same_parts(
+            pattern in r"(\(\?i\))?\\p[LN]\?((\\P\{Lu\}|é|\[\^д-я\]|\.|\\b|k)[*+|]?){0,3}",
+            text in "[aKéÉдЯ٣€東\u{212a} ]{0,8}",
+        ) {
+            let whole = Regex::new(&translate(&pattern).0).expect("it is valid");
+            let reduced = Pattern::new(&pattern).expect("it is valid");
+            let expected: Vec<&str> = whole.find_iter(&text).map(|it| it.as_str()).collect();
+            prop_assert_eq!(reduced.find_all(&text).collect::<Vec<_>>(), expected);
+        }
+
+        #[test]
+        fn compiler_never_panics(text in "[a\\[\\]\\\\(){}:^&~dwsbBpxuQé0-9,|*+?.-]{0,20}") {
             let _ = Pattern::new(&text);
         }
     }

@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::extensions;
-use super::pattern::Patterns;
+use super::pattern::{Patterns, fault_in_go};
 use super::structural::Structural;
 use super::{check, coerce};
 use crate::bounds::is_full;
@@ -38,12 +38,38 @@ const STRUCTURE: [(&str, &str); 12] = [
     ("x-kubernetes-map-type", "must be undefined to be structural"),
 ];
 
+/// The keywords that the root of a schema can have if `/status` is served. A write to it is checked
+/// against the schema of `status` alone, which would lose the others.
+const WITH_STATUS: &str = "description type format title maximum exclusiveMaximum minimum \
+    exclusiveMinimum maxLength minLength pattern maxItems minItems uniqueItems multipleOf required \
+    items properties externalDocs example x-kubernetes-preserve-unknown-fields \
+    x-kubernetes-validations";
+
+/// Returns a keyword of the root that is not in [`WITH_STATUS`], and that Go can tell from an absent one.
+fn keyword_against_status(schema: &Value) -> Option<&String> {
+    let is_set = |name: &str, value: &Value| match value {
+        Value::Bool(value) => *value || matches!(name, "additionalProperties" | "default"),
+        Value::String(text) => !text.is_empty() || !matches!(name, "id" | "$schema"),
+        Value::Array(items) => !items.is_empty(),
+        value => !value.is_null(),
+    };
+    let is_allowed = |name: &str| WITH_STATUS.split_whitespace().any(|allowed| allowed == name);
+    let mut keywords = schema.as_object()?.iter();
+    keywords.find(|(name, value)| is_set(name, value) && !is_allowed(name)).map(|(name, _)| name)
+}
+
 /// Adds a cause for each fault of a schema.
 pub fn check(schema: &Value, has_status: bool, at: &At<'_>, causes: &mut Vec<Cause>) {
     if has_status && text(schema, "type") != "object" && !text(schema, "type").is_empty() {
         let why = "only \"object\" is allowed as the type at the root of the schema if the status \
                    subresource is enabled";
         causes.push(Cause::invalid(At::Field(at, "type").to_string(), &schema["type"], why));
+    } else if has_status && let Some(keyword) = keyword_against_status(schema) {
+        let why = format!(
+            "only [{WITH_STATUS}] fields are allowed at the root of the schema if the status \
+             subresource is enabled"
+        );
+        causes.push(Cause::invalid(at.to_string(), &keyword.as_str().into(), &why));
     }
     if schema["nullable"] == true {
         let why = "nullable cannot be true at the root";
@@ -206,7 +232,7 @@ fn check_alternatives(
         }
     });
     if let Some(pattern) = schema["pattern"].as_str().filter(|pattern| !pattern.is_empty())
-        && let Err(error) = patterns.compile(pattern)
+        && let Some(error) = patterns.compile(pattern).err().or_else(|| fault_in_go(pattern))
     {
         let why = format!("must be a valid regular expression, but isn't: {error}");
         causes.push(Cause::invalid(At::Field(at, "pattern").to_string(), &pattern.into(), &why));

@@ -75,7 +75,7 @@ pub fn create(resource: &Resource, object: &mut Value, now: &str) {
         }
         ("", "pods") => pod::create(object, now),
         ("", "persistentvolumeclaims") => {
-            add_data_sources(&mut object["spec"]);
+            add_data_sources(&mut object["spec"], false);
             add_item(&mut object["metadata"], "finalizers", "kubernetes.io/pvc-protection");
         }
         ("", "persistentvolumes") => {
@@ -136,7 +136,9 @@ pub fn update(resource: &Resource, old: &Value, new: &mut Value, part: Part) {
                 if old["spec"]["dataSource"].is_null()
                     || old["spec"]["dataSourceRef"].is_object() =>
             {
-                add_data_sources(&mut new["spec"]);
+                let is_lost =
+                    old["spec"]["dataSource"].is_object() && new["spec"]["dataSourceRef"].is_null();
+                add_data_sources(&mut new["spec"], is_lost);
             }
             ("", "pods") => pod::update(old, new),
             ("", "services") => service::update(old, new),
@@ -177,7 +179,13 @@ fn drop_redundant(resource: &Resource, object: &mut Value) {
                 secret.retain(|field, _| field == "name");
             }
         }
-        ("", "services") if !needs_cluster_ip(object) => {
+        ("", "services")
+            if !needs_cluster_ip(object)
+                && matches!(
+                    text_of(&object["spec"], "internalTrafficPolicy"),
+                    "Cluster" | "Local"
+                ) =>
+        {
             set(&mut object["spec"], "internalTrafficPolicy", None);
         }
         _ => {}
@@ -239,8 +247,9 @@ fn keep_all_but_status(resource: &Resource, old: &Value, new: &mut Value) {
     }
 }
 
-/// `dataSource` is the older form of `dataSourceRef`, for claims and snapshots only.
-fn add_data_sources(spec: &mut Value) {
+/// `dataSource` is the older form of `dataSourceRef`, for claims and snapshots only. It can have any
+/// kind if the newer form `is_lost` in an update, which an old client sends without it.
+fn add_data_sources(spec: &mut Value, is_lost: bool) {
     let field = |name: &str| spec.get(name).cloned();
     let (source, reference) = (field("dataSource"), field("dataSourceRef"));
     // Sources in other namespaces are a feature that is off.
@@ -254,7 +263,7 @@ fn add_data_sources(spec: &mut Value) {
     };
     let mut source = match &reference {
         Some(reference) => source.or_else(|| Some(reference.clone())),
-        None => source.filter(is_known),
+        None => source.filter(|source| is_lost || is_known(source)),
     };
     source.iter_mut().for_each(|source| set(source, "namespace", None));
     set(spec, "dataSourceRef", reference.or_else(|| source.clone()));

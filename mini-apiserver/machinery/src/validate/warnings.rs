@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::items;
 use crate::bounds::{FAULTS_MAX, warn};
-use crate::{Resource, text_of};
+use crate::{Resource, quantity, text_of};
 pub use ignored::IGNORED;
 
 /// Labels of nodes that have a successor, with the release that deprecated them.
@@ -82,20 +82,59 @@ fn pod(path: &str, spec: &Value, warnings: &mut Vec<String>) {
             ));
         }
     }
+    for (at, constraint) in items(&spec["topologySpreadConstraints"]).enumerate() {
+        if constraint["labelSelector"].is_null() {
+            let why = "a null labelSelector results in matching no pod";
+            warn(warnings, || {
+                format!("{path}.topologySpreadConstraints[{at}].labelSelector: {why}")
+            });
+        }
+    }
+    for (list, key) in [("hostAliases", "ip"), ("imagePullSecrets", "name")] {
+        for (at, item) in repeated(&spec[list], key) {
+            let value = text_of(item, key);
+            warn(warnings, || format!("{path}.{list}[{at}].{key}: duplicate {key} {value:?}"));
+        }
+    }
+    for (at, secret) in items(&spec["imagePullSecrets"]).enumerate() {
+        if text_of(secret, "name").is_empty() {
+            warn(warnings, || {
+                format!("{path}.imagePullSecrets[{at}].name: invalid empty name \"\"")
+            });
+        }
+    }
     for list in ["initContainers", "containers"] {
-        for (at, container) in items(&spec[list]).enumerate() {
-            let mut names = BTreeSet::new();
-            for (index, variable) in items(&container["env"]).enumerate() {
-                if !names.insert(text_of(variable, "name")) {
-                    warn(warnings, || {
-                        format!(
-                            "{path}.{list}[{at}].env[{index}]: hides previous definition of {}, which may \
-                         be dropped when using apply",
-                            variable["name"]
-                        )
-                    });
-                }
+        for (at, item) in items(&spec[list]).enumerate() {
+            container(&format!("{path}.{list}[{at}]"), item, warnings);
+        }
+    }
+}
+
+fn container(path: &str, container: &Value, warnings: &mut Vec<String>) {
+    for resource in ["memory", "ephemeral-storage"] {
+        for list in ["limits", "requests"] {
+            let bytes = &container["resources"][list][resource];
+            if quantity::amount(bytes) % 1_000_000_000 != 0 {
+                let why = format!("fractional byte value {bytes} is invalid, must be an integer");
+                warn(warnings, || format!("{path}.resources.{list}[{resource}]: {why}"));
             }
         }
     }
+    for (at, variable) in repeated(&container["env"], "name") {
+        let (name, value) = (text_of(variable, "name"), text_of(variable, "value"));
+        let reference = format!("$({name})");
+        // A value can extend the previous one.
+        if value == reference || !value.contains(&reference) {
+            let why = "which may be dropped when using apply";
+            warn(warnings, || {
+                format!("{path}.env[{at}]: hides previous definition of {name:?}, {why}")
+            });
+        }
+    }
+}
+
+/// Returns the items of a list that have the key of an earlier one, with their indexes.
+fn repeated<'a>(list: &'a Value, key: &'a str) -> impl Iterator<Item = (usize, &'a Value)> {
+    let mut seen = BTreeSet::new();
+    items(list).enumerate().filter(move |(_, item)| !seen.insert(text_of(item, key)))
 }

@@ -39,11 +39,12 @@ impl InUse {
     }
 }
 
-/// Returns the node ports of a service.
+/// Returns the node ports of a service. Those of an `ExternalName` are only numbers.
 fn ports(spec: &Value) -> impl Iterator<Item = u32> {
     let ports = spec["ports"].as_array().into_iter().flatten().map(|port| &port["nodePort"]);
     let number = |port: &Value| port.as_u64().and_then(|port| u32::try_from(port).ok());
-    ports.chain([&spec["healthCheckNodePort"]]).filter_map(number)
+    let is_allocated = needs_node_ports(spec);
+    ports.chain([&spec["healthCheckNodePort"]]).filter_map(number).filter(move |_| is_allocated)
 }
 
 /// Whether the ports of a service have node ports.

@@ -235,6 +235,10 @@ pub fn go_error(error: &serde_json::Error, body: &[u8]) -> String {
     if error.is_eof() {
         return "unexpected end of JSON input".to_string();
     }
+    if error.is_data() {
+        // A limit, not the syntax.
+        return error.to_string();
+    }
     let line = body.split(|byte| *byte == b'\n').nth(error.line().saturating_sub(1));
     let wrong = line.and_then(|line| line.get(error.column().saturating_sub(1))).copied();
     match wrong {

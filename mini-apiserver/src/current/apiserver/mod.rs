@@ -32,6 +32,7 @@ mod options;
 mod origin;
 mod patch;
 mod patch_format;
+mod pod_security;
 mod policy;
 mod read;
 mod request;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use apimachinery::apply::managed::{self, Writer};
 use apimachinery::apply::server_side;
+use apimachinery::validate::warnings::IGNORED;
 use apimachinery::{Cause, Resource, Status, yaml};
 use serde_json::{Value, json};
 
@@ -101,6 +102,19 @@ fn check_options(call: &Call, format: Format) -> Result<(), Status> {
     }
 }
 
+/// Warns if fields are owned in another version, in which a conversion webhook can give them other names.
+fn other_versions(server: &Server, resource: &Resource, old: &Value) -> Option<String> {
+    let mut owners = old["metadata"]["managedFields"].as_array()?.iter();
+    let has_other = owners.any(|owner| owner["apiVersion"] != resource.api_version());
+    (has_other && server.catalog().converter(resource).is_some()).then(|| {
+        format!(
+            "{IGNORED}{} metadata.managedFields of other versions: a field that the conversion \
+             renames has no conflicts and is not pruned",
+            resource.kind
+        )
+    })
+}
+
 /// Applies an object, and creates it if it does not exist. Returns the status code and the object.
 async fn apply(
     admission: &Admission<'_>,
@@ -129,6 +143,7 @@ async fn apply(
     };
     loop {
         let mut propose = |old: &Stored| {
+            admission.warn(other_versions(server, resource, &old.value).into_iter().collect());
             let new = merge(Some(&old.value))?;
             check_identity(call, &old.value, &new).map(|()| new)
         };

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use apimachinery::pod_security::{self, Level};
 use apimachinery::quota::{self, Usage};
 use apimachinery::validate::warnings;
 use apimachinery::{Status, limits, quantity};
@@ -13,11 +12,10 @@ use serde_json::Value;
 use tokio::sync::MutexGuard;
 
 use super::admission::{find, forbidden, limit_ranges, limits_of, list, storage_class_of};
+use super::pod_security;
 use super::request::Target;
 use super::server::Server;
 use super::stored::Stored;
-
-const SECURITY: &str = "pod-security.kubernetes.io/";
 
 /// Checks a new object against the policies of its namespace. Returns warnings.
 ///
@@ -31,10 +29,11 @@ pub async fn check(
     let mut found = warnings::create(&target.resource, object);
     if target.namespace.is_empty() {
         check_default_priority(server, target, object)?;
+        pod_security::check_namespace(server, target, &Value::Null, object)?;
         return Ok(found);
     }
     if let Some((_, spec)) = warnings::pod_spec(&target.resource, object) {
-        found.extend(check_security(server, target, object, spec).await?);
+        found.extend(pod_security::check_pod(server, target, object, spec).await?);
     }
     check_limits(server, target, object)?;
     check_quotas(server, target, None, object)?;
@@ -67,7 +66,7 @@ pub async fn check_update(
         }
         check_quotas(server, target, Some(old), new)?;
     }
-    Ok(Vec::new())
+    pod_security::check_namespace(server, target, old, new)
 }
 
 fn check_limits(server: &Server, target: &Target, object: &Value) -> Result<(), Status> {
@@ -115,32 +114,6 @@ fn check_default_priority(server: &Server, target: &Target, class: &Value) -> Re
         );
         Err(forbidden(&target.resource, class, &why))
     })
-}
-
-async fn check_security(
-    server: &Server,
-    target: &Target,
-    object: &Value,
-    spec: &Value,
-) -> Result<Option<String>, Status> {
-    let namespace = find(server, "", "v1", "namespaces", "", &target.namespace).await?;
-    let Some(namespace) = namespace.filter(|_| server.settings().has_plugin("PodSecurity")) else {
-        return Ok(None);
-    };
-    let labels = &namespace.value["metadata"]["labels"];
-    let judge = |mode: &str| {
-        let name = labels[format!("{SECURITY}{mode}")].as_str()?;
-        let found = pod_security::violations(Level::parse(name)?, spec);
-        let version = labels[format!("{SECURITY}{mode}-version")].as_str().unwrap_or("latest");
-        (!found.is_empty()).then(|| format!("PodSecurity \"{name}:{version}\": {found}"))
-    };
-    // Pods are refused, their templates only cause warnings.
-    if target.resource.plural == "pods"
-        && let Some(found) = judge("enforce")
-    {
-        return Err(forbidden(&target.resource, object, &format!("violates {found}")));
-    }
-    Ok(judge("warn").map(|found| format!("would violate {found}")))
 }
 
 /// Returns the quotas of a namespace.

@@ -45,6 +45,7 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
     let mut references: Vec<Value> = active.iter().map(|job| reference(job)).collect();
     let mut wait = None;
     let schedule = Schedule::parse(accessors::text(&object, "/spec/schedule")).ok();
+    let schedule = schedule.map(|schedule| schedule.since(since(&object).unwrap_or_default()));
     if let Some(schedule) = schedule
         && spec["suspend"] != true
         && !accessors::is_terminating(&object)
@@ -100,13 +101,17 @@ async fn sync(context: Arc<Context>, key: String) -> Result<Option<Duration>, Er
     Ok(wait)
 }
 
+/// Returns the time of the last Job, or else that of the creation.
+fn since(object: &Value) -> Option<i64> {
+    let last = seconds(&object["status"]["lastScheduleTime"]);
+    last.or_else(|| seconds(&object["metadata"]["creationTimestamp"]))
+}
+
 /// Returns the last time of the schedule that has passed without a Job, in Unix seconds.
 fn due(object: &Value, schedule: &Schedule, zone: &str, now: i64) -> Option<i64> {
-    let last = seconds(&object["status"]["lastScheduleTime"]);
-    let since = last.or_else(|| seconds(&object["metadata"]["creationTimestamp"]))?;
     let passed_after = |time: i64| schedule.next(time, zone).filter(|next| *next <= now);
     // A bisection, because any number of times can have passed.
-    let (mut due, mut none_after) = (passed_after(since)?, now);
+    let (mut due, mut none_after) = (passed_after(since(object)?)?, now);
     while due < none_after {
         let middle = due + (none_after - due) / 2;
         match passed_after(middle) {

@@ -25,6 +25,8 @@ use crate::common::scheduler::affinity::Tolerations;
 /// `--node-monitor-period` and `--node-monitor-grace-period`.
 const PERIOD: Duration = Duration::from_secs(5);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(50);
+/// `quarantineTime` and `gcCheckPeriod` of pkg/controller/podgc together.
+const QUARANTINE: Duration = Duration::from_secs(60);
 const NOT_READY: &str = "node.kubernetes.io/not-ready";
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
@@ -92,8 +94,28 @@ impl Monitor {
 pub(super) fn start(context: &Arc<Context>) {
     let queue = Arc::new(Queue::default());
     enqueue(&context.nodes, &queue);
+    collect_orphans(context, queue.clone());
     let monitor = Arc::new(Lock::new(Monitor::new()));
     context.work("node", &queue, 1, move |context, name| sync(context, name, monitor.clone()));
+}
+
+/// Passes on the names of nodes that pods are bound to, and that do not appear in time.
+fn collect_orphans(context: &Arc<Context>, nodes: Arc<Queue>) {
+    let missing = Arc::new(Queue::default());
+    let (queue, weak) = (missing.clone(), Arc::downgrade(context));
+    let is_missing = |context: &Context, name: &str| context.nodes.store.get(name).is_none();
+    context.pods.subscribe(move |change| {
+        let name = accessors::text(change.object(), "/spec/nodeName");
+        if !name.is_empty() && weak.upgrade().is_some_and(|context| is_missing(&context, name)) {
+            queue.add_within(name, QUARANTINE);
+        }
+    });
+    context.work("orphaned-pods", &missing, 1, move |context: Arc<Context>, name: String| {
+        if is_missing(&context, &name) {
+            nodes.add(&name);
+        }
+        std::future::ready(Ok(None))
+    });
 }
 
 async fn sync(

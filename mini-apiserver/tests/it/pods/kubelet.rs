@@ -5,11 +5,51 @@ use serde_json::json;
 
 use super::cluster::{DEFAULT, pause, simulate, yaml};
 
+const MOUNTS: &str =
+    "containers: [{name: app, image: i, volumeMounts: [{name: v, mountPath: /v}]}]";
+
+#[test]
+fn mistakes_of_a_manifest_hold_a_pod_but_an_unused_volume_does_not() {
+    simulate(1, &[], |cluster| async move {
+        let container = |field: &str| format!("containers: [{{name: app, image: i, {field}}}]");
+        let root = container("securityContext: {runAsUser: 0}");
+        let probe = "readinessProbe: {httpGet: {port: web}}";
+        let named = format!("{probe}, ports: [{{name: web, containerPort: 80}}]");
+        for (name, spec, row) in [
+            ("unused", "volumes: [{name: v, secret: {secretName: s}}]", "1/1 Running 0"),
+            (
+                "root",
+                &format!("securityContext: {{runAsNonRoot: true}}, {root}"),
+                "0/1 CreateContainerConfigError 0",
+            ),
+            ("unnamed", &container(probe), "0/1 Running 0"),
+            ("named", &container(&named), "1/1 Running 0"),
+        ] {
+            cluster.pod(name, "", spec).await;
+            pause(15).await;
+            assert_eq!(cluster.row(name).await, row, "{name}");
+        }
+        let events = cluster.events("unnamed").await;
+        assert!(events.iter().any(|it| it.contains("Readiness probe errored")), "{events:#?}");
+    });
+}
+
+#[test]
+fn pod_on_a_node_that_does_not_exist_is_deleted_after_a_minute() {
+    simulate(1, &[], |cluster| async move {
+        cluster.pod("p", "", "nodeName: absent").await;
+        pause(55).await;
+        assert_eq!(cluster.row("p").await, "0/1 Pending 0");
+        pause(10).await;
+        assert_eq!(cluster.row("p").await, "gone");
+    });
+}
+
 #[test]
 fn missing_reference_holds_a_pod_unless_it_is_optional() {
     simulate(1, &[], |cluster| async move {
         cluster.create("configmaps", "other", "data: {a: b}").await;
-        let volume = |source: &str| format!("volumes: [{{name: v, {source}}}]");
+        let volume = |source: &str| format!("volumes: [{{name: v, {source}}}], {MOUNTS}");
         let variable = |field: &str| format!("containers: [{{name: app, image: i, {field}}}]");
         let key = |from: &str| variable(&format!("env: [{{name: V, valueFrom: {{{from}}}}}]"));
         let mount = "FailedMount: MountVolume.SetUp failed for volume \"v\" :";
@@ -76,7 +116,8 @@ fn pod_waits_for_its_claim_with_and_without_the_scheduler() {
         let claim = "spec: {storageClassName: late, accessModes: [ReadWriteOnce], \
                      resources: {requests: {storage: 1Gi}}}";
         cluster.create("persistentvolumeclaims", "c", claim).await;
-        let volumes = "volumes: [{name: v, persistentVolumeClaim: {claimName: c}}]";
+        let volumes =
+            &format!("volumes: [{{name: v, persistentVolumeClaim: {{claimName: c}}}}], {MOUNTS}");
         cluster.pod("free", "", volumes).await;
         cluster.pod("placed", "", &format!("{volumes}, nodeName: node-1")).await;
         pause(5).await;

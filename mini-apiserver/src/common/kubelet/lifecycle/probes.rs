@@ -24,6 +24,8 @@ pub(super) struct Probe {
     effect: Effect,
     /// Null if the container has no such probe. A rule then still applies, with a threshold of one.
     pub(super) spec: Value,
+    /// The name of its port, if the container has no such port. The probe then has no result.
+    unknown_port: Option<String>,
     next: Instant,
     /// The number of equal results in a row.
     failures: i64,
@@ -33,7 +35,7 @@ pub(super) struct Probe {
 
 impl Probe {
     fn is_idle(&self, is_failing: bool) -> bool {
-        self.is_passing && self.failures == 0 && !is_failing
+        self.is_passing && self.failures == 0 && !is_failing && self.unknown_port.is_none()
     }
 
     fn has_failed(&self) -> bool {
@@ -46,6 +48,9 @@ impl Probe {
             return false;
         }
         self.next = now + seconds(self.spec["periodSeconds"].as_i64().unwrap_or(10).max(1));
+        if self.unknown_port.is_some() {
+            return true;
+        }
         (self.failures, self.successes) =
             if is_failing { (self.failures + 1, 0) } else { (0, self.successes + 1) };
         if self.has_failed() {
@@ -58,6 +63,13 @@ impl Probe {
 
     /// Returns the message of the Event `Unhealthy`.
     pub(super) fn failure(&self, ip: IpAddr) -> String {
+        if let Some(port) = &self.unknown_port {
+            return format!(
+                "{} probe errored and resulted in unknown state: strconv.Atoi: parsing {port:?}: \
+                 invalid syntax",
+                self.name
+            );
+        }
         let output = if self.spec["httpGet"].is_object() {
             "HTTP probe failed with statuscode: 500".to_string()
         } else if let Some(port) = self.spec["tcpSocket"].get("port") {
@@ -68,6 +80,12 @@ impl Probe {
         };
         format!("{} probe failed: {output}", self.name)
     }
+}
+
+fn unknown_port(container: &Value, probe: &Value) -> Option<String> {
+    let name = probe["httpGet"]["port"].as_str().or(probe["tcpSocket"]["port"].as_str())?;
+    let mut ports = container["ports"].as_array().into_iter().flatten();
+    (!ports.any(|port| port["name"] == name)).then(|| name.to_string())
 }
 
 pub(super) struct Probes {
@@ -83,6 +101,7 @@ impl Probes {
             name,
             effect,
             spec: container[field].clone(),
+            unknown_port: unknown_port(container, &container[field]),
             next: start + seconds(container[field]["initialDelaySeconds"].as_i64().unwrap_or(0)),
             failures: 0,
             successes: 0,

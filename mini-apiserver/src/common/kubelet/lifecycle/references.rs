@@ -63,8 +63,25 @@ fn explain(source: Source, name: &str, error: &Error) -> String {
     }
 }
 
-/// Returns why the variables of a container cannot be set. Optional ones need no request.
-pub(super) async fn check_variables(
+/// Returns why a container cannot run as its user (`verifyRunAsNonRoot`).
+fn check_user(pod: &Value, container: &Value) -> Result<(), String> {
+    let setting = |name: &str| {
+        container["securityContext"].get(name).unwrap_or(&pod["spec"]["securityContext"][name])
+    };
+    if *setting("runAsNonRoot") != true || *setting("runAsUser") != 0 {
+        return Ok(());
+    }
+    Err(format!(
+        "container's runAsUser breaks non-root policy (pod: \"{}_{}({})\", container: {})",
+        accessors::name(pod),
+        accessors::namespace(pod),
+        accessors::uid(pod),
+        accessors::text(container, "/name"),
+    ))
+}
+
+/// Returns why the variables or the user of a container cannot be set. Optional variables need no request.
+pub(super) async fn check_config(
     node: &Node,
     pod: &Value,
     container: &Value,
@@ -92,13 +109,16 @@ pub(super) async fn check_variables(
             return Err(format!("couldn't find key {key} in {kind} {namespace}/{name}"));
         }
     }
-    Ok(())
+    check_user(pod, container)
 }
 
 /// Returns the files of a pod, or why each of its volumes is not ready.
 pub(super) async fn mount(node: &Node, pod: &Value) -> Result<Files, Vec<String>> {
     let mut errors = Vec::new();
-    for (name, volume) in claims::of(pod) {
+    let used = used_volumes(pod);
+    for (name, volume) in
+        claims::of(pod).filter(|(_, it)| used.contains(accessors::text(it, "/name")))
+    {
         let why = match get(node, pod, "persistentvolumeclaims", &name).await {
             Ok(claim) if accessors::is_terminating(&claim) => "PVC is being deleted".to_string(),
             Ok(claim) if claims::is_bound(&claim) => continue,
@@ -114,7 +134,7 @@ pub(super) async fn mount(node: &Node, pod: &Value) -> Result<Files, Vec<String>
     let mut paths = pod_spec::paths(pod);
     let has_token = paths.values().flatten().any(|path| path == pod_spec::TOKEN_PATH);
     let token = pod_spec::token_mount(pod, node.has_token_secrets && !has_token);
-    let projections = projections(pod, token.as_ref());
+    let projections = projections(pod, &used, token.as_ref());
     let objects = projections.iter().map(|it| (it.source, it.name)).collect();
     let fetched = fetch_all(node, pod, objects).await;
     let (mut files, mut bytes) = (Files::new(), 0);
@@ -145,6 +165,15 @@ pub(super) async fn mount(node: &Node, pod: &Value) -> Result<Files, Vec<String>
     if errors.is_empty() { Ok(files) } else { Err(errors) }
 }
 
+/// Returns the volumes that a container mounts or has as a device. The kubelet ignores the others.
+fn used_volumes(pod: &Value) -> BTreeSet<&str> {
+    let lists = ["/spec/initContainers", "/spec/containers", "/spec/ephemeralContainers"];
+    let containers = lists.into_iter().flat_map(|list| accessors::items(pod, list));
+    let uses = containers
+        .flat_map(|it| ["/volumeMounts", "/volumeDevices"].map(|list| accessors::items(it, list)));
+    uses.flatten().map(|it| accessors::text(it, "/name")).collect()
+}
+
 /// A ConfigMap or Secret in a volume.
 struct Projection<'a> {
     volume: &'a str,
@@ -154,12 +183,16 @@ struct Projection<'a> {
     spec: &'a Value,
 }
 
-fn projections<'a>(pod: &'a Value, token: Option<&'a Mount>) -> Vec<Projection<'a>> {
+fn projections<'a>(
+    pod: &'a Value,
+    used: &BTreeSet<&str>,
+    token: Option<&'a Mount>,
+) -> Vec<Projection<'a>> {
     let mut all = Vec::new();
     for volume in accessors::items(pod, "/spec/volumes") {
         let name = accessors::text(volume, "/name");
         // Admission gives each pod this volume, also in a cluster that publishes no root certificate.
-        if name.starts_with("kube-api-access-") {
+        if name.starts_with("kube-api-access-") || !used.contains(name) {
             continue;
         }
         for holder in accessors::items(volume, "/projected/sources").iter().chain([volume]) {

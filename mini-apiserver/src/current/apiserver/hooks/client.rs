@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use harness_env::{Env, Lock, Task, Tasks};
-use http::header::{ACCEPT, CONTENT_TYPE, HOST, USER_AGENT};
+use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING, USER_AGENT};
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -121,18 +121,26 @@ impl Client {
             }
         };
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, limit).collect().await.map_err(|error| match error
-            .is::<LengthLimitError>(
-        ) {
-            true => format!("the answer has more than {limit} bytes"),
-            false => "unexpected EOF".to_string(),
-        })?;
+        let has_length =
+            [CONTENT_LENGTH, TRANSFER_ENCODING].iter().any(|it| head.headers.contains_key(it));
+        let (mut frames, mut body) = (Limited::new(body, limit), Vec::new());
+        while let Some(frame) = frames.frame().await {
+            match frame {
+                Ok(frame) => body.extend(frame.into_data().unwrap_or_default()),
+                Err(error) if error.is::<LengthLimitError>() => {
+                    return Err(format!("the answer has more than {limit} bytes"));
+                }
+                Err(_) if has_length => return Err("unexpected EOF".to_string()),
+                // Go accepts a connection that ends without TLS's notice, as those of Python do.
+                Err(_) => break,
+            }
+        }
         let mut idle = self.idle.lock();
         let idle = idle.entry(address).or_default();
         if idle.len() < IDLE_MAX {
             idle.push((Instant::now(), connection));
         }
-        Ok(Response::from_parts(head, body.to_bytes()))
+        Ok(Response::from_parts(head, body.into()))
     }
 
     fn take_idle(&self, addresses: &[SocketAddr]) -> Option<(SocketAddr, Connection)> {

@@ -52,8 +52,7 @@ impl Container<'_> {
                     shared.control.borrow().container(index)["image"] == self.spec["image"];
                 pause =
                     if is_same { (pause * 2).min(RESTART_BACKOFF_MAX) } else { RESTART_BACKOFF };
-            } else if let Err(why) =
-                references::check_variables(node, &shared.pod(), &self.spec).await
+            } else if let Err(why) = references::check_config(node, &shared.pod(), &self.spec).await
             {
                 self.event(true, "Failed", &format!("Error: {why}"));
                 self.change(|record| record.wait("CreateContainerConfigError", &why));
