@@ -138,7 +138,7 @@ fn free_port() -> u16 {
 fn misspelt_resource_in_a_check_is_no_empty_list() {
     let options = "--check 'objects.widget.all(it, false)'";
     shell(&format!("{BUCKETS} {options} -- python3 python/buckets.py"))
-        .assert(1, &["widget, in: objects.widget"]);
+        .assert(2, &["widget, in: objects.widget"]);
 }
 
 #[test]
@@ -151,6 +151,7 @@ fn wrong_use_names_its_cause() {
         ("--apply Cargo.toml -- true", "Cargo.toml"),
         ("--config Cargo.toml", "Cargo.toml: line"),
         ("--faults kil -- true", "lost-answer"),
+        ("--without-faults kil -- true", "--without-faults"),
         ("--skip-check all -- true", "end-state"),
         ("--check 'objects.' -- true", "the check `objects.`"),
         ("--replicas 0 -- true", "--replicas"),

@@ -44,7 +44,7 @@ fn compile(text: &str) -> Result<impl Fn(&Objects) -> Result<(), String> + use<>
         match expression.holds(&variables) {
             Ok(true) => Ok(()),
             Ok(false) => Err(format!("this is false: {text}")),
-            Err(error) => Err(format!("{error}, in: {text}")),
+            Err(error) => Err(format!("the expression has an error: {error}, in: {text}")),
         }
     })
 }

@@ -33,6 +33,7 @@ pub fn executable(command: impl Into<Executable>) -> OperatorTest {
     let stand_ins = executable.stand_ins.clone();
     let hosting = host::Children::new(executable);
     let warnings = Vec::from_iter(hosting.warning());
-    let test = hosted(hosting).install_manifests(Manifests { objects: Vec::new(), warnings });
+    let mut test = hosted(hosting).install_manifests(Manifests { objects: Vec::new(), warnings });
+    test.settings.replay_needs_fault = true;
     stand_ins.into_iter().fold(test, |test, it| test.outside_hosted(it.name, it.state_path))
 }

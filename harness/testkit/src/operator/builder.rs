@@ -160,7 +160,8 @@ impl OperatorTest {
         self
     }
 
-    /// Adds a step to the workload: a user deletes these objects.
+    /// Adds a step to the workload: a user deletes these objects. A schedule with an earlier fault also runs without
+    /// this step and the following ones, so that the deletion hides no lost work.
     pub fn delete(mut self, manifests: Manifests) -> Self {
         self.case.workload.push(Step::Delete(manifests));
         self

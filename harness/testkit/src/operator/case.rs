@@ -68,6 +68,8 @@ pub struct Expected {
     pub(crate) permissions: Vec<Permission>,
     /// Whether the runs need tokio's driver of signals, which makes them slower.
     pub(crate) waits_for_signals: bool,
+    /// The same for [`Operator::before_deletion`].
+    pub(crate) before_deletion: Option<Arc<Expected>>,
 }
 
 impl Expected {
@@ -97,6 +99,20 @@ impl Operator {
             ignored: Vec::new(),
             skipped: Vec::new(),
         }
+    }
+
+    /// Returns the number of steps before the last deletion that follows other work.
+    pub(crate) fn last_deletion(&self) -> Option<usize> {
+        let is_deletion = |step: &Step| matches!(step, Step::Delete(_));
+        let mut pairs = self.workload.windows(2);
+        pairs.rposition(|it| !is_deletion(&it[0]) && is_deletion(&it[1])).map(|index| index + 1)
+    }
+
+    /// Returns the test that ends before that deletion, which would remove the traces of lost work. The checks of
+    /// the end state do not apply to it.
+    pub(crate) fn before_deletion(&self) -> Option<Operator> {
+        let workload = self.workload[..self.last_deletion()?].to_vec();
+        Some(Operator { workload, checks: Vec::new(), ..self.clone() })
     }
 
     /// Returns whether a general check is on.

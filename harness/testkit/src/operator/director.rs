@@ -58,6 +58,8 @@ pub(crate) struct Director<'a> {
     pub end: Option<EndState>,
     /// The time of a verdict after which the run went on, to look for a late repair.
     pub judged_at: Option<Duration>,
+    /// The time at which each step of the workload began.
+    pub steps: Vec<Duration>,
 }
 
 impl Director<'_> {
@@ -107,6 +109,7 @@ impl Director<'_> {
             while number > 0 && !self.is_step_due() {
                 self.tick().await?;
             }
+            self.steps.push(self.now());
             let run = match step {
                 Step::Function(run) => run.clone(),
                 Step::Apply(manifests) | Step::Delete(manifests) => {

@@ -269,6 +269,27 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn deployment_that_has_collided_with_its_predecessor_equals_one_that_has_not() {
+        let cluster = |collisions| {
+            let mut template = json!({ "metadata": { "labels": { "app": "web" } }, "spec": {} });
+            let hash = apimachinery::template_hash::of_template(&template, collisions);
+            template["metadata"]["labels"]["pod-template-hash"] = hash.clone().into();
+            let name = format!("web-{hash}");
+            let pod =
+                json!({ "name": format!("{name}-abcde"), "generateName": format!("{name}-") });
+            state([
+                (
+                    "deployments/d/web".to_owned(),
+                    json!({ "status": { "collisionCount": collisions } }),
+                ),
+                (format!("replicasets/d/{name}"), json!({ "spec": { "template": template } })),
+                (format!("pods/d/{name}-abcde"), json!({ "metadata": pod })),
+            ])
+        };
+        assert_eq!(lines(&cluster(Some(1)), &cluster(None), &Tolerance::default()), [""; 0]);
+    }
+
+    #[test]
     fn numbered_pods_keep_their_names() {
         let meta = json!({ "name": "db-0", "generateName": "db-" });
         let expected = state([("pods/default/db-0".to_owned(), json!({ "metadata": meta }))]);

@@ -22,13 +22,14 @@ pub(crate) const CONTAINERS: &str = "anatomy.dev/containers";
 const TOKEN_VOLUME: &str = "kube-api-access-";
 /// Fields that the cluster fills by the history of an object.
 const METADATA: [&str; 5] = ["uid", "resourceVersion", "generation", "managedFields", "selfLink"];
-const HISTORY: [&str; 9] = [
+const HISTORY: [&str; 10] = [
     ANNOTATION,
     CONTAINERS,
     "nodePort",
     "healthCheckNodePort",
     "containerID",
     "lastState",
+    "collisionCount",
     "deployment.kubernetes.io/revision",
     "deployment.kubernetes.io/revision-history",
     "endpoints.kubernetes.io/last-change-trigger-time",

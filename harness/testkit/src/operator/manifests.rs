@@ -11,6 +11,9 @@ const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "K
 /// The keys of a kustomization that change no object.
 const PLAIN_KEYS: [&str; 6] =
     ["apiVersion", "kind", "metadata", "resources", "bases", "configurations"];
+/// The metadata that belongs to an object in another cluster.
+const SET_BY_SERVER: [&str; 5] =
+    ["uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"];
 /// The depth of folders at which a link or a kustomization must be leading in a circle.
 const DEPTH_MAX: usize = 16;
 
@@ -59,6 +62,9 @@ impl Manifests {
         let failed = |error: std::io::Error| format!("cannot read {name}: {error}");
         if !path.is_dir() {
             return self.add_text(&name, &std::fs::read(path).map_err(failed)?);
+        }
+        if path.join("Chart.yaml").is_file() {
+            return Err(format!("{name} is a chart; use the output of `helm template`"));
         }
         let paths =
             match KUSTOMIZATIONS.map(|file| path.join(file)).into_iter().find(|it| it.is_file()) {
@@ -119,7 +125,13 @@ impl Manifests {
             _ if !has("/metadata/name") && !has("/metadata/generateName") => {
                 return Err("needs a text as `metadata.name`");
             }
-            _ => self.objects.push(document),
+            _ => {
+                // The output of `kubectl get` has them.
+                if let Some(metadata) = document["metadata"].as_object_mut() {
+                    metadata.retain(|field, _| !SET_BY_SERVER.contains(&field.as_str()));
+                }
+                self.objects.push(document);
+            }
         }
         Ok(())
     }

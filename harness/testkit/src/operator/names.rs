@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use apimachinery::template_hash;
 use serde_json::Value;
 
 /// The length of a uid, and the places of its hyphens.
@@ -9,6 +10,8 @@ const UID_LENGTH: usize = 36;
 const UID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
 /// The number of random characters of a generated name (apiserver `names.SimpleNameGenerator`).
 const SUFFIX_LENGTH: usize = 5;
+/// More collisions of one Deployment than the faults of a run cause.
+const COLLISIONS_MAX: i32 = 4;
 
 /// Returns the machine of a replica. Replicas count from 0.
 pub(crate) fn machine(replica: usize) -> String {
@@ -40,11 +43,25 @@ pub(crate) fn stable_key(key: &str, object: &Value) -> String {
     }
 }
 
+/// Returns the hash of a ReplicaSet, and the one without a collision, if they differ. A Deployment that is created
+/// again can collide with the ReplicaSet of its predecessor.
+fn collided_hash(set: &Value) -> Option<(String, String)> {
+    let mut template = set["spec"]["template"].clone();
+    let hash =
+        template.pointer_mut("/metadata/labels")?.as_object_mut()?.remove("pod-template-hash")?;
+    let usual = template_hash::of_template(&template, None);
+    let has_collided = hash != usual
+        && (1..=COLLISIONS_MAX)
+            .any(|count| hash == template_hash::of_template(&template, Some(count)));
+    hash.as_str().filter(|_| has_collided).map(|hash| (hash.to_owned(), usual))
+}
+
 /// Strings that differ between runs, and their replacements.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     uids: BTreeMap<String, String>,
     generated: BTreeMap<String, String>,
+    hashes: BTreeMap<String, String>,
 }
 
 impl Names {
@@ -54,6 +71,9 @@ impl Names {
         let mut names = Names::default();
         for (key, object, exists) in objects {
             let (meta, state) = (&object["metadata"], if exists { "" } else { "deleted " });
+            if exists && key.starts_with("replicasets/") {
+                names.hashes.extend(collided_hash(object));
+            }
             if let Some(uid) = meta["uid"].as_str() {
                 names.uids.insert(uid.to_owned(), format!("<uid of {state}{key}>"));
             }
@@ -73,7 +93,7 @@ impl Names {
     pub fn replace(&self, text: &str) -> String {
         let mut replaced = self.replace_uids(text);
         // A name can be the beginning of another one, which has to be replaced first.
-        for (name, stable) in self.generated.iter().rev() {
+        for (name, stable) in self.generated.iter().rev().chain(&self.hashes) {
             if replaced.contains(name.as_str()) {
                 replaced = replaced.replace(name.as_str(), stable);
             }

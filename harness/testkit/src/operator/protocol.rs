@@ -91,19 +91,7 @@ impl Protocol for Kubernetes {
             api.denial = is_of_rbac.then(|| message.to_owned());
             return;
         }
-        api.revision = text(&body, "/metadata/resourceVersion").parse().ok();
-        if head.method == Method::DELETE {
-            // The answer is the object, a list of objects or a Status with the uid in `details`.
-            let objects = items(&body["items"]).chain([&body]);
-            let uids = objects
-                .flat_map(|it| [&it["metadata"]["uid"], &it["details"]["uid"]].map(Value::as_str));
-            api.deleted = uids.flatten().map(str::to_owned).collect();
-        } else if request.resource == "leases.coordination.k8s.io" {
-            api.holder = Some(text(&body, "/spec/holderIdentity").to_owned());
-        } else {
-            api.is_child =
-                items(&body["metadata"]["ownerReferences"]).any(|it| it["controller"] == true);
-        }
+        read_write(api, &head.method, &request.resource, &body);
     }
 
     fn error(&self, _: &request::Parts, code: StatusCode) -> Response<Body> {
@@ -218,6 +206,23 @@ fn warning(header: &HeaderValue) -> Option<String> {
     serde_json::from_str(&header[header.find('"')?..]).ok()
 }
 
+/// Records what the answer to a successful write says.
+fn read_write(api: &mut ApiRequest, method: &Method, resource: &str, body: &Value) {
+    api.revision = text(body, "/metadata/resourceVersion").parse().ok();
+    if method == Method::DELETE {
+        // The answer is the object, a list of objects or a Status with the uid in `details`.
+        let objects = items(&body["items"]).chain([body]);
+        let uids = objects
+            .flat_map(|it| [&it["metadata"]["uid"], &it["details"]["uid"]].map(Value::as_str));
+        api.deleted = uids.flatten().map(str::to_owned).collect();
+    } else if resource == "leases.coordination.k8s.io" {
+        api.holder = Some(text(body, "/spec/holderIdentity").to_owned());
+    } else {
+        api.is_child =
+            items(&body["metadata"]["ownerReferences"]).any(|it| it["controller"] == true);
+    }
+}
+
 /// Returns the resource of a request as messages name it, for example `deployments.apps`; empty for discovery.
 fn qualified_resource(head: &request::Parts) -> String {
     match resource_of(head.uri.path()) {
@@ -251,4 +256,24 @@ fn status(code: u16, reason: &str, message: &str) -> Value {
         status["reason"] = reason.into();
     }
     status
+}
+
+#[test]
+fn answers_of_leases_and_deletions_are_recorded() {
+    let lease = json!({ "spec": { "holderIdentity": "a" } });
+    let object = json!({ "metadata": { "uid": "1" } });
+    let status = json!({ "metadata": {}, "details": { "uid": "2" } });
+    let list = json!({ "items": [object, object] });
+    for (method, resource, body, holder, deleted) in [
+        (Method::PUT, "leases.coordination.k8s.io", &lease, Some("a"), vec![]),
+        (Method::DELETE, "pods", &object, None, vec!["1"]),
+        (Method::DELETE, "configmaps", &status, None, vec!["2"]),
+        (Method::DELETE, "pods", &list, None, vec!["1", "1"]),
+        (Method::PUT, "pods", &object, None, vec![]),
+    ] {
+        let mut api = ApiRequest::default();
+        read_write(&mut api, &method, resource, body);
+        assert_eq!(api.holder.as_deref(), holder, "{method} {resource}");
+        assert_eq!(api.deleted, deleted, "{method} {resource}");
+    }
 }

@@ -37,6 +37,8 @@ pub(crate) struct Findings {
     pub changes: Vec<Change>,
     /// The values that the users have written.
     pub given: BTreeSet<String>,
+    /// The time at which each step of the workload began.
+    pub steps: Vec<Duration>,
     /// Only the first run has these two.
     pub observed: Option<Observed>,
     pub periodic: BTreeSet<Pattern>,
@@ -76,8 +78,8 @@ async fn direct(
     purpose: Purpose,
 ) -> (RunResult, Findings) {
     let rest = Rest::new(settings.quiet_time, expected.tolerance.clone());
-    let mut director =
-        Director { stage, settings, rest, start: Duration::ZERO, end: None, judged_at: None };
+    let (start, steps) = (Duration::ZERO, Vec::new());
+    let mut director = Director { stage, settings, rest, start, end: None, judged_at: None, steps };
     let course = async {
         director
             .begin(if let Purpose::Variation(timing) = purpose { timing } else { Timing::Usual })
@@ -117,6 +119,7 @@ async fn direct(
         end: director.end,
         changes: std::mem::take(&mut stage.mirror.lock().changes),
         given: std::mem::take(&mut stage.users.lock().given),
+        steps: director.steps,
         observed,
         periodic: director.rest.tolerance.periodic,
     };

@@ -24,6 +24,16 @@ impl Expected {
 }
 
 impl Operator {
+    /// Says in the violation of [`Operator::before_deletion`] where its workload ends.
+    fn name_end(&self, mut run: RunResult) -> RunResult {
+        const START: &str = "in this run, the workload ends before the deletion of its step";
+        let details = run.violation.iter_mut().map(|violation| &mut violation.details);
+        for details in details.filter(|it| !it.iter().any(|line| line.starts_with(START))) {
+            details.push(format!("{START} {}", self.workload.len() + 1));
+        }
+        run
+    }
+
     fn run_without_faults(
         &self,
         settings: &Settings,
@@ -82,15 +92,32 @@ impl Subject for Operator {
             }
         }
         runs.iter().for_each(|(run, findings)| expected.add_history(run, findings));
+        if let Some(shorter) = self.before_deletion() {
+            let learned = shorter.learn(settings).map_err(|run| shorter.name_end(*run))?;
+            expected.before_deletion = Some(Arc::new(learned));
+        }
         Ok(expected)
     }
 
     fn run(&self, settings: &Settings, schedule: &Schedule, expected: &Arc<Expected>) -> RunResult {
-        let run = single_run::run(self, settings, schedule, expected, Purpose::Test).0;
-        RunResult {
-            used_permissions: permissions::used(&expected.permissions, &run.history),
-            ..run
+        let (mut run, findings) =
+            single_run::run(self, settings, schedule, expected, Purpose::Test);
+        run.used_permissions = permissions::used(&expected.permissions, &run.history);
+        let deletion = self.last_deletion().and_then(|step| findings.steps.get(step));
+        let is_early = |entry: &Entry| entry.fault.is_some() && Some(&entry.at) < deletion;
+        if run.violation.is_none()
+            && run.history.iter().any(is_early)
+            && let Some((shorter, expected)) =
+                self.before_deletion().zip(expected.before_deletion.as_ref())
+        {
+            let other = shorter.run(settings, schedule, expected);
+            if other.violation.is_some() {
+                return shorter.name_end(other);
+            }
+            run.simulated += other.simulated;
+            run.used_permissions.extend(other.used_permissions);
         }
+        run
     }
 
     fn allows(&self, fault: Fault) -> bool {

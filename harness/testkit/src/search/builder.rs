@@ -1,11 +1,12 @@
 //! The part of a test that its users see: settings, and what it prints.
 
 use std::fmt::Display;
+use std::io::Write;
 use std::time::{Duration, Instant};
 
 use super::injection::{Fault, Schedule};
-use super::plan::{Plan, run_schedule};
-use super::{Coverage, Failure, Settings, Subject, Summary, timeline};
+use super::plan::{Plan, not_injected, run_schedule};
+use super::{Coverage, Failure, RunResult, Settings, Subject, Summary, timeline};
 use crate::ClusterConfig;
 
 /// The environment variable that replays a schedule.
@@ -50,6 +51,7 @@ pub(crate) fn test<C: Subject>(case: C, faults: Vec<Fault>) -> Test<C> {
         seed: 1,
         faults,
         has_chosen_faults: false,
+        replay_needs_fault: false,
         quiet_time: Duration::from_secs(30),
         timeout: Duration::from_secs(900),
         cluster: ClusterConfig::new(),
@@ -94,22 +96,44 @@ impl<C: Subject> Test<C> {
     ///
     /// # Panics
     /// As [`Test::faults`].
-    pub fn with_faults<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
-        let faults = self.parse_faults(names).unwrap_or_else(|error| panic!("{error}"));
+    pub fn with_faults<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        self.try_with_faults(names).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    /// As [`Test::with_faults`], for names that a user has typed.
+    ///
+    /// # Errors
+    /// As [`Test::try_faults`].
+    pub fn try_with_faults<'a>(
+        mut self,
+        names: impl IntoIterator<Item = &'a str>,
+    ) -> Result<Self, String> {
+        let faults = self.parse_faults(names)?;
         self.settings.faults.extend(faults);
-        self
+        Ok(self)
     }
 
     /// Does not inject these kinds of faults.
     ///
     /// # Panics
     /// If there is no such fault.
-    pub fn without_faults<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
+    pub fn without_faults<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        self.try_without_faults(names).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    /// As [`Test::without_faults`], for names that a user has typed.
+    ///
+    /// # Errors
+    /// There is no such fault.
+    pub fn try_without_faults<'a>(
+        mut self,
+        names: impl IntoIterator<Item = &'a str>,
+    ) -> Result<Self, String> {
         for name in names {
-            let fault: Fault = name.parse().unwrap_or_else(|error| panic!("{error}"));
+            let fault: Fault = name.trim().parse()?;
             self.settings.faults.retain(|other| *other != fault);
         }
-        self
+        Ok(self)
     }
 
     fn parse_faults<'a>(
@@ -173,8 +197,11 @@ impl<C: Subject> Test<C> {
     /// # Panics
     /// If the run violates a check, or if `schedule` is not valid.
     pub fn replay(self, schedule: &str) {
-        if let Err(failure) = self.try_replay(schedule).unwrap_or_else(|error| panic!("{error}")) {
-            panic!("{failure}");
+        let result = self.try_replay(schedule).unwrap_or_else(|error| panic!("{error}"));
+        let timeline = result.unwrap_or_else(|failure| panic!("{failure}"));
+        for warning in timeline.lines().filter(|line| line.starts_with("warning: ")) {
+            // A test that passes hides the output of `eprintln!`.
+            let _ = writeln!(std::io::stderr(), "{warning}");
         }
     }
 
@@ -185,7 +212,11 @@ impl<C: Subject> Test<C> {
     pub fn try_replay(&self, schedule: &str) -> Result<Result<String, Failure>, String> {
         let schedule: Schedule = schedule.parse()?;
         let result = run_schedule(&self.case, &self.settings, &schedule);
-        Ok(result.map(|outcome| timeline::describe(&outcome, false)).map_err(Failure::new))
+        let describe = |outcome: RunResult| {
+            let missed = outcome.missed.iter().map(|it| format!("warning: {}\n", not_injected(it)));
+            timeline::describe(&outcome, false) + &missed.collect::<String>()
+        };
+        Ok(result.map(describe).map_err(Failure::new))
     }
 
     /// Executes the test. Returns the text of the first failure.

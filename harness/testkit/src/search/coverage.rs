@@ -141,6 +141,9 @@ impl Coverage {
         if single < possible {
             line(format!("{single} of {possible} possible runs with one fault were executed"));
         }
+        if single + pairs == 0 {
+            line("warning: no schedule was executed".to_owned());
+        }
         let effects: usize = self.faults.values().sum();
         line(format!("{effects} faults of {} kinds had an effect", self.faults.len()));
         if self.without_effect > 0 {

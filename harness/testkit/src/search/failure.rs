@@ -83,7 +83,9 @@ impl Failure {
             true => "replay with all requests",
             false => "two runs of this schedule differ, so this command may give another result",
         };
-        let _ = writeln!(text, "\ntimeline\n{}\n{replay}\n  {replay_command}", self.timeline(true));
+        let timeline = self.timeline(true);
+        let heading = if timeline.is_empty() { "" } else { "\ntimeline\n" };
+        let _ = writeln!(text, "{heading}{timeline}\n{replay}\n  {replay_command}");
         if !self.remedies().is_empty() {
             let words: Vec<_> = self.remedies().iter().map(remedy).collect();
             // Calls of methods form a chain, and flags a list.

@@ -50,8 +50,12 @@ fn queue(entries: Vec<&Entry>) -> Vec<&Entry> {
         // The first member, then the one in the middle, then those at the quarters, and so on.
         members.sort_by_key(|(number, _)| number.reverse_bits());
         for (rank, (_, (position, entry))) in members.into_iter().enumerate() {
-            let is_read = entry.request().is_some_and(|request| !request.is_write);
-            ranked.push(((rank + usize::from(is_repeated), is_repeated, is_read, position), entry));
+            // Deletions leave the least room for a second attempt, and reads the most.
+            let urgency = match &entry.kind {
+                Kind::Event { is_terminating } => usize::from(!is_terminating),
+                Kind::Request(request) => 1 + usize::from(!request.is_write),
+            };
+            ranked.push(((rank + usize::from(is_repeated), is_repeated, urgency, position), entry));
         }
     }
     ranked.sort_by_key(|(rank, _)| *rank);

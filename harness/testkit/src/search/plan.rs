@@ -8,7 +8,9 @@ use std::time::Duration;
 use harness_env::Rng;
 
 use super::coverage::{Coverage, Passed, Summary};
-use super::{Entry, FailedRun, Failure, RunResult, Schedule, Settings, Subject, Violation, order};
+use super::{
+    Entry, FailedRun, Failure, Injection, RunResult, Schedule, Settings, Subject, Violation, order,
+};
 
 /// The name of the check that a fault has had an effect.
 pub(crate) const EFFECTS: &str = "effects";
@@ -205,8 +207,19 @@ pub(crate) fn run_schedule<C: Subject>(
     schedule: &Schedule,
 ) -> Result<RunResult, Box<FailedRun>> {
     let expected = learn(case, settings)?;
-    run(case, settings, &expected, schedule, 2)
-        .map_err(|failure| repeat(case, settings, &expected, failure))
+    let mut outcome = run(case, settings, &expected, schedule, 2)
+        .map_err(|failure| repeat(case, settings, &expected, failure))?;
+    let is_empty = settings.replay_needs_fault && outcome.missed.len() == schedule.0.len();
+    if let Some(missed) = outcome.missed.first().filter(|_| is_empty && case.needs_effect()) {
+        outcome.violation = Some(no_effect(&not_injected(missed)));
+        return Err(FailedRun::without_faults(outcome, 2));
+    }
+    Ok(outcome)
+}
+
+/// Describes a fault that a run has missed.
+pub(crate) fn not_injected(injection: &Injection) -> String {
+    format!("the moment of `{}` did not occur", Schedule(vec![injection.clone()]))
 }
 
 /// Finds out whether a failure can be replayed, if the program need not be deterministic.

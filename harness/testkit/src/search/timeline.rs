@@ -19,6 +19,8 @@ const REPEATS: usize = 2;
 /// The number of log lines, and of exits, at each end of those that a short timeline shows.
 const LOG_LINES: usize = 15;
 const EXITS: usize = 2;
+/// The number of characters at each end of a log line that a short timeline shows.
+const LOG_ENDS: usize = 120;
 /// The time before an entry from which log lines belong to it.
 const LOG_LEAD: Duration = Duration::from_millis(100);
 
@@ -29,17 +31,15 @@ pub(crate) fn describe(outcome: &RunResult, is_short: bool) -> String {
     let mut lines: Vec<(Duration, String)> = Vec::new();
     let mut next = 0;
     for index in shown.iter().copied().chain([history.len()]) {
-        let at = history.get(index).or(history.last()).map_or(Duration::ZERO, |entry| entry.at);
         if index > next {
-            lines.push((at, format!("… {} more", index - next)));
+            lines.push((history[next].at, format!("… {} more", index - next)));
         }
-        lines.extend(history.get(index).map(|entry| (at, line(entry, &outcome.machines))));
+        lines.extend(history.get(index).map(|entry| (entry.at, line(entry, &outcome.machines))));
         next = index + 1;
     }
     if is_short {
-        lines.extend(
-            select_log(outcome, &shown).into_iter().map(|index| outcome.log[index].clone()),
-        );
+        let log = select_log(outcome, &shown).into_iter().map(|index| &outcome.log[index]);
+        lines.extend(log.map(|(at, line)| (*at, abridge(line))));
         lines.extend(ends(&outcome.exits, EXITS).cloned());
     } else {
         lines.extend(outcome.log.iter().chain(&outcome.exits).cloned());
@@ -49,6 +49,15 @@ pub(crate) fn describe(outcome: &RunResult, is_short: bool) -> String {
         let _ = writeln!(text, "  {:>9.3} s  {line}", at.as_secs_f64());
         text
     })
+}
+
+/// Leaves out the middle of a long line. Structured logs have the message first, and the error last.
+fn abridge(line: &str) -> String {
+    let mut starts = line.char_indices().map(|(at, _)| at);
+    match (starts.nth(LOG_ENDS), starts.nth_back(LOG_ENDS)) {
+        (Some(head), Some(tail)) => format!("{} … {}", &line[..head], &line[tail..]),
+        _ => line.to_owned(),
+    }
 }
 
 /// Returns the first and the last `count` items.
@@ -106,7 +115,13 @@ fn select_log(outcome: &RunResult, shown: &BTreeSet<usize>) -> BTreeSet<usize> {
     let log = &outcome.log;
     let is_near =
         |at: Duration| shown.iter().any(|it| outcome.history[*it].at.abs_diff(at) <= LOG_LEAD);
-    let near: Vec<usize> = (0..log.len()).filter(|index| is_near(log[*index].0)).collect();
+    // Go prints a frame of a stack as a function, and then its place.
+    let is_place = |index: usize| {
+        log.get(index).is_some_and(|(_, line)| line.contains("|  /") && line.contains(".go:"))
+    };
+    let is_frame = |index: usize| is_place(index) || is_place(index + 1);
+    let near: Vec<usize> =
+        (0..log.len()).filter(|it| is_near(log[*it].0) && !is_frame(*it)).collect();
     let first_exit = outcome.exits.first().map(|(at, _)| *at);
     let until = first_exit.or(shown.is_empty().then_some(Duration::MAX));
     let before = (0..log.len()).rev().filter(|it| until.is_some_and(|until| log[*it].0 <= until));

@@ -7,9 +7,9 @@ use std::time::Duration;
 use rustix::process::{WaitId, WaitIdOptions, waitid};
 
 use super::Scheduler;
-use super::thread::{State, Thread};
+use super::thread::{State, Thread, Wait};
 use crate::calls::Call;
-use crate::kernel::Notification;
+use crate::kernel::{Notification, Reply};
 use crate::process::{Process, Task};
 
 /// The real time after which we look why a running thread has made no call.
@@ -114,6 +114,9 @@ impl Scheduler {
         self.threads[index].interrupt(State::Calling(call));
         // Whether a reading of the clock is a call depends on real time, so it must not change the order.
         if let Some(reply) = self.read_clock(index, call) {
+            if matches!(reply, Reply::Return(0)) && self.watch.is_polling() {
+                return self.park(index, call, Wait::Yield, None);
+            }
             self.threads[index].state = State::Running;
             self.listener.reply(call.id, reply);
         }

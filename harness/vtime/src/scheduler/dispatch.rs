@@ -227,7 +227,13 @@ impl Scheduler {
         }
     }
 
-    fn park(&mut self, index: usize, call: Notification, wait: Wait, deadline: Option<Duration>) {
+    pub(super) fn park(
+        &mut self,
+        index: usize,
+        call: Notification,
+        wait: Wait,
+        deadline: Option<Duration>,
+    ) {
         let turn = self.next_turn();
         let thread = &mut self.threads[index];
         // A call that is restarted after a signal must not wait its whole time again.

@@ -11,6 +11,7 @@ use crate::process::Process;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The readings of the clock, without any other call between them, that make a spin.
 const READS_MAX: u32 = 100_000;
+const READS_PER_TURN: u32 = 10_000;
 /// A program that uses no CPU, as in a read from a dead disk, has this many times the limit in real time.
 const REAL_TIME_FACTOR: u32 = 10;
 
@@ -30,6 +31,11 @@ impl Watch {
     pub fn new() -> Self {
         let began = real_time();
         Watch { began, next_look: began + INTERVAL, cpu_time: None, is_traced: false, reads: 0 }
+    }
+
+    /// Returns whether the other threads get a turn. V8's collector waits for them in such a loop.
+    pub fn is_polling(&self) -> bool {
+        self.reads > 0 && self.reads.is_multiple_of(READS_PER_TURN)
     }
 }
 

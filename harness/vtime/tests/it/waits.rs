@@ -82,6 +82,14 @@ fn timers_workers_and_subprocesses_of_node_take_virtual_time() {
 }
 
 #[test]
+fn collector_of_node_that_polls_for_its_threads_is_no_spin() {
+    let launch = launch(&["node", &source("heap.js")]);
+    if is_met(launch.find_program().is_ok(), "node") {
+        assert_eq!(run(launch).unwrap(), ["0 2000000"]);
+    }
+}
+
+#[test]
 fn sleeps_monitors_executors_and_selectors_of_java_take_virtual_time() {
     let mut launch = launch(&["java", "-XX:TieredStopAtLevel=1", &source("Waits.java")]);
     launch.env_remove("JAVA_TOOL_OPTIONS");

@@ -77,6 +77,12 @@ fn fixed_rust_operator_passes() {
 }
 
 #[test]
+fn replay_that_injects_no_fault_fails() {
+    let failure = rust(&[]).try_replay("kill@PATCH configmaps/default/sea").unwrap().unwrap_err();
+    assert_eq!(failure.check(), "effects", "{failure}");
+}
+
+#[test]
 fn rust_operator_handles_sigterm_and_starts_again() {
     let timeline =
         rust(&[]).try_replay("terminate@PATCH configmaps/default/sky#1").unwrap().unwrap();

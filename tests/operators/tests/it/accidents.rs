@@ -6,8 +6,10 @@ use anatomy::{Manifests, Remedy};
 use example_operators::databases::api;
 use example_operators::public_bugs::{endless_writes, paid_twice};
 use example_operators::{pages, shards};
+use futures_util::StreamExt;
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::Client;
+use kube::runtime::{WatchStreamExt, watcher};
+use kube::{Client, Resource, ResourceExt};
 use serde_json::json;
 
 use crate::{assert_fails, create_database, create_parent};
@@ -42,6 +44,42 @@ fn conflict_lets_the_patch_of_a_finalizer_fail() {
     let coverage =
         test.crd(<pages::Page as kube::CustomResourceExt>::crd()).coverage().expect("no violation");
     assert_eq!((coverage.faults["conflict"], coverage.without_effect), (1, 0));
+}
+
+#[test]
+fn deletion_at_the_end_of_the_workload_hides_no_lost_work() {
+    /// Makes one attempt to create the child of each parent.
+    async fn careless(client: Client) {
+        let maps = api::<ConfigMap>(&client);
+        let parents = watcher(maps.clone(), Default::default()).applied_objects();
+        let create = async |parent: Result<ConfigMap, _>| {
+            let Some(parent) = parent.ok().filter(|it| it.name_any() == "a") else { return };
+            let mut child = ConfigMap::default();
+            child.metadata.name = Some("child".to_owned());
+            child.owner_references_mut().extend(parent.owner_ref(&()));
+            let _ = maps.create(&Default::default(), &child).await;
+        };
+        parents.for_each(create).await;
+    }
+    let exported =
+        "{apiVersion: v1, kind: ConfigMap, metadata: {name: a, uid: u, resourceVersion: '9'}}";
+    let parent = || Manifests::parse("parent", exported.as_bytes()).expect("a manifest");
+    let test =
+        anatomy::operator(careless).apply(parent()).delete(parent()).faults(["server-error"]);
+    assert_fails(
+        test,
+        &["configmaps/default/child is missing", "before the deletion of its step 2"],
+    );
+}
+
+#[test]
+fn replay_of_a_moment_that_does_not_occur_says_so() {
+    let replayed = anatomy::operator(shards::run).try_replay("kill@POST secrets/default/a");
+    let timeline = replayed.expect("a schedule").expect("no violation");
+    assert!(
+        timeline.ends_with("the moment of `kill@POST secrets/default/a` did not occur\n"),
+        "{timeline}"
+    );
 }
 
 #[test]

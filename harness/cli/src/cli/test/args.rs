@@ -44,6 +44,12 @@ pub struct TestArgs {
     /// Inject only these kinds of faults [default: all except dropped-connections and changed-child]
     #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = TEST)]
     faults: Option<Vec<String>>,
+    /// Inject these kinds of faults too
+    #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = TEST)]
+    with_faults: Vec<String>,
+    /// Do not inject these kinds of faults
+    #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = TEST)]
+    without_faults: Vec<String>,
     /// Number of replicas that run at the same time [default: 1]
     #[arg(long, value_name = "N", help_heading = TEST)]
     replicas: Option<u8>,
@@ -90,7 +96,7 @@ pub struct TestArgs {
     #[arg(long, env = "ANATOMY_JOBS", value_name = "N", value_parser = value_parsers::jobs,
           help_heading = EXECUTION)]
     jobs: Option<usize>,
-    /// Execute only the I-th of N parts of the schedules
+    /// Execute only part I of N of the schedules; I counts from 0
     #[arg(long, value_name = "I/N", value_parser = value_parsers::shard, help_heading = EXECUTION)]
     pub shard: Option<Shard>,
     /// A command that starts each worker, for example on another machine: `srun -n1`
@@ -125,6 +131,8 @@ impl TestArgs {
             skip_check: self.skip_check.clone(),
             schedules: self.schedules,
             faults: self.faults.clone(),
+            with_faults: self.with_faults.clone(),
+            without_faults: self.without_faults.clone(),
             replicas: self.replicas,
             nodes: self.nodes,
             without_controllers: self.without_controllers,

@@ -55,10 +55,13 @@ pub fn build(settings: &Settings, input: &[u8]) -> Result<(OperatorTest, Option<
     }
     // The possible faults depend on the replicas.
     if let Some(faults) = &settings.faults {
-        let names: Vec<_> = faults.iter().map(|name| name.trim().to_lowercase()).collect();
-        let names = names.iter().map(String::as_str).filter(|name| !name.is_empty());
-        test = test.try_faults(names).map_err(|error| format!("--faults: {error}"))?;
+        let chosen = test.try_faults(names(faults).iter().map(String::as_str));
+        test = chosen.map_err(|error| format!("--faults: {error}"))?;
     }
+    let more = test.try_with_faults(names(&settings.with_faults).iter().map(String::as_str));
+    test = more.map_err(|error| format!("--with-faults: {error}"))?;
+    let fewer = test.try_without_faults(names(&settings.without_faults).iter().map(String::as_str));
+    test = fewer.map_err(|error| format!("--without-faults: {error}"))?;
     if let Some(account) = &settings.service_account {
         test = test.service_account(account);
     }
@@ -69,6 +72,10 @@ pub fn build(settings: &Settings, input: &[u8]) -> Result<(OperatorTest, Option<
         test = test.seed(seed);
     }
     Ok((if settings.without_controllers { test.without_controllers() } else { test }, warning))
+}
+
+fn names(typed: &[String]) -> Vec<String> {
+    typed.iter().map(|name| name.trim().to_lowercase()).filter(|name| !name.is_empty()).collect()
 }
 
 fn executable(settings: &Settings) -> Result<Executable, String> {

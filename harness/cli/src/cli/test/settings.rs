@@ -49,6 +49,10 @@ pub struct Settings {
     pub skip_check: Vec<String>,
     pub schedules: Option<usize>,
     pub faults: Option<Vec<String>>,
+    #[serde(deserialize_with = "list")]
+    pub with_faults: Vec<String>,
+    #[serde(deserialize_with = "list")]
+    pub without_faults: Vec<String>,
     pub replicas: Option<u8>,
     pub nodes: Option<u8>,
     pub without_controllers: bool,
@@ -159,6 +163,8 @@ impl Settings {
             skip_check: [self.skip_check, options.skip_check].concat(),
             schedules: options.schedules.or(self.schedules),
             faults: options.faults.or(self.faults),
+            with_faults: [self.with_faults, options.with_faults].concat(),
+            without_faults: [self.without_faults, options.without_faults].concat(),
             replicas: options.replicas.or(self.replicas),
             nodes: options.nodes.or(self.nodes),
             without_controllers: options.without_controllers || self.without_controllers,

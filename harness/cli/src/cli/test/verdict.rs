@@ -91,7 +91,8 @@ impl Finding {
     pub fn new(failure: &Failure, invocation: &Invocation, has_all_requests: bool) -> Self {
         let command = invocation.replay(&failure.schedule());
         let timeline =
-            if has_all_requests { failure.timeline(false) + "\n" } else { String::new() };
+            has_all_requests.then(|| failure.timeline(false)).filter(|it| !it.is_empty());
+        let timeline = timeline.map(|timeline| timeline + "\n").unwrap_or_default();
         Finding {
             check: failure.check().to_owned(),
             title: failure.title().to_owned(),
@@ -121,7 +122,10 @@ impl From<Finding> for Verdict {
         let is_wrong_use = match failure.check.as_str() {
             "host" | "install" => true,
             "workload" => failure.faults.is_empty(),
-            _ => false,
+            _ => {
+                let is_mistake = |it: &String| it.starts_with("the expression has an error");
+                failure.faults.is_empty() && failure.details.first().is_some_and(is_mistake)
+            }
         };
         let failure = Box::new(failure);
         if is_wrong_use { Verdict::Error { failure } } else { Verdict::Failed { failure } }
