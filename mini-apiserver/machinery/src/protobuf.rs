@@ -276,7 +276,7 @@ fn value(
         (Type::Bool, Wire::Varint(number)) => (number != 0).into(),
         (Type::Int32 | Type::Int64, Wire::Varint(number)) => (number as i64).into(),
         (Type::Double, Wire::Fixed64(bytes)) => f64::from_le_bytes(bytes).into(),
-        (Type::Time | Type::MicroTime, Wire::Bytes(bytes)) => time(bytes)?,
+        (Type::Time | Type::MicroTime, Wire::Bytes(bytes)) => time(bytes, *ty == Type::MicroTime)?,
         (Type::Quantity, Wire::Bytes(bytes)) => text_of(bytes, 1)?.into(),
         (Type::IntOrString, Wire::Bytes(bytes)) => int_or_string(bytes)?,
         (Type::Any, Wire::Bytes(bytes)) if decoder.union.is_some() => {
@@ -330,7 +330,7 @@ fn text_of(message: &[u8], number: u32) -> Result<String, String> {
 }
 
 /// Go writes nothing for the zero time.
-fn time(message: &[u8]) -> Result<Value, String> {
+fn time(message: &[u8], is_micro: bool) -> Result<Value, String> {
     if message.is_empty() {
         return Ok(Value::Null);
     }
@@ -343,7 +343,7 @@ fn time(message: &[u8]) -> Result<Value, String> {
         }
     }
     let time = Timestamp::new(seconds, nanos).map_err(|error| error.to_string())?;
-    Ok(time.to_string().into())
+    Ok(if is_micro { format!("{time:.6}") } else { time.to_string() }.into())
 }
 
 fn int_or_string(message: &[u8]) -> Result<Value, String> {
@@ -416,6 +416,11 @@ mod tests {
             ("v1", "Pod", json!({ "spec": spec })),
             ("v1", "Secret", json!({ "data": { "a": "AAEC", "long": "A".repeat(400) } })),
             ("coordination.k8s.io/v1", "Lease", json!({ "spec": { "renewTime": time } })),
+            (
+                "coordination.k8s.io/v1",
+                "Lease",
+                json!({ "spec": { "renewTime": "2017-01-01T00:00:00.633000Z" } }),
+            ),
             (
                 "authorization.k8s.io/v1",
                 "SubjectAccessReview",

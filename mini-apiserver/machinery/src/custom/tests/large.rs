@@ -67,7 +67,7 @@ fn definition_beyond_a_limit_is_refused_and_a_large_one_is_not() {
     let mut keyed = list_of(object_of(1, |_| json!({ "default": "x".repeat(2000) })));
     keyed["x-kubernetes-list-map-keys"] = json!(["p0"]);
     for (schema, expected) in [
-        (object_of(1000, |index| text(&format!(r"{index}\pL{{100}}"))), "at most 128 MiB"),
+        (object_of(1000, |index| text(&format!(r"{index}.{{1000}}"))), "at most 128 MiB"),
         (text(&"{".repeat(1 << 20)), "at most 16384 bytes"),
         (json!({ "x-kubernetes-validations": rules }), "at most 10000 validation rules"),
         (json!({ "properties": { "a".repeat(3000): {} } }), "at most 2048 bytes"),
