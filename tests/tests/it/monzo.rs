@@ -136,8 +136,8 @@ fn no_quota_is_lost_without_a_restart_of_etcd_members() {
 
 #[test]
 fn endpoints_client_keeps_quota_with_three_members_or_endpoints_lock() {
-    for (set, seed) in [("etcd-resize=off", 76), ("leader-lock=endpoints", 103)] {
-        let outcome = counterfactual_with_seed(seed, &[set]);
+    for set in ["etcd-resize=off", "leader-lock=endpoints"] {
+        let outcome = counterfactual(&[set]);
         let resources = lost_quotas(outcome);
         assert!(resources.contains(&"secrets"), "the race occurs with {set}: {resources:?}");
         assert!(!resources.contains(&"endpoints"), "{set}");
@@ -179,7 +179,7 @@ fn outage_is_partial_with_a_mesh_that_parses_null() {
 
 #[test]
 fn outage_stays_partial_without_the_empty_service() {
-    let outcome = counterfactual_with_seed(34, &["empty-service=off"]);
+    let outcome = counterfactual_with_seed(33, &["empty-service=off"]);
     assert!(lost_quotas(outcome).contains(&"endpoints"));
     assert_eq!(outcome.severity, Severity::Partial);
     assert_eq!(start_of(outcome, "partial"), Some(0));
@@ -190,12 +190,11 @@ fn outage_stays_partial_without_the_empty_service() {
 
 #[test]
 fn outage_is_partial_with_an_apiserver_that_never_writes_null() {
-    let outcome = counterfactual_with_seed(103, &["kubernetes=1.5"]);
+    let outcome = counterfactual(&["kubernetes=1.5"]);
     let resources = lost_quotas(outcome);
     assert!(resources.contains(&"endpoints") && resources.contains(&"secrets"), "{resources:?}");
     assert_eq!(outcome.severity, Severity::Partial);
-    // Half of the few requests in the first ten seconds can still succeed.
-    assert!(matches!(start_of(outcome, "partial"), Some(0 | 10)));
+    assert_eq!(start_of(outcome, "partial"), Some(0));
     assert!(is_ended_by(APISERVER_RESTART, outcome), "{:?}", phases(outcome));
 }
 

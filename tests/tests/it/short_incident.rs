@@ -1,5 +1,5 @@
 //! A shorter version of the scenario `monzo-2017`, for tests that need many runs: operators act a
-//! few minutes apart, the earlier acts have shorter pauses, and the bank has fewer customers.
+//! few minutes apart. The earlier acts are unchanged, so a seed loses the same quotas in both.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,22 +15,11 @@ pub const MESH_RESTART: i64 = 3 * 60;
 pub const APISERVER_RESTART: i64 = 6 * 60;
 pub const DELETION: i64 = 10 * 60;
 
-/// The services and journeys. The seeds of the tests lose the race only with the rates below.
-const BANK: &str = include_str!("../../../harness/scenario/builtin/include/bank.toml");
-
 /// Returns the scenario. The restart of the mesh takes two minutes instead of 36.
 pub fn short_incident() -> Scenario {
     let (name, text) = BUILT_IN[0];
     let step = |from, to| [from, to].map(|at: &str| format!("at = \"{at}\"\nactor"));
-    let first =
-        |from, to, next| [from, to].map(|at: &str| format!("at = \"{at}\"\nactor = {next}"));
     let replacements = [
-        // The race depends on a sync that repeats every 30 s, so the earlier acts lose multiples of this.
-        first("+1m", "+0s", "\"platform-team\"\naction = \"etcd-upgrade"),
-        step("+5m", "+1m"),
-        first("+1m", "+0s", "\"accounts-team"),
-        step("+4m", "+30s"),
-        ["include = \"bank\"", ""].map(str::to_owned),
         ["14:07:00", "14:09:00"].map(|at| format!("starts = 2017-10-27T{at}")),
         step("14:18:00", "14:12:30"),
         step("14:26:00", "14:13:00"),
@@ -45,7 +34,6 @@ pub fn short_incident() -> Scenario {
         assert_eq!(text.matches(from).count(), 1, "{from}");
         text.replace(from, to)
     });
-    let text = text + &BANK.replace("rate = 2.0", "rate = 0.5").replace("rate = 1.0", "rate = 0.5");
     let scenario = Scenario::parse(name, file, &text);
     let found_by = save(file, &text).display().to_string();
     Scenario { found_by, ..scenario.expect("the shorter file is valid") }
