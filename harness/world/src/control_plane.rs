@@ -21,8 +21,8 @@ use super::unit::{Program, StopSignal, SupervisedMachine, Unit, stop_requested};
 /// Settings of all masters.
 #[derive(Clone)]
 pub struct Config {
-    /// The settings of the apiservers and the controllers.
-    pub cluster: Description,
+    /// The settings of the apiservers.
+    pub apiserver: apiserver::Config,
     /// The kind of object that holds the lock of the leader elections.
     pub leader_lock: LeaderLock,
 }
@@ -55,14 +55,14 @@ where
 impl ControlPlane {
     /// Starts all programs of the masters.
     pub fn start(world: World, topology: &Topology, config: &Config) -> Self {
-        let (mut masters, version) = (Vec::new(), config.cluster.apiserver.version);
+        let (mut masters, version) = (Vec::new(), config.apiserver.version);
         for master in &topology.masters {
             let unit = |name: &str, program: Program| {
                 let unit = Unit::new(world, &master.name, name, program);
                 unit.start();
                 unit
             };
-            let api = config.cluster.apiserver.clone();
+            let api = config.apiserver.clone();
             let apiserver = unit(
                 APISERVER,
                 until_stopped(move |env| {
@@ -77,8 +77,7 @@ impl ControlPlane {
                 identity: master.name.clone(),
                 version,
             };
-            let mut housekeeping = config.cluster.housekeeping();
-            housekeeping.server = local;
+            let housekeeping = Description::new(local).housekeeping();
             let manager = unit(
                 "kube-controller-manager",
                 until_stopped(move |env| {

@@ -86,7 +86,7 @@ pub async fn run_scenario(
     let mut cluster = Description::new(address).release(version).etcd_servers(listed);
     cluster.apiserver.etcd_client = generation;
     let config = control_plane::Config {
-        cluster,
+        apiserver: cluster.apiserver,
         leader_lock: match settings.level("leader-lock") {
             _ if version >= Version::V1_35 => LeaderLock::Leases,
             "endpoints" => LeaderLock::Endpoints,

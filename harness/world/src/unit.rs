@@ -55,6 +55,10 @@ pub struct Unit {
     restarting: Arc<tokio::sync::Mutex<()>>,
 }
 
+// The mutex guards no data.
+impl std::panic::UnwindSafe for Unit {}
+impl std::panic::RefUnwindSafe for Unit {}
+
 struct State {
     program: Program,
     wanted: bool,
