@@ -128,6 +128,10 @@ pub struct Cluster {
     apiserver: Arc<Lock<Process>>,
 }
 
+// The description and the program never change, so a panic cannot leave them inconsistent.
+impl std::panic::UnwindSafe for Cluster {}
+impl std::panic::RefUnwindSafe for Cluster {}
+
 impl Cluster {
     async fn start(world: World, config: &ClusterConfig) -> Self {
         let address = SocketAddr::new(world.ip(CONTROL_PLANE), APISERVER_PORT);

@@ -31,9 +31,9 @@ pub use harness_env::{
     Disk, Env, File, Host, Identity, Listener, Preemption, Rng, Stream, Task, Tasks, WallTime,
 };
 pub use harness_sim::{
-    ComponentState, Config, Digest, Event, EventSink, Exit, Fault, FaultId, FaultReport, Link,
-    MachineSpec, Process, ProgressSink, Report, Side, StateChange, Step, StepDescription, World,
-    run,
+    ComponentState, Config, Digest, Event, EventSink, Exit, Fault, FaultId, FaultReport,
+    LeftoverSocket, Link, MachineSpec, Process, ProgressSink, Report, Side, StateChange, Step,
+    StepDescription, World, run,
 };
 /// The requests and answers of stand-ins and webhooks.
 pub use http;
@@ -41,7 +41,7 @@ pub use http;
 pub use kube_client::kube_client;
 #[cfg(feature = "kube")]
 pub use operator::operator;
-pub use operator::{Connections, Manifests, Objects, OperatorTest, operator_with};
-pub use program::{ProgramTest, Servers, programs};
-pub use search::{Coverage, Failure, Outcome, Passed, Plan, Remedy, Summary, Test};
+pub use operator::{Connections, Manifests, Objects, Operator, OperatorTest, operator_with};
+pub use program::{ProgramTest, Programs, Servers, programs};
+pub use search::{Coverage, Failure, Outcome, Passed, Plan, Remedy, Subject, Summary, Test};
 pub use service::{ClientSettings, HttpService};

@@ -20,7 +20,9 @@ pub struct Moment {
 impl fmt::Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.verb, self.object)?;
-        let needs_number = self.number > 1 || self.object.contains('#');
+        // A final comma would be taken for a separator.
+        let needs_number =
+            self.number > 1 || self.object.contains('#') || self.object.ends_with(',');
         if needs_number { write!(f, "#{}", self.number) } else { Ok(()) }
     }
 }
@@ -36,7 +38,11 @@ impl FromStr for Moment {
             Some((object, number)) => (object, number.parse().map_err(|_| wrong())?),
             None => (rest, 1),
         };
-        if verb.is_empty() || object.is_empty() || object.contains(' ') || number == 0 {
+        if verb.is_empty()
+            || object.is_empty()
+            || object.contains(char::is_whitespace)
+            || number == 0
+        {
             return Err(wrong());
         }
         Ok(Moment { verb: verb.to_owned(), object: object.to_owned(), number })
@@ -260,12 +266,16 @@ impl FromStr for Schedule {
             _ => text,
         };
         let mut parts: Vec<String> = Vec::new();
-        for part in text.split(',').filter(|part| !part.trim().is_empty()) {
+        let mut commas = String::new();
+        for part in text.split(',') {
+            commas.push(',');
             match parts.last_mut() {
-                // A comma in the path of a request: an injection has a space after its verb.
-                Some(last) if !part.trim_end().contains(' ') => *last += &format!(",{part}"),
+                _ if part.trim().is_empty() => continue,
+                // Commas in the path of a request: an injection has a space after its verb.
+                Some(last) if !part.trim_end().contains(' ') => *last += &format!("{commas}{part}"),
                 _ => parts.push(part.to_owned()),
             }
+            commas.clear();
         }
         Ok(Schedule(parts.iter().map(|part| part.parse()).collect::<Result<_, _>>()?))
     }
@@ -281,8 +291,9 @@ mod tests {
         let schedule: Schedule = text.parse().expect("a schedule");
         assert_eq!(schedule.to_string(), text);
         assert_eq!(schedule.0[1].moment.number, 3);
-        let with_sign = "kill@POST a#2#1";
-        assert_eq!(with_sign.parse::<Schedule>().expect("a schedule").to_string(), with_sign);
+        for odd in ["kill@POST a#2#1", "kill@GET a/,#1, kill@GET a/1,,2"] {
+            assert_eq!(odd.parse::<Schedule>().expect("a schedule").to_string(), odd);
+        }
         assert_eq!("".parse(), Ok(Schedule::default()));
     }
 

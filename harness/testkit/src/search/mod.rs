@@ -47,18 +47,21 @@ pub(crate) use user::run_to_end;
 pub use violation::Remedy;
 pub(crate) use violation::{HOST, Violation};
 
-/// A kind of test. It executes the runs of a search.
+/// A kind of test. It executes the runs of a search. Only this crate implements it: use it as a bound.
 pub trait Subject: Sync {
     /// What the runs without faults have shown, and other runs are compared with.
+    #[doc(hidden)]
     type Expected: Send + Sync;
 
     /// Executes the runs without faults that are needed to judge other runs.
     ///
     /// # Errors
     /// A run that violates a check.
+    #[doc(hidden)]
     fn learn(&self, settings: &Settings) -> Result<Self::Expected, Box<RunResult>>;
 
     /// Executes a run.
+    #[doc(hidden)]
     fn run(
         &self,
         settings: &Settings,
@@ -67,32 +70,39 @@ pub trait Subject: Sync {
     ) -> RunResult;
 
     /// Returns whether a fault is possible.
+    #[doc(hidden)]
     fn allows(&self, fault: Fault) -> bool;
 
     /// Returns the faults that fit each entry of the run without faults.
+    #[doc(hidden)]
     fn faults(&self, _: &Settings, history: &[Entry]) -> Vec<Vec<Fault>> {
         history.iter().map(Entry::faults).collect()
     }
 
     /// Adds what is not compared, and what else the runs without faults have shown.
+    #[doc(hidden)]
     fn describe(&self, _: &Self::Expected, _: &mut Coverage) {}
 
     /// Returns whether two runs of a schedule must have the same packets.
+    #[doc(hidden)]
     fn has_exact_digest(&self) -> bool {
         true
     }
 
     /// Returns whether the test has general checks that users can switch off.
+    #[doc(hidden)]
     fn can_skip_checks(&self) -> bool {
         false
     }
 
     /// Returns whether a general check is on.
+    #[doc(hidden)]
     fn has_check(&self, _name: &str) -> bool {
         true
     }
 
     /// Returns whether the test fails if no fault has an effect.
+    #[doc(hidden)]
     fn needs_effect(&self) -> bool {
         self.can_skip_checks() && self.has_check(EFFECTS)
     }
