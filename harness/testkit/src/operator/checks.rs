@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::end_state::{Difference, Kind};
 use super::objects::{OUTSIDE, without_group};
 use super::pattern::Pattern;
-use crate::search::{DETERMINISM, EFFECTS, Remedy, RunResult, Violation};
+use crate::search::{DETERMINISM, EFFECTS, Entry, Remedy, RunResult, Violation};
 
 pub(crate) const END_STATE: &str = "end-state";
 pub(crate) const REST: &str = "rest";
@@ -115,9 +115,17 @@ pub(crate) fn find_exit(exits: &[(Duration, String)]) -> Option<Violation> {
 
 /// Finds a program that has not used the cluster.
 pub(crate) fn find_silence(run: &RunResult) -> Option<Violation> {
-    let title =
-        "the program sends no request in the run without faults, so there is nothing to test";
-    run.history.is_empty().then(|| Violation::new(REQUESTS, title, Vec::new()).skippable(true))
+    let is_not_found = |entry: &Entry| {
+        entry.request().is_some_and(|it| it.api.is_some() && it.status == Some(404))
+    };
+    let title = match &run.history[..] {
+        [] => "the program sends no request in the run without faults, so there is nothing to test",
+        all if all.iter().all(is_not_found) => {
+            "every request in the run without faults gets status 404, so there is nothing to test"
+        }
+        _ => return None,
+    };
+    Some(Violation::new(REQUESTS, title, run.warnings.iter().cloned().collect()).skippable(true))
 }
 
 #[cfg(test)]

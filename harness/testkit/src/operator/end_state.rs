@@ -269,9 +269,10 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn deployment_that_has_collided_with_its_predecessor_equals_one_that_has_not() {
-        let cluster = |collisions| {
-            let mut template = json!({ "metadata": { "labels": { "app": "web" } }, "spec": {} });
+    fn collisions_and_annotations_do_not_change_the_names_of_a_deployment() {
+        let cluster = |collisions, note: &str| {
+            let meta = json!({ "labels": { "app": "web" }, "annotations": { "note": note } });
+            let mut template = json!({ "metadata": meta, "spec": {} });
             let hash = apimachinery::template_hash::of_template(&template, collisions);
             template["metadata"]["labels"]["pod-template-hash"] = hash.clone().into();
             let name = format!("web-{hash}");
@@ -286,7 +287,12 @@ pub(super) mod tests {
                 (format!("pods/d/{name}-abcde"), json!({ "metadata": pod })),
             ])
         };
-        assert_eq!(lines(&cluster(Some(1)), &cluster(None), &Tolerance::default()), [""; 0]);
+        let expected = cluster(None, "2017-01-01T00:00:01Z");
+        let differences = |actual| lines(&actual, &expected, &Tolerance::default());
+        assert_eq!(differences(cluster(Some(1), "2017-01-01T00:00:01Z")), [""; 0]);
+        assert_eq!(differences(cluster(None, "2017-01-01T00:00:02Z")), [""; 0]);
+        let [line] = &differences(cluster(None, "other"))[..] else { panic!("one difference") };
+        assert!(line.contains(".annotations.note is \"other\""), "{line}");
     }
 
     #[test]

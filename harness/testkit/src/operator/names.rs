@@ -43,17 +43,19 @@ pub(crate) fn stable_key(key: &str, object: &Value) -> String {
     }
 }
 
-/// Returns the hash of a ReplicaSet, and the one without a collision, if they differ. A Deployment that is created
-/// again can collide with the ReplicaSet of its predecessor.
-fn collided_hash(set: &Value) -> Option<(String, String)> {
+/// Returns the hash of a ReplicaSet and a replacement, if they differ. The replacement ignores collisions, which a
+/// Deployment that is created again can have with its predecessor. It also ignores the annotations of the template:
+/// they often hold times and versions, and are compared as fields.
+fn stable_hash(set: &Value) -> Option<(String, String)> {
     let mut template = set["spec"]["template"].clone();
     let hash =
         template.pointer_mut("/metadata/labels")?.as_object_mut()?.remove("pod-template-hash")?;
-    let usual = template_hash::of_template(&template, None);
-    let has_collided = hash != usual
-        && (1..=COLLISIONS_MAX)
-            .any(|count| hash == template_hash::of_template(&template, Some(count)));
-    hash.as_str().filter(|_| has_collided).map(|hash| (hash.to_owned(), usual))
+    let mut collisions = [None].into_iter().chain((1..=COLLISIONS_MAX).map(Some));
+    let is_computed = collisions.any(|count| hash == template_hash::of_template(&template, count));
+    template["metadata"].as_object_mut()?.remove("annotations");
+    let stable = template_hash::of_template(&template, None);
+    let hash = hash.as_str().filter(|hash| is_computed && *hash != stable)?;
+    Some((hash.to_owned(), stable))
 }
 
 /// Strings that differ between runs, and their replacements.
@@ -72,7 +74,7 @@ impl Names {
         for (key, object, exists) in objects {
             let (meta, state) = (&object["metadata"], if exists { "" } else { "deleted " });
             if exists && key.starts_with("replicasets/") {
-                names.hashes.extend(collided_hash(object));
+                names.hashes.extend(stable_hash(object));
             }
             if let Some(uid) = meta["uid"].as_str() {
                 names.uids.insert(uid.to_owned(), format!("<uid of {state}{key}>"));

@@ -89,6 +89,14 @@ fn missing_definition_is_named() {
         test,
         &["the workload failed", "CustomResourceDefinition databases.example.com is not installed"],
     );
+    let watches = |client| async move {
+        let pages = watcher(api::<pages::Page>(&client), Default::default());
+        pages.default_backoff().for_each(async |_| {}).await;
+    };
+    assert_fails(
+        anatomy::operator(watches),
+        &["gets status 404", "CustomResourceDefinition pages.example.com is not installed"],
+    );
 }
 
 #[test]
