@@ -51,7 +51,8 @@ fn node(value: &Value, indent: usize, out: &mut String) {
                 node(item, indent + 2, out);
             }
         }
-        Value::String(text) if is_literal(text) => literal(text, indent, out),
+        // Without indentation, a line `---` would end the document.
+        Value::String(text) if indent > 0 && is_literal(text) => literal(text, indent, out),
         Value::String(text) => {
             out.push_str(&inline(text));
             out.push('\n');
@@ -163,6 +164,12 @@ mod tests {
             let text = write(&document);
             assert_eq!(super::super::parse(text.as_bytes(), &mut Vec::new()), Ok(document));
         }
+    }
+
+    #[test]
+    fn text_with_a_document_marker_is_read_back() {
+        let text = write(&json!("---\nf"));
+        assert_eq!(super::super::parse(text.as_bytes(), &mut Vec::new()), Ok(json!("---\nf")));
     }
 
     #[test]
