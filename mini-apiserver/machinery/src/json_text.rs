@@ -15,7 +15,7 @@ pub fn decode(text: &[u8]) -> serde_json::Result<Value> {
     serde_json::from_slice(text).or_else(|error| {
         let mut rest = text;
         let value = decode_deep(&mut rest, DEPTH_MAX);
-        value.filter(|_| rest.trim_ascii().is_empty()).ok_or(error)
+        value.filter(|_| after_space(rest).is_empty()).ok_or(error)
     })
 }
 
@@ -51,7 +51,12 @@ fn decode_scalar(rest: &mut &[u8]) -> Option<Value> {
 
 /// Takes a byte from the start of a text, and returns whether it was there.
 fn skip(rest: &mut &[u8], byte: u8) -> bool {
-    rest.trim_ascii_start().strip_prefix(&[byte]).map(|after| *rest = after).is_some()
+    after_space(rest).strip_prefix(&[byte]).map(|after| *rest = after).is_some()
+}
+
+/// Skips JSON's white space, which has no form feed, unlike that of ASCII.
+fn after_space(text: &[u8]) -> &[u8] {
+    &text[text.iter().take_while(|byte| b" \t\r\n".contains(byte)).count()..]
 }
 
 /// Encodes an object without the field at `path`, which names a field of each nested object.
@@ -91,6 +96,13 @@ fn object_that_an_earlier_release_nested_too_deeply_is_read() {
         [nest(50_000), text.replace("null", "null,"), text.replace(",{}", "{}"), text + "]"]
     {
         assert!(decode(wrong.as_bytes()).is_err());
+    }
+}
+
+#[test]
+fn form_feed_is_no_white_space() {
+    for wrong in [" 21\n\n\x0c", "\x0c[]", "[1\x0c]", "{\"a\"\x0c:1}"] {
+        assert!(decode(wrong.as_bytes()).is_err(), "{wrong:?}");
     }
 }
 
