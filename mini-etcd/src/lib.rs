@@ -4,8 +4,9 @@
 //! ([`server::run`]). A [`Profile`] selects the version: 3.1, 3.2 or 3.4, with the differences that
 //! clients can observe.
 //!
-//! Not modelled: users and roles (authentication is off), TLS, the v2 API except a member's
-//! attributes, and upgrades of the cluster version. The store is in memory and in Raft's snapshots.
+//! Not modelled: users and roles (authentication is off), TLS between members, the v2 API except a
+//! member's attributes, and upgrades of the cluster version. TLS for clients needs an implementation
+//! of [`tls::Handshake`]. The store is in memory and in Raft's snapshots.
 //! A database file exists only for `etcdctl snapshot`; its reported size is an estimate.
 
 pub mod client;
@@ -19,5 +20,6 @@ mod profile;
 pub mod raft;
 pub mod server;
 pub mod storage;
+pub mod tls;
 
 pub use profile::Profile;

@@ -59,6 +59,14 @@ impl Profile {
         }
     }
 
+    /// As [`Profile::sends_stream_limit`], for a port with or without TLS.
+    ///
+    /// With TLS the server is Go's `net/http`. Its default applies until 3.4.23 sets a limit
+    /// (`defaultMaxStreams` in x/net/http2; etcd 3.4.23 embed/serve.go `configureHTTPServer`).
+    pub(crate) fn stream_limit(self, has_tls: bool) -> Option<u32> {
+        if has_tls && self < Profile::V3_4 { Some(250) } else { self.sends_stream_limit() }
+    }
+
     /// Returns how a stopping member closes the connections of its clients.
     ///
     /// 3.2 waits for the longest request timeout: 5 s + 2 x the election timeout of 1 s (etcd 3.2

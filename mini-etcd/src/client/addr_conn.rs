@@ -4,7 +4,11 @@
 //! Its states are `Connecting → Ready → Connecting …`, with `TransientFailure` between two dials.
 //! After a GOAWAY, grpc-go creates a second `addrConn` for the same address and lets the first one
 //! drain. Here one `AddrConn` connects again at once, with the same effect.
+//!
+//! An error of the TLS handshake that the release does not take for temporary ends the `addrConn`
+//! (`tearDown`), and nothing creates another one for its address.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -14,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::balancer::Balancer;
-use super::dialler::Dialler;
+use super::dialler::{Dialler, Stage};
 use super::transport::Transport;
 
 /// The minimum timeout of a dial (grpc-go 1.0.4 `clientconn.go`).
@@ -68,7 +72,7 @@ impl AddrConn {
         }
     }
 
-    /// Keeps the endpoint connected while the future is polled.
+    /// Keeps the endpoint connected while the future is polled. Returns if the client abandons it.
     pub async fn run(&self, dialler: &Dialler, balancer: &Balancer) {
         let mut jitter = dialler.rng(&format!("backoff {}", self.endpoint));
         let mut points = dialler.points(&format!("monitor {}", self.endpoint));
@@ -76,10 +80,26 @@ impl AddrConn {
         for dial in 0u64.. {
             self.set(State::Connecting);
             let (start, pause) = (Instant::now(), backoff(failures, &mut jitter));
-            match self.dial(dialler, dial, pause.max(MIN_CONNECT_TIMEOUT)).await {
+            let stage = Stage::default();
+            match self.dial(dialler, dial, pause.max(MIN_CONNECT_TIMEOUT), &stage).await {
                 Ok(transport) => {
                     failures = 0;
                     self.serve(dialler, balancer, transport, &mut points).await;
+                }
+                Err(why)
+                    if stage.is_handshake()
+                        && !dialler.generation.retries_handshake(why.kind()) =>
+                {
+                    self.set(State::TransientFailure);
+                    tracing::info!(
+                        kind = "etcd-client.endpoint.abandoned",
+                        client = %dialler.name,
+                        endpoint = %self.endpoint,
+                        "the etcd client for {} abandons {} after a failed TLS handshake: {why}",
+                        dialler.name,
+                        self.endpoint
+                    );
+                    return;
                 }
                 Err(why) => {
                     failures += 1;
@@ -103,13 +123,13 @@ impl AddrConn {
         dialler: &Dialler,
         dial: u64,
         timeout: Duration,
-    ) -> Result<Arc<Transport>, String> {
+        stage: &Stage,
+    ) -> io::Result<Arc<Transport>> {
         let points = dialler.points(&format!("settings {} {dial}", self.endpoint));
-        match tokio::time::timeout(timeout, dialler.dial(self.endpoint, points)).await {
-            Ok(Ok(transport)) => Ok(transport),
-            Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err(format!("not connected after {timeout:?}")),
-        }
+        let late =
+            |_| io::Error::new(io::ErrorKind::TimedOut, format!("not connected after {timeout:?}"));
+        let dialling = dialler.dial(self.endpoint, points, stage);
+        tokio::time::timeout(timeout, dialling).await.map_err(late)?
     }
 
     /// Uses the connection until it ends (`transportMonitor`).

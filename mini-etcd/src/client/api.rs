@@ -11,9 +11,10 @@ use super::Generation;
 use super::addr_conn::MIN_CONNECT_TIMEOUT;
 use super::bidi::Bidi;
 use super::conn::{self, Conn};
-use super::dialler::Dialler;
+use super::dialler::{Dialler, Stage};
 use super::error::Error;
 use super::metrics::PoolState;
+use super::options::Options;
 use super::quota::StreamKind;
 use super::retry::{Call, halts};
 use super::transport::Pings;
@@ -49,12 +50,20 @@ impl Client {
 
     /// As [`Client::new`]. With `pings`, the client checks each connection that has an open call or watch.
     pub fn with_pings(env: &Env, name: &str, config: Config, pings: Option<Pings>) -> Client {
+        Client::with_options(env, name, config, Options { pings, ..Options::default() })
+    }
+
+    /// As [`Client::new`], with further settings.
+    pub fn with_options(env: &Env, name: &str, config: Config, options: Options) -> Client {
         let Config { endpoints, generation } = config;
-        let dialler = Dialler { env: env.clone(), name: name.into(), generation, pings };
+        let dialler = Dialler { env: env.clone(), name: name.into(), generation, options };
         let (tasks, conn) = (env.tasks(), Arc::new(Conn::new(dialler, &endpoints)));
         for addr_conn in conn.addr_conns() {
             let (addr_conn, conn) = (addr_conn.clone(), conn.clone());
-            tasks.spawn(async move { addr_conn.run(conn.dialler(), conn.balancer()).await });
+            tasks.spawn(async move {
+                addr_conn.run(conn.dialler(), conn.balancer()).await;
+                conn.count_abandoned();
+            });
         }
         let (watcher, commands) = Watcher::new();
         tasks.spawn(watch::run(conn.clone(), commands));
@@ -194,7 +203,8 @@ impl Client {
     pub async fn status(&self, endpoint: SocketAddr) -> Result<pb::StatusResponse, Error> {
         let after = MIN_CONNECT_TIMEOUT;
         let mut points = self.inner.conn.next_points();
-        let dial = self.inner.conn.dialler().dial(endpoint, self.inner.conn.next_points());
+        let stage = Stage::default();
+        let dial = self.inner.conn.dialler().dial(endpoint, self.inner.conn.next_points(), &stage);
         let transport = tokio::time::timeout(after, dial)
             .await
             .map_err(|_| Error::Timeout { endpoint, after })?
@@ -215,7 +225,8 @@ impl Client {
     /// Watches keys. Returns after etcd has created the watch, which then survives its connection.
     ///
     /// # Errors
-    /// [`Error::Status`] if etcd rejects the request.
+    /// [`Error::Status`] if etcd rejects the request, or if the watch requires a leader and the
+    /// member has none.
     pub async fn watch(&self, request: pb::WatchCreateRequest) -> Result<WatchStream, Error> {
         self.inner.watcher.watch(request).await
     }

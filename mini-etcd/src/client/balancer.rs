@@ -4,9 +4,12 @@
 //! the pinned connection goes down, the pin moves to another endpoint that is up. If none is up,
 //! the pin stays, and waiting calls check it again only when an endpoint is up. So a fail-fast call
 //! and a waiting call can see different states at the same time.
+//!
+//! clientv3 3.4 uses the endpoints in turn. Here its pin moves on with each call.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use harness_env::Rng;
@@ -60,6 +63,14 @@ impl Balancer {
     pub fn get(&self) -> Option<SocketAddr> {
         let inner = self.lock();
         inner.pin.filter(|_| !inner.up.is_empty())
+    }
+
+    /// Moves the pin to the next endpoint that is up.
+    pub fn rotate(&self) {
+        let mut inner = self.lock();
+        let Some(pin) = inner.pin else { return };
+        let next = inner.up.range((Excluded(pin), Unbounded)).chain(&inner.up).next();
+        inner.pin = next.copied().or(inner.pin);
     }
 
     /// Returns the pinned endpoint for a waiting call.
@@ -135,6 +146,16 @@ mod tests {
         assert_eq!(balancer.get(), None, "fail-fast calls get no stale pin");
         balancer.up(endpoint(1));
         assert_eq!(balancer.get(), Some(endpoint(1)));
+    }
+
+    #[test]
+    fn rotation_visits_each_connected_endpoint_in_turn() {
+        let balancer = balancer();
+        [2, 1, 4].into_iter().for_each(|n| balancer.up(endpoint(n)));
+        for n in [4, 1, 2, 4] {
+            balancer.rotate();
+            assert_eq!(balancer.get(), Some(endpoint(n)));
+        }
     }
 
     #[tokio::test]

@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::metadata::MetadataValue;
 use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
@@ -40,8 +41,11 @@ where
         let (requests, sent) = mpsc::unbounded_channel();
         let mut grpc = opened.transport.grpc();
         let path = http::uri::PathAndQuery::from_static(path);
+        let mut sent = Request::new(UnboundedReceiverStream::new(sent));
+        if kind == StreamKind::Watch && conn.dialler().options.watches_require_leader {
+            sent.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+        }
         let calling = async move {
-            let sent = Request::new(UnboundedReceiverStream::new(sent));
             let answer = grpc.streaming(sent, path, ProstCodec::<Q, A>::default()).await?;
             Ok(Box::new(answer.into_inner()))
         };

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use harness_env::Preemption;
@@ -36,6 +36,8 @@ pub(super) struct Conn {
     balancer: Balancer,
     addr_conns: BTreeMap<SocketAddr, Arc<AddrConn>>,
     calls: AtomicU64,
+    /// The number of endpoints that are not dialled again.
+    abandoned: AtomicUsize,
 }
 
 impl Conn {
@@ -46,6 +48,7 @@ impl Conn {
             dialler,
             addr_conns: addr_conns.collect(),
             calls: AtomicU64::new(0),
+            abandoned: AtomicUsize::new(0),
         }
     }
 
@@ -63,6 +66,18 @@ impl Conn {
 
     pub fn addr_conns(&self) -> impl Iterator<Item = &Arc<AddrConn>> {
         self.addr_conns.values()
+    }
+
+    /// Records that an endpoint is not dialled again.
+    pub fn count_abandoned(&self) {
+        if self.abandoned.fetch_add(1, Ordering::Relaxed) + 1 == self.addr_conns.len() {
+            tracing::info!(
+                kind = "etcd-client.endpoints.exhausted",
+                client = %self.name(),
+                "the etcd client for {} has abandoned its last endpoint",
+                self.name()
+            );
+        }
     }
 
     /// Returns the scheduling points of the next call. Calls overlap, so each has its own.
@@ -118,6 +133,9 @@ impl Conn {
                     .get()
                     .ok_or_else(|| Status::unavailable("there is no address available"))?,
             };
+            if self.dialler.generation.is_round_robin() {
+                self.balancer.rotate();
+            }
             // The pin may have moved since the lookup; as in Go, the call still uses the old one.
             match (self.addr_conns[&pin].ready().await, wait) {
                 (Ok(transport), _) => return Ok(transport),

@@ -1,4 +1,5 @@
-//! The client of Kubernetes 1.7's apiserver: etcd's clientv3 3.1.5 with grpc-go 1.0.4.
+//! The client of Kubernetes 1.7's apiserver: etcd's clientv3 3.1.5 with grpc-go 1.0.4. A
+//! [`Generation`] selects the differences of an earlier or a later release.
 //!
 //! It is rebuilt layer by layer, because its bugs were *between* the layers. `api`, `retry`,
 //! `watch`, `balancer` and [`recipes`] are clientv3; `conn`, `addr_conn`, `transport`, `quota` and
@@ -23,6 +24,7 @@ mod generation;
 mod metrics;
 #[cfg(test)]
 mod model_check;
+mod options;
 mod pool;
 mod quota;
 pub mod recipes;
@@ -34,6 +36,7 @@ pub use api::{Client, Config};
 pub use error::Error;
 pub use generation::{Generation, UnknownGeneration};
 pub use metrics::PoolState;
+pub use options::Options;
 pub use tonic::Code;
 pub use transport::Pings;
 pub use watch::WatchStream;

@@ -69,8 +69,8 @@ impl QuotaPool {
     #[must_use = "the granted receiver must be woken"]
     pub fn add(&mut self, n: i64) -> Option<Grant> {
         match self.generation {
-            Generation::Grpc104 => {}
-            Generation::Grpc105 => self.drain(),
+            Generation::Grpc100 | Generation::Grpc104 => {}
+            Generation::Grpc105 | Generation::Grpc175 | Generation::Grpc127 => self.drain(),
         }
         self.field += n;
         self.try_send()

@@ -11,7 +11,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
-use harness_env::{Env, Preemption, Tasks};
+use harness_env::{Env, Preemption, Stream, Tasks};
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::mpsc;
@@ -61,6 +61,8 @@ pub(super) struct Signals {
     pub broken: Gate,
     /// The server sent GOAWAY.
     pub goaway: Gate,
+    /// The server sent its first SETTINGS.
+    preface: Gate,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -86,27 +88,29 @@ pub(super) struct Snapshot {
 }
 
 impl Transport {
-    /// Connects to the label's endpoint and sends the preface. `settings` are the scheduling points
-    /// of the task that applies the server's settings.
-    pub async fn dial(
+    /// Sends the preface on a connection to the label's endpoint. `settings` are the scheduling
+    /// points of the task that applies the server's settings.
+    pub async fn start(
         env: &Env,
+        stream: Box<dyn Stream>,
         label: Label,
         generation: Generation,
         pings: Option<Pings>,
         settings: Preemption,
     ) -> io::Result<Arc<Transport>> {
-        let stream = env.connect(label.endpoint).await?;
         let signals = Arc::new(Signals::default());
         let (limit_sender, limits) = mpsc::unbounded_channel();
         let listening = {
             let signals = signals.clone();
             FrameTap::new(stream, move |seen| match seen {
                 ServerFrame::GoAway { .. } => signals.goaway.open(),
-                ServerFrame::Settings { max_concurrent_streams: Some(limit) } => {
-                    // Fails only after the connection is closed.
-                    let _ = limit_sender.send(limit);
+                ServerFrame::Settings { max_concurrent_streams } => {
+                    signals.preface.open();
+                    if let Some(limit) = max_concurrent_streams {
+                        // Fails only after the connection is closed.
+                        let _ = limit_sender.send(limit);
+                    }
                 }
-                ServerFrame::Settings { max_concurrent_streams: None } => {}
             })
         };
         let tasks = env.tasks();
@@ -128,6 +132,13 @@ impl Transport {
             let _ = connection.await;
             broken.broken.open();
         });
+        if generation.awaits_preface() {
+            tokio::select! {
+                biased;
+                () = signals.preface.wait() => {}
+                () = signals.broken.wait() => return Err(io::Error::other("connection closed")),
+            }
+        }
         let state = State {
             phase: Phase::Reachable,
             next: 0,

@@ -25,6 +25,8 @@ use super::quota::StreamKind;
 use super::retry::halts;
 
 const PATH: &str = "/etcdserverpb.Watch/Watch";
+/// The error for a stream that requires a leader. It ends the watches (clientv3 3.4 `watch.go`).
+const NO_LEADER: &str = "etcdserver: no leader";
 
 type Key = u64;
 type Stream = Bidi<WatchRequest, WatchResponse>;
@@ -129,7 +131,9 @@ async fn serve(conn: &Conn, watches: &mut Watches, commands: &mut Commands) -> R
                     Ok(Some(response)) => watches.response(response, &stream),
                     // Go's io.EOF is no gRPC error and ends the watches.
                     Ok(None) => return Err(Status::unknown("EOF")),
-                    Err(status) if halts(&status) => return Err(status),
+                    Err(status) if halts(&status) || status.message() == NO_LEADER => {
+                        return Err(status);
+                    }
                     Err(status) => {
                         tracing::debug!(
                             kind = "etcd-client.watch.reopened",

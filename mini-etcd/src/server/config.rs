@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::observer::Observer;
 use crate::Profile;
 use crate::defects::Defects;
+use crate::tls::SecurePort;
 
 /// Whether a member starts a cluster or joins one. Ignored if the member has a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +73,8 @@ pub struct Config {
     pub lease_checkpoints: Option<Duration>,
     /// The policy of automatic compaction.
     pub auto_compaction: Option<AutoCompaction>,
+    /// A further address for clients, with TLS. The member then stops as one that has only TLS.
+    pub secure_port: Option<SecurePort>,
 }
 
 /// How much history automatic compaction keeps.
@@ -131,6 +134,7 @@ impl Config {
             quota_revisions: None,
             lease_checkpoints: (profile >= Profile::V3_4).then_some(Duration::from_secs(300)),
             auto_compaction: None,
+            secure_port: None,
         }
     }
 

@@ -118,9 +118,10 @@ async fn run_until(env: Env, config: Config, mut stop: BoxFuture<'_, ()>) -> Res
     // `ReadyNotify`).
     let peers = listen(&env, &config.peer_addrs).await;
     let clients = listen(&env, &config.client_addrs).await;
+    let secure = listen(&env, config.secure_port.as_ref().map(|port| port.addr).as_slice()).await;
     // If the same member runs twice, its directory explains that better than its ports.
     let directory = Directory::lock(env.disk(), &config.data_dir).await?;
-    let (peers, clients) = (peers?, clients?);
+    let (peers, clients, secure) = (peers?, clients?, secure?);
     let started = tokio::select! {
         biased;
         () = &mut stop => return Ok(()),
@@ -182,9 +183,11 @@ async fn run_until(env: Env, config: Config, mut stop: BoxFuture<'_, ()>) -> Res
     tasks.spawn(publish(shared.clone()));
     tasks.spawn(compactor::run(shared.clone()));
     let served = Arc::new(env.tasks());
-    for listener in clients {
+    let tls = shared.config.secure_port.as_ref().map(|port| port.handshake.clone());
+    let plain = clients.into_iter().map(|listener| (listener, None));
+    for (listener, tls) in plain.chain(secure.into_iter().map(|listener| (listener, tls.clone()))) {
         let (env, slots) = (env.clone(), client_slots.clone());
-        tasks.spawn(grpc::serve::run(env, shared.clone(), listener, slots, served.clone()));
+        tasks.spawn(grpc::serve::run(env, shared.clone(), listener, tls, slots, served.clone()));
     }
 
     let end = async {
@@ -242,7 +245,7 @@ async fn publish(shared: Arc<Shared>) {
     }
     shared.ready.set(true);
     let (name, version) = (&config.name, config.profile.version());
-    match config.profile.sends_stream_limit() {
+    match config.profile.stream_limit(config.secure_port.is_some()) {
         Some(limit) => tracing::info!(
             kind = "etcd.ready", member = %name, version, stream_limit = limit,
             "etcd member {name} ({version}) serves clients with a limit of {limit} streams"

@@ -13,6 +13,9 @@ pub(crate) async fn stop(shared: &Shared, connections: impl Future<Output = ()>)
     match shared.config.profile.disconnect() {
         Disconnect::AtExit => {}
         Disconnect::AtOnce => shared.stopping.set(true),
+        // With TLS, the graceful stop of 3.2.9 panics at the first open call (etcd-io/etcd#8916).
+        // The watches of an apiserver are always open.
+        Disconnect::Gracefully(_) if shared.config.secure_port.is_some() => return,
         Disconnect::Gracefully(limit) => {
             shared.stopping.set(true);
             // Calls that did not finish end with the process.

@@ -19,12 +19,14 @@ use super::{Api, routes};
 use crate::profile::Disconnect;
 use crate::server::shared::Shared;
 use crate::server::slots::{Slot, Slots};
+use crate::tls::Handshake;
 
 /// Serves clients once the member is ready, until it stops accepting.
 pub(crate) async fn run(
     env: Env,
     shared: Arc<Shared>,
     listener: Box<dyn Listener>,
+    tls: Option<Arc<dyn Handshake>>,
     slots: Arc<Slots>,
     connections: Arc<Tasks>,
 ) {
@@ -39,7 +41,8 @@ pub(crate) async fn run(
         match accepted {
             Ok(stream) => {
                 let Some(mut slot) = slots.take().await else { continue };
-                let connection = Connection { api: api.clone(), executor: connections.executor() };
+                let executor = connections.executor();
+                let connection = Connection { api: api.clone(), tls: tls.clone(), executor };
                 let shared = shared.clone();
                 connections.spawn(async move {
                     let served = tokio::select! {
@@ -77,6 +80,7 @@ pub(crate) async fn drained(connections: &Tasks) {
 
 struct Connection {
     api: Arc<Api>,
+    tls: Option<Arc<dyn Handshake>>,
     /// An executor instead of the task set: this connection is a task in the set, and the set ends
     /// with its last owner.
     executor: Executor,
@@ -86,7 +90,13 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 impl Connection {
     async fn serve(self, stream: Box<dyn Stream>, slot: &mut Slot) -> Result<(), BoxError> {
-        let peeked = slot.first_message(peek(stream)).await.unwrap_or(Ok(None));
+        let opening = async {
+            match &self.tls {
+                Some(tls) => peek(tls.secure(&self.api.wall, stream).await?).await,
+                None => peek(stream).await,
+            }
+        };
+        let peeked = slot.first_message(opening).await.unwrap_or(Ok(None));
         let Some((stream, is_http2)) = peeked? else { return Ok(()) };
         let api = self.api.clone();
         let service = service_fn(move |request: Request<Incoming>| {
@@ -100,7 +110,7 @@ impl Connection {
         });
         let stopping = self.api.shared.stopping.wait(|stopping| stopping);
         if is_http2 {
-            let limit = self.api.shared.config.profile.sends_stream_limit();
+            let limit = self.api.shared.config.profile.stream_limit(self.tls.is_some());
             let connection = hyper::server::conn::http2::Builder::new(self.executor)
                 .timer(TokioTimer::new())
                 .auto_date_header(false)

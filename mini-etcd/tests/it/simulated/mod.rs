@@ -12,5 +12,6 @@ mod lost_disk;
 mod restart_durability;
 mod sessions;
 mod stop;
+mod stuck_client;
 mod suspended;
 mod zones;
