@@ -56,7 +56,8 @@ pub struct Flags {
     #[arg(long, value_name = "VERSION")]
     pub version_profile: Option<Version>,
 
-    /// The etcd client generation of a historical release: grpc-1.0.4 or grpc-1.0.5
+    /// The etcd client generation of a historical release: grpc-1.0.0, grpc-1.0.4, grpc-1.0.5,
+    /// grpc-1.7.5 or grpc-1.27
     #[arg(long, default_value = "grpc-1.0.4", value_name = "GENERATION")]
     pub etcd_client: Generation,
 

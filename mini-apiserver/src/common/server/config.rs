@@ -4,9 +4,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use mini_etcd::client::Generation;
+use harness_env::Env;
+use mini_etcd::client::{self, Client, Generation};
 
 use crate::Version;
+use crate::common::storage::etcd_settings::EtcdSettings;
 
 /// Settings of an apiserver.
 #[derive(Clone, Debug)]
@@ -17,6 +19,8 @@ pub struct Config {
     pub etcd: Vec<SocketAddr>,
     /// The etcd client generation that the release was built with.
     pub etcd_client: Generation,
+    /// The settings of the etcd clients.
+    pub etcd_settings: EtcdSettings,
     /// The emulated release.
     pub version: Version,
     /// `--max-requests-inflight`: concurrent reads; 0 is unlimited.
@@ -50,6 +54,7 @@ impl Config {
             port,
             etcd,
             etcd_client,
+            etcd_settings: EtcdSettings::default(),
             version,
             max_in_flight: 400,
             max_mutating_in_flight: 200,
@@ -60,6 +65,13 @@ impl Config {
             idle_time: None,
             request_cpu: Duration::from_micros(300),
         }
+    }
+
+    /// Returns a new client of etcd. `name` is its purpose.
+    pub(crate) fn connect_to_etcd(&self, env: &Env, name: &str) -> Client {
+        let config = client::Config { endpoints: self.etcd.clone(), generation: self.etcd_client };
+        let options = self.etcd_settings.options(self.version, self.etcd_client);
+        Client::with_options(env, name, config, options)
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod authority;
 mod client;
+mod etcd;
 mod handshake;
 mod key_pair;
 mod roots;

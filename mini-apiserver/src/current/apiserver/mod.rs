@@ -54,11 +54,9 @@ mod writer;
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
 use harness_env::{Env, Listener};
 use harness_http::Limits;
-use mini_etcd::client;
 
 use crate::common::server::config::{Config, Error};
 use crate::common::storage::compactor::Compactor;
@@ -69,10 +67,6 @@ use server::Server;
 pub use settings::{Authorization, ServiceRange, Settings};
 pub use signature::TokenKeys;
 pub use token_file::TokenFile;
-
-/// `keepaliveTime` and `keepaliveTimeout` in `storagebackend/factory/etcd3.go`.
-const ETCD_PINGS: client::Pings =
-    client::Pings { interval: Duration::from_secs(30), timeout: Duration::from_secs(10) };
 
 /// A port with TLS. Its clients need credentials and permissions.
 #[non_exhaustive]
@@ -113,9 +107,7 @@ pub async fn serve_with(
     secure: Option<SecurePort>,
 ) -> Result<(), Error> {
     let tasks = env.tasks();
-    let endpoints = config.etcd.clone();
-    let client = client::Config { endpoints, generation: config.etcd_client };
-    let client = client::Client::with_pings(&env, "registry", client, Some(ETCD_PINGS));
+    let client = config.connect_to_etcd(&env, "registry");
     let compactor = Arc::new(Compactor::default());
     let etcd = compactor.meter(EtcdClient(client.clone()));
     tasks.spawn(compactor.run(client));

@@ -30,7 +30,6 @@ pub use crate::common::server::{config, in_flight};
 use std::sync::Arc;
 
 use harness_env::{Env, Listener};
-use mini_etcd::client;
 
 use crate::common::storage::compactor::Compactor;
 use crate::common::storage::etcd_client::EtcdClient;
@@ -46,14 +45,7 @@ pub(crate) async fn serve(
     compacts: bool,
 ) -> Result<(), Error> {
     let tasks = env.tasks();
-    let connect = |name: &str| {
-        let endpoints = config.etcd.clone();
-        client::Client::new(
-            &env,
-            name,
-            client::Config { endpoints, generation: config.etcd_client },
-        )
-    };
+    let connect = |name: &str| config.connect_to_etcd(&env, name);
     let compactor = Arc::new(Compactor::default());
     let etcd = |kind: Kind| compactor.meter(EtcdClient(connect(kind.resource())));
     let (version, address) = (config.version, listener.local_addr());
