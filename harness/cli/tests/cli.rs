@@ -101,7 +101,7 @@ fn invalid_scenario_file_is_rejected_with_its_line_and_the_allowed_values() {
     File::with("level", "\"grpc-1.0.5\"]", "\"grpc-1.0.6\"]").assert_rejected(&[
         "line ",
         "grpc-1.0.6",
-        "did you mean `grpc-1.0.4`?",
+        "did you mean `grpc-1.0.0`?",
         "allowed: grpc-1.0.5, grpc-1.0.4",
     ]);
     File::with("action", "action = \"scale\"", "action = \"sclae\"")

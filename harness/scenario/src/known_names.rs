@@ -9,19 +9,26 @@ use super::SystemKind;
 /// Files without `[versions]` rely on the defaults, so a new version goes behind them.
 pub const COMPONENTS: &[(&str, &[&str])] = &[
     ("etcd", &["3.4", "3.2.9", "3.1.8"]),
-    ("etcd-client", &["grpc-1.0.5", "grpc-1.0.4"]),
+    ("etcd-client", &["grpc-1.0.5", "grpc-1.0.4", "grpc-1.0.0", "grpc-1.7.5", "grpc-1.27"]),
     ("kubernetes", &["1.35", "1.10", "1.8", "1.7", "1.5", "1.2"]),
     ("linkerd", &["1.0.0", "0.9.1"]),
 ];
 
 /// The switches of a bank with their levels, the default first.
-pub const SWITCHES: &[(&str, &[&str])] =
-    &[("leader-lock", &["configmaps", "endpoints"]), ("standin", &["on", "off"])];
+pub const SWITCHES: &[(&str, &[&str])] = &[
+    ("leader-lock", &["configmaps", "endpoints"]),
+    ("standin", &["on", "off"]),
+    ("etcd-keepalive", &["release", "on", "off"]),
+    ("etcd-require-leader", &["release", "on", "off"]),
+    ("etcd-tls", &["off", "on"]),
+];
 
 /// The switches without a bank.
 pub const ETCD_SWITCHES: &[(&str, &[&str])] = &[
     ("members", &["3", "1", "2", "4", "5", "6", "7", "8", "9", "drawn"]),
     ("reads", &["quorum", "serializable"]),
+    ("etcd-keepalive", &["off", "on"]),
+    ("failed-client", &["replaced", "kept"]),
 ];
 
 /// The numbers with their defaults and useful ranges.
@@ -29,6 +36,8 @@ pub const NUMBERS: &[(&str, f64, (f64, f64))] = &[
     ("services", 25.0, (1.0, 2000.0)),
     ("workers", 6.0, (1.0, 200.0)),
     ("preemption", 0.05, (0.0, 1.0)),
+    ("etcd-keepalive-time", 30.0, (10.0, 3600.0)),
+    ("etcd-keepalive-timeout", 10.0, (1.0, 3600.0)),
     ("snapshot-count", 10_000.0, (100.0, 100_000.0)),
     ("reaction", 0.0, (0.0, 3600.0)),
     ("recheck-interval", 0.0, (0.0, 3600.0)),

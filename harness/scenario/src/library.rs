@@ -16,6 +16,7 @@ pub const BUILT_IN: &[(&str, &str)] = built_in![
     "monzo-2017",
     "turnitin-2018",
     "gce-2016",
+    "grafana-2020",
     "ordinary-day",
     "quiet-etcd",
     "zone-loss-9",

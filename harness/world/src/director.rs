@@ -15,6 +15,7 @@ use super::balancer::Backends;
 use super::control_plane::{self, ControlPlane};
 use super::downtimes::{Apiservers, Downtimes};
 use super::etcd::Etcd;
+use super::etcd_clients::{self, Certificates};
 use super::external_systems::ExternalSystems;
 use super::faults::FaultInjector;
 use super::images::Images;
@@ -74,10 +75,12 @@ pub async fn run_scenario(
     let mesh = parse("linkerd").to_owned();
 
     let leaders = Leaders::default();
+    let certificates = Certificates::of(request, &topology.etcd)?;
     let config_override = {
-        let leaders = leaders.clone();
+        let (leaders, certificates) = (leaders.clone(), certificates.clone());
         Arc::new(move |config: &mut server::Config| {
             config.observer = Some(leaders.on(&config.name));
+            certificates.install(config);
         })
     };
     let etcd = Arc::new(Etcd::start(world, &topology.etcd, members, profile, config_override));
@@ -85,6 +88,7 @@ pub async fn run_scenario(
     let address = topology.api_balancer.port(port::APISERVER);
     let mut cluster = Description::new(address).release(version).etcd_servers(listed);
     cluster.apiserver.etcd_client = generation;
+    etcd_clients::configure(&mut cluster.apiserver, request, &certificates);
     let config = control_plane::Config {
         apiserver: cluster.apiserver,
         leader_lock: match settings.level("leader-lock") {

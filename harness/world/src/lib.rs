@@ -8,6 +8,7 @@
 //! * [`samples`], [`stop_condition`]: results of requests
 //! * [`timeline`], [`quota_pools`], [`causal_chain`], [`injected_faults`]: what events show
 //! * `step_results`, `downtimes`: what became of each step, and of the control plane
+//! * `etcd_clients`: keepalive, TLS and other settings of the clients of etcd
 //! * `limits`: the sizes that can be simulated
 //! * [`etcd_only`]: etcd without a cluster around it
 
@@ -18,6 +19,7 @@ pub mod control_plane;
 pub mod director;
 mod downtimes;
 pub mod etcd;
+mod etcd_clients;
 pub mod etcd_only;
 pub mod external_systems;
 pub mod faults;
@@ -80,7 +82,8 @@ fn run_bank(request: &Request) -> Result<Outcome, String> {
             director::run_scenario(world, &request, topology, external).await
         })
     };
-    let limited = causal_chain::stream_limit(&report.events).is_some();
+    let limited = causal_chain::stream_limit(&report.events).is_some()
+        || etcd_clients::differ_without_stream_limit(scenario);
     build_outcome(request, report, |state| {
         let used = [("standin", external.stand_in_was_used()), ("etcd-client", limited)];
         let irrelevant = used.into_iter().filter(|(_, is_used)| !is_used);

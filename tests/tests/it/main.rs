@@ -17,4 +17,5 @@ mod scenario_guide;
 mod shared_runs;
 mod short_incident;
 mod small_scenarios;
+mod stuck_clients;
 mod verdicts;

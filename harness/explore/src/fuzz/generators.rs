@@ -17,7 +17,7 @@ pub type Steps = Vec<(f64, Action)>;
 pub struct Generator {
     /// The kind.
     pub name: &'static str,
-    draw: fn(&mut Rng, &Scenario) -> Option<Steps>,
+    pub(super) draw: fn(&mut Rng, &Scenario) -> Option<Steps>,
 }
 
 impl Generator {
@@ -29,10 +29,12 @@ impl Generator {
 
 /// Returns the generators for a scenario.
 pub fn of(scenario: &Scenario) -> Vec<&'static Generator> {
-    match scenario.world {
+    let mut all: Vec<_> = match scenario.world {
         SystemKind::Bank => BANK_OPERATIONS.iter().chain(MACHINE_FAULTS).collect(),
         SystemKind::Etcd => MACHINE_FAULTS.iter().chain(ETCD_OPERATIONS).collect(),
-    }
+    };
+    all.extend(super::client_generators::of(scenario));
+    all
 }
 
 /// Operations on a bank. The ranges are estimates of usual values.
@@ -188,7 +190,7 @@ fn fault(fault: FaultAction) -> Option<Steps> {
 }
 
 /// Draws the machine of an initial member. Only members store data on a disk.
-fn member(rng: &mut Rng, scenario: &Scenario) -> ResolvedTarget {
+pub(super) fn member(rng: &mut Rng, scenario: &Scenario) -> ResolvedTarget {
     let n = 1 + rng.below(u64::from(scenario.cluster.etcd_members));
     ResolvedTarget::Member(n as u32)
 }

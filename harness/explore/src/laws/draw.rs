@@ -65,6 +65,7 @@ impl Case {
         let windows = draw.acts();
         draw.steps(&windows);
         draw.record();
+        draw.etcd_clients();
         draw.case
     }
 }

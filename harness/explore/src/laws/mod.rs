@@ -6,6 +6,7 @@
 
 mod case;
 mod draw;
+mod draw_clients;
 mod draw_steps;
 mod recovery;
 mod severity;

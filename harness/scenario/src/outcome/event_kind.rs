@@ -126,6 +126,10 @@ event_kinds! {
     APISERVER_STARTED        "apiserver.started"           Always     ControlPlane Neutral;
     APISERVER_TIMEOUT        "apiserver.timeout"           HalfHourly ControlPlane Bad;
     APISERVER_TOO_MANY       "apiserver.too-many-requests" HalfHourly ControlPlane Neutral;
+    CLIENT_ABANDONS_ENDPOINT "etcd-client.endpoint.abandoned" HalfHourly ControlPlane Bad
+        .causes(&[CLIENT_WITHOUT_ENDPOINTS]).lasting();
+    CLIENT_WITHOUT_ENDPOINTS "etcd-client.endpoints.exhausted" Always ControlPlane Bad
+        .causes(&[ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED]).link().lasting();
     ENDPOINTS_GIVEN_UP       "endpoints.given-up"          HalfHourly ControlPlane Bad .lasting();
     ENDPOINTS_UPDATE_FAILED  "endpoints.update-failed"     HalfHourly ControlPlane Bad
         .shows(Symptom::MeshStale).link();

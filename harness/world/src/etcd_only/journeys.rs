@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::client_calls;
 use super::client_history::ClientHistory;
-use super::session::{Failure, Session};
+use super::session::{Failure, Policy, Session};
 use harness_checkers::durability::StoredValue;
 use harness_checkers::linearizability::kv::Keys;
 use harness_scenario::{EntryPoint, Journey};
@@ -32,7 +32,19 @@ pub async fn run(
     request_timeout: Duration,
     history: ClientHistory,
 ) -> Result<(), String> {
-    let session = Session::new(&env, &journey.name, &endpoints, request_timeout);
+    run_with(env, journey, endpoints, request_timeout, history, Policy::default()).await
+}
+
+/// As [`run`], with another policy of its session.
+pub(crate) async fn run_with(
+    env: Env,
+    journey: Journey,
+    endpoints: Vec<SocketAddr>,
+    request_timeout: Duration,
+    history: ClientHistory,
+    policy: Policy,
+) -> Result<(), String> {
+    let session = Session::with_policy(&env, &journey.name, &endpoints, request_timeout, policy);
     let mut gaps = env.rng("arrivals");
     let mean = Duration::from_secs_f64(1.0 / journey.rate);
     let requests = env.tasks();

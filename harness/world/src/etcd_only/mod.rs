@@ -158,9 +158,9 @@ impl OperatorContext {
                 journey.entry = EntryPoint::SerializableRead;
             }
             let (endpoints, history) = (endpoints.clone(), self.history.clone());
-            let name = journey.name.clone();
+            let (name, policy) = (journey.name.clone(), session::Policy::of(request));
             self.start(&name, stop_signal, move |env| {
-                journeys::run(env, journey, endpoints, request_timeout, history)
+                journeys::run_with(env, journey, endpoints, request_timeout, history, policy)
             });
         }
         for client in &scenario.clients {
