@@ -5,6 +5,7 @@ pub mod credentials;
 pub mod databases;
 pub mod deployments;
 mod elector;
+mod orphans;
 pub mod pages;
 pub mod public_bugs;
 pub mod shards;

@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::apply;
+use crate::{apply, orphans};
 
 /// What a user wants to publish.
 #[derive(Clone, CustomResource, Debug, Deserialize, KubeSchema, Serialize)]
@@ -41,10 +41,12 @@ fn english() -> String {
 
 /// Runs the operator.
 pub async fn run(client: Client) {
-    Controller::new(Api::<Page>::default_namespaced(client.clone()), Config::default())
+    let pages = Api::<Page>::default_namespaced(client.clone());
+    let orphans = orphans::delete_late_children(pages.clone(), client.clone());
+    let controller = Controller::new(pages, Config::default())
         .run(reconcile, |_, _, _| Action::requeue(Duration::from_secs(5)), Arc::new(client))
-        .for_each(async |_| {})
-        .await;
+        .for_each(async |_| {});
+    tokio::join!(controller, orphans);
 }
 
 async fn reconcile(page: Arc<Page>, client: Arc<Client>) -> Result<Action, Error<kube::Error>> {
@@ -56,7 +58,8 @@ async fn reconcile(page: Arc<Page>, client: Arc<Client>) -> Result<Action, Error
                 let name = page.name_any();
                 let PageSpec { title, language } = &page.spec;
                 let data = json!({ "title": title, "language": language });
-                apply(&published, &name, json!({ "data": data })).await?;
+                let map = json!({ "metadata": orphans::metadata(&*page), "data": data });
+                apply(&published, &name, map).await?;
                 let status = Patch::Merge(json!({ "status": { "title": title } }));
                 pages.patch_status(&name, &PatchParams::default(), &status).await?;
             }

@@ -9,16 +9,26 @@ use kube::runtime::finalizer::{Error, Event, finalizer};
 use kube::{Api, Client};
 use serde_json::json;
 
-use crate::{apply, child_name, control};
+use crate::{apply, child_name, control, orphans};
 
 /// Ignores errors of the cleanup.
 pub async fn faulty(client: Client) {
-    control(client, "ignored-error", |user, client| reconcile(user, client, true)).await;
+    run(client, true).await;
 }
 
 /// Repeats the cleanup after an error.
 pub async fn fixed(client: Client) {
-    control(client, "ignored-error", |user, client| reconcile(user, client, false)).await;
+    run(client, false).await;
+}
+
+async fn run(client: Client, ignores_errors: bool) {
+    let users = Api::<ConfigMap>::default_namespaced(client.clone());
+    tokio::join!(
+        control(client.clone(), "ignored-error", |user, client| {
+            reconcile(user, client, ignores_errors)
+        }),
+        orphans::delete_late_children(users, client),
+    );
 }
 
 async fn reconcile(
@@ -32,7 +42,10 @@ async fn reconcile(
     let account = child_name(&user, "account");
     finalizer(&users, "example/account", user, |event| async move {
         match event {
-            Event::Apply(_) => drop(apply(&accounts, &account, json!({})).await?),
+            Event::Apply(user) => {
+                let map = json!({ "metadata": orphans::metadata(&*user) });
+                apply(&accounts, &account, map).await?;
+            }
             Event::Cleanup(_) => match accounts.delete(&account, &Default::default()).await {
                 Err(kube::Error::Api(status)) if status.is_not_found() => {}
                 Err(error) if !ignores_errors => return Err(error),
