@@ -3,8 +3,11 @@
 
 mod write;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use saphyr_parser::{Event, Parser, ScalarStyle, Span, Tag};
 use serde_json::{Map, Number, Value};
 
@@ -26,8 +29,8 @@ pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, String> {
     {
         return Ok(value);
     }
-    let text = std::str::from_utf8(text).map_err(|_| "yaml: invalid Unicode".to_string())?;
-    let parser = Parser::new_from_str(text);
+    let text = unicode(text).ok_or("yaml: invalid Unicode")?;
+    let parser = Parser::new_from_str(&text);
     let mut reader = Reader {
         parser,
         anchors: BTreeMap::new(),
@@ -44,6 +47,17 @@ pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, String> {
             event => return reader.value(event, 0),
         }
     }
+}
+
+/// Decodes UTF-8, or UTF-16 after its byte order mark.
+fn unicode(text: &[u8]) -> Option<Cow<'_, str>> {
+    let (unit, rest): (fn([u8; 2]) -> u16, _) = match text {
+        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
+        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => return str::from_utf8(rest).ok().map(Cow::from),
+    };
+    let (pairs, []) = rest.as_chunks() else { return None };
+    char::decode_utf16(pairs.iter().copied().map(unit)).map(Result::ok).collect()
 }
 
 struct Reader<'a, 'b> {
@@ -83,6 +97,9 @@ impl<'a> Reader<'a, '_> {
                     return Err(format!("yaml: line {}: exceeded max depth", span.start.line()));
                 }
                 return Ok(value.clone());
+            }
+            Event::Scalar(text, _, anchor, Some(tag)) if is_core(&tag, "binary") => {
+                (binary(&text)?, anchor)
             }
             Event::Scalar(text, style, anchor, tag) => {
                 (scalar(&text, style, tag.as_deref()), anchor)
@@ -161,8 +178,21 @@ fn count_copy(value: &Value, bytes: &mut usize) -> Result<(), String> {
     Ok(())
 }
 
+fn is_core(tag: &Tag, name: &str) -> bool {
+    tag.is_yaml_core_schema() && tag.suffix == name
+}
+
+/// Decodes base64 to a text, in which each byte that is not UTF-8 is replaced.
+fn binary(text: &str) -> Result<Value, String> {
+    let bytes = STANDARD.decode(text.replace(['\r', '\n'], ""));
+    let bytes = bytes.map_err(|_| "yaml: !!binary value contains invalid base64 data")?;
+    let parts = bytes.utf8_chunks();
+    let parts = parts.map(|it| it.valid().to_string() + &"\u{fffd}".repeat(it.invalid().len()));
+    Ok(parts.collect::<String>().into())
+}
+
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
-    let is_text = tag.is_some_and(|tag| tag.is_yaml_core_schema() && tag.suffix == "str");
+    let is_text = tag.is_some_and(|tag| is_core(tag, "str"));
     if style != ScalarStyle::Plain || is_text {
         return text.into();
     }

@@ -1,10 +1,11 @@
 //! Tests of webhooks, admission policies and answers in protobuf.
 //!
-//! The scenarios of `webhooks`, `policies`, `conversion` and `texts` run against the program, and with the same
+//! The scenarios of `webhooks`, `policies`, `conversion`, `owners` and `texts` run against the program, and with the same
 //! assertions against kube-apiserver if it is installed.
 
 mod conversion;
 mod hook;
+mod owners;
 mod policies;
 mod simulated;
 mod texts;
@@ -62,15 +63,22 @@ fn warnings(answer: &Answer) -> String {
 
 type Scenario = fn(&mut Client, &Hook);
 
-const SCENARIOS: [Scenario; 11] = [
+const SCENARIOS: [Scenario; 18] = [
     webhooks::bad_answers,
+    webhooks::closed_connections,
     webhooks::mutation,
     webhooks::operations,
     policies::decisions,
     policies::invalid_expressions,
     conversion::versions,
     conversion::default_status,
+    owners::renamed_fields,
+    owners::retired_versions,
+    owners::autoscalers,
+    owners::unowned_metadata,
     texts::patterns,
+    texts::formats,
+    texts::yaml,
     texts::values,
     texts::warnings_about_pods,
     texts::pod_security,

@@ -118,6 +118,47 @@ impl Entry {
     }
 }
 
+/// The differences of one write in the versions of the owners.
+pub(super) struct Differences {
+    /// The difference in the version of the request, and in those that need no conversion.
+    pub own: Difference,
+    /// The differences by `apiVersion`.
+    pub converted: BTreeMap<String, Difference>,
+}
+
+impl Differences {
+    pub fn new(own: Difference) -> Self {
+        Differences { own, converted: BTreeMap::new() }
+    }
+
+    /// Returns the difference in the version of an entry.
+    pub fn of(&self, entry: &Entry) -> &Difference {
+        self.converted.get(&entry.api_version).unwrap_or(&self.own)
+    }
+
+    /// Removes the fields that differ from all entries.
+    pub fn release(&self, entries: &mut Vec<Entry>) {
+        entries.retain_mut(|entry| release_from(entry, self.of(entry)));
+    }
+
+    /// Moves the fields that differ to one writer.
+    pub fn record(self, entries: &mut Vec<Entry>, mut writer: Entry) {
+        self.release(entries);
+        if self.own.changed.is_empty() {
+            return;
+        }
+        writer.fields = self.own.changed;
+        match entries.iter_mut().find(|entry| entry.has_same_writer(&writer)) {
+            Some(entry) => {
+                entry.fields.unite(writer.fields);
+                entry.time = writer.time;
+            }
+            None => entries.push(writer),
+        }
+        merge_old_updates(entries);
+    }
+}
+
 /// Takes the entries out of an object.
 pub fn take(object: &mut Value) -> Value {
     match object.get_mut("metadata").and_then(Value::as_object_mut) {
@@ -215,6 +256,20 @@ pub fn unowned(resource: &Resource, subresource: &str) -> &'static FieldSet {
 ///
 /// Call it before the server adds or restores fields, since those have no owner.
 pub fn update(resource: &Resource, writer: &Writer, old: Option<&Value>, new: &mut Value) {
+    if let Some((mut entries, difference)) = begin_update(resource, writer, old, new) {
+        record(&mut entries, Entry::new(Operation::Update, writer, resource), difference);
+        put(entries, new);
+    }
+}
+
+/// Takes the entries that an update starts from out of `new`, and returns them with the difference.
+/// Returns `None` if there is nothing to record.
+pub(super) fn begin_update(
+    resource: &Resource,
+    writer: &Writer,
+    old: Option<&Value>,
+    new: &mut Value,
+) -> Option<(Vec<Entry>, Difference)> {
     let sent = take(new);
     let stored = old.map_or(&Value::Null, |old| &old["metadata"]["managedFields"]);
     let is_unchanged = sent == *stored;
@@ -223,12 +278,12 @@ pub fn update(resource: &Resource, writer: &Writer, old: Option<&Value>, new: &m
         if !sent.is_null() {
             new["metadata"]["managedFields"] = sent;
         }
-        return;
+        return None;
     }
     // A client that does not know the entries must not delete them, but a list with one empty entry
     // resets them.
     let is_reset = sent.as_array().is_some_and(|entries| entries[..] == [json!({})]);
-    let mut entries = if is_unchanged {
+    let entries = if is_unchanged {
         decode(sent, true)
     } else if is_reset && writer.subresource.is_empty() {
         Vec::new()
@@ -236,38 +291,25 @@ pub fn update(resource: &Resource, writer: &Writer, old: Option<&Value>, new: &m
         let own = if writer.subresource.is_empty() { decode(sent, false) } else { Vec::new() };
         if own.is_empty() { decode(stored.clone(), true) } else { own }
     };
-    if entries.is_empty() && old.is_some() {
-        // Nothing is recorded again until the first apply.
-        return;
-    }
-    record(&mut entries, Entry::new(Operation::Update, writer, resource), difference);
-    put(entries, new);
+    // An object without entries gets none until the first apply.
+    (!entries.is_empty() || old.is_none()).then_some((entries, difference))
 }
 
 /// Moves all fields of a difference to one writer.
-pub fn record(entries: &mut Vec<Entry>, mut writer: Entry, difference: Difference) {
-    release(entries, &difference);
-    if difference.changed.is_empty() {
-        return;
-    }
-    writer.fields = difference.changed;
-    match entries.iter_mut().find(|entry| entry.has_same_writer(&writer)) {
-        Some(entry) => {
-            entry.fields.unite(writer.fields);
-            entry.time = writer.time;
-        }
-        None => entries.push(writer),
-    }
-    merge_old_updates(entries);
+pub fn record(entries: &mut Vec<Entry>, writer: Entry, difference: Difference) {
+    Differences::new(difference).record(entries, writer);
 }
 
 /// Removes the fields of a difference from all entries.
 pub fn release(entries: &mut Vec<Entry>, difference: &Difference) {
-    entries.retain_mut(|entry| {
-        entry.fields.subtract(&difference.changed);
-        entry.fields.subtract(&difference.removed);
-        !entry.fields.is_empty()
-    });
+    entries.retain_mut(|entry| release_from(entry, difference));
+}
+
+/// Returns whether the entry has fields left.
+fn release_from(entry: &mut Entry, difference: &Difference) -> bool {
+    entry.fields.subtract(&difference.changed);
+    entry.fields.subtract(&difference.removed);
+    !entry.fields.is_empty()
 }
 
 /// Merges the oldest updates of each version into one entry until there are few enough.

@@ -8,6 +8,7 @@
 //! | [`managed`] | the list of owners |
 //! | [`check`], [`merge`] | validates an applied object, and merges it into the stored object |
 //! | [`server_side`] | the whole operation |
+//! | [`versions`] | the same for owners in versions that need a conversion |
 
 pub mod check;
 pub mod compare;
@@ -16,3 +17,4 @@ pub mod managed;
 pub mod merge;
 pub mod server_side;
 pub mod shape;
+pub mod versions;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::check::check;
 use super::compare::{Difference, Old};
 use super::fields::FieldSet;
-use super::managed::{self, Entry, Operation, Writer};
+use super::managed::{self, Differences, Entry, Operation, Writer};
 use super::merge::{applied_fields, merge, prune};
 use super::shape::Shape;
 use crate::bounds::{NAME_BYTES_MAX, abridge};
@@ -33,58 +33,100 @@ pub fn apply(
     applied: &Value,
     force: bool,
 ) -> Result<Value, Status> {
-    check_applied(resource, applied)?;
-    let shape = Shape::new(&resource.schema, &resource.ty);
-    let mut object = stored.cloned().unwrap_or_else(|| json!({}));
-    let mut entries = managed::decode(managed::take(&mut object), true);
-    if entries.is_empty()
-        && let Some(stored) = stored
-    {
-        let before = Writer { manager: "before-first-apply".to_string(), ..writer.clone() };
-        let before = Entry::new(Operation::Update, &before, resource);
-        let all = managed::compare(resource, &writer.subresource, None, stored);
-        managed::record(&mut entries, before, all);
+    let mut merged = Merged::new(resource, writer, stored, applied)?;
+    if let Some(previous) = &merged.previous {
+        let (shape, owned) = (Shape::new(&resource.schema, &resource.ty), merged.owned(|_| true));
+        prune(shape, &mut merged.object, previous.fields.root(), Some(owned.root()));
     }
+    let difference = managed::compare(resource, &writer.subresource, stored, &merged.object);
+    merged.finish(&Differences::new(difference), force)
+}
 
-    let mut entry = Entry::new(Operation::Apply, writer, resource);
-    let previous = entries.iter().position(|known| known.has_same_writer(&entry));
-    let previous = previous.map(|index| entries.remove(index));
-    entry.fields = applied_fields(shape, applied);
-    entry.fields.exclude(managed::unowned(resource, &writer.subresource));
-    entry.fields.subtract(&FieldSet::from_json(json!({ "f:metadata": {} })));
+/// An apply between its merge and its search for conflicts.
+pub(super) struct Merged<'a> {
+    resource: &'a Resource,
+    stored: Option<&'a Value>,
+    applied: &'a Value,
+    /// The new object, without `managedFields`.
+    pub object: Value,
+    /// The new entry of the writer.
+    entry: Entry,
+    /// Its entry from the last apply.
+    pub previous: Option<Entry>,
+    /// The entries of all other writers.
+    pub others: Vec<Entry>,
+}
 
-    merge(shape, &mut object, applied);
-    if let Some(fields) = object.as_object_mut() {
-        fields.remove("kind");
-    }
-    if let Some(previous) = &previous {
-        let mut owned = entry.fields.clone();
-        for other in &entries {
-            owned.unite(other.fields.clone());
+impl<'a> Merged<'a> {
+    pub fn new(
+        resource: &'a Resource,
+        writer: &Writer,
+        stored: Option<&'a Value>,
+        applied: &'a Value,
+    ) -> Result<Self, Status> {
+        check_applied(resource, applied)?;
+        let shape = Shape::new(&resource.schema, &resource.ty);
+        let mut object = stored.cloned().unwrap_or_else(|| json!({}));
+        let mut others = managed::decode(managed::take(&mut object), true);
+        if others.is_empty()
+            && let Some(stored) = stored
+        {
+            let before = Writer { manager: "before-first-apply".to_string(), ..writer.clone() };
+            let before = Entry::new(Operation::Update, &before, resource);
+            let all = managed::compare(resource, &writer.subresource, None, stored);
+            managed::record(&mut others, before, all);
         }
-        prune(shape, &mut object, previous.fields.root(), Some(owned.root()));
+
+        let mut entry = Entry::new(Operation::Apply, writer, resource);
+        let previous = others.iter().position(|known| known.has_same_writer(&entry));
+        let previous = previous.map(|index| others.remove(index));
+        entry.fields = applied_fields(shape, applied);
+        entry.fields.exclude(managed::unowned(resource, &writer.subresource));
+        entry.fields.subtract(&FieldSet::from_json(json!({ "f:metadata": {} })));
+
+        merge(shape, &mut object, applied);
+        if let Some(fields) = object.as_object_mut() {
+            fields.remove("kind");
+        }
+        Ok(Merged { resource, stored, applied, object, entry, previous, others })
     }
 
-    let difference = managed::compare(resource, &writer.subresource, stored, &object);
-    if !force {
-        let allowed = match stored {
-            Some(stored) if writer.manager == KUBECTL => client_side_fields(resource, stored),
-            _ => FieldSet::default(),
-        };
-        check_conflicts(&entries, &difference.changed, &allowed)?;
+    /// Returns the fields that pruning keeps for the owners in some versions.
+    pub fn owned(&self, has_version: impl Fn(&str) -> bool) -> FieldSet {
+        // No entry has the name, but `metadata` must outlast its last owned field.
+        let mut owned = FieldSet::from_json(json!({ "f:metadata": { "f:name": {} } }));
+        let entries = self.others.iter().chain([&self.entry]);
+        for entry in entries.filter(|entry| has_version(&entry.api_version)) {
+            owned.unite(entry.fields.clone());
+        }
+        owned
     }
-    managed::release(&mut entries, &difference);
-    if difference.is_empty() && stored.is_some() {
-        entry.time = previous.and_then(|previous| previous.time);
+
+    /// Checks for conflicts, and returns the object with its new owners.
+    pub fn finish(self, differences: &Differences, force: bool) -> Result<Value, Status> {
+        let Merged { resource, stored, applied, mut object, mut entry, previous, mut others } =
+            self;
+        let is_kubectl = entry.manager == KUBECTL;
+        if !force {
+            let allowed = match stored {
+                Some(stored) if is_kubectl => client_side_fields(resource, stored),
+                _ => FieldSet::default(),
+            };
+            check_conflicts(&others, differences, &allowed)?;
+        }
+        differences.release(&mut others);
+        if differences.own.is_empty() && stored.is_some() {
+            entry.time = previous.and_then(|previous| previous.time);
+        }
+        if !entry.fields.is_empty() {
+            others.push(entry);
+        }
+        managed::put(others, &mut object);
+        if is_kubectl {
+            update_last_applied(&mut object, applied);
+        }
+        Ok(object)
     }
-    if !entry.fields.is_empty() {
-        entries.push(entry);
-    }
-    managed::put(entries, &mut object);
-    if writer.manager == KUBECTL {
-        update_last_applied(&mut object, applied);
-    }
-    Ok(object)
 }
 
 fn check_applied(resource: &Resource, applied: &Value) -> Result<(), Status> {
@@ -112,16 +154,16 @@ fn check_applied(resource: &Resource, applied: &Value) -> Result<(), Status> {
     Ok(())
 }
 
-/// Fails if `changed` contains fields of other clients that are not in `allowed`.
+/// Fails if the write changes fields of other clients that are not in `allowed`.
 fn check_conflicts(
     entries: &[Entry],
-    changed: &FieldSet,
+    differences: &Differences,
     allowed: &FieldSet,
 ) -> Result<(), Status> {
     let mut conflicts: Vec<(&Entry, Vec<String>)> = Vec::new();
     let mut count = 0;
     for entry in entries {
-        let mut fields = entry.fields.intersection(changed);
+        let mut fields = entry.fields.intersection(&differences.of(entry).changed);
         fields.subtract(allowed);
         if !fields.is_empty() && count < CONFLICTS_MAX {
             conflicts.push((entry, fields.first_paths(CONFLICTS_MAX - count)));

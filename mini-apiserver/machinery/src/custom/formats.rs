@@ -4,14 +4,14 @@
 use std::net::IpAddr;
 
 use super::pattern::{Pattern, Patterns};
+use super::url;
 
 /// The formats that regular expressions define.
-const PATTERNS: [(&str, &str); 14] = [
+const PATTERNS: [(&str, &str); 12] = [
     ("bsonobjectid", "^[0-9a-fA-F]{24}$"),
     ("byte", "^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})$"),
     ("email", r#"^(?:[^<>@]*<)?[^\s<>@"(),:;\[\]\\]+@[^\s<>@"(),:;\[\]\\]+>?$"#),
     ("hexcolor", "^#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})$"),
-    ("hostname", r"^[a-zA-Z0-9\p{S}\p{L}]([a-zA-Z0-9.\p{S}\p{L}-]*[a-zA-Z0-9\p{S}\p{L}])?$"),
     (
         "mac",
         "(?i)^(?:[0-9a-f]{2}(?:(?::[0-9a-f]{2}){5}|(?::[0-9a-f]{2}){7}|(?:-[0-9a-f]{2}){5}|\
@@ -20,24 +20,28 @@ const PATTERNS: [(&str, &str); 14] = [
     ("password", ""),
     ("rgbcolor", r"^rgb\(\s*\d{1,3}\s*,\s*\d{1,3}\s*,\s*\d{1,3}\s*\)$"),
     ("ssn", r"^\d{3}[- ]?\d{2}[- ]?\d{4}$"),
-    ("uri", r"^(?:/|[a-zA-Z][a-zA-Z0-9+.-]*:)[^\x00-\x1f\x7f]*$"),
     ("uuid", "(?i)^[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}$"),
     ("uuid3", "(?i)^[0-9a-f]{8}-?[0-9a-f]{4}-?3[0-9a-f]{3}-?[0-9a-f]{4}-?[0-9a-f]{12}$"),
     ("uuid4", "(?i)^[0-9a-f]{8}-?[0-9a-f]{4}-?4[0-9a-f]{3}-?[89ab][0-9a-f]{3}-?[0-9a-f]{12}$"),
     ("uuid5", "(?i)^[0-9a-f]{8}-?[0-9a-f]{4}-?5[0-9a-f]{3}-?[89ab][0-9a-f]{3}-?[0-9a-f]{12}$"),
 ];
 
+/// A name without dots, which can have a hyphen only as its second character, or labels that end with
+/// one of letters.
+const HOSTNAME: &str = r"^(?:[\d\pS\pL]-?[\d\pS\pL]*|(?:[\d\pS\pL]+(?:-+[\d\pS\pL]+)*\.)+\pL{2,})$";
+
 /// Whether a text has a format.
 type Function = fn(&str) -> bool;
 
 /// The formats that functions define.
-const FUNCTIONS: [(&str, Function); 6] = [
+const FUNCTIONS: [(&str, Function); 7] = [
     ("cidr", is_cidr),
     ("date", is_date),
     ("datetime", is_date_time),
     ("duration", is_duration),
     ("ipv4", |text| text.parse::<IpAddr>().is_ok() && text.contains('.')),
     ("ipv6", |text| text.parse::<IpAddr>().is_ok() && text.contains(':')),
+    ("uri", |text| url::check(text).is_ok()),
 ];
 
 /// A format of strings.
@@ -53,6 +57,8 @@ enum Check {
     Function(Function),
     /// Each schema compiles its own: in a simulated run, a shared one would depend on earlier runs.
     Pattern(Pattern),
+    /// An expression, and the lengths of DNS.
+    Hostname(Pattern),
 }
 
 impl PartialEq for Format {
@@ -71,12 +77,11 @@ impl Format {
     pub(super) fn read(name: &str, patterns: &mut Patterns) -> Option<Self> {
         let normal = name.replace('-', "");
         let function = FUNCTIONS.iter().find(|(known, _)| *known == normal);
+        let mut compile = |text| patterns.compile(text).expect("an expression of this program");
         let check = match function {
             Some((_, function)) => Check::Function(*function),
-            None => {
-                let (_, pattern) = PATTERNS.iter().find(|(known, _)| *known == normal)?;
-                Check::Pattern(patterns.compile(pattern).expect("an expression of this program"))
-            }
+            None if normal == "hostname" => Check::Hostname(compile(HOSTNAME)),
+            None => Check::Pattern(compile(PATTERNS.iter().find(|(known, _)| *known == normal)?.1)),
         };
         Some(Format { name: name.to_string(), check })
     }
@@ -86,6 +91,11 @@ impl Format {
         match &self.check {
             Check::Function(function) => function(text),
             Check::Pattern(pattern) => pattern.matches(text),
+            Check::Hostname(pattern) => {
+                text.len() <= 255
+                    && text.split('.').all(|label| label.len() <= 63)
+                    && pattern.matches(text)
+            }
         }
     }
 }
@@ -153,7 +163,7 @@ fn formats_accept_what_kubernetes_accepts() {
         ("cidr", "10.0.0.0/8", "10.0.0.0/33"),
         ("byte", "YWI=", "%"),
         ("email", "a@b.c", "a"),
-        ("hostname", "a.b-c", "-a"),
+        ("hostname", "a-b.org", "a.b-c"),
         ("mac", "00:1A:2b:3c:4d:5e", "00:1a"),
         ("uri", "https://example.org/a", "a b"),
         ("uuid", "123e4567-e89b-12d3-a456-426614174000", "123"),

@@ -24,6 +24,7 @@ mod rules;
 mod schema;
 pub mod structural;
 mod types;
+mod url;
 mod validate;
 
 use std::cmp::Reverse;
@@ -83,6 +84,16 @@ impl Custom {
 /// priority.
 pub fn resources(definition: &Value) -> Vec<Resource> {
     versions(definition, |version| version["served"] == true)
+}
+
+/// Returns the resources of the versions that are not served. Owners of fields can still have them.
+pub fn unserved_resources(definition: &Value) -> Vec<Resource> {
+    let is_unserved = |version: &Value| version["served"] != true;
+    // Reading the schemas is the expensive part.
+    match items(&definition["spec"]["versions"]).any(is_unserved) {
+        true => versions(definition, is_unserved),
+        false => Vec::new(),
+    }
 }
 
 /// Returns the resource in whose version objects are stored. It need not be served.

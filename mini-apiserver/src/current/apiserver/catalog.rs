@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use apimachinery::Resource;
+use apimachinery::conversion::Conversion;
 use apimachinery::custom::{self, names};
 use serde_json::Value;
 
@@ -30,6 +31,8 @@ struct Definition {
     state: [Value; 4],
     resources: Vec<Arc<Resource>>,
     converter: Option<Arc<Converter>>,
+    /// The versions that are not served, if there is a converter.
+    unserved: Vec<Arc<Resource>>,
 }
 
 /// The built-in resources by their plural name.
@@ -111,6 +114,17 @@ impl Catalog {
         self.definitions.get(&*resource.directory)?.converter.clone()
     }
 
+    /// Returns all versions of a resource, served or not, if a conversion can change the names of fields.
+    pub fn converted_versions(&self, resource: &Arc<Resource>) -> Option<Vec<Arc<Resource>>> {
+        let mut versions = self.versions(resource);
+        if !resource.is_custom() {
+            return versions.iter().any(|it| Conversion::of(it).is_some()).then_some(versions);
+        }
+        let definition = self.definitions.get(&*resource.directory)?;
+        versions.extend(definition.unserved.iter().cloned());
+        definition.converter.is_some().then_some(versions)
+    }
+
     /// Whether any resource belongs to the group, or to one version of it.
     pub fn has_group(&self, group: &str, version: Option<&str>) -> bool {
         let is_wanted = |it: &Arc<Resource>| {
@@ -143,6 +157,8 @@ impl Definition {
             ))
         });
         let resources = custom::resources(definition).into_iter().map(Arc::new).collect();
-        Arc::new(Definition { state, resources, converter })
+        let unserved = converter.iter().flat_map(|_| custom::unserved_resources(definition));
+        let unserved = unserved.map(Arc::new).collect();
+        Arc::new(Definition { state, resources, converter, unserved })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use apimachinery::apply::managed;
+use apimachinery::apply::managed::{self, Writer};
 use apimachinery::conversion::Conversion;
 use apimachinery::validate::{self, warnings};
 use apimachinery::{Status, deletion, nesting};
@@ -16,7 +16,7 @@ use super::server::Server;
 use super::store::Written;
 use super::stored::{Stored, served};
 use super::strategy::{self, Part};
-use super::{auth, convert, policy};
+use super::{auth, convert, owners, policy};
 
 /// A function that returns the successor of an object in the version of the request.
 pub type Propose<'a> = &'a mut (dyn FnMut(&Stored) -> Result<Value, Status> + Send);
@@ -49,8 +49,20 @@ impl Edit for Internal<'_> {
     }
 }
 
+/// A change whose writer becomes the owner of the changed fields.
+struct Recorded<'a>(Propose<'a>, &'a Admission<'a>, &'a Writer);
+
+#[async_trait]
+impl Edit for Recorded<'_> {
+    async fn apply(&mut self, old: &Stored) -> Result<Value, Status> {
+        let (Admission { server, call, .. }, mut new) = (self.1, self.0(old)?);
+        owners::update(server, &call.target.resource, self.2, &old.value, &mut new).await;
+        Ok(new)
+    }
+}
+
 /// A change of a client.
-struct Admitted<'a>(Propose<'a>, &'a Admission<'a>);
+struct Admitted<'a>(&'a mut dyn Edit, &'a Admission<'a>);
 
 #[async_trait]
 impl Edit for Admitted<'_> {
@@ -59,7 +71,7 @@ impl Edit for Admitted<'_> {
     }
 
     async fn apply(&mut self, old: &Stored) -> Result<Value, Status> {
-        let (Admission { server, call, .. }, mut new) = (self.1, self.0(old)?);
+        let (Admission { server, call, .. }, mut new) = (self.1, self.0.apply(old).await?);
         self.1.mutate(Write::Update(&old.value), &mut new).await?;
         auth::admit(server, &call.user, &call.target, Some(&old.value), &new)?;
         let part = Part::of(&call.target.subresource);
@@ -97,9 +109,21 @@ pub async fn change(
 ///
 /// # Errors
 /// As [`replace`], and those of admission.
-pub async fn admit(admission: &Admission<'_>, propose: Propose<'_>) -> Result<Arc<Stored>, Status> {
+pub async fn admit(admission: &Admission<'_>, edit: &mut dyn Edit) -> Result<Arc<Stored>, Status> {
     let Admission { server, call, is_dry_run, .. } = *admission;
-    replace(server, &call.target, is_dry_run, &mut Admitted(propose, admission)).await
+    replace(server, &call.target, is_dry_run, &mut Admitted(edit, admission)).await
+}
+
+/// Changes an object for a client, which becomes the owner of the changed fields.
+///
+/// # Errors
+/// As [`admit`].
+pub async fn update(
+    admission: &Admission<'_>,
+    writer: &Writer,
+    propose: Propose<'_>,
+) -> Result<Arc<Stored>, Status> {
+    admit(admission, &mut Recorded(propose, admission, writer)).await
 }
 
 /// Changes an object, and returns it in the stored version.

@@ -30,6 +30,7 @@ mod inventory;
 mod openapi;
 mod options;
 mod origin;
+mod owners;
 mod patch;
 mod patch_format;
 mod pod_security;

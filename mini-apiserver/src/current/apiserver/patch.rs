@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
-use apimachinery::apply::managed::{self, Writer};
+use apimachinery::apply::managed::Writer;
 use apimachinery::apply::server_side;
-use apimachinery::validate::warnings::IGNORED;
 use apimachinery::{Cause, Resource, Status, yaml};
+use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use super::call::Call;
+use super::change::Edit;
 use super::decoded::{Validation, check_name, conform};
 use super::hooks::admission::Admission;
 use super::patch_format::{Format, Patch};
 use super::respond::Response;
 use super::server::Server;
 use super::stored::Stored;
-use super::{auth, change, create, write, writer};
+use super::{auth, change, create, owners, write, writer};
 
 /// Changes an object by a patch.
 pub async fn patch(server: &Arc<Server>, call: &Call) -> Result<Response, Status> {
@@ -32,13 +33,12 @@ pub async fn patch(server: &Arc<Server>, call: &Call) -> Result<Response, Status
     }
     let patch = Patch::read(format, &call.body)?;
     let mut propose = |old: &Stored| {
-        let (mut new, warnings) = patched(resource, &patch, &old.value, validation)?;
+        let (new, warnings) = patched(resource, &patch, &old.value, validation)?;
         admission.warn(warnings);
         check_identity(call, &old.value, &new)?;
-        managed::update(resource, &writer, Some(&old.value), &mut new);
         Ok(new)
     };
-    let updated = change::admit(&admission, &mut propose).await;
+    let updated = change::update(&admission, &writer, &mut propose).await;
     write::answer(admission, updated.map(|object| (200, object))).await
 }
 
@@ -102,17 +102,41 @@ fn check_options(call: &Call, format: Format) -> Result<(), Status> {
     }
 }
 
-/// Warns if fields are owned in another version, in which a conversion webhook can give them other names.
-fn other_versions(server: &Server, resource: &Resource, old: &Value) -> Option<String> {
-    let mut owners = old["metadata"]["managedFields"].as_array()?.iter();
-    let has_other = owners.any(|owner| owner["apiVersion"] != resource.api_version());
-    (has_other && server.catalog().converter(resource).is_some()).then(|| {
-        format!(
-            "{IGNORED}{} metadata.managedFields of other versions: a field that the conversion \
-             renames has no conflicts and is not pruned",
-            resource.kind
-        )
-    })
+/// A server-side apply.
+struct Apply<'a> {
+    admission: &'a Admission<'a>,
+    writer: &'a Writer,
+    applied: Value,
+    force: bool,
+    /// The repeated keys of the body, if they fail the request.
+    faults: Vec<String>,
+}
+
+impl Apply<'_> {
+    /// Gives a merged object the shape of its schema.
+    fn conform(&self, mut new: Value) -> Result<Value, Status> {
+        if !self.faults.is_empty() {
+            return Err(Status::bad_request(format!(
+                "error strict decoding YAML: error converting YAML to JSON: yaml: unmarshal \
+                 errors:\n  {}",
+                self.faults.join("\n  ")
+            )));
+        }
+        conform(&self.admission.call.target.resource, &mut new, &mut Vec::new())
+            .map_err(|error| Status::new(500, "", error))?;
+        Ok(new)
+    }
+}
+
+#[async_trait]
+impl Edit for Apply<'_> {
+    async fn apply(&mut self, old: &Stored) -> Result<Value, Status> {
+        let Admission { server, call, .. } = *self.admission;
+        let (resource, old) = (&call.target.resource, &old.value);
+        let new = owners::apply(server, resource, self.writer, old, &self.applied, self.force);
+        let new = self.conform(new.await?)?;
+        check_identity(call, old, &new).map(|()| new)
+    }
 }
 
 /// Applies an object, and creates it if it does not exist. Returns the status code and the object.
@@ -128,31 +152,18 @@ async fn apply(
         Status::bad_request(format!("error decoding YAML: error converting YAML to JSON: {error}"))
     })?;
     let force = call.query.flag("force");
-    let merge = |stored: Option<&Value>| {
-        let mut new = server_side::apply(resource, writer, stored, &applied, force)?;
-        if validation == Validation::Strict && !faults.is_empty() {
-            return Err(Status::bad_request(format!(
-                "error strict decoding YAML: error converting YAML to JSON: yaml: unmarshal \
-                 errors:\n  {}",
-                faults.join("\n  ")
-            )));
-        }
-        conform(resource, &mut new, &mut Vec::new())
-            .map_err(|error| Status::new(500, "", error))?;
-        Ok(new)
-    };
+    if validation != Validation::Strict {
+        faults.clear();
+    }
+    let mut edit = Apply { admission, writer, applied, force, faults };
     loop {
-        let mut propose = |old: &Stored| {
-            admission.warn(other_versions(server, resource, &old.value).into_iter().collect());
-            let new = merge(Some(&old.value))?;
-            check_identity(call, &old.value, &new).map(|()| new)
-        };
-        match change::admit(admission, &mut propose).await {
+        match change::admit(admission, &mut edit).await {
             Err(status) if status.reason == "NotFound" && target.subresource.is_empty() => {}
             updated => return Ok((200, updated?)),
         }
         auth::check_create(server, &call.user, target)?;
-        let mut new = merge(None)?;
+        let mut new =
+            edit.conform(server_side::apply(resource, writer, None, &edit.applied, force)?)?;
         if let Some(uid) = new["metadata"]["uid"].as_str() {
             let why = format!(
                 "uid mismatch: the provided object specified uid {uid}, and no existing object was \

@@ -38,12 +38,8 @@ pub async fn update(server: &Arc<Server>, call: &Call) -> Result<Response, Statu
     let resource = &call.target.resource;
     let admission = Admission::new(server, call, is_dry_run).await?;
     admission.warn(warnings);
-    let mut propose = |old: &Stored| {
-        let mut new = object.clone();
-        managed::update(resource, &writer, Some(&old.value), &mut new);
-        Ok(new)
-    };
-    let written = match change::admit(&admission, &mut propose).await {
+    let mut propose = |_: &Stored| Ok(object.clone());
+    let written = match change::update(&admission, &writer, &mut propose).await {
         Err(status) if status.reason == "NotFound" && resource.writes.is_created_by_put => {
             auth::check_create(server, &call.user, &call.target)?;
             object["metadata"]["name"] = call.target.name.clone().into();

@@ -7,13 +7,14 @@ use super::webhooks::register;
 use super::{DEFINITIONS, assert_refused, create, until};
 use crate::upstream::Client;
 
-fn version(name: &str, properties: &Value) -> Value {
+/// Returns a version of a definition; objects are stored in `v1`.
+pub fn version(name: &str, properties: &Value) -> Value {
     let schema = json!({ "openAPIV3Schema": { "type": "object", "properties": properties } });
     json!({ "name": name, "served": true, "storage": name == "v1", "schema": schema, "subresources": { "status": {} } })
 }
 
 /// Creates a definition, and waits until it is served.
-fn define(client: &mut Client, kind: &str, versions: &[Value], conversion: &Value) {
+pub fn define(client: &mut Client, kind: &str, versions: &[Value], conversion: &Value) {
     let plural = format!("{}s", kind.to_lowercase());
     let names = json!({ "plural": plural, "kind": kind });
     let spec = json!({ "group": "yard.example", "scope": "Cluster", "names": names, "versions": versions, "conversion": conversion });

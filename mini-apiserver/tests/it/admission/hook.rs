@@ -16,6 +16,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use mini_apiserver::tls::{self, Acceptor, Authority, KeyPair};
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::oneshot;
 
 /// The paths and the requests of all calls.
@@ -24,6 +25,8 @@ pub type Calls = Arc<Lock<Vec<(String, Value)>>>;
 /// A webhook on a thread of its own. Dropping it stops it.
 pub struct Hook {
     pub address: SocketAddr,
+    /// The address at which each answer ends with its connection.
+    closing: SocketAddr,
     /// The certificate of its authority.
     pub authority: String,
     certificate: String,
@@ -43,8 +46,10 @@ impl Hook {
                 .with_ip(Ipv4Addr::LOCALHOST.into())
                 .env();
             let listener = env.listen_port(0).await.expect("a free port");
-            bound.send(listener.local_addr()).expect("the test waits");
+            let closing = env.listen_port(0).await.expect("a free port");
+            bound.send((listener.local_addr(), closing.local_addr())).expect("the test waits");
             tokio::select! {
+                () = serve_and_close(closing, Acceptor::new(&pair).expect("a valid pair")) => {}
                 () = serve(env, listener, pair, shared) => {}
                 _ = stopped => {}
             }
@@ -52,14 +57,21 @@ impl Hook {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         std::thread::Builder::new().spawn(move || runtime.block_on(run)).expect("a thread");
-        let (address, authority) =
+        let ((address, closing), authority) =
             (address.recv().expect("an address"), authority.certificate().to_string());
-        Hook { address, authority, certificate, calls, _stop: stop }
+        Hook { address, closing, authority, certificate, calls, _stop: stop }
     }
 
     /// Returns a `clientConfig` as envtest writes it: with two slashes, and the webhook's own certificate.
     pub fn config(&self, path: &str) -> Value {
         json!({ "url": format!("https://{}//{path}", self.address), "caBundle": STANDARD.encode(&self.certificate) })
+    }
+
+    /// Returns the `clientConfig` of a webhook that closes the connection after each answer.
+    pub fn closing_config(&self, path: &str) -> Value {
+        let mut config = self.config(path);
+        config["url"] = format!("https://{}/{path}", self.closing).into();
+        config
     }
 
     /// Takes the calls so far.
@@ -90,6 +102,33 @@ pub async fn serve(env: Env, listener: Box<dyn Listener>, pair: KeyPair, calls: 
         answer(request, calls.clone())
     })
     .await;
+}
+
+/// Refuses each write, and closes the connection. Only the path `notice` ends TLS first, and only
+/// `short` announces a length, which is too large.
+async fn serve_and_close(listener: Box<dyn Listener>, acceptor: Acceptor) {
+    loop {
+        let accepted = acceptor.accept(harness_http::accept(&*listener).await).await;
+        let (mut stream, mut head) = (BufReader::new(accepted.expect("TLS").0), String::new());
+        while !head.ends_with("\r\n\r\n") {
+            assert_ne!(stream.read_line(&mut head).await.expect("a line"), 0);
+        }
+        let head = head.to_lowercase();
+        let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
+        let mut body = vec![0; length.expect("a length").parse().expect("a number")];
+        stream.read_exact(&mut body).await.expect("a body");
+        let mut review: Value = serde_json::from_slice(&body).expect("JSON");
+        let uid = review["request"].take()["uid"].take();
+        review["response"] = json!({ "uid": uid, "status": { "message": "last words" } });
+        let length = if head.starts_with("post /short") { "Content-Length: 9999\r\n" } else { "" };
+        let answer =
+            format!("HTTP/1.0 200 OK\r\nContent-Type: application/json\r\n{length}\r\n{review}");
+        stream.write_all(answer.as_bytes()).await.expect("the apiserver reads");
+        stream.flush().await.expect("the apiserver reads");
+        if head.starts_with("post /notice") {
+            stream.shutdown().await.expect("the apiserver reads");
+        }
+    }
 }
 
 async fn answer(request: Request<Incoming>, calls: Calls) -> Result<Response<Full<Bytes>>, String> {
@@ -137,6 +176,7 @@ async fn answer(request: Request<Incoming>, calls: Calls) -> Result<Response<Ful
             json!({ "allowed": true })
         }
         "convert" => convert(&request),
+        "rename" => rename(&request),
         _ => return page(404, "404 page not found"),
     };
     if review["response"]["uid"].is_null() {
@@ -159,6 +199,27 @@ fn convert(request: &Value) -> Value {
             (_, mm) => json!({ "cm": mm.unwrap_or(0) / 10 }),
         };
         object["apiVersion"] = request["desiredAPIVersion"].clone();
+    }
+    json!({ "result": { "status": "Success" }, "convertedObjects": objects })
+}
+
+/// Gives each field of `spec` and `status` the number of the version: `a1` of v1 is `a2` of v2. It
+/// fails for the value 13 in v3.
+fn rename(request: &Value) -> Value {
+    let version = request["desiredAPIVersion"].as_str().expect("a version");
+    let number = &version[version.len() - 1..];
+    let mut objects = request["objects"].clone();
+    for object in objects.as_array_mut().expect("a list") {
+        for part in ["spec", "status"] {
+            let Some(fields) = object[part].as_object() else { continue };
+            if number == "3" && fields.values().any(|value| value == 13) {
+                return json!({ "result": { "status": "Failure", "message": "unlucky" } });
+            }
+            let renamed =
+                fields.iter().map(|(name, it)| (format!("{}{number}", &name[..1]), it.clone()));
+            object[part] = renamed.collect();
+        }
+        object["apiVersion"] = version.into();
     }
     json!({ "result": { "status": "Success" }, "convertedObjects": objects })
 }

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::conversion::{define, version};
 use super::hook::Hook;
 use super::{DEFINITIONS, MAPS, assert_refused, create, until, warnings};
 use crate::upstream::{Answer, Client};
@@ -54,6 +55,65 @@ pub fn patterns(client: &mut Client, _: &Hook) {
         });
         assert_eq!(statuses, [201, 422], "{pattern}");
     }
+}
+
+pub fn formats(client: &mut Client, _: &Hook) {
+    let field = |format: &str| json!({ "type": "string", "format": format });
+    let fields = json!({ "uri": field("uri"), "hostname": field("hostname") });
+    define(client, "Link", &[version("v1", &fields)], &json!({ "strategy": "None" }));
+    let name = |labels: usize, end: usize| ("a".repeat(63) + ".").repeat(labels) + &"b".repeat(end);
+    let names =
+        format!("a|7|a-|a-b|a+b|köln|a.bc|1.a--b.东京|€.org|{}|{}", name(0, 63), name(3, 63));
+    let no_names = format!(
+        "|-a|ab-c|a--b|a_b|a b|a.b|a.b-c|a.b2|a.bc.|a..bc|a-.bc|10.0.0.1|a.€€|٣|{}|{}|{}",
+        name(0, 64),
+        name(4, 2),
+        "ö".repeat(32)
+    );
+    let uris = "*|/|/a b|//a b|a:|a:%|mailto:a@b|http://|http://a:|http://a:1:2|http://a/?%|\
+                http://a/#b|http://u:p@@a|http://ö.de|http://%c3%b6%25|http://<a>|http://[::1]:80|\
+                http://[fe80::1%25e0]|http://[::ffff:1.2.3.4]|http://a[::1]";
+    let no_uris = "|a|a/b|:a|1a:b|/%|/%zz|/a\n|http://a b|http://a:b|http://a#b|http://{a}|\
+                   http://a%41|http://u ser@a|http://ö@a|http://%@a|http://[::1|http://[::1]a|\
+                   http://[a]|http://[1.2.3.4]|http://[::1%25]|http://]a[";
+    let cases = [
+        ("hostname", &*names, 201),
+        ("hostname", &no_names, 422),
+        ("uri", uris, 201),
+        ("uri", no_uris, 422),
+    ];
+    let mut wrong = Vec::new();
+    for (format, texts, status) in cases {
+        wrong.extend(texts.split('|').filter(|text| {
+            let link = json!({ "apiVersion": "yard.example/v1", "kind": "Link", format: text });
+            dry_run(client, "/apis/yard.example/v1/links", link).status != status
+        }));
+    }
+    assert_eq!(wrong, [""; 0]);
+}
+
+pub fn yaml(client: &mut Client, _: &Hook) {
+    let mut send = |body: &[u8]| {
+        let (path, form) = (format!("{MAPS}?dryRun=All"), [("Content-Type", "application/yaml")]);
+        client.try_send("POST", &path, &form, body).expect("an answer")
+    };
+    let map = |value: &str| format!("metadata: {{name: yaml}}\ndata:\n  a: {value}\n");
+    let marked = format!("\u{feff}{}", map("ö🌲"));
+    let encode =
+        |unit: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(unit).collect::<Vec<_>>();
+    let (little, big) = (encode(u16::to_le_bytes), encode(u16::to_be_bytes));
+    for body in [&little[..], &big, marked.as_bytes()] {
+        let answer = send(body);
+        assert_eq!(answer.body["data"]["a"], "ö🌲", "{}", answer.body);
+    }
+    assert_eq!(send(&little[..little.len() - 1]).status, 400);
+    for (sent, stored) in
+        [("w7Y=", "ö"), ("|\n    YWJj\n    ZA==", "abcd"), ("'YeKC'", "a\u{fffd}\u{fffd}")]
+    {
+        let answer = send(map(&format!("!!binary {sent}")).as_bytes());
+        assert_eq!(answer.body["data"]["a"], stored, "{}", answer.body);
+    }
+    assert_refused(&send(map("!!binary a").as_bytes()), 400, "contains invalid base64 data");
 }
 
 pub fn values(client: &mut Client, _: &Hook) {

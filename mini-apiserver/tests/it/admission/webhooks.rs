@@ -133,6 +133,20 @@ pub fn bad_answers(client: &mut Client, hook: &Hook) {
     );
 }
 
+pub fn closed_connections(client: &mut Client, hook: &Hook) {
+    let cases = [
+        ("notice", 400, "last words"),
+        ("abrupt", 400, "last words"),
+        ("short", 500, "unexpected EOF"),
+    ];
+    let webhooks = cases.map(|(case, ..)| webhook(case, case, hook.closing_config(case)));
+    register(client, hook, "validating", "closing", webhooks.into());
+    // The second call finds the connection of the first one closed.
+    for (case, code, part) in cases.into_iter().flat_map(|case| [case; 2]) {
+        assert_refused(&client.send("POST", MAPS, &map(case)), code, part);
+    }
+}
+
 pub fn mutation(client: &mut Client, hook: &Hook) {
     let [mut first, second, mut guarded] = [("a", "trace"), ("b", "trace"), ("deny", "guarded")]
         .map(|(path, case)| webhook(path, case, hook.config(path)));

@@ -8,8 +8,8 @@ use cel::{DeclarationError, Env, add_member_overload, add_overload};
 use super::super::formats::Format;
 use super::regex::strings;
 use super::tree::node;
-use super::url;
 use super::value::{Named, Opaque};
+use crate::custom::url;
 use crate::validate::formats::{self, Check};
 
 const FORMATS: [(&str, Check); 13] = [

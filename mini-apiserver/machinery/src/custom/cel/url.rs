@@ -1,118 +1,16 @@
-//! URLs as Go parses them (`net/url`), and their functions (apiserver 1.35 `pkg/cel/library/urls.go`).
+//! The functions of URLs (apiserver 1.35 `pkg/cel/library/urls.go`).
 
 use std::collections::BTreeMap;
 
 use cel::common::types::{CelBool, CelMap, CelMapKey, CelString, Type};
 use cel::{DeclarationError, Env, ExecutionError, add_member_overload, add_overload};
-use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
 use super::regex::strings;
 use super::value::{Named, Opaque, fail};
-
-/// The characters that a path cannot have (`shouldEscape` with `encodePath`).
-const PATH: &AsciiSet = &CONTROLS
-    .add(b' ')
-    .add(b'"')
-    .add(b'#')
-    .add(b'<')
-    .add(b'>')
-    .add(b'?')
-    .add(b'\\')
-    .add(b'^')
-    .add(b'`')
-    .add(b'{')
-    .add(b'|')
-    .add(b'}');
-
-#[derive(Clone, Debug, Default, PartialEq)]
-struct Url {
-    scheme: String,
-    host: String,
-    path: String,
-    query: String,
-}
+use crate::custom::url::{Url, check, parse, unescape};
 
 impl Named for Url {
     const TYPE: &'static Type = &Type::new_unspecified_type("kubernetes.URL");
-}
-
-/// Checks the URI of a request: an absolute URL, or an absolute path (`url.ParseRequestURI`).
-///
-/// # Errors
-/// The text is neither.
-pub fn check(text: &str) -> Result<(), String> {
-    parse(text, true).map(drop).map_err(|why| format!("parse {text:?}: {why}"))
-}
-
-fn parse(text: &str, is_request: bool) -> Result<Url, String> {
-    if text.bytes().any(|byte| byte.is_ascii_control()) {
-        return Err("net/url: invalid control character in URL".to_string());
-    }
-    if text.is_empty() && is_request {
-        return Err("empty url".to_string());
-    }
-    let (scheme, rest) = split_scheme(text)?;
-    let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let mut url =
-        Url { scheme: scheme.to_ascii_lowercase(), query: query.to_string(), ..Url::default() };
-    if !rest.starts_with('/') {
-        return match (scheme, is_request) {
-            ("", true) => Err("invalid URI for request".to_string()),
-            // The rest of `mailto:a@b.c` has no parts.
-            _ => Ok(url),
-        };
-    }
-    let path = match rest.strip_prefix("//") {
-        Some(rest) if !scheme.is_empty() => {
-            let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-            let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-            check_port(host)?;
-            url.host = unescape(host)?;
-            path
-        }
-        _ => rest,
-    };
-    unescape(path)?;
-    url.path = utf8_percent_encode(path, PATH).to_string();
-    Ok(url)
-}
-
-/// Splits a URL after its scheme, which can be absent.
-fn split_scheme(text: &str) -> Result<(&str, &str), String> {
-    let is_known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '-' | '.');
-    match text.split_once(':') {
-        Some(("", _)) => Err("missing protocol scheme".to_string()),
-        Some((scheme, rest))
-            if scheme.starts_with(|c: char| c.is_ascii_alphabetic())
-                && scheme.chars().all(is_known) =>
-        {
-            Ok((scheme, rest))
-        }
-        _ => Ok(("", text)),
-    }
-}
-
-fn check_port(host: &str) -> Result<(), String> {
-    let port = match host.strip_prefix('[') {
-        Some(rest) => rest.rsplit_once(']').ok_or("missing ']' in host")?.1,
-        None => &host[host.find(':').unwrap_or(host.len())..],
-    };
-    let is_valid = port.is_empty()
-        || port
-            .strip_prefix(':')
-            .is_some_and(|port| port.bytes().all(|byte| byte.is_ascii_digit()));
-    if is_valid { Ok(()) } else { Err(format!("invalid port {port:?} after host")) }
-}
-
-fn unescape(text: &str) -> Result<String, String> {
-    for (at, _) in text.match_indices('%') {
-        let digits = text.as_bytes().get(at + 1..at + 3);
-        if !digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit)) {
-            let end = text[at..].char_indices().nth(3).map_or(text.len(), |(end, _)| at + end);
-            return Err(format!("invalid URL escape {:?}", &text[at..end]));
-        }
-    }
-    Ok(percent_decode_str(text).decode_utf8_lossy().into_owned())
 }
 
 /// Declares the functions.

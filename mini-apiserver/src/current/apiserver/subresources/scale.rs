@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use apimachinery::apply::managed::{self, Writer};
+use apimachinery::apply::managed::Writer;
 use apimachinery::prepare::{self, Part};
 use apimachinery::{Cause, Resource, Schema, Status, decode, scale};
 use async_trait::async_trait;
@@ -16,7 +16,7 @@ use super::super::request::{Target, Verb};
 use super::super::respond::{self, Response};
 use super::super::server::Server;
 use super::super::stored::Stored;
-use super::super::{convert, writer};
+use super::super::{convert, owners, writer};
 
 /// Answers GET, PUT and PATCH.
 pub async fn handle(server: &Arc<Server>, call: &Call, verb: Verb) -> Result<Response, Status> {
@@ -81,7 +81,8 @@ impl Edit for Scaling<'_> {
             let cause = Cause::invalid("spec.replicas", &new["spec"]["replicas"], why);
             return Err(Status::invalid_kind("autoscaling", "Scale", name, &[cause]));
         }
-        managed::update(resource, &self.writer, Some(&old.value), &mut object);
+        owners::update(self.admission.server, resource, &self.writer, &old.value, &mut object)
+            .await;
         prepare::update(resource, &old.value, &mut object, Part::Main);
         Ok(object)
     }
