@@ -14,12 +14,14 @@ const TEMPLATE: &str = include_str!("new.toml");
 /// Writes a scenario file to start from, unless the file exists.
 pub fn new(args: &NewArgs) -> Result<u8, CliError> {
     let name = &args.name;
-    if name.is_empty() || name.ends_with(std::path::MAIN_SEPARATOR) {
+    if matches!(name.rsplit(std::path::MAIN_SEPARATOR).next(), Some("" | "." | "..")) {
         return Err(CliError::Usage(format!("`{name}` is no name for a file; for example `mine`")));
     }
     let extension = Path::new(name).extension().unwrap_or_default();
     let is_complete = extension.eq_ignore_ascii_case("toml");
     let path = if is_complete { name.clone() } else { format!("{name}.toml") };
+    // The printed command must not take it for a flag.
+    let path = if path.starts_with('-') { format!("./{path}") } else { path };
     let text = args.from.as_deref().map_or(Ok(TEMPLATE.to_owned()), |from| copy(from, &path))?;
     let written = File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| match error.kind() {
