@@ -37,7 +37,12 @@ async fn reconcile(
     finalizer(&maps, "example.com/published", map, |event| async move {
         match event {
             Event::Apply(map) => {
-                let copy = json!({ "apiVersion": "v1", "kind": "ConfigMap", "data": map.data });
+                let copy = json!({
+                    "apiVersion": "v1",
+                    "kind": "ConfigMap",
+                    "metadata": { "name": name },
+                    "data": map.data,
+                });
                 public.patch(&name, &PatchParams::apply("publisher"), &Patch::Apply(copy)).await?;
             }
             Event::Cleanup(_) => match public.delete(&name, &Default::default()).await {
