@@ -37,7 +37,7 @@ pub use harness_sim::{
 };
 /// The requests and answers of stand-ins and webhooks.
 pub use http;
-/// Their bodies (`Bytes`), and those of [`HttpService`] (`Body`, `Incoming`).
+/// The bodies of stand-ins and webhooks (`Bytes`), and of [`HttpService`] (`Body`, `Incoming`).
 pub use hyper::body;
 #[cfg(feature = "kube")]
 pub use kube_client::kube_client;

@@ -1,7 +1,8 @@
 //! Measures the schedules for each CPU minute of four example operators.
 //!
 //! It uses only faults, operators and methods that earlier releases of the library have too, so that the figures of
-//! releases can be compared. `ANATOMY_SCHEDULES` sets the number of schedules for each operator.
+//! releases can be compared. Only `ignored-error` does more than in c2033d1: it also watches its children.
+//! `ANATOMY_SCHEDULES` sets the number of schedules for each operator.
 
 use anatomy::OperatorTest;
 use example_operators::public_bugs::{former_leader, ignored_error};
