@@ -3,6 +3,9 @@
 
 use std::path::Path;
 
+use apimachinery::apply::compare::{Difference, Old};
+use apimachinery::apply::managed;
+use apimachinery::apply::shape::Shape;
 use apimachinery::{Resource, decode};
 use serde_json::Value;
 
@@ -52,8 +55,7 @@ fn collect(value: &Value, objects: &mut Vec<(&'static Resource, Value)>) {
     }
 }
 
-#[test]
-fn recorded_objects_keep_their_form_when_decoded() {
+fn recorded_objects() -> Vec<(&'static Resource, Value)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/reference");
     let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|f| f.unwrap().path()).collect();
     files.retain(|file| file.extension().is_some_and(|extension| extension == "json"));
@@ -69,8 +71,13 @@ fn recorded_objects_keep_their_form_when_decoded() {
         }
     }
     assert!(objects.len() > 100, "{} objects", objects.len());
+    objects
+}
+
+#[test]
+fn recorded_objects_keep_their_form_when_decoded() {
     let mut changed = Vec::new();
-    for (resource, object) in objects {
+    for (resource, object) in recorded_objects() {
         let mut decoded = object.clone();
         let mut faults = Vec::new();
         let result = decode::conform(&resource.schema, &resource.ty, &mut decoded, &mut faults);
@@ -79,4 +86,23 @@ fn recorded_objects_keep_their_form_when_decoded() {
         }
     }
     assert!(changed.is_empty(), "{} objects change:\n{}", changed.len(), changed.join("\n"));
+}
+
+#[test]
+fn skipping_unowned_fields_equals_excluding_them_afterwards() {
+    let (objects, empty) = (recorded_objects(), serde_json::json!({}));
+    for (at, (resource, object)) in objects.iter().enumerate() {
+        let shape = Shape::new(&resource.schema, &resource.ty);
+        let earlier = objects[..at].iter().rev().find(|(other, _)| other.kind == resource.kind);
+        let earlier = earlier.map(|(_, object)| object);
+        let pairs =
+            [(None, object), (earlier, object), (Some(&empty), object), (Some(object), &empty)];
+        for (old, new) in pairs {
+            for subresource in ["", "status", "scale"] {
+                let mut expected = Difference::new(shape, old.map_or(Old::Zero, Old::Value), new);
+                expected.exclude(managed::unowned(resource, subresource));
+                assert_eq!(managed::compare(resource, subresource, old, new), expected);
+            }
+        }
+    }
 }

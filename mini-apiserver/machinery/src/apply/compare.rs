@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use super::fields::FieldSet;
+use super::fields::{FieldSet, Part};
 use super::shape::{Parts, Shape, is_empty};
-use crate::schema::{Field, List};
+use crate::schema::List;
 
 /// The fields in which two objects differ.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -32,10 +32,13 @@ pub enum Old<'a> {
 impl Difference {
     /// Compares two values.
     pub fn new(shape: Shape<'_>, old: Old<'_>, new: &Value) -> Self {
-        let mut difference = compare(shape, old, Some(new));
-        difference.changed.remove_self();
-        difference.removed.remove_self();
-        difference
+        compare(shape, old, Some(new), None).parts
+    }
+
+    /// As [`Difference::new`] and then [`Difference::exclude`], but the excluded fields are not
+    /// compared. They must not be in lists.
+    pub(super) fn without(shape: Shape<'_>, old: Old<'_>, new: &Value, fields: &FieldSet) -> Self {
+        compare(shape, old, Some(new), Some(fields.root())).parts
     }
 
     /// Whether the objects are equal.
@@ -49,10 +52,18 @@ impl Difference {
         self.removed.exclude(fields);
     }
 
-    fn attach(&mut self, key: impl Fn() -> String, child: Difference) {
-        self.changed.attach(&key, child.changed);
-        self.removed.attach(&key, child.removed);
+    fn attach(&mut self, key: impl Fn() -> String, child: Compared) {
+        self.changed.attach_parts(&key, child.is_changed, child.parts.changed);
+        self.removed.attach_parts(&key, child.is_removed, child.parts.removed);
     }
+}
+
+/// The difference of one value: in its parts, and in the value itself.
+#[derive(Default)]
+struct Compared {
+    parts: Difference,
+    is_changed: bool,
+    is_removed: bool,
 }
 
 impl<'a> Old<'a> {
@@ -60,64 +71,81 @@ impl<'a> Old<'a> {
         if let Old::Value(value) = self { Some(value) } else { None }
     }
 
-    fn field(self, name: &str, field: Option<&Field>) -> Self {
-        match (self, field) {
-            (Old::Value(Value::Object(fields)), _) => {
-                fields.get(name).map_or(Old::Absent, Old::Value)
-            }
-            (Old::Zero, Some(field)) if field.default.as_ref().is_some_and(is_empty) => Old::Zero,
+    /// Returns a field of a value that has this shape.
+    fn field(self, name: &str, shape: Shape<'_>) -> Self {
+        let default = || shape.named_field(name)?.default.as_ref();
+        match self {
+            Old::Value(Value::Object(fields)) => fields.get(name).map_or(Old::Absent, Old::Value),
+            Old::Zero if default().is_some_and(is_empty) => Old::Zero,
             _ => Old::Absent,
         }
     }
 }
 
-fn compare(shape: Shape<'_>, old: Old<'_>, new: Option<&Value>) -> Difference {
-    let mut difference = Difference::default();
-    let Some(sample) = new.or(old.value()) else { return difference };
+fn compare(
+    shape: Shape<'_>,
+    old: Old<'_>,
+    new: Option<&Value>,
+    excluded: Option<Part<'_>>,
+) -> Compared {
+    let mut compared = Compared::default();
+    let Some(sample) = new.or(old.value()) else { return compared };
     let both_empty = old.value().is_none_or(is_empty) && new.is_none_or(is_empty);
     match shape.parts(sample) {
-        Parts::Fields if !both_empty => compare_fields(shape, old, new, &mut difference),
+        Parts::Fields if !both_empty => {
+            compare_fields(shape, old, new, excluded, &mut compared.parts);
+        }
         Parts::Items(list) if !both_empty => {
             // Without this, the items of an unchanged list would need their keys.
             if let (Old::Value(old), Some(new)) = (old, new)
                 && old == new
             {
-                return difference;
+                return compared;
             }
-            compare_items(shape, list, old, new, &mut difference);
+            compare_items(shape, list, old, new, &mut compared.parts);
         }
         _ => {
             match (old, new) {
                 (Old::Value(old), Some(new)) if old == new => {}
                 (Old::Zero, Some(new)) if is_empty(new) => {}
-                (_, Some(_)) => difference.changed.add_self(),
-                (_, None) => difference.removed.add_self(),
+                (_, Some(_)) => compared.is_changed = true,
+                (_, None) => compared.is_removed = true,
             }
-            return difference;
+            return compared;
         }
     }
     if matches!(old, Old::Absent) {
-        difference.changed.add_self();
+        compared.is_changed = true;
     } else if new.is_none() {
-        difference.removed.add_self();
+        compared.is_removed = true;
     }
-    difference
+    compared
 }
 
-fn compare_fields(shape: Shape<'_>, old: Old<'_>, new: Option<&Value>, out: &mut Difference) {
+fn compare_fields(
+    shape: Shape<'_>,
+    old: Old<'_>,
+    new: Option<&Value>,
+    excluded: Option<Part<'_>>,
+    out: &mut Difference,
+) {
+    let mut add = |name: &str, new: Option<&Value>| {
+        let excluded = excluded.and_then(|part| part.field(name));
+        if !excluded.is_some_and(Part::is_member)
+            && let Some(field) = shape.field(name)
+        {
+            let compared = compare(field, old.field(name, shape), new, excluded);
+            out.attach(|| ["f:", name].concat(), compared);
+        }
+    };
     let none = Map::new();
     let fields = new.and_then(Value::as_object).unwrap_or(&none);
     for (name, value) in fields {
-        if let Some(field) = shape.field(name) {
-            let old = old.field(name, shape.named_field(name));
-            out.attach(|| format!("f:{name}"), compare(field, old, Some(value)));
-        }
+        add(name, Some(value));
     }
     let before = old.value().and_then(Value::as_object).unwrap_or(&none);
-    for (name, value) in before.iter().filter(|(name, _)| !fields.contains_key(*name)) {
-        if let Some(field) = shape.field(name) {
-            out.attach(|| format!("f:{name}"), compare(field, Old::Value(value), None));
-        }
+    for name in before.keys().filter(|name| !fields.contains_key(*name)) {
+        add(name, None);
     }
 }
 
@@ -141,20 +169,20 @@ fn compare_items<'a>(
         }
     }
     for (key, (old, new)) in pairs {
-        let mut difference = match (&old[..], &new[..]) {
+        let mut compared = match (&old[..], &new[..]) {
             ([] | [_], [] | [_]) => {
                 let old = old.first().map_or(Old::Absent, |old| Old::Value(old));
-                compare(shape.item(list), old, new.first().copied())
+                compare(shape.item(list), old, new.first().copied(), None)
             }
-            ([_, _, ..], [new]) => compare(shape.item(list), Old::Absent, Some(new)),
-            ([old], [_, _, ..]) => compare(shape.item(list), Old::Value(old), None),
-            _ => Difference::default(),
+            ([_, _, ..], [new]) => compare(shape.item(list), Old::Absent, Some(new), None),
+            ([old], [_, _, ..]) => compare(shape.item(list), Old::Value(old), None, None),
+            _ => Compared::default(),
         };
         match (old.len(), new.len()) {
-            (_, 2..) if old != new => difference.changed.add_self(),
-            (2.., 0..2) => difference.removed.add_self(),
+            (_, 2..) if old != new => compared.is_changed = true,
+            (2.., 0..2) => compared.is_removed = true,
             _ => {}
         }
-        out.attach(|| key.clone(), difference);
+        out.attach(|| key.clone(), compared);
     }
 }

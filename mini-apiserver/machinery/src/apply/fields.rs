@@ -76,6 +76,22 @@ impl FieldSet {
         self.0.insert(key(), Value::Object(child.0));
     }
 
+    /// As [`FieldSet::attach`] for `parts` without a mark, after [`FieldSet::add_self`] if `is_member`.
+    /// A member without parts then needs no node.
+    pub(super) fn attach_parts(
+        &mut self,
+        key: impl FnOnce() -> String,
+        is_member: bool,
+        mut parts: FieldSet,
+    ) {
+        if is_member && !parts.is_empty() {
+            parts.add_self();
+        }
+        if is_member || !parts.is_empty() {
+            self.0.insert(key(), Value::Object(parts.0));
+        }
+    }
+
     /// Returns the set as a part, without a member for the value itself.
     pub fn root(&self) -> Part<'_> {
         Part(&self.0)
@@ -137,6 +153,12 @@ impl<'a> Part<'a> {
     /// Returns the part under a key.
     pub fn part(self, key: &str) -> Option<Part<'a>> {
         self.0.get(key).and_then(Value::as_object).map(Part)
+    }
+
+    /// Returns the part of a field. It visits all keys, which for a few is faster than building one.
+    pub(super) fn field(self, name: &str) -> Option<Part<'a>> {
+        let (_, part) = self.0.iter().find(|(key, _)| key.strip_prefix("f:") == Some(name))?;
+        part.as_object().map(Part)
     }
 
     /// Returns the keys of the parts.

@@ -214,9 +214,8 @@ pub fn compare(
         None if resource.is_custom() => Old::Value(&NEW_CUSTOM),
         None => Old::Zero,
     };
-    let mut difference = Difference::new(Shape::new(&resource.schema, &resource.ty), old, new);
-    difference.exclude(unowned(resource, subresource));
-    difference
+    let shape = Shape::new(&resource.schema, &resource.ty);
+    Difference::without(shape, old, new, unowned(resource, subresource))
 }
 
 /// Returns the fields that no client owns, through a subresource or the object itself.
