@@ -21,7 +21,8 @@ const BATCH: usize = 100;
 
 /// Returns an object as a client of `resource` reads it. It has passed [`prepare`].
 pub fn document(resource: &Resource, object: &Stored) -> Value {
-    let mut document = served(resource, object).map_or_else(|| object.value.clone(), |it| it.value);
+    let mut document =
+        served(resource, object).map_or_else(|| object.value.clone(), |it| it.value.into_tree());
     (document["apiVersion"], document["kind"]) =
         (resource.api_version().into(), resource.kind.as_str().into());
     document

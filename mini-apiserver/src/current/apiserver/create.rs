@@ -83,10 +83,18 @@ async fn store(
             None => Ok(Arc::new(Stored::unsaved(object))),
         };
     }
+    // The status of an object is soon written, and all answers but its own JSON need the tree.
+    let keeps_text = !resource.has_status()
+        && !resource.is_custom()
+        && converted.is_none()
+        && admission.is_some_and(|it| it.call.form.is_json_object());
     loop {
         let mut creation = None;
         let written = match guard {
-            None => server.store.create(&key, creation.insert(Creation::new(object.take()))).await,
+            None => {
+                let creation = creation.insert(Creation::new(object.take(), keeps_text));
+                server.store.create(&key, creation).await
+            }
             guard => server.store.put_guarded(&key, &object, 0, guard).await,
         };
         match written {

@@ -94,7 +94,7 @@ impl Index {
         let wanted = names_in(definition, &definition["spec"]["names"]);
         let keys: BTreeSet<_> =
             wanted.iter().filter_map(|name| self.owners.get(name)).flatten().collect();
-        keys.into_iter().map(|key| &self.all[key].value).collect()
+        keys.into_iter().map(|key| &*self.all[key].value).collect()
     }
 }
 

@@ -92,6 +92,11 @@ impl Form {
         accept::find_form(headers, find)?
     }
 
+    /// Whether this is the complete object in JSON.
+    pub fn is_json_object(self) -> bool {
+        self.shape == Shape::Object && !self.is_protobuf
+    }
+
     /// Returns the media type of an object or a list.
     pub fn content_type(self) -> &'static str {
         if self.is_protobuf { protobuf::MEDIA_TYPE } else { "application/json" }

@@ -94,7 +94,7 @@ impl Directories {
     /// Returns the inventory's entry of an object; `None` if it is not served.
     fn describe(&self, key: &str, object: &Stored) -> Option<Value> {
         let resource = self.find(key)?;
-        let from = &object.value["metadata"];
+        let from = object.metadata();
         let mut metadata = json!({});
         for field in ["name", "namespace", "uid", "resourceVersion"].iter().chain(&FIELDS) {
             if let Some(value) = from.get(field) {
@@ -132,7 +132,7 @@ impl Changes {
             (EventType::Deleted, _) => "DELETED",
             (_, None) => "ADDED",
             (_, Some(previous)) => {
-                let (new, old) = (&change.object.value["metadata"], &previous.value["metadata"]);
+                let (new, old) = (change.object.metadata(), previous.metadata());
                 if FIELDS.iter().all(|field| new.get(field) == old.get(field)) {
                     return true;
                 }

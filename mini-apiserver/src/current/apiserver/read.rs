@@ -81,7 +81,7 @@ pub async fn select(
             if version == 0 || limit == 0 {
                 let (mut items, revision) = server.cache.list(&prefix);
                 convert::prepare_all(server, &target.resource, &mut items).await?;
-                items.retain(|(_, object)| selector.matches(&object.value));
+                items.retain(|(_, object)| object.matches(&selector));
                 let unreadable = server.cache.unreadable(&prefix);
                 return Ok((Page { items, revision, remaining: None, unreadable }, None));
             }
@@ -139,7 +139,7 @@ async fn read_page(
         let last = page.items.last().map(|(key, _)| key.clone());
         let mut items = page.items.into_iter();
         for (key, object) in items.by_ref() {
-            if selector.matches(&object.value) {
+            if object.matches(selector) {
                 selected.push((key, object));
                 if selected.len() as i64 == limit {
                     break;

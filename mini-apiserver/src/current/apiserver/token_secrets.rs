@@ -125,7 +125,7 @@ impl Controller<'_> {
                 }
             }
         }
-        if new != secret.value {
+        if new != *secret.value {
             let writer = writer::named(self.server, "kube-controller-manager".to_string(), "");
             managed::update(self.secrets, &writer, Some(&secret.value), &mut new);
             store.put(key, &new, secret.revision).await?;

@@ -152,7 +152,7 @@ impl Events {
     /// Appends the next event. Returns `false` at the end of the watch.
     fn poll(&mut self, cx: &mut Context<'_>, out: &mut Vec<u8>) -> Poll<bool> {
         if let Some(object) = self.initial.pop_front() {
-            if self.selector.matches(&object.value) {
+            if object.matches(&self.selector) {
                 self.write("ADDED", &object, out);
             }
             return Poll::Ready(true);
@@ -221,6 +221,9 @@ impl Events {
 
     /// Starts the conversion of a change, if it needs a webhook. Only selectors read the previous object.
     fn convert(&self, change: &Change) -> Option<BoxFuture<'static, Result<Change, Status>>> {
+        if !self.resource.is_custom() {
+            return None;
+        }
         let compared = change.previous.as_ref().filter(|_| !self.selector.is_empty());
         let mut objects = std::iter::once(&change.object).chain(compared);
         objects
@@ -247,7 +250,7 @@ impl Events {
     /// Appends the event that the client sees: an object that begins to match its selector is added,
     /// one that stops matching is deleted with its old content.
     fn write_change(&mut self, change: &Change, out: &mut Vec<u8>) {
-        let matches = |object: &Stored| self.selector.matches(&object.value);
+        let matches = |object: &Stored| object.matches(&self.selector);
         let is = change.event_type != EventType::Deleted && matches(&change.object);
         let was = change.previous.as_deref().filter(|previous| matches(previous));
         match (is, was) {
