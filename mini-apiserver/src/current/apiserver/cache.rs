@@ -31,6 +31,8 @@ pub const HOOKS: [&str; 4] = [
     "/registry/validatingadmissionpolicies/",
     "/registry/validatingadmissionpolicybindings/",
 ];
+/// The prefix of the ResourceQuotas.
+const QUOTAS: &str = "/registry/resourcequotas/";
 /// The number of creations that can wait for their change.
 const EXPECTED_MAX: usize = 1024;
 /// The pause before the cache reads everything again.
@@ -54,6 +56,16 @@ struct State {
     definitions: i64,
     /// The revision of the last change below one of [`HOOKS`].
     hooks: i64,
+    /// Whether `objects` has or had a ResourceQuota.
+    has_seen_quota: bool,
+}
+
+impl State {
+    /// Adds an object, and returns the one that it replaces.
+    fn insert(&mut self, key: String, object: Arc<Stored>) -> Option<Arc<Stored>> {
+        self.has_seen_quota |= key.starts_with(QUOTAS);
+        self.objects.insert(key, object)
+    }
 }
 
 impl Cache {
@@ -75,6 +87,11 @@ impl Cache {
     /// Returns the revision of the last change of a webhook configuration, a policy or a binding.
     pub fn hooks_revision(&self) -> i64 {
         self.state.lock().hooks
+    }
+
+    /// Whether a namespace may have a ResourceQuota. Most clusters have none, and need no search.
+    pub fn may_have_quotas(&self) -> bool {
+        self.state.lock().has_seen_quota
     }
 
     /// Returns the keys below a prefix that have changed after a revision; `None` if the cache no longer
@@ -163,7 +180,7 @@ impl Cache {
         for kv in response.kvs {
             let key = String::from_utf8_lossy(&kv.key).into_owned();
             match Stored::decode(&kv) {
-                Ok(object) => drop(state.objects.insert(key, Arc::new(object))),
+                Ok(object) => drop(state.insert(key, Arc::new(object))),
                 Err(error) => {
                     tracing::info!(kind = "apiserver.unreadable-object", "{error}");
                     state.unreadable.insert(key);
@@ -226,12 +243,21 @@ impl Cache {
             let Some(object) = object.or_else(|| Stored::decode(&kv).ok().map(Arc::new)) else {
                 return false;
             };
-            let previous = state.objects.insert(key.clone(), object.clone());
+            let previous = state.insert(key.clone(), object.clone());
             let event_type =
                 if previous.is_some() { EventType::Modified } else { EventType::Added };
             Change { event_type, key, object, previous }
         };
         state.history.push(change);
         true
+    }
+}
+
+#[test]
+fn only_a_quota_makes_the_search_for_quotas_necessary() {
+    for resource in apimachinery::Resource::builtin() {
+        let (cache, object) = (Cache::new(), Arc::new(Stored::unsaved(serde_json::Value::Null)));
+        cache.state.lock().insert(resource.key("default", "a"), object);
+        assert_eq!(cache.may_have_quotas(), resource.id() == ("", "resourcequotas"));
     }
 }

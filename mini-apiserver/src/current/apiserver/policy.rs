@@ -118,7 +118,8 @@ fn check_default_priority(server: &Server, target: &Target, class: &Value) -> Re
 
 /// Returns the quotas of a namespace.
 fn quotas(server: &Server, namespace: &str) -> Vec<Arc<Stored>> {
-    match !namespace.is_empty() && server.settings().has_plugin("ResourceQuota") {
+    let may_have = !namespace.is_empty() && server.cache.may_have_quotas();
+    match may_have && server.settings().has_plugin("ResourceQuota") {
         true => list(server, "", "resourcequotas", namespace),
         false => Vec::new(),
     }
