@@ -147,15 +147,13 @@ impl Resource {
 
     /// Returns the key of an object in etcd; `namespace` is empty for cluster-scoped kinds.
     pub fn key(&self, namespace: &str, name: &str) -> String {
-        self.prefix(namespace) + name
+        let slash = if namespace.is_empty() { "" } else { "/" };
+        ["/registry/", &self.directory, "/", namespace, slash, name].concat()
     }
 
     /// Returns the prefix of the keys of all objects, or of those of one namespace.
     pub fn prefix(&self, namespace: &str) -> String {
-        match namespace {
-            "" => format!("/registry/{}/", self.directory),
-            namespace => format!("/registry/{}/{namespace}/", self.directory),
-        }
+        self.key(namespace, "")
     }
 
     /// Returns the path of an object in URLs; `namespace` is empty for cluster-scoped kinds.

@@ -166,7 +166,8 @@ pub fn update(resource: &Resource, old: &Value, new: &mut Value, part: Part) {
 
 /// Drops repeated owners, and fields that mean nothing in their kind.
 fn drop_redundant(resource: &Resource, object: &mut Value) {
-    if let Some(Value::Array(owners)) = object.pointer_mut("/metadata/ownerReferences")
+    let metadata = object.get_mut("metadata");
+    if let Some(Value::Array(owners)) = metadata.and_then(|it| it.get_mut("ownerReferences"))
         && owners.len() > 1
     {
         let mut seen = BTreeSet::new();

@@ -41,13 +41,13 @@ impl Target {
 /// # Errors
 /// 404 if the path names no known resource of a known group.
 pub fn find_target(path: &str, catalog: &Catalog) -> Result<Option<Target>, Status> {
-    let parts: Vec<String> = path
-        .split('/')
-        .skip(1)
-        .filter(|part| !part.is_empty())
-        .map(|part| decode(part, false))
-        .collect();
-    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+    let mut parts = Vec::with_capacity(8);
+    parts.extend(path.split('/').skip(1).filter(|part| !part.is_empty()));
+    let decoded: Vec<String>;
+    if path.contains('%') {
+        decoded = parts.iter().map(|part| decode(part, false)).collect();
+        parts = decoded.iter().map(String::as_str).collect();
+    }
     let (group, version, rest) = match &parts[..] {
         ["api", version, rest @ ..] if !rest.is_empty() => ("", *version, rest),
         ["apis", group, version, rest @ ..] if !rest.is_empty() => (*group, *version, rest),
@@ -224,5 +224,14 @@ pub fn find_verb(method: &Method, target: &Target, query: &Query) -> Result<Verb
         Ok(verb)
     } else {
         Err(Status::method_not_allowed())
+    }
+}
+
+#[test]
+fn path_with_escapes_names_the_same_target() {
+    for path in ["/api/v1/namespaces/n/pods/a+b/status", "/api/v1/namespaces/%6e/p%6Fds/a+b/status"]
+    {
+        let target = find_target(path, &Catalog::default()).expect("known").expect("a target");
+        assert_eq!((&*target.key(), &*target.subresource), ("/registry/pods/n/a+b", "status"));
     }
 }

@@ -108,14 +108,7 @@ impl Server {
     /// Returns a random uid (UUID version 4).
     pub fn random_uid(&self) -> String {
         let (high, low) = self.random(|rng| (rng.bits(), rng.bits()));
-        format!(
-            "{:08x}-{:04x}-4{:03x}-{:04x}-{:012x}",
-            high >> 32,
-            (high >> 16) & 0xffff,
-            high & 0xfff,
-            0x8000 | (low >> 48) & 0x3fff,
-            low & 0xffff_ffff_ffff
-        )
+        uid(high, low)
     }
 
     /// Returns the current time in whole seconds.
@@ -127,5 +120,33 @@ impl Server {
     pub fn watch_lifetime(&self) -> Duration {
         let least = self.config.min_request_timeout;
         self.random(|rng| rng.duration(least..least * 2))
+    }
+}
+
+/// Writes 128 bits as a UUID, except for those of its version and its variant.
+fn uid(high: u64, low: u64) -> String {
+    let (high, low) = ((high & !0xf000) | 0x4000, (low & (u64::MAX >> 2)) | (1 << 63));
+    let mut bits = (u128::from(high) << 64) | u128::from(low);
+    let mut text = *b"00000000-0000-0000-0000-000000000000";
+    for digit in text.iter_mut().rev().filter(|digit| **digit != b'-') {
+        *digit = b"0123456789abcdef"[bits as usize & 0xf];
+        bits >>= 4;
+    }
+    String::from_utf8(text.to_vec()).expect("the text has only ASCII")
+}
+
+#[cfg(test)]
+proptest::proptest! {
+    #[test]
+    fn uid_has_the_groups_of_version_4(high: u64, low: u64) {
+        let expected = format!(
+            "{:08x}-{:04x}-4{:03x}-{:04x}-{:012x}",
+            high >> 32,
+            (high >> 16) & 0xffff,
+            high & 0xfff,
+            0x8000 | (low >> 48) & 0x3fff,
+            low & 0xffff_ffff_ffff
+        );
+        proptest::prop_assert_eq!(uid(high, low), expected);
     }
 }

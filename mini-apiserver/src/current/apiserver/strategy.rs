@@ -27,8 +27,8 @@ pub async fn prepare_create(
     if !object["metadata"].is_object() {
         object["metadata"] = json!({});
     }
-    let meta = &mut object["metadata"];
-    let text = |name: &str| meta[name].as_str().unwrap_or_default().to_string();
+    let meta = &object["metadata"];
+    let text = |name: &str| meta[name].as_str().unwrap_or_default();
     let namespace = text("namespace");
     if !namespace.is_empty() && !target.namespace.is_empty() && namespace != target.namespace {
         return Err(Status::bad_request(
@@ -58,12 +58,12 @@ pub async fn prepare_create(
     meta["creationTimestamp"] = now.as_str().into();
     drop_system_fields(object);
     admission::change(server, target, object).await?;
-    let meta = &mut object["metadata"];
+    let meta = &object["metadata"];
     let has_name = meta["name"].as_str().is_some_and(|name| !name.is_empty());
     if let Some(prefix) = meta["generateName"].as_str().filter(|it| !has_name && !it.is_empty()) {
         // With its five letters, the name still fits into a label.
         let prefix: String = prefix.chars().take(58).collect();
-        meta["name"] = (prefix + &server.random_suffix()).into();
+        object["metadata"]["name"] = (prefix + &server.random_suffix()).into();
     }
     // Kubernetes lets a LimitRange have no name.
     if target.resource.id() == ("", "limitranges") && object["metadata"]["name"].is_null() {

@@ -3,7 +3,7 @@
 //! On the plain port a request without a token is one of an administrator, whose name can be in the
 //! header `X-Remote-User`. The secure port ignores that header.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use apimachinery::Status;
 use http::HeaderMap;
@@ -46,7 +46,7 @@ async fn find_sender(server: &Server, peer: &Peer, headers: &HeaderMap) -> Optio
             review.inspect_err(log).ok().map(|(user, _)| Arc::new(user))
         }
         // Credentials that the server cannot read must not make their sender an administrator.
-        (Peer::Plain, None) => header.is_none().then(|| Arc::new(trusted(headers))),
+        (Peer::Plain, None) => header.is_none().then(|| trusted(headers)),
         (Peer::Unknown, None) => {
             // As in Kubernetes, which would otherwise be open to the whole network.
             let is_open = settings.authorization == Authorization::AlwaysAllow;
@@ -57,10 +57,13 @@ async fn find_sender(server: &Server, peer: &Peer, headers: &HeaderMap) -> Optio
     }
 }
 
-fn trusted(headers: &HeaderMap) -> User {
-    let user = match headers.get("x-remote-user").and_then(|user| user.to_str().ok()) {
-        Some(name) => User::new(name, &[AUTHENTICATED]),
-        None => User { uid: "admin".to_string(), ..User::new("admin", &[MASTERS, AUTHENTICATED]) },
-    };
-    User { is_trusted: true, ..user }
+fn trusted(headers: &HeaderMap) -> Arc<User> {
+    static ADMIN: LazyLock<Arc<User>> = LazyLock::new(|| {
+        let user = User::new("admin", &[MASTERS, AUTHENTICATED]);
+        Arc::new(User { uid: "admin".to_string(), is_trusted: true, ..user })
+    });
+    match headers.get("x-remote-user").and_then(|user| user.to_str().ok()) {
+        Some(name) => Arc::new(User { is_trusted: true, ..User::new(name, &[AUTHENTICATED]) }),
+        None => ADMIN.clone(),
+    }
 }
