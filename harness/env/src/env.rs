@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::disk::Disk;
 use crate::host::{Host, Identity};
+use crate::luck::Purpose;
 use crate::net::{Listener, Stream};
 use crate::rng::Rng;
 use crate::tasks::Tasks;
@@ -84,7 +85,12 @@ impl Env {
 
     /// Returns the random stream called `name`. Its numbers do not depend on other streams.
     pub fn rng(&self, name: &str) -> Rng {
-        Rng::from_key(self.host.stream(name))
+        self.stream(name, Purpose::Program)
+    }
+
+    fn stream(&self, name: &str, purpose: Purpose) -> Rng {
+        let key = self.host.stream(name);
+        self.host.luck(purpose).map_or_else(|| Rng::from_key(key), |luck| Rng::with_luck(key, luck))
     }
 
     /// Waits for a free core and occupies it for `cpu`.
@@ -94,7 +100,8 @@ impl Env {
 
     /// Returns the scheduling points of one simulated goroutine. `name` is its random stream.
     pub fn preemption(&self, name: &str) -> Preemption {
-        Preemption { probability: self.host.preemption(), rng: self.rng(name) }
+        let rng = self.stream(name, Purpose::Preemption);
+        Preemption { probability: self.host.preemption(), rng }
     }
 }
 

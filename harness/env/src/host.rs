@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::task::AbortHandle;
 
 use crate::disk::Disk;
+use crate::luck::{Luck, Purpose};
 use crate::net::{Listener, Stream};
 use crate::wall_time::WallTime;
 
@@ -64,6 +65,11 @@ pub trait Host: Send + Sync + 'static {
 
     /// Returns the key of the random stream `name` of this process.
     fn stream(&self, name: &str) -> u64;
+
+    /// Returns the luck of this process's streams for a purpose, if the engine can change it.
+    fn luck(&self, _purpose: Purpose) -> Option<Luck> {
+        None
+    }
 
     /// Waits for a free core and occupies it for `cpu`. On a real machine this does nothing: there
     /// the work itself uses the core.

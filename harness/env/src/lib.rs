@@ -15,6 +15,7 @@ mod env;
 pub mod host;
 pub mod local;
 mod lock;
+pub mod luck;
 pub mod net;
 mod parallel;
 pub mod real;

@@ -13,6 +13,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::luck::Luck;
+
 /// Mixes a name into a stream key.
 pub fn derive(key: u64, name: &str) -> u64 {
     xxh3_64_with_seed(name.as_bytes(), key)
@@ -25,27 +27,55 @@ pub fn derive_n(key: u64, n: u64) -> u64 {
 
 /// A random stream. Its generator, xoshiro256++, has the same sequence on all platforms.
 #[derive(Clone, Debug)]
-pub struct Rng(Xoshiro256PlusPlus);
+pub struct Rng {
+    generator: Xoshiro256PlusPlus,
+    origin: Option<Origin>,
+}
+
+/// The key and the luck from which a stream starts again.
+#[derive(Clone, Debug)]
+struct Origin {
+    key: u64,
+    luck: Luck,
+    /// The value of `luck` at the last start.
+    value: u64,
+}
 
 impl Rng {
     /// Starts the stream of `key`.
     pub fn from_key(key: u64) -> Self {
-        Rng(Xoshiro256PlusPlus::seed_from_u64(key))
+        Rng { generator: Xoshiro256PlusPlus::seed_from_u64(key), origin: None }
+    }
+
+    /// Starts the stream of `key`, which starts again with other numbers after each change of `luck`.
+    pub fn with_luck(key: u64, luck: Luck) -> Self {
+        let started = Rng::from_key(luck.key(key));
+        Rng { origin: Some(Origin { key, value: luck.value(), luck }), ..started }
+    }
+
+    fn generator(&mut self) -> &mut Xoshiro256PlusPlus {
+        if let Some(origin) = &mut self.origin
+            && origin.value != origin.luck.value()
+        {
+            origin.value = origin.luck.value();
+            self.generator = Xoshiro256PlusPlus::seed_from_u64(origin.luck.key(origin.key));
+        }
+        &mut self.generator
     }
 
     /// Draws 64 bits.
     pub fn bits(&mut self) -> u64 {
-        self.0.random()
+        self.generator().random()
     }
 
     /// Draws uniformly from `0..n`. Returns 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
-        if n == 0 { 0 } else { self.0.random_range(0..n) }
+        if n == 0 { 0 } else { self.generator().random_range(0..n) }
     }
 
     /// Draws uniformly from `0.0..1.0`.
     pub fn unit(&mut self) -> f64 {
-        self.0.random()
+        self.generator().random()
     }
 
     /// Returns true with probability `p`. It draws even if `p` is 0 or 1, so that another
