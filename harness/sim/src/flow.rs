@@ -12,6 +12,7 @@ use turmoil_net::{Packet, TcpFlags, TcpSegment, Transport};
 
 use crate::fault::FaultId;
 use crate::link::Link;
+use crate::luck;
 use crate::retransmission::retransmissions;
 
 /// The source and the destination of a flow, packed into 96 bits for a fast comparison.
@@ -128,7 +129,7 @@ impl Flow {
         self.sent += 1;
         let mut at = now + link.latency;
         if !link.jitter.is_zero() || link.loss > 0.0 {
-            let mut draws = rng::Rng::from_key(rng::derive_n(self.stream, nth));
+            let mut draws = rng::Rng::from_key(rng::derive_n(luck::flow_key(self.stream), nth));
             at += draws.duration(Duration::ZERO..link.jitter);
             // The next packet replaces a lost acknowledgement, and does not wait for it.
             if link.loss > 0.0 && !is_bare_acknowledgement(packet) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::host::{BoxFuture, Host, Identity};
+use harness_env::luck::{Luck, Purpose};
 use harness_env::{Disk, Listener, Stream, WallTime, rng};
 use tokio::task::AbortHandle;
 
@@ -13,7 +14,7 @@ use crate::process_state::ProcessId;
 use crate::process_task::ProcessTask;
 use crate::state::with_state;
 use crate::tcp::socket;
-use crate::{cpu, disk, own_task};
+use crate::{cpu, disk, luck, own_task};
 
 /// The machine as one process sees it. The state is in the thread-local of the run.
 pub(crate) struct SimHost {
@@ -51,6 +52,10 @@ impl Host for SimHost {
 
     fn stream(&self, name: &str) -> u64 {
         rng::derive(self.key, name)
+    }
+
+    fn luck(&self, purpose: Purpose) -> Option<Luck> {
+        Some(luck::of_machine(self.machine, purpose))
     }
 
     fn use_cpu(&self, cpu: Duration) -> BoxFuture<'static, ()> {

@@ -17,8 +17,11 @@ mod fabric;
 pub mod fault;
 mod flow;
 mod foreign_task;
+pub mod fork;
 mod host;
+mod instant;
 pub mod link;
+mod luck;
 mod machine;
 mod net;
 mod network_driver;
@@ -40,12 +43,13 @@ pub mod world;
 pub use config::Config;
 pub use fault::{Fault, FaultId, FaultReport, Side};
 pub use link::Link;
+pub use luck::LuckScope;
 pub use machine::MachineSpec;
 pub use process::Process;
 pub use process_state::Exit;
 pub use record::{
     ComponentState, Digest, Event, EventSink, ProgressSink, StateChange, Step, StepDescription,
 };
-pub use run::{Report, run};
+pub use run::{Report, run, run_then};
 pub use tcp::leftover::LeftoverSocket;
 pub use world::World;

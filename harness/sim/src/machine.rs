@@ -57,6 +57,11 @@ impl MachineSpec {
         self
     }
 
+    /// Returns the name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// Sets the number of cores.
     #[must_use]
     pub fn cores(mut self, cores: usize) -> Self {

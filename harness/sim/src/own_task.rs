@@ -17,8 +17,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use tokio::runtime::Builder;
 use tokio::task::{AbortHandle, LocalSet};
 
-use crate::foreign_task;
 use crate::state::{State, with_state};
+use crate::{foreign_task, instant};
 
 thread_local! {
     static QUEUE: RefCell<Option<Queue>> = const { RefCell::new(None) };
@@ -52,6 +52,11 @@ pub(crate) fn install(builder: &mut Builder) -> &mut Builder {
     builder.on_thread_park(poll_due)
 }
 
+/// Returns whether this thread has a queue of its own.
+pub(crate) fn has_queue() -> bool {
+    QUEUE.with_borrow(Option::is_some)
+}
+
 /// Starts a task. If it panics, so does [`supervise`].
 pub(crate) fn spawn(mut task: impl Future<Output = ()> + Send + Unpin + 'static) -> AbortHandle {
     let task = poll_fn(move |context| {
@@ -81,6 +86,7 @@ pub(crate) async fn supervise(main: impl Future<Output = ()>) {
         SUPERVISOR.with_borrow_mut(|waker| {
             waker.get_or_insert_with(|| context.waker().clone()).clone_from(context.waker());
         });
+        instant::call_due();
         let polled = main.as_mut().poll(context);
         if polled.is_pending() {
             // The runtime skips `on_thread_park` after a yield of the director, so the tasks would starve.
@@ -98,6 +104,7 @@ fn poll_due() {
         while is_due.0.load(Ordering::Acquire) {
             is_due.0.store(false, Ordering::Relaxed);
             with_state(State::sync_clocks_after_park);
+            instant::call_due();
             let _ = pin!(tasks.run_until(pending::<()>())).poll(&mut Context::from_waker(waker));
         }
     });

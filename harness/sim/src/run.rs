@@ -18,7 +18,7 @@ use crate::network_driver::Driver;
 use crate::record::{Digest, Event, StateChange, Step};
 use crate::state::State;
 use crate::world::World;
-use crate::{current, entropy, foreign_task, net, own_task, process_task, state};
+use crate::{current, entropy, foreign_task, instant, net, own_task, process_task, state};
 
 /// The longest run in virtual time. If no timer is due, time jumps here at once: a director that
 /// waits for an event that never occurs gets a panic instead of a hang.
@@ -71,21 +71,38 @@ pub struct Report<T> {
 /// # Panics
 /// If the director or a task of [`World::spawn`] panics, or if the entropy and the clocks of the thread cannot be
 /// overridden.
-#[expect(clippy::disallowed_methods, reason = "a run has a thread of its own")]
 pub fn run<T, F>(config: Config, director: impl FnOnce(World) -> F + Send + 'static) -> Report<T>
 where
     T: Send + 'static,
     F: Future<Output = T>,
+{
+    run_then(config, director, |report| report)
+}
+
+/// As [`run`], but passes the report to `then` on the thread of the run, and returns its result. After
+/// [`fork`](crate::fork::fork), that is the only thread.
+///
+/// # Panics
+/// As [`run`], or if `then` panics.
+#[expect(clippy::disallowed_methods, reason = "a run has a thread of its own")]
+pub fn run_then<T, F, R>(
+    config: Config,
+    director: impl FnOnce(World) -> F + Send + 'static,
+    then: impl FnOnce(Report<T>) -> R + Send + 'static,
+) -> R
+where
+    F: Future<Output = T>,
+    R: Send + 'static,
 {
     install_panic_hook();
     let run = move || {
         let mut result = None;
         let ended =
             run_here(config, Box::pin(async { result = Some(director(World::new()).await) }));
-        report(ended, result.expect("the director has returned"))
+        then(report(ended, result.expect("the director has returned")))
     };
     match std::thread::spawn(run).join() {
-        Ok(report) => report,
+        Ok(result) => result,
         Err(panic) => resume_unwind(panic),
     }
 }
@@ -143,6 +160,7 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
         let _entered = runtime.enter();
         let ended = state::tear_down();
         net::stop();
+        instant::drop_calls();
         own_task::drop_queue();
         ended
     };

@@ -20,13 +20,13 @@ use crate::fault::{Fault, FaultId, FaultReport, Side};
 use crate::host::{SimHost, spawn_in};
 use crate::link::Link;
 use crate::net::wake_driver;
-use crate::own_task;
 use crate::process::{Process, end_process};
 use crate::process_state::{Exit, ProcessId, ProcessState, RunState, Series};
 use crate::record::ComponentState;
 use crate::state::{State, disk_key, empty_disk, with_state};
 use crate::tcp::leftover::{self, LeftoverSocket};
 use crate::tcp::probe::purge_connections;
+use crate::{instant, luck, own_task};
 
 type Program = Box<dyn FnOnce(Env) -> BoxFuture<'static, Result<(), String>> + Send>;
 
@@ -63,7 +63,8 @@ impl World {
 
     /// Returns the random stream `name` of the director.
     pub fn rng(&self, name: &str) -> harness_env::Rng {
-        harness_env::Rng::from_key(rng::derive(rng::derive(self.seed(), "director"), name))
+        let key = rng::derive(rng::derive(self.seed(), "director"), name);
+        harness_env::Rng::with_luck(key, luck::of_director())
     }
 
     /// Returns the virtual time since the start of the run.
@@ -82,6 +83,7 @@ impl World {
             state.jumped += to.0 - state.wall(0).0;
             state.sync_clocks();
         });
+        instant::call_due();
     }
 
     /// Returns the address of a machine.
