@@ -1,5 +1,5 @@
 //! The program `anatomy`: see [`anatomy_lab::cli`].
 
 fn main() -> std::process::ExitCode {
-    anatomy_lab::cli::main(harness_world::run)
+    anatomy_lab::cli::main_with_simulator()
 }

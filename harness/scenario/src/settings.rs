@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::document::keyword;
-use super::{Scenario, escape, known_names, step_time, suggest};
+use super::{Scenario, escape, known_names, recipe, step_time, suggest};
 
 /// One setting.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -91,6 +91,22 @@ impl Settings {
         }
     }
 
+    /// Returns the whole text of a setting that is not a number.
+    pub(super) fn text(&self, name: &str) -> Option<&str> {
+        match self.0.get(name) {
+            Some(Setting::Level(text)) => Some(text),
+            _ => None,
+        }
+    }
+
+    /// Sets or removes a text without any check.
+    pub(super) fn replace_text(&mut self, name: &str, text: Option<String>) {
+        match text {
+            Some(text) => self.0.insert(name.to_owned(), Setting::Level(text)),
+            None => self.0.remove(name),
+        };
+    }
+
     /// Returns all settings, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Setting)> {
         self.0.iter().map(|(name, setting)| (name.as_str(), setting))
@@ -105,10 +121,12 @@ impl Settings {
         self.iter().filter(move |(name, setting)| defaults.0.get(*name) != Some(*setting))
     }
 
-    /// Returns the arguments for a shell, each after a space: ` --set linkerd=1.0.0`.
+    /// Returns the arguments for a shell, each after a space: ` --set linkerd=1.0.0 --then 14:26:00=luck:3`.
     pub fn to_arguments(&self, scenario: &Scenario) -> String {
         let argument = |(name, to)| format!(" --set {}", escape::shell(&format!("{name}={to}")));
-        self.non_defaults(scenario).map(argument).collect()
+        let set = self.non_defaults(scenario).filter(|(name, _)| *name != recipe::SETTING);
+        let then = self.recipe_texts().map(|change| format!(" --then {}", escape::shell(change)));
+        set.map(argument).chain(then).collect()
     }
 
     /// Overrides one setting. `given` is the value of `--set`: `NAME=VALUE`.
@@ -125,6 +143,9 @@ impl Settings {
             let help = "for example --set linkerd=1.0.0".to_owned();
             return Err(wrong("expected NAME=VALUE".to_owned(), help));
         };
+        if name == recipe::SETTING {
+            return self.set_recipe(scenario, value).map_err(|why| wrong(why.message, why.help));
+        }
         let value = value.split('@').map(keyword).collect::<Vec<_>>().join("@");
         let name = keyword(name).replace('_', "-");
         let (name, value) = (known_names::current(&name), value.as_str());

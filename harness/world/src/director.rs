@@ -12,6 +12,7 @@ use mini_etcd::server;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::balancer::Backends;
+use super::branch::Branch;
 use super::control_plane::{self, ControlPlane};
 use super::downtimes::{Apiservers, Downtimes};
 use super::etcd::Etcd;
@@ -23,7 +24,7 @@ use super::images::KEEPALIVE;
 use super::leaders::Leaders;
 use super::operators::{self, Machines, OperatorContext};
 use super::samples::Samples;
-use super::step_runner::{Operator, ScheduledStep, StepRunner};
+use super::step_runner::{Operator, StepRunner};
 use super::topology::{Topology, port};
 use super::{balancer, manifests, nodes};
 use harness_scenario::Request;
@@ -207,13 +208,23 @@ pub(super) async fn run_acts<D: Operator>(
 ) -> DirectorState {
     let (world, calendar) = (runner.world, &request.scenario.calendar);
     let mut state = DirectorState::default();
-    for act in &request.scenario.acts {
+    let branch = {
+        let (runner, operator) = (runner.clone(), operator.clone());
+        Branch::follow(world, request, move |delay, due| {
+            let (runner, operator) = (runner.clone(), operator.clone());
+            world.spawn(async move {
+                sleep(delay).await;
+                runner.run(due, operator).await;
+            });
+        })
+    };
+    for (number, act) in request.scenario.acts.iter().enumerate() {
         faults.skip(Duration::from_nanos((act.starts.0 - world.wall().0).try_into().unwrap_or(0)));
         world.jump_wall(act.starts);
         tokio::select! {
             biased;
             () = samples.stop_condition_reached() => state.stopped = true,
-            () = run_act(request, act, runner, &operator) => {}
+            () = run_act(&branch, (number, act), runner, &operator) => {}
         }
         state.acts.push(ActSpan {
             name: act.name.clone(),
@@ -230,8 +241,8 @@ pub(super) async fn run_acts<D: Operator>(
 }
 
 async fn run_act<D: Operator>(
-    request: &Request,
-    act: &Act,
+    branch: &Branch,
+    (number, act): (usize, &Act),
     runner: &StepRunner,
     operator: &(impl Fn(Env, &str) -> D + Clone + Send + 'static),
 ) {
@@ -239,12 +250,13 @@ async fn run_act<D: Operator>(
     let until = began + act.lasts_at_most();
     let (done, mut steps) = tokio::sync::mpsc::channel::<()>(1);
     for index in 0..act.steps.len() {
-        let due = ScheduledStep::of(world, request, act, index);
-        let (at, done) = (began + due.at, done.clone());
-        let (runner, operator) = (runner.clone(), operator.clone());
+        let (at, done) = (began + branch.step_time(act, index), done.clone());
+        let (branch, runner, operator) = (branch.clone(), runner.clone(), operator.clone());
         world.spawn(async move {
             sleep_until(at).await;
-            runner.run(due, operator).await;
+            if let Some(due) = branch.due_step(world, number, index) {
+                runner.run(due, operator).await;
+            }
             drop(done);
         });
     }

@@ -5,6 +5,7 @@
 //! * [`mod@faults`], [`leaders`]: fault injection, and the leader as its target
 //! * [`bank`], [`external_systems`]: the bank's programs, and those outside the cluster
 //! * [`director`], [`step_runner`], [`operators`]: acts, steps and their actions on the cluster
+//! * `branch`, [`actors`], [`family`]: recipes, the owners of luck, and runs that share a beginning
 //! * [`samples`], [`stop_condition`]: results of requests
 //! * [`timeline`], [`quota_pools`], [`causal_chain`], [`injected_faults`]: what events show
 //! * `step_results`, `downtimes`: what became of each step, and of the control plane
@@ -12,8 +13,10 @@
 //! * `limits`: the sizes that can be simulated
 //! * [`etcd_only`]: etcd without a cluster around it
 
+pub mod actors;
 pub mod balancer;
 pub mod bank;
+mod branch;
 pub mod causal_chain;
 pub mod control_plane;
 pub mod director;
@@ -22,6 +25,7 @@ pub mod etcd;
 mod etcd_clients;
 pub mod etcd_only;
 pub mod external_systems;
+pub mod family;
 pub mod faults;
 pub mod images;
 pub mod injected_faults;
@@ -48,6 +52,7 @@ use harness_env::Lock;
 use harness_sim::{ComponentState, Config, FaultReport, MachineSpec, Report, StateChange};
 
 use external_systems::ExternalSystems;
+use family::Family;
 use harness_scenario::SystemKind;
 use harness_scenario::outcome::{self, RunRecord, StepOutcome};
 use harness_scenario::{Outcome, Progress, Request};
@@ -64,24 +69,42 @@ const BOOT_LEAD_TIME: Duration = Duration::from_secs(3600);
 /// # Errors
 /// The system cannot be built with these settings.
 pub fn run(request: &Request) -> Result<Outcome, String> {
+    execute(request, None)
+}
+
+fn execute(request: &Request, family: Option<Family>) -> Result<Outcome, String> {
     check_capacity(&request.scenario, &request.settings)?;
+    actors::check_recipe(request).map_err(|error| error.to_string())?;
     match request.scenario.world {
-        SystemKind::Bank => run_bank(request),
-        SystemKind::Etcd => run_etcd(request),
+        SystemKind::Bank => run_bank(request, family),
+        SystemKind::Etcd => run_etcd(request, family),
     }
 }
 
-fn run_bank(request: &Request) -> Result<Outcome, String> {
+fn run_bank(request: &Request, family: Option<Family>) -> Result<Outcome, String> {
     let (scenario, settings) = (&request.scenario, &request.settings);
     let topology = Arc::new(Topology::of(scenario, settings));
     let config = config(request, topology.machines());
     let external = ExternalSystems::new(scenario, settings, request.goal);
-    let report = {
+    let director = {
         let (request, external) = (request.clone(), external.clone());
-        harness_sim::run(config, move |world| async move {
+        move |world| async move {
+            family::adopt(family);
             director::run_scenario(world, &request, topology, external).await
-        })
+        }
     };
+    let request = request.clone();
+    harness_sim::run_then(config, director, move |report| {
+        family::conclude(&request, |request| bank_outcome(request, report, &external))
+    })
+}
+
+fn bank_outcome(
+    request: &Request,
+    report: Report<Result<director::DirectorState, String>>,
+    external: &ExternalSystems,
+) -> Result<Outcome, String> {
+    let scenario = &request.scenario;
     let limited = causal_chain::stream_limit(&report.events).is_some()
         || etcd_clients::differ_without_stream_limit(scenario);
     build_outcome(request, report, |state| {
@@ -96,15 +119,20 @@ fn run_bank(request: &Request) -> Result<Outcome, String> {
     })
 }
 
-fn run_etcd(request: &Request) -> Result<Outcome, String> {
+fn run_etcd(request: &Request, family: Option<Family>) -> Result<Outcome, String> {
     let machines = etcd_only::machines::Machines::of(&request.scenario);
-    let report = {
+    let config = config(request, machines.specs().collect());
+    let director = {
         let request = request.clone();
-        harness_sim::run(config(&request, machines.specs().collect()), move |world| async move {
+        move |world| async move {
+            family::adopt(family);
             etcd_only::run_scenario(world, &request, machines).await
-        })
+        }
     };
-    build_outcome(request, report, |run| run)
+    let request = request.clone();
+    harness_sim::run_then(config, director, move |report| {
+        family::conclude(&request, |request| build_outcome(request, report, |run| run))
+    })
 }
 
 /// Runs allocate many small objects. The declaration is here because the program `anatomy` and the tests

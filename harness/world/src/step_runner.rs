@@ -296,6 +296,19 @@ impl ScheduledStep {
         }
     }
 
+    /// The same step without a condition, at another time from the start of its act.
+    pub(crate) fn forced_at(self, act: &Act, at: Duration) -> Self {
+        ScheduledStep {
+            decision: StepTrigger::Always,
+            rollout_mode: RolloutMode::AllAtOnce,
+            at,
+            reaction: Duration::ZERO,
+            recheck_interval: Duration::ZERO,
+            left: act.lasts_at_most().saturating_sub(at),
+            ..self
+        }
+    }
+
     /// The outcome of the step if its act ends before the operator has decided.
     fn undecided(&self, at: f64, waited: f64) -> StepOutcome {
         let why = "the act ended before the operator had decided".to_owned();

@@ -9,10 +9,11 @@ use indicatif::ProgressBar;
 use serde::Serialize;
 
 use super::args::AnalysisArgs;
+use super::engine::Engine;
 use super::error::CliError;
 use super::{output, request};
 use harness_explore::formats;
-use harness_explore::runs::{Execute, ProgressReporter, RunCache, RunStats, RunSummary, Runs};
+use harness_explore::runs::{ProgressReporter, RunCache, RunStats, RunSummary, Runs};
 use harness_scenario::{Format, Scenario, escape};
 
 /// The default cache.
@@ -27,12 +28,12 @@ pub fn folder(args: &AnalysisArgs) -> PathBuf {
 pub fn runs<'a>(
     scenario: &Arc<Scenario>,
     args: &AnalysisArgs,
-    execute: &'a Execute<'a>,
+    engine: &'a Engine,
     progress: &'a dyn ProgressReporter,
 ) -> Result<Runs<'a>, CliError> {
     let cache = RunCache::open(&folder(args), scenario, &request::program_hash())
         .map_err(|error| CliError::Usage(error.to_string()))?;
-    Ok(Runs::new(cache, execute, args.workers.jobs(), progress))
+    Ok(engine.runs(cache, args.workers.jobs(), progress))
 }
 
 /// Executes an analysis, prints what it cost, saves its result in the cache as `file` and prints
@@ -40,14 +41,14 @@ pub fn runs<'a>(
 pub fn run<T: Serialize>(
     scenario: &Arc<Scenario>,
     args: &AnalysisArgs,
-    execute: &Execute<'_>,
+    engine: &Engine,
     (file, format): (&str, Format),
     analyse: impl FnOnce(&Runs<'_>, &dyn ProgressReporter) -> Result<T, String>,
     render: impl FnOnce(&T) -> String,
 ) -> Result<u8, CliError> {
     check_replaceable("--cache", format, &folder(args).join(file))?;
     let progress = Bar::default();
-    let runs = runs(scenario, args, execute, &progress)?;
+    let runs = runs(scenario, args, engine, &progress)?;
     let clock = Clock::start();
     let result = analyse(&runs, &progress).map_err(CliError::Failed)?;
     output::print_message(&cost(&runs.stats(), clock.seconds()));

@@ -6,26 +6,67 @@
 use std::io::{Read, Write};
 use std::sync::Arc;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 use super::args::RunOptions;
 use super::error::CliError;
 use super::request;
 use harness_explore::formats;
-use harness_explore::sweep::pool;
+use harness_explore::runs::{RunSummary, equivalence};
+use harness_explore::sweep::{RunKey, pool};
 use harness_explore::workers::Question;
+use harness_explore::workers::family::{FamilyQuestion, write_row};
 use harness_scenario::outcome::digest_trace::TraceFile;
-use harness_scenario::{FindError, Format, Runner, Source};
+use harness_scenario::{FindError, Format, Outcome, Request, Runner, Source};
 
 /// Reads a question, executes its run and writes the outcome.
 pub fn answer(runner: Runner) -> Result<u8, CliError> {
+    let TraceFile { header: question, trace } = read_question::<Question>()?;
+    let with_trace = question.digest_trace;
+    let outcome = pool::execute(runner, request_of(question, trace)?).map_err(CliError::Usage)?;
+    row(outcome, with_trace)
+        .and_then(|row| std::io::stdout().write_all(&row))
+        .map_err(|error| CliError::Failed(format!("cannot write the row: {error}")))?;
+    Ok(0)
+}
+
+/// Reads the question for a family, and writes a row for each run that no earlier row answers. Returns only
+/// with an error.
+pub fn answer_family() -> Result<u8, CliError> {
+    let TraceFile { header: question, trace } = read_question::<FamilyQuestion>()?;
+    let first = request_of(question.first, trace)?;
+    let mut requests = vec![first.clone()];
+    for set in question.others {
+        let options = RunOptions { set, ..RunOptions::default() };
+        let settings = request::request(&first.scenario, &options, None)?.settings;
+        requests.push(Request { settings, ..first.clone() });
+    }
+    let all = requests.clone();
+    let deliver = move |index: usize, outcome: Outcome| {
+        let scenario = &first.scenario;
+        let summary = RunSummary::of(scenario, RunKey::of(&all[index], ""), &outcome, None);
+        write_row(&mut std::io::stdout(), index, &row(outcome, true)?)?;
+        let is_answered =
+            |n: &usize| equivalence::is_equivalent(scenario, &summary, &all[*n].settings);
+        Ok((0..all.len()).filter(is_answered).collect())
+    };
+    Err(CliError::Usage(harness_world::family::run_family(requests, Box::new(deliver))))
+}
+
+fn read_question<Q: Serialize + DeserializeOwned>() -> Result<TraceFile<Q>, CliError> {
     let mut bytes = Vec::new();
     let read = std::io::stdin().read_to_end(&mut bytes);
     let bytes = formats::without_mark(&bytes);
     formats::check_line(formats::QUESTION, bytes)
         .map_err(|error| CliError::Usage(format!("standard input: {error}")))?;
-    let question = read.and_then(|_| TraceFile::<Question>::from_bytes(bytes));
-    let TraceFile { header: question, trace } = question.map_err(|error| {
+    read.and_then(|_| TraceFile::from_bytes(bytes)).map_err(|error| {
         CliError::Usage(format!("standard input: expected a question as one line of JSON: {error}"))
-    })?;
+    })
+}
+
+/// Returns the request of a question. `trace` is that of the run to compare with.
+fn request_of(question: Question, trace: Vec<u16>) -> Result<Request, CliError> {
     let build = request::program_hash();
     if let Some(expected) = question.build.filter(|expected| *expected != build) {
         let message = format!("this is build {build} of the program, expected {expected}");
@@ -40,16 +81,15 @@ pub fn answer(runner: Runner) -> Result<u8, CliError> {
         }
         None => request::scenario(&question.scenario)?,
     };
-    let options = RunOptions { set: question.set, until: question.until };
+    let options = RunOptions { set: question.set, until: question.until, then: Vec::new() };
     let mut request = request::request(&scenario, &options, question.seed)?;
     request.goal = question.goal;
     request.against = Some(trace.into()).filter(|trace: &Arc<[u16]>| !trace.is_empty());
-    let mut header = pool::execute(runner, request).map_err(CliError::Usage)?;
-    let trace = std::mem::take(&mut header.digest_trace);
-    let trace = if question.digest_trace { trace } else { Vec::new() };
-    let header = serde_json::to_value(Format::OUTCOME.stamp(&header)).map_err(std::io::Error::from);
-    let row = header.and_then(|header| TraceFile { header, trace }.to_bytes());
-    row.and_then(|row| std::io::stdout().write_all(&row))
-        .map_err(|error| CliError::Failed(format!("cannot write the row: {error}")))?;
-    Ok(0)
+    Ok(request)
+}
+
+fn row(mut outcome: Outcome, with_trace: bool) -> std::io::Result<Vec<u8>> {
+    let trace = std::mem::take(&mut outcome.digest_trace);
+    let trace = if with_trace { trace } else { Vec::new() };
+    TraceFile { header: serde_json::to_value(Format::OUTCOME.stamp(&outcome))?, trace }.to_bytes()
 }

@@ -63,6 +63,9 @@ pub enum Command {
     Merge(MergeArgs),
     /// Execute one run for another program: a question on standard input, a row on standard output
     Answer,
+    /// Execute runs with a common beginning for an analysis
+    #[command(hide = true)]
+    AnswerFamily,
     /// Execute schedules for `anatomy test --through`
     #[command(hide = true)]
     TestWorker,
@@ -75,6 +78,10 @@ pub struct RunOptions {
     /// out the third step of the file
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
+    /// From a time on, other luck (`14:26=luck:3`, `14:26=luck:3@network`) or another level of a step
+    /// (`14:37=apiserver-restart:off`; `now` runs the step at that time); repeatable
+    #[arg(long, value_name = "TIME=CHANGE")]
+    pub then: Vec<String>,
     /// Stop after this act
     #[arg(long, value_name = "ACT")]
     pub until: Option<String>,
@@ -152,6 +159,15 @@ pub struct RunArgs {
     #[arg(long, value_name = "JOURNEY[@PERIOD]", conflicts_with_all = ["quiet", "json"],
           value_parser = value_parsers::journey_period)]
     pub success_ratio: Option<(String, Period)>,
+    /// First try other luck until the scenario's rare event occurs, at most this often [default: 100]
+    #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
+          default_missing_value = "100", value_parser = value_parsers::tries)]
+    pub search_luck: Option<usize>,
+    /// The folder that stores the tries [default: .anatomy]
+    #[arg(long, value_name = "DIR", requires = "search_luck")]
+    pub cache: Option<PathBuf>,
+    #[command(flatten, next_help_heading = "Workers of --search-luck")]
+    pub workers: WorkerArgs,
 }
 
 #[derive(Args)]
@@ -164,7 +180,7 @@ pub struct VerifyArgs {
           value_parser = value_parsers::count_or_range)]
     pub seeds: Option<Range<u64>>,
     /// Instead, draw this many scenarios, or those from A to B, and check the laws of every run
-    #[arg(long, value_name = "N|A..B", conflicts_with_all = ["scenario", "set", "until"],
+    #[arg(long, value_name = "N|A..B", conflicts_with_all = ["scenario", "set", "then", "until"],
           value_parser = value_parsers::count_or_range)]
     pub random: Option<Range<u64>>,
     /// The folder for the random scenarios that break a law
@@ -287,6 +303,11 @@ pub struct CutsetsArgs {
     /// Find the time window in which each step of a cut set has its effect (many runs)
     #[arg(long, alias = "timing")]
     pub time_windows: bool,
+    /// Try other luck for each seed until the scenario's rare event occurs, at most this often
+    /// [default: 10]
+    #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
+          default_missing_value = "10", value_parser = value_parsers::tries)]
+    pub search_luck: Option<usize>,
     #[command(flatten)]
     pub analysis: AnalysisArgs,
 }
@@ -309,6 +330,11 @@ pub struct CompareArgs {
     /// Set the level of a factor or the value of a number for all policies
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
+    /// Try other luck for each seed until the scenario's rare event occurs, at most this often
+    /// [default: 10]
+    #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
+          default_missing_value = "10", value_parser = value_parsers::tries)]
+    pub search_luck: Option<usize>,
     #[command(flatten)]
     pub analysis: AnalysisArgs,
 }

@@ -4,20 +4,22 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::args::{CompareArgs, RunOptions};
+use super::engine::Engine;
 use super::error::CliError;
-use super::{analysis, request};
+use super::{analysis, request, search_luck};
 use harness_explore::formats;
 use harness_explore::response::{compare_policies, evaluate_variants, policy};
-use harness_explore::runs::{Execute, ProgressReporter, Runs};
+use harness_explore::runs::{ProgressReporter, Runs};
 use harness_report::terminal;
 use harness_scenario as scenario;
 use harness_scenario::Scenario;
 
 /// Compares policies for operators.
-pub fn run(args: &CompareArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
+pub fn run(args: &CompareArgs, engine: Engine) -> Result<u8, CliError> {
     let source = scenario::source(&args.scenario)?;
     let scenario = request::scenario(&args.scenario)?;
-    let options = RunOptions { set: args.set.clone(), until: None };
+    let engine = &search_luck::apply(&scenario, args.search_luck, engine)?;
+    let options = RunOptions { set: args.set.clone(), ..RunOptions::default() };
     let settings = request::request(&scenario, &options, None)?.settings;
     let policies = match args.policies.as_deref().filter(|path| !names_built_in(path, &scenario)) {
         Some(folder) => policy::of_folder(folder).map_err(|e| CliError::Usage(e.to_string()))?,
@@ -32,7 +34,7 @@ pub fn run(args: &CompareArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         let mut found = compare_policies(runs, &settings, &policies, args.seeds.clone())?;
         if args.variants > 0 {
             let open = |changed: &Arc<Scenario>| {
-                analysis::runs(changed, &args.analysis, execute, progress)
+                analysis::runs(changed, &args.analysis, engine, progress)
                     .map_err(|error| error.text())
             };
             let seeds: Vec<u64> = found.seeds.iter().copied().take(args.variants).collect();
@@ -44,7 +46,7 @@ pub fn run(args: &CompareArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     analysis::run(
         &scenario,
         &args.analysis,
-        execute,
+        engine,
         ("league.json", formats::COMPARISON),
         analyse,
         terminal::comparison,

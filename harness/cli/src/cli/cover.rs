@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::args::CoverArgs;
+use super::engine::Engine;
 use super::error::CliError;
 use super::value_parsers::Shard;
 use super::{analysis, output, request};
 use harness_analysis::cover::{Coverage, Grid, generate, initial_rows, measure};
 use harness_explore::counterfactual::opposite_level;
 use harness_explore::formats;
-use harness_explore::runs::{Execute, Extent, RunQuery, RunSummary};
+use harness_explore::runs::{Extent, RunQuery, RunSummary};
 use harness_explore::sweep::RunKey;
 use harness_report::terminal::Table;
 use harness_scenario::Constraint;
@@ -34,7 +35,7 @@ struct Line<'l> {
 type Axis<'s> = (&'s str, Vec<&'s str>);
 
 /// Runs the rows of a covering array.
-pub fn run(args: &CoverArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
+pub fn run(args: &CoverArgs, engine: &Engine) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let seed = args.seed.unwrap_or(scenario.seed);
     if let Some(path) = &args.out {
@@ -66,7 +67,7 @@ pub fn run(args: &CoverArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         })
         .collect();
     let progress = analysis::Bar::default();
-    let runs = analysis::runs(&scenario, &args.analysis, execute, &progress)?;
+    let runs = analysis::runs(&scenario, &args.analysis, engine, &progress)?;
     let clock = analysis::Clock::start();
     let queries: Vec<RunQuery> =
         settings.iter().map(|s| RunQuery::new(s.clone(), seed, Extent::FullRun)).collect();

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::args::{CutsetsArgs, RunOptions};
+use super::engine::Engine;
 use super::error::CliError;
-use super::{analysis, request};
+use super::{analysis, request, search_luck};
 use harness_analysis::stats::Sprt;
 use harness_explore::formats;
-use harness_explore::runs::Execute;
 use harness_explore::scenario_cutsets::run_evaluator::DEFAULT_TEST;
 use harness_explore::scenario_cutsets::{Plan, analyze_cut_sets};
 use harness_report::terminal;
@@ -17,9 +17,10 @@ use harness_scenario::Scenario;
 use harness_scenario::suggest;
 
 /// Finds the minimal cut sets of a scenario.
-pub fn run(args: &CutsetsArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
+pub fn run(args: &CutsetsArgs, engine: Engine) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
-    let options = RunOptions { set: args.set.clone(), until: None };
+    let engine = &search_luck::apply(&scenario, args.search_luck, engine)?;
+    let options = RunOptions { set: args.set.clone(), ..RunOptions::default() };
     let settings = request::request(&scenario, &options, None)?.settings;
     check_factors(&scenario, "--factors", args.factors.as_deref())?;
     check_factors(&scenario, "--force-steps", args.force_steps.as_deref())?;
@@ -39,7 +40,7 @@ pub fn run(args: &CutsetsArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     analysis::run(
         &scenario,
         &args.analysis,
-        execute,
+        engine,
         (&file(args), formats::CUT_SETS),
         |runs, _| analyze_cut_sets(runs, &plan),
         |found| terminal::cut_sets(&scenario, found),

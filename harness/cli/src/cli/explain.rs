@@ -1,17 +1,17 @@
 //! `anatomy explain`.
 
 use super::args::{ExplainArgs, RunOptions};
+use super::engine::Engine;
 use super::error::CliError;
 use super::{analysis, request};
 use harness_explore::counterfactual::{Plan, explain};
 use harness_explore::formats;
-use harness_explore::runs::Execute;
 use harness_report::terminal;
 
 /// Explains one run.
-pub fn run(args: &ExplainArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
+pub fn run(args: &ExplainArgs, engine: &Engine) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
-    let options = RunOptions { set: args.set.clone(), until: None };
+    let options = RunOptions { set: args.set.clone(), ..RunOptions::default() };
     let request = request::request(&scenario, &options, args.seed)?;
     let plan = Plan {
         settings: request.settings,
@@ -23,7 +23,7 @@ pub fn run(args: &ExplainArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     analysis::run(
         &scenario,
         &args.analysis,
-        execute,
+        engine,
         ("explanation.json", formats::EXPLANATION),
         |runs, _| explain(runs, &plan),
         |explanation| terminal::explained(&scenario, explanation),

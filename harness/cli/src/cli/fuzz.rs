@@ -17,7 +17,7 @@ use harness_scenario::{Scenario, escape};
 pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let source = scenario::source(&args.scenario)?;
     let scenario = request::scenario(&args.scenario)?;
-    let choice = RunOptions { set: args.set.clone(), until: None };
+    let choice = RunOptions { set: args.set.clone(), ..RunOptions::default() };
     let settings = request::request(&scenario, &choice, None)?.settings;
     let plan = Plan {
         source,

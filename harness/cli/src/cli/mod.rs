@@ -12,6 +12,7 @@ mod compare;
 mod cover;
 mod cutsets;
 mod digest_store;
+mod engine;
 mod error;
 mod explain;
 mod export;
@@ -27,6 +28,7 @@ mod report;
 mod request;
 mod run;
 mod run_cost;
+mod search_luck;
 mod sweep;
 mod test;
 #[cfg(test)]
@@ -34,15 +36,13 @@ mod tests;
 pub mod value_parsers;
 mod verify;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
 
 use args::{Cli, Command, WorkerArgs};
+use engine::Engine;
 use error::CliError;
-use harness_explore::runs::Execute;
-use harness_explore::workers::Workers;
 use harness_scenario::Runner;
 
 /// The name of [`value_parsers`] in the first release.
@@ -50,8 +50,17 @@ pub use value_parsers as seeds;
 
 /// Runs the program with the arguments of the process. `runner` executes a run in this process.
 pub fn main(runner: Runner) -> ExitCode {
+    main_with(runner, Engine::of_workers)
+}
+
+/// As [`main`] with the simulator as `runner`. Only then can workers fork in the middle of a run.
+pub fn main_with_simulator() -> ExitCode {
+    main_with(harness_world::run, Engine::of_forking_workers)
+}
+
+fn main_with(runner: Runner, engine: fn(&WorkerArgs) -> Engine) -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
-    match dispatch(arguments, runner, workers) {
+    match dispatch(arguments, runner, engine) {
         Ok(code) => ExitCode::from(code),
         Err(error) => {
             error.print();
@@ -60,27 +69,13 @@ pub fn main(runner: Runner) -> ExitCode {
     }
 }
 
-/// Returns a function that executes each run in a process of its own.
-fn workers(args: &WorkerArgs) -> Box<Execute<'static>> {
-    let running = PathBuf::from(request::RUNNING_PROGRAM);
-    let workers = Workers {
-        program: match args.through {
-            Some(_) => std::env::current_exe().unwrap_or(running),
-            None => running,
-        },
-        build: request::program_hash(),
-        launcher: args.through.clone(),
-        timeout: args.timeout,
-    };
-    Box::new(move |request| workers.execute(request))
-}
-
-/// Executes a command. Single runs call `runner`, analyses the result of `workers`.
+/// Executes a command. Single runs call `runner`, analyses the result of `engine`.
 fn dispatch(
     arguments: Vec<std::ffi::OsString>,
     runner: Runner,
-    workers: fn(&WorkerArgs) -> Box<Execute<'static>>,
+    engine: fn(&WorkerArgs) -> Engine,
 ) -> Result<u8, CliError> {
+    let workers = |args: &WorkerArgs| engine(args).execute;
     let command = match Cli::try_parse_from(&arguments)?.command {
         Some(command) => command,
         None => Cli::try_parse_from(["anatomy", "run"])?.command.expect("a subcommand was given"),
@@ -93,18 +88,19 @@ fn dispatch(
         Command::List(args) => list::list(&args),
         Command::New(args) => new::new(&args),
         Command::Check(args) => check::check(&args),
-        Command::Run(args) => run::run(&args, runner),
+        Command::Run(args) => run::run(&args, runner, engine),
         Command::Replay(args) => replay::replay(&args, runner),
         Command::Sweep(args) => sweep::sweep(&args, &workers(&args.workers)),
         Command::Verify(args) => verify::verify(&args, runner, &workers(&args.workers)),
-        Command::Explain(args) => explain::run(&args, &workers(&args.analysis.workers)),
-        Command::Cutsets(args) => cutsets::run(&args, &workers(&args.analysis.workers)),
-        Command::Compare(args) => compare::run(&args, &workers(&args.analysis.workers)),
+        Command::Explain(args) => explain::run(&args, &engine(&args.analysis.workers)),
+        Command::Cutsets(args) => cutsets::run(&args, engine(&args.analysis.workers)),
+        Command::Compare(args) => compare::run(&args, engine(&args.analysis.workers)),
         Command::Fuzz(args) => fuzz::run(&args, &workers(&args.analysis.workers)),
-        Command::Cover(args) => cover::run(&args, &workers(&args.analysis.workers)),
+        Command::Cover(args) => cover::run(&args, &engine(&args.analysis.workers)),
         Command::Report(args) => report::report(&args, runner),
         Command::Export(command) => export::export(&command, runner),
         Command::Merge(args) => merge::run(&args),
         Command::Answer => answer::answer(runner),
+        Command::AnswerFamily => answer::answer_family(),
     }
 }

@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::args::RunOptions;
 use super::error::CliError;
+use harness_scenario::recipe::{Change, RecipeError};
 use harness_scenario::{self as scenario, suggest};
 use harness_scenario::{Request, Scenario, Settings};
 use harness_world as world;
@@ -34,6 +35,15 @@ pub fn request(
         settings.set(scenario, given).map_err(|error| CliError::Usage(error.to_string()))?;
     }
     check_constraints(scenario, &settings, "--set")?;
+    let wrong = |error: RecipeError| CliError::Usage(error.to_string());
+    for given in &options.then {
+        let change = Change::parse(scenario, given).map_err(wrong)?;
+        settings = settings.then(scenario, &change).map_err(wrong)?;
+    }
+    // Not for a worker: an analysis may move a step to a time before its change.
+    if !options.then.is_empty() {
+        settings.check_recipe(scenario).map_err(wrong)?;
+    }
     if let Some(until) = &options.until
         && scenario.act(until).is_none()
     {
@@ -48,6 +58,7 @@ pub fn request(
     let seed = seed.unwrap_or(scenario.seed);
     let mut request = Request::new(Arc::clone(scenario), settings, seed);
     request.until = options.until.as_ref().and_then(|name| Some(scenario.act(name)?.name.clone()));
+    world::actors::check_recipe(&request).map_err(wrong)?;
     Ok(request)
 }
 

@@ -5,11 +5,12 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::args::RunArgs;
+use super::args::{RunArgs, WorkerArgs};
+use super::engine::Engine;
 use super::error::CliError;
 use super::live::LiveView;
 use super::recorded_run::{EventLog, RecordedRun, check_writable};
-use super::{digest_store, output, report, request};
+use super::{digest_store, output, report, request, search_luck};
 use harness_env::Lock;
 use harness_explore::sweep::{RunKey, pool};
 use harness_report::terminal;
@@ -17,7 +18,11 @@ use harness_scenario::outcome::Event;
 use harness_scenario::{Calendar, EventSink, Format, FormatError, Runner, suggest};
 
 /// Runs a scenario and prints its result.
-pub fn run(args: &RunArgs, runner: Runner) -> Result<u8, CliError> {
+pub fn run(
+    args: &RunArgs,
+    runner: Runner,
+    engine: fn(&WorkerArgs) -> Engine,
+) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let mut request = request::request(&scenario, &args.options, args.seed)?;
     let journeys = scenario.workload.journeys.iter().map(|journey| journey.name.as_str());
@@ -42,6 +47,9 @@ pub fn run(args: &RunArgs, runner: Runner) -> Result<u8, CliError> {
         {
             return Err(CliError::Usage(format!("--json: {}: {newer}", path.display())));
         }
+    }
+    if let Some(tries) = args.search_luck {
+        request.settings = search_luck::search(args, &request, tries, &engine(&args.workers))?;
     }
 
     let view = LiveView::start(&mut request);

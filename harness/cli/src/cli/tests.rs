@@ -32,6 +32,10 @@ fn stand_in(request: &Request) -> Result<Outcome, String> {
     Ok(outcome)
 }
 
+fn stand_in_engine(_: &WorkerArgs) -> Engine {
+    Engine::new(Box::new(stand_in))
+}
+
 /// Creates a folder for one test.
 fn folder(name: &str) -> PathBuf {
     static COUNT: AtomicU64 = AtomicU64::new(0);
@@ -45,7 +49,7 @@ fn folder(name: &str) -> PathBuf {
 fn anatomy(arguments: &[&str]) -> Result<u8, CliError> {
     let all: Vec<OsString> =
         std::iter::once("anatomy").chain(arguments.iter().copied()).map(OsString::from).collect();
-    dispatch(all, stand_in, |_| Box::new(stand_in))
+    dispatch(all, stand_in, stand_in_engine)
 }
 
 #[test]
@@ -156,14 +160,14 @@ fn exit_status_is_1_after_a_violation() {
         Ok(outcome)
     };
     let arguments = ["anatomy", "run", "--quiet"].map(OsString::from).to_vec();
-    assert_eq!(dispatch(arguments, violated, |_| Box::new(stand_in)).expect("a run"), 1);
+    assert_eq!(dispatch(arguments, violated, stand_in_engine).expect("a run"), 1);
 }
 
 #[test]
 fn exit_status_is_1_if_the_system_cannot_be_built() {
     let broken: Runner = |_| Err("no room".to_owned());
     let arguments = ["anatomy", "run"].map(OsString::from).to_vec();
-    assert_eq!(dispatch(arguments, broken, |_| Box::new(stand_in)).expect_err("no run").code(), 1);
+    assert_eq!(dispatch(arguments, broken, stand_in_engine).expect_err("no run").code(), 1);
 }
 
 #[test]
@@ -174,7 +178,7 @@ fn report_checks_all_its_files_before_the_run() {
     let never: Runner = |_| panic!("the run started");
     for option in ["--picture", "--markdown"] {
         let arguments = ["anatomy", "report", "-o", &page, option, &missing].map(OsString::from);
-        let result = dispatch(arguments.to_vec(), never, |_| Box::new(stand_in));
+        let result = dispatch(arguments.to_vec(), never, stand_in_engine);
         let error = result.expect_err("the folder does not exist");
         assert!(error.text().contains(option), "{}", error.text());
     }

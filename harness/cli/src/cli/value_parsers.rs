@@ -47,6 +47,12 @@ pub fn jobs(text: &str) -> Result<usize, String> {
     number.ok_or_else(|| "the number of jobs must be from 1 to 1024".to_owned())
 }
 
+/// Parses a number of tries or futures.
+pub fn tries(text: &str) -> Result<usize, String> {
+    let number = text.parse().ok().filter(|tries| (1..=10_000).contains(tries));
+    number.ok_or_else(|| "expected a whole number from 1 to 10000".to_owned())
+}
+
 /// One of several equal parts of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shard {

@@ -18,6 +18,8 @@ use harness_scenario::Settings;
 /// The number of seeds without the event after which it counts as impossible. For an event with one
 /// seed in seven, the probability of this is one percent.
 pub const GIVE_UP_AFTER: u64 = 30;
+/// The fewest seeds after which it does, however many tries each one has.
+const GIVE_UP_AFTER_MIN: u64 = 3;
 /// About how many seeds are tried for each with the event.
 pub const TRIED_FOR_EACH: usize = 7;
 /// The maximal number of seeds that are tried if the event is possible.
@@ -78,11 +80,13 @@ pub fn select(
     let mut tried = 0;
     // Enough to keep every job busy, but few if the first seeds suffice.
     let batch = (runs.jobs() as u64 * 2).max(4);
+    // With a search of luck, each seed stands for several tries.
+    let give_up_after = GIVE_UP_AFTER.div_ceil(runs.tries_per_seed() as u64).max(GIVE_UP_AFTER_MIN);
     while found.len() < count && tried < SEEDS_MAX {
-        if found.is_empty() && tried >= GIVE_UP_AFTER {
+        if found.is_empty() && tried >= give_up_after {
             return Ok(Seeds { tried, ..Seeds::any(count) });
         }
-        let end = if found.is_empty() { GIVE_UP_AFTER } else { SEEDS_MAX };
+        let end = if found.is_empty() { give_up_after } else { SEEDS_MAX };
         let next: Vec<u64> = (tried..(tried + batch).min(end)).collect();
         tried += next.len() as u64;
         found.extend(with_event(&next)?.into_iter().filter(|seed| !likely.contains(seed)));

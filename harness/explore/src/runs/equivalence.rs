@@ -7,6 +7,7 @@
 //! equal.
 
 use super::summary::RunSummary;
+use harness_scenario::recipe::Change;
 use harness_scenario::{Act, RolloutMode, Step, StepTrigger, known_names};
 use harness_scenario::{Scenario, Settings};
 
@@ -61,7 +62,9 @@ fn is_irrelevant(scenario: &Scenario, row: &RunSummary, settings: &Settings, fac
             same_outcome(scenario, row, settings, (act, index, step))
         })
     });
-    controls_steps && same
+    // The comparison has read the levels of the settings, which a recipe can replace.
+    let has_only_luck = |recipe: Vec<Change>| recipe.iter().all(Change::is_luck);
+    controls_steps && same && settings.recipe(scenario).is_ok_and(has_only_luck)
 }
 
 fn same_outcome(

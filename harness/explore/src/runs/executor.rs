@@ -5,15 +5,16 @@
 //! the number of executed runs.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::{Arc, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 
-use super::equivalence;
 use super::progress::ProgressReporter;
 use super::query::{Extent, RunQuery};
 use super::run_cache::RunCache;
 use super::summary::RunSummary;
+use super::{equivalence, families, luck_search};
 use crate::sweep::RunKey;
 use harness_env::Lock;
 use harness_scenario::Constraint;
@@ -39,11 +40,22 @@ pub struct RunStats {
 /// Executes a run: usually [`Workers::execute`](crate::workers::Workers::execute).
 pub type Execute<'a> = dyn Fn(&Request) -> Result<Outcome, String> + Sync + 'a;
 
+/// Executes runs with a common beginning, or some of them: usually
+/// [`Workers::execute_family`](crate::workers::Workers::execute_family).
+pub type ExecuteFamily<'a> =
+    dyn Fn(&[Request], &mut dyn FnMut(usize, Outcome) -> ControlFlow<()>) + Sync + 'a;
+
+/// The summary for each query that has one so far.
+type Rows = [Option<Arc<RunSummary>>];
+
 /// The runs of a scenario: cached ones, and new ones as needed.
 pub struct Runs<'a> {
     cache: Lock<RunCache>,
     scenario: Arc<Scenario>,
     run: Box<Execute<'a>>,
+    run_family: Option<&'a ExecuteFamily<'a>>,
+    /// The most tries for the rare event before each run, if its luck is searched.
+    luck_tries: Option<usize>,
     jobs: usize,
     progress: &'a dyn ProgressReporter,
     stats: Lock<RunStats>,
@@ -60,7 +72,26 @@ impl<'a> Runs<'a> {
     ) -> Self {
         let scenario = cache.scenario().clone();
         let (cache, stats, skipped) = (Lock::new(cache), Lock::default(), Lock::default());
-        Runs { cache, scenario, run: Box::new(run), jobs, progress, stats, skipped }
+        let (run, run_family, luck_tries) = (Box::new(run), None, None);
+        Runs { cache, scenario, run, run_family, luck_tries, jobs, progress, stats, skipped }
+    }
+
+    /// Executes runs with a common beginning with `run_family`. This changes no result.
+    #[must_use]
+    pub fn with_families(self, run_family: &'a ExecuteFamily<'a>) -> Self {
+        Runs { run_family: Some(run_family), ..self }
+    }
+
+    /// Lets [`Runs::execute`] answer each query without a recipe by a run in which the scenario's rare event
+    /// occurs, if one of `tries` has it ([`luck_search`]).
+    #[must_use]
+    pub fn with_luck_search(self, tries: Option<usize>) -> Self {
+        Runs { luck_tries: tries, ..self }
+    }
+
+    /// Returns how often a query tries for the rare event.
+    pub fn tries_per_seed(&self) -> usize {
+        self.luck_tries.unwrap_or(1).max(1)
     }
 
     /// Returns the scenario.
@@ -121,66 +152,116 @@ impl<'a> Runs<'a> {
         what: &str,
         queries: &[RunQuery],
     ) -> Result<Vec<Arc<RunSummary>>, String> {
-        self.stats.lock().queries += queries.len() as u64;
-        let mut results: Vec<Option<Arc<RunSummary>>> = {
+        let conditioned = self.luck_tries.map(|tries| luck_search::condition(self, queries, tries));
+        let conditioned = conditioned.transpose()?;
+        let queries = conditioned.as_deref().unwrap_or(queries);
+        let group =
+            |waiting: &[usize]| families::group(&self.scenario, queries, waiting, self.jobs);
+        Ok(self
+            .execute_needed(what, queries, &group, &|_, _| true)?
+            .into_iter()
+            .flatten()
+            .collect())
+    }
+
+    /// Returns for each list the index of its first query whose summary is wanted. The queries of a list must
+    /// have a common beginning. Later queries are executed only if they have already begun.
+    ///
+    /// # Errors
+    /// See [`Runs::execute`].
+    pub fn find_first(
+        &self,
+        what: &str,
+        lists: &[Vec<RunQuery>],
+        is_wanted: &(dyn Fn(&RunSummary) -> bool + Sync),
+    ) -> Result<Vec<Option<usize>>, String> {
+        // For each query, the index of the first one of its list.
+        let mut starts = Vec::new();
+        for list in lists {
+            starts.resize(starts.len() + list.len(), starts.len());
+        }
+        let first = |rows: &Rows| rows.iter().position(|row| row.as_deref().is_some_and(is_wanted));
+        let group = |waiting: &[usize]| {
+            let lists: Vec<_> = waiting.chunk_by(|a, b| starts[*a] == starts[*b]).collect();
+            lists.iter().flat_map(|list| families::deal(list, self.jobs / lists.len())).collect()
+        };
+        let is_needed = |n: usize, rows: &Rows| first(&rows[starts[n]..n]).is_none();
+        let rows = self.execute_needed(what, &lists.concat(), &group, &is_needed)?;
+        let mut rest = &rows[..];
+        Ok(lists.iter().map(|list| rest.split_off(..list.len()).and_then(first)).collect())
+    }
+
+    /// Executes the queries that are needed in view of the results so far. `group` forms families.
+    fn execute_needed(
+        &self,
+        what: &str,
+        queries: &[RunQuery],
+        group: &dyn Fn(&[usize]) -> Vec<Vec<usize>>,
+        is_needed: &(dyn Fn(usize, &Rows) -> bool + Sync),
+    ) -> Result<Vec<Option<Arc<RunSummary>>>, String> {
+        let rows: Vec<_> = {
             let cache = self.cache();
             queries.iter().map(|query| cache.find(query)).collect()
         };
-        let waiting: Vec<usize> = (0..queries.len()).filter(|n| results[*n].is_none()).collect();
+        let round = Round { runs: self, queries, is_needed, rows: Lock::new(rows) };
+        let waiting: Vec<usize> = (0..queries.len()).filter(|n| round.is_open(*n)).collect();
         if !waiting.is_empty() {
             self.progress.begin(waiting.len(), what);
         }
-        let (mut failures, mut any_executed) = (Vec::new(), false);
-        let state = Lock::new(QueueState { waiting, running: Vec::new() });
-        let queue = Queue { scenario: &self.scenario, queries, state };
-        let work = |n: usize| {
-            let result = self.execute_one(&queries[n]);
-            queue.finish(n);
-            (n, result)
+        let families = match self.run_family {
+            Some(_) => group(&waiting),
+            None => waiting.iter().map(|n| vec![*n]).collect(),
         };
-        harness_env::run_parallel(
-            self.jobs,
-            std::iter::from_fn(|| queue.next()),
-            work,
-            |(n, result)| match result {
-                Ok((row, is_new)) => {
-                    any_executed |= is_new;
-                    self.progress.answered(is_new.then_some(&*row));
-                    results[n] = Some(row);
-                }
-                Err(error) => failures.push(format!("seed {}: {error}", queries[n].seed)),
-            },
-        );
+        let state = QueueState { waiting: (0..families.len()).collect(), running: Vec::new() };
+        let firsts = families.iter().map(|family| &queries[family[0]]).collect();
+        let queue = Queue { scenario: &self.scenario, queries: firsts, state: Lock::new(state) };
+        let work = |n: usize| {
+            let failures = round.execute(&families[n]);
+            queue.finish(n);
+            failures
+        };
+        let (mut failures, before) = (Vec::new(), self.stats().executed);
+        let next = std::iter::from_fn(|| queue.next());
+        harness_env::run_parallel(self.jobs, next, work, |some| failures.extend(some));
         self.progress.end();
-        self.stats.lock().rounds += u64::from(any_executed);
+        let rows = std::mem::take(&mut *round.rows.lock());
+        let mut stats = self.stats.lock();
+        stats.queries += (0..queries.len()).filter(|n| is_needed(*n, &rows)).count() as u64;
+        stats.rounds += u64::from(stats.executed > before);
+        let describe = |(n, error): (usize, String)| {
+            is_needed(n, &rows).then(|| format!("seed {}: {error}", queries[n].seed))
+        };
+        let mut failures: Vec<String> = failures.into_iter().filter_map(describe).collect();
         failures.sort();
-        match failures.first() {
-            Some(_) => Err(failures.join("\n")),
-            None => Ok(results.into_iter().flatten().collect()),
-        }
+        if failures.is_empty() { Ok(rows) } else { Err(failures.join("\n")) }
     }
 
-    /// Returns the summary for a query, and whether a run was executed for it.
-    fn execute_one(&self, query: &RunQuery) -> Result<(Arc<RunSummary>, bool), String> {
-        if let Some(row) = self.cache().find(query) {
-            return Ok((row, false));
-        }
+    fn request(&self, query: &RunQuery) -> Result<Request, String> {
         let mut request = query.request(&self.scenario);
         if let Some(digest) = &query.against {
             let trace = self.cache().read_trace(digest)?;
             request.against =
                 Some(trace.ok_or("the cache has no digest trace of the run to compare with")?);
         }
-        let outcome = (self.run)(&request)?;
+        Ok(request)
+    }
+
+    /// Adds the outcome of a query's request to the cache.
+    fn store(
+        &self,
+        query: &RunQuery,
+        request: &Request,
+        outcome: &Outcome,
+    ) -> Result<Arc<RunSummary>, String> {
         let events = request.against.as_ref().map_or(0, |trace| trace.len());
         let compared = query.against.as_deref().map(|digest| (digest, events));
         let mut cache = self.cache();
-        let key = RunKey::of(&request, cache.build());
-        let row = cache.add(RunSummary::of(&self.scenario, key, &outcome, compared))?;
+        let key = RunKey::of(request, cache.build());
+        let row = cache.add(RunSummary::of(&self.scenario, key, outcome, compared))?;
         let mut stats = self.stats.lock();
         stats.executed += 1;
         stats.run_seconds += outcome.wall_seconds;
-        Ok((row, true))
+        Ok(row)
     }
 
     /// Returns the summary of a complete run and keeps its digest trace, so that others can be
@@ -216,21 +297,83 @@ impl<'a> Runs<'a> {
     }
 }
 
-/// Distributes queries to the jobs.
+/// The queries of one call, and their results.
+struct Round<'q, 'a> {
+    runs: &'q Runs<'a>,
+    queries: &'q [RunQuery],
+    is_needed: &'q (dyn Fn(usize, &Rows) -> bool + Sync),
+    rows: Lock<Vec<Option<Arc<RunSummary>>>>,
+}
+
+impl Round<'_, '_> {
+    /// Whether a query is needed and has no result.
+    fn is_open(&self, n: usize) -> bool {
+        let rows = self.rows.lock();
+        rows[n].is_none() && (self.is_needed)(n, &rows)
+    }
+
+    /// Whether an open query needs a run. If the cache has an answer by now, takes that.
+    fn needs_run(&self, n: usize) -> bool {
+        if !self.is_open(n) {
+            return false;
+        }
+        let Some(row) = self.runs.cache().find(&self.queries[n]) else { return true };
+        self.runs.progress.answered(None);
+        self.rows.lock()[n] = Some(row);
+        false
+    }
+
+    fn store(&self, n: usize, request: &Request, outcome: &Outcome) -> Result<(), String> {
+        let row = self.runs.store(&self.queries[n], request, outcome)?;
+        self.runs.progress.answered(Some(&row));
+        self.rows.lock()[n] = Some(row);
+        Ok(())
+    }
+
+    /// Executes a family, and then from their start the runs that are still missing. Returns the failures.
+    fn execute(&self, family: &[usize]) -> Vec<(usize, String)> {
+        let open: Vec<usize> = family.iter().copied().filter(|n| self.needs_run(*n)).collect();
+        if let (Some(run_family), [first, _, ..]) = (self.runs.run_family, &open[..])
+            && let Ok(first) = self.runs.request(&self.queries[*first])
+        {
+            let request = |n: &usize| Request {
+                settings: self.queries[*n].settings.clone(),
+                ..first.clone()
+            };
+            let requests: Vec<Request> = open.iter().map(request).collect();
+            run_family(&requests, &mut |index, outcome| {
+                let is_stored = self.store(open[index], &requests[index], &outcome).is_ok();
+                match is_stored && open.iter().any(|n| self.is_open(*n)) {
+                    true => ControlFlow::Continue(()),
+                    false => ControlFlow::Break(()),
+                }
+            });
+        }
+        let execute = |n: usize| {
+            let request = self.runs.request(&self.queries[n])?;
+            self.store(n, &request, &(self.runs.run)(&request)?)
+        };
+        let missing = open.into_iter().filter(|n| self.needs_run(*n));
+        missing.filter_map(|n| Some((n, execute(n).err()?))).collect()
+    }
+}
+
+/// Distributes families to the jobs.
 struct Queue<'q> {
     scenario: &'q Scenario,
-    queries: &'q [RunQuery],
+    /// The first query of each family.
+    queries: Vec<&'q RunQuery>,
     state: Lock<QueueState>,
 }
 
-/// The queries without a result, by index.
+/// The families that are not finished, by index.
 struct QueueState {
     waiting: Vec<usize>,
     running: Vec<usize>,
 }
 
 impl Queue<'_> {
-    /// Returns the next query, if possible one that no current run may answer.
+    /// Returns the next family, if possible one that no current run may answer.
     fn next(&self) -> Option<usize> {
         let QueueState { waiting, running } = &mut *self.state.lock();
         let may_answer = |running: &usize, n: usize| {

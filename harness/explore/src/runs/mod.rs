@@ -4,21 +4,25 @@
 //! summary is cached under these, and no run is executed twice. A summary also answers queries with
 //! other settings if these would have produced the same run ([`equivalence`]), and a query for a
 //! severity needs the run only until that severity is reached ([`Extent::UntilSeverity`]). Both are
-//! exact.
+//! exact. Runs with a common beginning share a worker, which executes it once (`families`).
 
 pub mod conditioned_seeds;
 pub mod equivalence;
 pub mod executor;
+mod families;
+pub mod luck_search;
 pub mod progress;
 pub mod query;
 pub mod run_cache;
 pub mod summary;
 
 #[cfg(test)]
+mod family_tests;
+#[cfg(test)]
 mod tests;
 
 pub use conditioned_seeds::Seeds;
-pub use executor::{Execute, RunStats, Runs};
+pub use executor::{Execute, ExecuteFamily, RunStats, Runs};
 pub use progress::{NoProgress, ProgressReporter, RunCounter};
 pub use query::{Extent, RunQuery};
 pub use run_cache::RunCache;

@@ -4,6 +4,7 @@
 //! input and standard output. Any command that starts a program can start a worker, also on another
 //! machine. A run that crashes, hangs or uses too much memory ends its worker and not the analysis.
 
+pub mod family;
 mod question;
 
 use std::io::{Read, Write};

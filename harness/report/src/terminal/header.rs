@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::text::{Paint, paint, paragraph};
-use harness_scenario::{Outcome, Scenario, escape};
+use harness_scenario::{Outcome, Scenario, escape, recipe};
 
 /// Renders the header.
 pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
@@ -11,7 +11,8 @@ pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
     paragraph(&mut page, "", 0, &scenario.title);
     page = paint(Paint::HEAD, page.trim_end()) + "\n";
     let _ = writeln!(page, "{} · seed {}", escape::terminal(&outcome.scenario), outcome.seed);
-    let overrides = outcome.settings.non_defaults(scenario);
+    let overrides =
+        outcome.settings.non_defaults(scenario).filter(|(name, _)| *name != recipe::SETTING);
     let defaults = scenario.defaults();
     let set: Vec<String> = overrides
         .map(|(name, setting)| {
@@ -22,6 +23,10 @@ pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
         .collect();
     let set = if set.is_empty() { "defaults".to_owned() } else { set.join(", ") };
     paragraph(&mut page, "settings  ", 10, &set);
+    let changes: Vec<&str> = outcome.settings.recipe_texts().collect();
+    if !changes.is_empty() {
+        paragraph(&mut page, "then      ", 10, &changes.join(", "));
+    }
     if !outcome.assumptions.is_empty() {
         let assumed = format!("{} (not in public reports)", outcome.assumptions.join(", "));
         paragraph(&mut page, &paint(Paint::WARN, "assumed   "), 10, &assumed);

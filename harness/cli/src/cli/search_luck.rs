@@ -1,0 +1,53 @@
+//! The option `--search-luck`.
+
+use super::analysis::{self, Bar, Clock};
+use super::args::RunArgs;
+use super::engine::Engine;
+use super::error::CliError;
+use super::{output, request};
+use harness_explore::runs::{RunCache, luck_search};
+use harness_scenario::{RareEvent, Request, Scenario, Settings, escape};
+
+/// Returns the rare event whose luck `--search-luck` searches.
+fn rare_event(scenario: &Scenario) -> Result<&RareEvent, CliError> {
+    let missing = || format!("--search-luck: `{}` has no [rare-event]", scenario.name);
+    scenario.rare_event.as_ref().ok_or_else(|| CliError::Usage(missing()))
+}
+
+/// Returns an engine whose analyses start from states with the rare event, if `tries` are given.
+pub fn apply(
+    scenario: &Scenario,
+    tries: Option<usize>,
+    engine: Engine,
+) -> Result<Engine, CliError> {
+    tries.map(|_| rare_event(scenario)).transpose()?;
+    Ok(Engine { luck_tries: tries, ..engine })
+}
+
+/// Returns the settings of the first try with the rare event, and prints the number of tries.
+pub fn search(
+    args: &RunArgs,
+    request: &Request,
+    tries_max: usize,
+    engine: &Engine,
+) -> Result<Settings, CliError> {
+    let event = rare_event(&request.scenario)?;
+    let folder = args.cache.clone().unwrap_or_else(|| analysis::FOLDER.into());
+    let cache = RunCache::open(&folder, &request.scenario, &request::program_hash())
+        .map_err(|error| CliError::Usage(error.to_string()))?;
+    let (progress, clock) = (Bar::default(), Clock::start());
+    let runs = engine.runs(cache, args.workers.jobs(), &progress);
+    let found = luck_search::search(&runs, &[(&request.settings, request.seed)], tries_max);
+    let Some(found) = found.map_err(CliError::Failed)?.remove(0) else {
+        let message = format!("the rare event occurs in none of {tries_max} tries: {}", event.doc);
+        return Err(CliError::Failed(message));
+    };
+    let is_new = |change: &&str| !request.settings.recipe_texts().any(|known| known == *change);
+    let luck = match found.settings.recipe_texts().find(is_new) {
+        Some(change) => format!("--then {}", escape::terminal(&escape::shell(change))),
+        None => "the seed's own luck".to_owned(),
+    };
+    let tries = format!("the rare event occurs in try {}, with {luck}", found.tries);
+    output::print_message(&analysis::rate(&tries, runs.stats().executed, clock.seconds()));
+    Ok(found.settings)
+}
