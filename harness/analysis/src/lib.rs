@@ -5,10 +5,12 @@
 //! * [`fixes`]: the cheapest sets of changes that break every cut set
 //! * [`cover`]: covering arrays, and the coverage of a set of rows
 //! * [`mod@shrink`]: a minimal subset of faults that still fails
+//! * [`splitting`]: the probability of a rare failure
 //! * [`stats`]: intervals, tests and survival curves
 
 pub mod cover;
 pub mod cutsets;
 pub mod fixes;
 pub mod shrink;
+pub mod splitting;
 pub mod stats;

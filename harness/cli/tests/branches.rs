@@ -219,3 +219,62 @@ fn family_that_hangs_is_ended_after_the_timeout() {
     );
     assert_eq!(rows, 0);
 }
+
+#[test]
+fn explanation_finds_the_last_moment_for_a_repair_and_the_report_draws_it() {
+    let folder = Folder::new("sealed");
+    let (cache, html) = (folder.path("cache"), folder.path("report.html"));
+    let explain = ["explain", SCENARIO, "--target", "partial", "--sealed=2", "--cache", &cache];
+    let (page, _) = succeed(&explain);
+    assert!(page.contains("Sealed from the start: ≥ 34.2 % (2/2)"), "{page}");
+    let found = parse(&succeed(&[&explain[..], &["--json"]].concat()).0);
+    let action = &found["sealing"]["actions"][0];
+    assert_eq!(action["action"], "repair:now");
+    // The quorum is lost at 20 s, and a minute of failures is a partial outage.
+    let [at, too_late] =
+        ["at", "too_late"].map(|key| action["last"][key].as_f64().expect("a time"));
+    assert!((60.0..85.0).contains(&at) && too_late == at + 1.0, "{action}");
+
+    let report = ["report", "--run", SCENARIO, "--explanation", &cache, "-o", &html];
+    let section = |more: &[&str]| {
+        succeed(&[&report[..], more].concat());
+        let page = std::fs::read_to_string(&html).expect("a report");
+        let (_, rest) = page.split_once("<section id=\"sealing\">")?;
+        Some(rest.split_once("<section id=\"timeline\">")?.0.to_owned())
+    };
+    let drawn = section(&[]).expect("a section above the timeline");
+    assert!(drawn.contains("repair:now until 12:01:") && drawn.contains("≥ 34.2 %"), "{drawn}");
+    assert_eq!(section(&["--then", "+1s=luck:1"]), None, "the explanation is about another run");
+    assert_rejected(&["explain", SCENARIO, "--then", "+1s=repair:off"], &["only changes of luck"]);
+}
+
+#[test]
+fn other_luck_replaces_the_random_faults_that_have_not_begun() {
+    let faults = |recipe: &str| {
+        let mut request = request("etcd-chaos", &format!("members=1&branch.recipe={recipe}"));
+        let log = Arc::new(harness_env::Lock::new(Vec::new()));
+        let events = log.clone();
+        request.on_event = Some(Arc::new(move |event| {
+            events.lock().extend((event.kind == "chaos").then(|| (event.at, event.text.clone())));
+        }));
+        from_start(&request);
+        let faults = std::mem::take(&mut *log.lock());
+        faults.into_iter().partition::<Vec<_>, _>(|(at, _)| *at < 30.0)
+    };
+    let ((before, after), (same, other)) = (faults(""), faults("+30s=luck:1@director"));
+    assert!(!before.is_empty() && before == same);
+    assert!(!other.is_empty() && other.iter().all(|one| one.0 < 61.0 && !after.contains(one)));
+}
+
+#[test]
+fn odds_of_a_simulated_world_contain_its_exact_probability() {
+    let folder = Folder::new("odds");
+    let (scenario, cache) = (SCENARIO.replace("branches.toml", "odds.toml"), folder.path("cache"));
+    let odds = ["fuzz", &scenario, "--odds", "--cache", &cache, "--set", "reaction=3", "--json"];
+    let found = parse(&succeed(&[&odds[..], &["--seeds", "0..40"]].concat()).0);
+    let [low, high] = [0, 1].map(|n| found["estimate"]["interval"][n].as_f64().expect("an end"));
+    // At its median, each of the four steps runs with the probability 1/2.
+    assert!(low < 0.0625 && 0.0625 < high && high < 0.5, "{found}");
+    assert!(found["copies"].as_u64() > Some(0), "{found}");
+    assert_rejected(&[&odds[..], &["--seeds", "0..19"]].concat(), &["at least 20"]);
+}

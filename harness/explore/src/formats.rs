@@ -24,6 +24,8 @@ pub const CUT_SETS: Format = Format::new("result of `cutsets`", 1);
 pub const COMPARISON: Format = Format::new("comparison of policies", 1);
 /// An element of the list that `fuzz` writes.
 pub const FUZZ_RESULT: Format = Format::new("result of `fuzz`", 1);
+/// `odds.json`.
+pub const ODDS: Format = Format::new("result of `fuzz --odds`", 1);
 /// The question to a worker. Its answer has [`Format::OUTCOME`].
 pub const QUESTION: Format = Format::new("question", 1);
 

@@ -5,6 +5,7 @@
 //! * [`sweep`]: how often each result occurs over many seeds
 //! * [`runs`]: the result of one run, executed once and then read from a cache
 //! * [`counterfactual`]: which single changes would have changed this run, and from when on
+//! * [`sealing`]: when luck could no longer prevent its outage, and until when an action could
 //! * [`scenario_cutsets`]: which combinations of conditions cause the outage
 //! * [`response`]: which steps of operators help, and which do harm
 //! * [`mod@fuzz`]: which random faults break the system
@@ -22,5 +23,6 @@ pub mod laws;
 pub mod response;
 pub mod runs;
 pub mod scenario_cutsets;
+pub mod sealing;
 pub mod sweep;
 pub mod workers;

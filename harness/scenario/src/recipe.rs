@@ -4,6 +4,8 @@
 //! questions to workers and printed commands therefore contain it, and runs without one keep theirs.
 //! No factor can have a dot in its name.
 
+use std::fmt;
+
 use harness_env::WallTime;
 
 use super::document::keyword;
@@ -96,13 +98,7 @@ impl Change {
 
     /// Returns the text that [`Change::parse`] reads.
     pub fn text(&self, scenario: &Scenario) -> String {
-        let at = time::format(scenario, self.at);
-        match &self.effect {
-            Effect::Luck { number, actor: None } => format!("{at}=luck:{number}"),
-            Effect::Luck { number, actor: Some(actor) } => format!("{at}=luck:{number}@{actor}"),
-            Effect::Level { name, level } => format!("{at}={name}:{level}"),
-            Effect::Now(name) => format!("{at}={name}:{NOW}"),
-        }
+        format!("{}={}", time::format(scenario, self.at), self.effect)
     }
 
     /// Whether it changes only luck.
@@ -119,6 +115,17 @@ impl Change {
         let steps = scenario.acts[number].steps.iter().enumerate();
         let steps = steps.filter(|(_, step)| step.is_switched_by(name));
         steps.map(|(index, step)| (number, index, step)).collect()
+    }
+}
+
+impl fmt::Display for Effect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Effect::Luck { number, actor: None } => write!(f, "luck:{number}"),
+            Effect::Luck { number, actor: Some(actor) } => write!(f, "luck:{number}@{actor}"),
+            Effect::Level { name, level } => write!(f, "{name}:{level}"),
+            Effect::Now(name) => write!(f, "{name}:{NOW}"),
+        }
     }
 }
 

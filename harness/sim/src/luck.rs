@@ -5,8 +5,10 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use harness_env::luck::{Luck, Purpose};
+use tokio::sync::Notify;
 
 use crate::state::with_state;
 use crate::world::World;
@@ -36,6 +38,7 @@ struct MachineLuck {
 thread_local! {
     static NETWORK: Luck = Luck::default();
     static DIRECTOR: Luck = Luck::default();
+    static DIRECTOR_CHANGED: Arc<Notify> = Arc::default();
     static MACHINES: RefCell<BTreeMap<usize, MachineLuck>> = const { RefCell::new(BTreeMap::new()) };
 }
 
@@ -78,6 +81,12 @@ impl World {
         }
         if matches!(scope, LuckScope::All | LuckScope::Director) {
             of_director().change(number);
+            DIRECTOR_CHANGED.with(|changed| changed.notify_waiters());
         }
+    }
+
+    /// Waits until the streams of [`World::rng`] get other luck, so that a plan can be drawn again.
+    pub async fn luck_changed(&self) {
+        DIRECTOR_CHANGED.with(Arc::clone).notified().await;
     }
 }

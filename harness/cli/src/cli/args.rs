@@ -231,7 +231,7 @@ pub struct AnalysisArgs {
     #[command(flatten)]
     pub workers: WorkerArgs,
     /// The folder that stores runs and results; a stored run is not repeated [default: .anatomy,
-    /// for `fuzz` .anatomy/hunt]
+    /// for `fuzz` without --odds .anatomy/hunt]
     #[arg(long, value_name = "DIR")]
     pub cache: Option<PathBuf>,
     /// Write the result as JSON to standard output
@@ -251,6 +251,9 @@ pub struct ExplainArgs {
     /// Set the level of a factor, with a time if needed (`forced@14:40`), or the value of a number
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
+    /// From a time on, other luck: `14:26=luck:3`; repeatable
+    #[arg(long, value_name = "TIME=luck:N")]
+    pub then: Vec<String>,
     /// The severity to explain: degraded, partial, total or data-loss [default: that of the run]
     #[arg(long, value_name = "SEVERITY", value_parser = value_parsers::target)]
     pub target: Option<Severity>,
@@ -260,6 +263,11 @@ pub struct ExplainArgs {
     /// Find the time window in which each step causes or prevents the outage (many runs)
     #[arg(long, alias = "timing")]
     pub time_windows: bool,
+    /// Find when the outage was sealed, by whose luck, and the last moment for each action, with this
+    /// number of futures for each conclusion (many runs) [default: 10]
+    #[arg(long, value_name = "FUTURES", num_args = 0..=1, require_equals = true,
+          default_missing_value = "10", value_parser = value_parsers::tries)]
+    pub sealed: Option<usize>,
     #[command(flatten)]
     pub analysis: AnalysisArgs,
 }
@@ -384,6 +392,10 @@ pub struct FuzzArgs {
     /// Maximum number of runs for shrinking one schedule
     #[arg(long, value_name = "N", default_value_t = 60)]
     pub budget: usize,
+    /// Inject nothing, and estimate the probability that the scenario itself fails, by copying the runs
+    /// that come closer to a failure
+    #[arg(long, conflicts_with = "budget")]
+    pub odds: bool,
     #[command(flatten)]
     pub analysis: AnalysisArgs,
 }

@@ -21,6 +21,7 @@ mod list;
 mod live;
 mod merge;
 mod new;
+mod odds;
 mod output;
 mod recorded_run;
 mod replay;
@@ -95,6 +96,7 @@ fn dispatch(
         Command::Explain(args) => explain::run(&args, &engine(&args.analysis.workers)),
         Command::Cutsets(args) => cutsets::run(&args, engine(&args.analysis.workers)),
         Command::Compare(args) => compare::run(&args, engine(&args.analysis.workers)),
+        Command::Fuzz(args) if args.odds => odds::run(&args, &engine(&args.analysis.workers)),
         Command::Fuzz(args) => fuzz::run(&args, &workers(&args.analysis.workers)),
         Command::Cover(args) => cover::run(&args, &engine(&args.analysis.workers)),
         Command::Report(args) => report::report(&args, runner),

@@ -6,7 +6,9 @@ use super::args::ReportArgs;
 use super::error::CliError;
 use super::recorded_run::{self, RecordedRun};
 use super::{output, request};
-use harness_report::incident_report::{Analyses, Report, analysis_files::AnalysisDirs};
+use harness_report::incident_report::{
+    Analyses, Report, analysis_files::AnalysisDirs, read_sealing,
+};
 use harness_scenario::Runner;
 
 /// Runs a scenario and writes its report.
@@ -19,6 +21,8 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
     };
     let analyses = Analyses::read(&scenario, &request::program_hash(), &dirs)
         .map_err(|error| CliError::Usage(error.to_string()))?;
+    let sealing = args.explanation.as_deref().map_or(Ok(None), read_sealing);
+    let sealing = sealing.map_err(|error| CliError::Usage(error.to_string()))?;
     for remark in &analyses.remarks {
         output::print_labelled("warning", remark);
     }
@@ -31,7 +35,7 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
     let RecordedRun { scenario, outcome, events } = &run;
     let build = request::program_hash();
     let report = Report { scenario, outcome, events, analyses: &analyses, build: &build };
-    recorded_run::write("--out", &out, report.html().as_bytes())?;
+    recorded_run::write("--out", &out, report.html_with_sealing(sealing.as_ref()).as_bytes())?;
     if let Some(path) = &args.picture {
         let picture = report.picture().expect("a simulated run has machines");
         recorded_run::write("--picture", path, picture.as_bytes())?;

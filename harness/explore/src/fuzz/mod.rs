@@ -10,6 +10,7 @@
 
 mod client_generators;
 pub mod generators;
+pub mod odds;
 pub mod schedule;
 pub mod search;
 

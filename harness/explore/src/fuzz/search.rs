@@ -94,7 +94,7 @@ impl Finding {
 pub type Open<'o, 'm> = &'o (dyn Fn(&Arc<Scenario>, u64) -> Result<Runs<'m>, String> + Sync);
 
 /// Returns the failure of a run.
-fn failure(row: &RunSummary, target: Severity) -> Option<Failure> {
+pub(super) fn failure(row: &RunSummary, target: Severity) -> Option<Failure> {
     if !row.violations.is_empty() {
         let names = row.violations.iter().map(|violation| violation.checker.to_string());
         return Some(Failure::Checkers(names.collect()));

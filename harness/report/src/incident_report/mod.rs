@@ -26,6 +26,7 @@ mod page;
 mod policies;
 mod recorded_incident;
 mod replay;
+mod sealing;
 mod share_bar;
 mod success_rate;
 mod summary_card;
@@ -34,7 +35,9 @@ mod tests;
 mod timeline;
 
 pub use analysis_files::Analyses;
+pub use sealing::read_sealing;
 
+use harness_explore::sealing::Sealing;
 use harness_scenario::outcome::Event;
 use harness_scenario::{Outcome, Scenario};
 
@@ -65,7 +68,12 @@ impl Report<'_> {
 
     /// Renders the report as HTML.
     pub fn html(&self) -> String {
-        page::html(self)
+        self.html_with_sealing(None)
+    }
+
+    /// As [`Report::html`], with the probability of the outage over time if `sealing` is about this run.
+    pub fn html_with_sealing(&self, sealing: Option<&Sealing>) -> String {
+        page::html(self, sealing)
     }
 
     /// Renders the initial frame of the replay as SVG; none if the run has no recorded machines.

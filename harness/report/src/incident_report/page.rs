@@ -7,20 +7,22 @@ use minijinja::{Environment, Error, Output, State, Value, context, escape_format
 
 use super::{
     Report, but_for, causes, cutsets, health, impact, indicators, markdown, overview, policies,
-    replay, summary_card, timeline,
+    replay, sealing, summary_card, timeline,
 };
+use harness_explore::sealing::Sealing;
 use harness_scenario::{Format, escape};
 
 /// The templates. Their extensions turn on escaping.
-const TEMPLATES: [(&str, &str); 4] = [
+const TEMPLATES: [(&str, &str); 5] = [
     ("page.html", include_str!("page.html")),
     ("replay.html", include_str!("replay.html")),
+    ("sealing.html", include_str!("sealing.html")),
     ("cluster.xml", include_str!("cluster.xml")),
     ("picture.xml", include_str!("picture.xml")),
 ];
 
 /// Renders the page.
-pub fn html(report: &Report) -> String {
+pub fn html(report: &Report, found: Option<&Sealing>) -> String {
     let replay = replay::replay(report);
     let with_time = |(at, text, effects)| (report.scenario.calendar.time(at), text, effects);
     let faults: Vec<_> = report.outcome.effects_of_steps().into_iter().map(with_time).collect();
@@ -39,6 +41,7 @@ pub fn html(report: &Report) -> String {
             overview => Value::from(Serde(overview::overview(report))),
             causes => Value::from(Serde(causes::causes(report))),
             card => Value::from(Serde(summary_card::card(report))),
+            sealing => Value::from(Serde(found.and_then(|found| sealing::chart(report, found)))),
             timeline => Value::from(Serde(timeline::timeline(report))),
             health => Value::from(Serde(health::health(report))),
             explained => Value::from(Serde(but_for::explained(report))),

@@ -16,8 +16,8 @@ use harness_scenario::outcome::event_kind::{self, Tone};
 use harness_scenario::outcome::{EventKind, TimelineEntry};
 
 /// The left edge of the marks.
-const LEFT: f64 = 110.0;
-const RIGHT: f64 = DRAWING_WIDTH - 18.0;
+pub(super) const LEFT: f64 = 110.0;
+pub(super) const RIGHT: f64 = DRAWING_WIDTH - 18.0;
 const TOP: f64 = 56.0;
 /// The height of a row of marks.
 const ROW: f64 = 16.0;

@@ -7,6 +7,8 @@
 //! target among the members that exist when it starts. `anatomy fuzz` draws steps, and can shrink them.
 
 use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb as pb;
@@ -139,38 +141,63 @@ fn plan(rng: &mut Rng, within: Duration, members: usize) -> Vec<PlannedFault> {
     plan
 }
 
-/// Draws a plan and executes it until the next `heal`.
+/// Draws a plan and executes it until the next `heal`. Other luck replaces the faults that have not
+/// begun: their gaps are exponential, so the new ones have the same distribution.
 pub async fn run(env: &Env, context: &OperatorContext, within: Duration) {
     let members = context.etcd.size();
-    let plan = plan(&mut context.world.rng("chaos"), within, members.max(1));
-    if plan.is_empty() {
+    let mut rng = context.world.rng("chaos");
+    let first = plan(&mut rng, within, members.max(1));
+    if first.is_empty() {
         return log_no_effect("chaos", "the seed draws no fault in this time");
     }
     tracing::info!(
         kind = "step.chaos",
         "injects {} random faults into {members} members within {within:?}",
-        plan.len()
+        first.len()
     );
-    for planned in &plan {
-        tracing::info!(kind = "step.chaos.planned", "{planned}");
-    }
-    let (began, right) = (Instant::now(), context.faults.plan());
-    let (done, mut running) = mpsc::channel::<()>(1);
-    let tasks = env.tasks();
-    for planned in plan {
-        let (env, context, done, right) =
-            (env.clone(), context.clone(), done.clone(), right.clone());
-        tasks.spawn(async move {
-            if right.holds_until(began + planned.at).await {
-                inject(&env, &context, planned, &right).await;
+    let (began, right, tasks) = (Instant::now(), context.faults.plan(), env.tasks());
+    let latest = Arc::new(AtomicUsize::new(0));
+    // No message is ever sent: the channel closes when the last fault of the plan has ended.
+    let start = |plan: Vec<PlannedFault>| {
+        let number = latest.fetch_add(1, Ordering::Relaxed) + 1;
+        for planned in &plan {
+            tracing::info!(kind = "step.chaos.planned", "{planned}");
+        }
+        let (done, running) = mpsc::channel::<()>(1);
+        for planned in plan {
+            let (env, context, done) = (env.clone(), context.clone(), done.clone());
+            let (right, latest) = (right.clone(), latest.clone());
+            tasks.spawn(async move {
+                if right.holds_until(began + planned.at).await
+                    && latest.load(Ordering::Relaxed) == number
+                {
+                    inject(&env, &context, planned, &right).await;
+                }
+                drop(done);
+            });
+        }
+        running
+    };
+    let mut plans = vec![start(first)];
+    loop {
+        let finished = async {
+            for running in &mut plans {
+                running.recv().await;
             }
-            drop(done);
-        });
+            right.holds_until(began + within).await;
+        };
+        tokio::select! {
+            biased;
+            () = finished => return,
+            () = context.world.luck_changed() => {}
+        }
+        let past = began.elapsed();
+        if past < within {
+            tracing::info!(kind = "step.chaos.planned", "other luck replaces the remaining faults");
+            let rest = plan(&mut rng, within - past, members.max(1)).into_iter();
+            plans.push(start(rest.map(|one| PlannedFault { at: past + one.at, ..one }).collect()));
+        }
     }
-    drop(done);
-    // No message is ever sent: the channel closes when the last fault has ended.
-    running.recv().await;
-    right.holds_until(began + within).await;
 }
 
 async fn inject(env: &Env, context: &OperatorContext, planned: PlannedFault, right: &Plan) {

@@ -1,0 +1,38 @@
+//! Renders the probability of a failure.
+
+use super::evidence::note;
+use super::text::{command, heading, paragraph};
+use harness_explore::fuzz::Failure;
+use harness_explore::fuzz::odds::Odds;
+
+/// Renders the page.
+pub fn odds(found: &Odds) -> String {
+    let (mut page, estimate) = (String::new(), &found.estimate);
+    heading(&mut page, &format!("Probability of {} or of a violation", found.target.name()));
+    let all = estimate.populations.len();
+    let failing = estimate.populations.iter().filter(|one| **one > 0.0).count();
+    let result = match estimate.interval {
+        Some((low, high)) => format!(
+            "{:.1e} ({low:.1e} to {high:.1e}); {failing} of {all} populations have a failure",
+            estimate.probability
+        ),
+        None if failing == 0 => "no failure, which gives no bound".to_owned(),
+        None => "no interval: all populations have the same estimate".to_owned(),
+    };
+    paragraph(&mut page, "  with copies  ", 15, &format!("{result} ({} copies)", found.copies));
+    paragraph(&mut page, "  seeds alone  ", 15, &found.plain.to_string());
+    let limit = "The interval comes from the variation between the populations. It is too narrow if few of them \
+                 have a failure: use more seeds then.";
+    note(&mut page, limit);
+    for example in &found.examples {
+        let what = match &example.failure {
+            Failure::Checkers(names) => {
+                format!("violates {}", Vec::from_iter(names.clone()).join(", "))
+            }
+            Failure::Severity(severity) => format!("reaches {}", severity.name()),
+        };
+        paragraph(&mut page, "  ", 2, &format!("A run that {what}:"));
+        command(&mut page, 4, &example.replay);
+    }
+    page
+}
