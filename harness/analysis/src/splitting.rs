@@ -143,7 +143,7 @@ mod tests {
 
     use super::*;
 
-    /// A gambler who starts with 1 and wins each game with probability 1/3. Reaching [`GOAL`] is the failure.
+    /// A random walk from 1 that steps up with probability 1/3. Reaching [`GOAL`] is the failure.
     #[derive(Clone)]
     struct Gambler {
         best: usize,
