@@ -28,6 +28,7 @@ impl State {
         active.report.wall.1 = Some(wall);
         let fault = std::mem::replace(&mut active.fault, Fault::Point(String::new()));
         self.apply(id, &fault, false);
+        self.scopes.faults.remove(&id);
         match fault {
             Fault::Hold { .. } => self.fabric.release(Instant::now(), id),
             Fault::Loss { .. } | Fault::Degrade { .. } => {

@@ -134,13 +134,13 @@ impl Fabric {
         let (flow, path) = match self.flows.entry(key) {
             Entry::Occupied(known) => {
                 let flow = known.into_mut();
-                let path = topology.path(flow.from, flow.to, packet.dst);
+                let path = topology.path(flow.from, flow.to, key);
                 (flow, path)
             }
             Entry::Vacant(entry) => {
                 let from = topology.machine(packet.src)?;
                 let to = topology.machine(packet.dst);
-                let path = topology.path(from, to, packet.dst);
+                let path = topology.path(from, to, key);
                 if matches!(path, Path::SourceOff) {
                     return None;
                 }
@@ -219,8 +219,7 @@ impl Fabric {
         for (key, flow, waiting) in waiting_flows(&self.flows) {
             if waiting.held_by.is_none()
                 && !self.dropped.contains_key(key)
-                && let Path::Open(..) | Path::Held(_) =
-                    topology.path(flow.from, flow.to, key.dst().ip())
+                && let Path::Open(..) | Path::Held(_) = topology.path(flow.from, flow.to, *key)
             {
                 let at = next_retransmission(waiting.since, now, waiting.handshake);
                 self.queue.push(at, Due::Later, NetworkEvent::Retry(*key, waiting.generation));
@@ -233,7 +232,7 @@ impl Fabric {
     pub fn end_losses(&mut self, now: Instant, topology: &impl Topology) {
         let mut latest = FxHashMap::default();
         for (key, flow) in self.flows.iter_mut().filter(|(_, flow)| flow.last_arrival > now) {
-            let latency = match topology.path(flow.from, flow.to, key.dst().ip()) {
+            let latency = match topology.path(flow.from, flow.to, *key) {
                 Path::Open(link, faults) if link.loss > 0.0 && !faults.is_empty() => continue,
                 Path::Open(link, _) => link.latency,
                 Path::Blocked(_) | Path::Held(_) | Path::SourceOff => Duration::ZERO,
@@ -267,11 +266,10 @@ impl Fabric {
         else {
             return;
         };
-        let dst = key.dst().ip();
         let path = match waiting.held_by {
             _ if self.dropped.contains_key(&key) => Path::Blocked(None),
-            None => topology.path(flow.from, flow.to, dst),
-            Some(_) => topology.path_from_link(flow.from, flow.to, dst),
+            None => topology.path(flow.from, flow.to, key),
+            Some(_) => topology.path_from_link(flow.from, flow.to, key),
         };
         match (path, flow.to) {
             (Path::Open(link, _), Some(to)) => {

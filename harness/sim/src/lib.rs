@@ -35,6 +35,7 @@ pub mod record;
 mod refused_call;
 mod retransmission;
 pub mod run;
+mod scope;
 mod state;
 mod tcp;
 mod topology;
@@ -51,5 +52,6 @@ pub use record::{
     ComponentState, Digest, Event, EventSink, ProgressSink, StateChange, Step, StepDescription,
 };
 pub use run::{Report, run, run_then};
+pub use scope::{ProcessFilter, Scope};
 pub use tcp::leftover::LeftoverSocket;
 pub use world::World;

@@ -24,6 +24,7 @@ use crate::fault::{ActiveFault, Fault, FaultId};
 use crate::machine::{Machine, MachineSpec};
 use crate::process_state::{ProcessId, ProcessState, Series};
 use crate::record::{ComponentState, Digest, Record, StateChange};
+use crate::scope::Scopes;
 use crate::tcp::table::SocketTable;
 use crate::topology::{Links, NetworkView};
 
@@ -64,6 +65,7 @@ pub(crate) struct State {
     pub faults: BTreeMap<FaultId, ActiveFault>,
     /// The active faults of network paths. They are checked for each packet.
     pub path_faults: Vec<(FaultId, Fault)>,
+    pub scopes: Scopes,
     pub record: Record,
     pub sockets: SocketTable,
     /// The digest of the director's events.
@@ -134,6 +136,8 @@ impl State {
             holders: &self.holders,
             links: &self.links,
             path_faults: &self.path_faults,
+            scopes: &self.scopes,
+            processes: &self.processes,
         };
         (&mut self.fabric, view)
     }
@@ -227,6 +231,7 @@ pub(crate) fn build(config: &Config) -> Net {
             links: Links::default(),
             faults: BTreeMap::new(),
             path_faults: Vec::new(),
+            scopes: Scopes::default(),
             record: Record {
                 digest_trace: config.digest_trace.then(Vec::new),
                 other: config.compare_with.clone(),

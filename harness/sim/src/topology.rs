@@ -8,9 +8,11 @@ use std::net::IpAddr;
 use rustc_hash::FxHashMap;
 
 use crate::fault::{Fault, FaultId, Side};
+use crate::flow::FlowKey;
 use crate::link::Link;
 use crate::machine::Machine;
-use crate::process_state::ProcessId;
+use crate::process_state::{ProcessId, ProcessState};
+use crate::scope::Scopes;
 
 /// The current path between two addresses.
 pub(crate) enum Path {
@@ -29,9 +31,9 @@ pub(crate) trait Topology {
     /// Returns the machine of an address. It never changes.
     fn machine(&self, ip: IpAddr) -> Option<usize>;
     /// Returns the path from a machine to an address of another.
-    fn path(&self, from: usize, to: Option<usize>, dst: IpAddr) -> Path;
+    fn path(&self, from: usize, to: Option<usize>, key: FlowKey) -> Path;
     /// Returns the path of a packet that is already on the link. Its sender may be off.
-    fn path_from_link(&self, from: usize, to: Option<usize>, dst: IpAddr) -> Path;
+    fn path_from_link(&self, from: usize, to: Option<usize>, key: FlowKey) -> Path;
 }
 
 /// The links between machines. `pairs` overrides the links of the zones.
@@ -49,6 +51,8 @@ pub(crate) struct NetworkView<'a> {
     pub holders: &'a FxHashMap<IpAddr, ProcessId>,
     pub links: &'a Links,
     pub path_faults: &'a [(FaultId, Fault)],
+    pub scopes: &'a Scopes,
+    pub processes: &'a [ProcessState],
 }
 
 impl Topology for NetworkView<'_> {
@@ -58,32 +62,32 @@ impl Topology for NetworkView<'_> {
 
     // Each packet needs two paths. Inlining avoids copies of the large result.
     #[inline(always)]
-    fn path(&self, source: usize, destination: Option<usize>, dst: IpAddr) -> Path {
+    fn path(&self, source: usize, destination: Option<usize>, key: FlowKey) -> Path {
         if self.machines[source].powered {
-            self.path_from_link(source, destination, dst)
+            self.path_from_link(source, destination, key)
         } else {
             Path::SourceOff
         }
     }
 
     #[inline(always)]
-    fn path_from_link(&self, source: usize, destination: Option<usize>, dst: IpAddr) -> Path {
+    fn path_from_link(&self, source: usize, destination: Option<usize>, key: FlowKey) -> Path {
         let Some(destination) = destination else { return Path::Blocked(None) };
-        let to = &self.machines[destination];
+        let (to, dst) = (&self.machines[destination], key.dst().ip());
         if !to.powered || (to.ip != dst && !self.holders.contains_key(&dst)) {
             return Path::Blocked(None);
         }
         if self.path_faults.is_empty() {
             Path::Open(self.link(source, destination), Vec::new())
         } else {
-            self.path_under_faults(source, destination)
+            self.path_under_faults(source, destination, key)
         }
     }
 }
 
 impl NetworkView<'_> {
     /// Returns the path between two machines that are up.
-    fn path_under_faults(&self, source: usize, destination: usize) -> Path {
+    fn path_under_faults(&self, source: usize, destination: usize, key: FlowKey) -> Path {
         let (from, to) = (&self.machines[source], &self.machines[destination]);
         let (mut held, mut link) = (None, None);
         // The probability that no fault loses a packet.
@@ -91,25 +95,29 @@ impl NetworkView<'_> {
         for (id, fault) in self.path_faults {
             let matches_path =
                 |a: &Side, b: &Side| a.has(&from.name, &from.zone) && b.has(&to.name, &to.zone);
+            let covers = |ends| {
+                self.scopes
+                    .faults
+                    .get(id)
+                    .is_none_or(|scope| self.scopes.covers(scope, ends, self.processes))
+            };
+            let goes = |a, b| matches_path(a, b) && covers([key.src(), key.dst()]);
+            let returns = |a, b| matches_path(b, a) && covers([key.dst(), key.src()]);
             match fault {
                 Fault::Partition { from, to, both_ways }
-                    if matches_path(from, to) || (*both_ways && matches_path(to, from)) =>
+                    if goes(from, to) || (*both_ways && returns(from, to)) =>
                 {
                     return Path::Blocked(Some(*id));
                 }
                 Fault::Hold { from, to, both_ways }
-                    if matches_path(from, to) || (*both_ways && matches_path(to, from)) =>
+                    if goes(from, to) || (*both_ways && returns(from, to)) =>
                 {
                     held = held.or(Some(*id));
                 }
-                Fault::Degrade { from, to, link: worse }
-                    if matches_path(from, to) || matches_path(to, from) =>
-                {
+                Fault::Degrade { from, to, link: worse } if goes(from, to) || returns(from, to) => {
                     link = Some((*worse, *id));
                 }
-                Fault::Loss { from, to, rate }
-                    if matches_path(from, to) || matches_path(to, from) =>
-                {
+                Fault::Loss { from, to, rate } if goes(from, to) || returns(from, to) => {
                     kept *= 1.0 - rate;
                     faults.push(*id);
                 }

@@ -23,6 +23,7 @@ use crate::net::wake_driver;
 use crate::process::{Process, end_process};
 use crate::process_state::{Exit, ProcessId, ProcessState, RunState, Series};
 use crate::record::ComponentState;
+use crate::scope::Scope;
 use crate::state::{State, disk_key, empty_disk, with_state};
 use crate::tcp::leftover::{self, LeftoverSocket};
 use crate::tcp::probe::purge_connections;
@@ -392,6 +393,15 @@ impl World {
         with_run(|state| state.begin(fault))
     }
 
+    /// Starts a fault of the network that affects only the connections of some processes, also of later ones.
+    pub fn begin_within(&self, fault: Fault, scope: Scope) -> FaultId {
+        let id = self.begin(fault);
+        if scope.iter().any(Option::is_some) {
+            with_run(|state| state.scopes.faults.insert(id, scope));
+        }
+        id
+    }
+
     /// Ends a fault.
     pub fn end(&self, id: FaultId) {
         with_run(|state| state.end(id));
@@ -414,9 +424,19 @@ impl World {
     /// # Panics
     /// If there is no such machine.
     pub fn drop_connections(&self, a: &str, b: &str) {
+        self.drop_connections_within(a, b, &Scope::default());
+    }
+
+    /// As [`World::drop_connections`], for the connections of some processes.
+    ///
+    /// # Panics
+    /// If there is no such machine.
+    pub fn drop_connections_within(&self, a: &str, b: &str, scope: &Scope) {
         let all = connections_of(self.ip(a)).map(|(ends, _)| ends);
         with_run(|state| {
             let b = state.machine(b);
+            let all =
+                all.filter(|it| state.scopes.covers(scope, [it.local, it.peer], &state.processes));
             let ends: Vec<_> =
                 all.filter(|it| state.by_ip.get(&it.peer.ip()) == Some(&b)).collect();
             let kind = Fault::Point("dropped connections".into());

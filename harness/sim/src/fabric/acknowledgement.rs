@@ -64,7 +64,7 @@ impl Fabric {
             // The sender of the FIN must keep its socket until the packets on the link have arrived.
             return Response::Possible;
         }
-        let path = topology.path(back.from, back.to, packet.src);
+        let path = topology.path(back.from, back.to, key.reversed());
         let is_open = matches!(path, Path::Open(_, faults) if faults.is_empty())
             && back.waiting.is_none()
             && !self.dropped.contains_key(&key)

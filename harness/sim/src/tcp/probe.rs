@@ -12,6 +12,7 @@ use super::removal::{Cause, remove};
 use crate::ends::{Ends, connections_of};
 use crate::fabric::Timer;
 use crate::fault::FaultId;
+use crate::flow::FlowKey;
 use crate::net::wake_driver;
 use crate::process_state::ProcessId;
 use crate::retransmission::{data_give_up, retransmission_after};
@@ -133,8 +134,8 @@ fn path_in(state: &mut State, ends: Ends) -> PathState {
     let dropped = state.fabric.dropped_by(ends).map(Some);
     let (_, topology) = state.fabric_and_topology();
     let blocked = |ends: Ends| -> Option<Option<FaultId>> {
-        let to = ends.peer.ip();
-        match topology.path(topology.machine(ends.host)?, topology.machine(to), to) {
+        let (to, key) = (ends.peer.ip(), FlowKey::new(ends.local, ends.peer));
+        match topology.path(topology.machine(ends.host)?, topology.machine(to), key) {
             Path::Open(..) => None,
             Path::Blocked(fault) => Some(fault),
             Path::Held(fault) => Some(Some(fault)),

@@ -23,7 +23,7 @@ use super::close::close;
 use super::expiry::release_port;
 use super::probe::start_keepalive;
 use super::slot::{AcceptQueue, Attempt, Slot, Socket};
-use crate::ends::{Ends, host_of};
+use crate::ends::{Ends, connections_of, host_of};
 use crate::foreign_task::poll_paused;
 use crate::net::{OnHost, remove_closed_sockets, wake_driver};
 use crate::process_state::ProcessId;
@@ -103,6 +103,7 @@ pub(crate) async fn listen(process: ProcessId, addr: SocketAddr) -> io::Result<B
     let queue = AcceptQueue { host, address, listener, taken: VecDeque::new() };
     let slot = Slot::new(Socket::Listening(queue));
     with_state(|state| state.sockets.listeners.insert((host, address), Arc::downgrade(&slot)));
+    own(process, address);
     Ok(Box::new(SimListener { handle: Handle::new(process, slot)?, address }))
 }
 
@@ -129,7 +130,20 @@ pub(crate) async fn connect(process: ProcessId, addr: SocketAddr) -> io::Result<
         }
         let attempt = Attempt::new(kernel, Box::pin(TcpStream::connect(addr)));
         let handle = Handle::new(process, Slot::new(Socket::Connecting { attempt, is_local }))?;
-        poll_fn(|cx| poll_attempt(&handle.slot, cx)).await
+        // Only a fault with a scope needs the owner of a SYN, for which the kernel's table must be read.
+        let mut needs_owner = with_state(|state| !state.scopes.faults.is_empty()) == Some(true);
+        poll_fn(|cx| {
+            ready!(poll_paused(cx));
+            let polled = poll_attempt(&handle.slot, cx);
+            if std::mem::take(&mut needs_owner)
+                && let Some((ends, _)) =
+                    connections_of(machine).filter(|(it, _)| it.peer == addr).last()
+            {
+                own(process, ends.local);
+            }
+            polled
+        })
+        .await
     });
     let stream = connected.await.map_err(|_| ErrorKind::TimedOut)?.map_err(|e| match e.kind() {
         // The fabric resets an unanswered handshake at this time. A real refusal cannot arrive that late.
@@ -147,14 +161,18 @@ pub(crate) async fn connect(process: ProcessId, addr: SocketAddr) -> io::Result<
             state.sockets.sides.remove(&ends.reversed());
         }
     });
+    own(process, ends.local);
     let stream = SimStream::new(process, ends, slot)?;
     start_keepalive(process, ends);
     Ok(Box::new(stream))
 }
 
+fn own(process: ProcessId, address: SocketAddr) {
+    with_state(|state| state.scopes.owners.insert(address, process));
+}
+
 /// Polls the attempt in a slot, and takes it out when it has ended.
 fn poll_attempt(slot: &Slot, cx: &mut Context<'_>) -> Poll<io::Result<OnHost<TcpStream>>> {
-    ready!(poll_paused(cx));
     let mut socket = slot.socket.lock();
     let Some(Socket::Connecting { attempt, .. }) = socket.as_mut() else { return or_dead(None) };
     wake_driver();
