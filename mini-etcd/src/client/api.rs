@@ -201,6 +201,41 @@ impl Client {
     /// [`Error::Dial`] and [`Error::Timeout`] if the member is not reachable, [`Error::Status`] if
     /// it returns an error or the connection breaks.
     pub async fn status(&self, endpoint: SocketAddr) -> Result<pb::StatusResponse, Error> {
+        self.call_member(endpoint, "/etcdserverpb.Maintenance/Status", pb::StatusRequest::default())
+            .await
+    }
+
+    /// Releases the space of compacted revisions on one member.
+    ///
+    /// # Errors
+    /// As [`Client::status`].
+    pub async fn defragment(&self, endpoint: SocketAddr) -> Result<pb::DefragmentResponse, Error> {
+        self.call_member(
+            endpoint,
+            "/etcdserverpb.Maintenance/Defragment",
+            pb::DefragmentRequest::default(),
+        )
+        .await
+    }
+
+    /// Lists, raises or disarms alarms.
+    ///
+    /// # Errors
+    /// As [`Client::range`].
+    pub fn alarm(&self, request: pb::AlarmRequest) -> Call<'_, pb::AlarmResponse> {
+        self.inner.conn.read("/etcdserverpb.Maintenance/Alarm", request)
+    }
+
+    async fn call_member<Q, A>(
+        &self,
+        endpoint: SocketAddr,
+        path: &'static str,
+        request: Q,
+    ) -> Result<A, Error>
+    where
+        Q: prost::Message + Clone + 'static,
+        A: prost::Message + Default + 'static,
+    {
         let after = MIN_CONNECT_TIMEOUT;
         let mut points = self.inner.conn.next_points();
         let stage = Stage::default();
@@ -209,8 +244,7 @@ impl Client {
             .await
             .map_err(|_| Error::Timeout { endpoint, after })?
             .map_err(|error| Error::Dial { endpoint, reason: error.to_string() })?;
-        let request = pb::StatusRequest::default();
-        let path = "/etcdserverpb.Maintenance/Status";
+
         // This connection has no monitor that would close it, so its failure must end the call
         // here.
         let answer = tokio::select! {
