@@ -37,7 +37,10 @@ pub(super) async fn listen(env: &Env, port: u16) -> Result<Box<dyn Listener>, Er
 
 /// As [`serve`], where only 1.35 compacts etcd. Here every release does. Only 1.35 has `settings` and a
 /// `secure` port.
-pub(super) fn serve_and_compact(
+///
+/// # Errors
+/// As [`current::apiserver::serve_with`].
+pub fn serve_and_compact(
     env: Env,
     config: Config,
     settings: Settings,

@@ -86,4 +86,10 @@ pub enum Error {
         /// The error of the operating system.
         source: io::Error,
     },
+    /// Its lists have exceeded the limit of their memory.
+    #[error("its lists need more memory than it has")]
+    OutOfMemory,
+    /// It could not write the ConfigMap that it needs to start.
+    #[error("its start hook cannot write a ConfigMap in kube-system")]
+    StartHook,
 }

@@ -112,12 +112,22 @@ async fn dispatch(
         return watch::watch(server, &call.target, &call.query, form).await;
     }
     let limit = if verb.is_mutating() { &server.writes } else { &server.reads };
-    let Some(permit) = limit.acquire() else {
+    let (seat, permit) = match &server.fairness {
+        Some(fairness) => {
+            (Box::pin(fairness.seat(&call.user.name, &call.target.resource.plural)).await, None)
+        }
+        None => (None, limit.acquire()),
+    };
+    if seat.is_none() && permit.is_none() {
+        if server.throttle.admit("overload").is_some() {
+            let user = &call.user.name;
+            tracing::info!(kind = "apiserver.overloaded", "too many requests: {user} gets 429");
+        }
         let message = "too many requests, please try again later";
         let mut status = Status::new(429, "TooManyRequests", message);
         status.retry_after = Some(1);
         return Err(status);
-    };
+    }
     let work = async move {
         // Bodies of requests that are refused need no memory.
         call.body = read_body(body).await?;
@@ -140,7 +150,7 @@ async fn dispatch(
     };
     let late = |_| Status::timeout("Timeout: request did not complete within the allotted timeout");
     let response = tokio::time::timeout(REQUEST_TIMEOUT, work).await.map_err(late)??;
-    Ok(respond::split(response, Some(permit)))
+    Ok(respond::split(response, permit))
 }
 
 async fn read_body(body: Incoming) -> Result<Bytes, Status> {

@@ -15,6 +15,7 @@ mod call;
 mod catalog;
 mod change;
 mod convert;
+mod cost;
 mod create;
 mod decoded;
 mod definitions;
@@ -22,6 +23,7 @@ mod delete;
 mod discovery;
 mod dispatch;
 mod documents;
+mod fairness;
 mod form;
 mod history;
 mod hooks;
@@ -43,6 +45,7 @@ mod revisions;
 mod server;
 mod settings;
 mod signature;
+mod start_hook;
 mod store;
 mod stored;
 mod strategy;
@@ -64,6 +67,7 @@ use crate::common::storage::compactor::Compactor;
 use crate::common::storage::etcd_client::EtcdClient;
 use crate::common::tls::{Acceptor, Chain, Roots};
 use auth::Peer;
+pub use cost::ListCost;
 use server::Server;
 pub use settings::{Authorization, ServiceRange, Settings};
 pub use signature::TokenKeys;
@@ -99,7 +103,7 @@ pub async fn serve(env: Env, config: Config, listener: Box<dyn Listener>) -> Res
 /// of `listener`.
 ///
 /// # Errors
-/// None at present.
+/// The start hook fails, or lists exceed their memory, if `settings` have these.
 pub async fn serve_with(
     env: Env,
     config: Config,
@@ -115,6 +119,9 @@ pub async fn serve_with(
     let address = listener.local_addr();
     let server = Arc::new(Server::start(&env, &tasks, &config, settings, etcd));
     initial::create_objects(&server, config.port).await;
+    if server.settings().has_start_hook {
+        Box::pin(start_hook::run(&server)).await?;
+    }
     tasks.spawn(definitions::run(server.clone()));
     if let Some(certificate) = &server.settings().token_secrets {
         tasks.spawn(token_secrets::run(server.clone(), certificate.clone()));
@@ -127,6 +134,7 @@ pub async fn serve_with(
     );
     let limits =
         Limits { buffer: respond::CHUNK, idle_time: config.idle_time, accepts_http2: true };
+    let metered = server.clone();
     let service = move |peer: Peer| {
         let server = server.clone();
         move |request| {
@@ -135,12 +143,19 @@ pub async fn serve_with(
         }
     };
     let plain = harness_http::serve_within(&tasks, listener, limits, service(Peer::Plain));
-    match secure {
-        None => plain.await,
-        Some(SecurePort { listener, acceptor, clients }) => {
-            let open = move |chain: Chain| service(Peer::of(&chain, &clients, env.wall().unix()));
-            tokio::join!(plain, acceptor.serve(&tasks, listener, limits, open));
+    let serving = async {
+        match secure {
+            None => plain.await,
+            Some(SecurePort { listener, acceptor, clients }) => {
+                let open =
+                    move |chain: Chain| service(Peer::of(&chain, &clients, env.wall().unix()));
+                tokio::join!(plain, acceptor.serve(&tasks, listener, limits, open));
+            }
         }
+    };
+    tokio::select! {
+        biased;
+        () = metered.meter.exhausted() => Err(Error::OutOfMemory),
+        () = serving => Ok(()),
     }
-    Ok(())
 }

@@ -57,6 +57,7 @@ pub async fn list(
 ) -> Result<Response, Status> {
     query.timeout()?;
     let (page, next) = select(server, target, query).await?;
+    server.meter.charge(&server.env, server.settings().list_cost, page.items.len()).await;
     respond::list(&target.resource, form, page, next)
 }
 

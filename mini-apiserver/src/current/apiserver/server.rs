@@ -9,10 +9,13 @@ use tokio::sync::{Mutex, OnceCell};
 
 use super::cache::Cache;
 use super::catalog::Catalog;
+use super::cost::Meter;
+use super::fairness::Fairness;
 use super::hooks::registry::Registry;
 use super::settings::Settings;
 use super::signature::Signatures;
 use super::store::Store;
+use crate::common::rest_client::throttle::Throttle;
 use crate::common::server::config::Config;
 use crate::common::server::in_flight::InFlightLimit;
 use crate::common::storage::etcd::Etcd;
@@ -33,6 +36,12 @@ pub struct Server {
     pub reads: InFlightLimit,
     /// The limit on writes in flight.
     pub writes: InFlightLimit,
+    /// The seats that replace both limits.
+    pub fairness: Option<Fairness>,
+    /// Charges lists.
+    pub meter: Meter,
+    /// Limits the events about failures that repeat.
+    pub throttle: Throttle,
     /// Signs and verifies tokens.
     pub signatures: Signatures,
     /// Set when this server has written the built-in roles to etcd.
@@ -64,6 +73,11 @@ impl Server {
             quotas: Mutex::default(),
             catalog: Lock::default(),
             hooks: Registry::new(env),
+            fairness: settings
+                .has_fairness
+                .then(|| Fairness::new(config.max_in_flight + config.max_mutating_in_flight)),
+            meter: Meter::default(),
+            throttle: Throttle::default(),
             config: config.clone(),
             settings,
             rng: Lock::new(env.rng("apiserver")),

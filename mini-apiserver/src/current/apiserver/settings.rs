@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
+use super::cost::ListCost;
 use super::signature::TokenKeys;
 use super::token_file::TokenFile;
 
@@ -45,6 +46,12 @@ pub struct Settings {
     pub service_range: ServiceRange,
     /// `--service-node-port-range`.
     pub node_ports: RangeInclusive<u32>,
+    /// `--enable-priority-and-fairness`: requests wait for seats, in place of the two limits on requests in flight.
+    pub has_fairness: bool,
+    /// Whether the server must write a ConfigMap before it serves.
+    pub has_start_hook: bool,
+    /// What lists cost.
+    pub list_cost: ListCost,
     /// The plugins that were turned on or off.
     plugins: BTreeMap<String, bool>,
     /// The `ca.crt` of the Secrets that get tokens; `None` leaves such Secrets alone.
@@ -63,6 +70,9 @@ impl Default for Settings {
             allows_privileged: true,
             service_range: ServiceRange { first: Ipv4Addr::new(10, 96, 0, 0), prefix: 16 },
             node_ports: 30_000..=32_767,
+            has_fairness: false,
+            has_start_hook: false,
+            list_cost: ListCost::default(),
             plugins: BTreeMap::new(),
             token_secrets: None,
         }

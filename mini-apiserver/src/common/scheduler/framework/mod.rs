@@ -320,6 +320,8 @@ impl Scheduler {
             pod_status::update(&self.client, victim, mark).await?;
             pod_status::delete(&self.client, victim, None).await?;
             self.events.record(&Subject::pod(victim), "Preempted", &message);
+            let (key, by, node) = (accessors::key(victim), &pod.key, &plan.node);
+            tracing::info!(kind = "pod.preempted", pod = %key, "{key} on {node} is preempted by {by}");
         }
         Ok(())
     }
@@ -339,6 +341,13 @@ impl Scheduler {
     /// Says in an Event and in its status why a pod has no node.
     async fn report(&self, pod: &Pod, reason: &str, why: &str) -> Result<(), Error> {
         log_failure(&self.throttle, &pod.key, why);
+        let key = &pod.key;
+        if why.contains("Insufficient")
+            && pod_status::condition(&pod.object["status"], "PodScheduled").is_null()
+        {
+            let why = why.split(" preemption:").next().unwrap_or(why).trim_end_matches('.');
+            tracing::info!(kind = "pod.pending", pod = %key, "{key} is Pending: {why}");
+        }
         self.events.warn(&Subject::pod(&pod.object), "FailedScheduling", why);
         let nominated = self.cluster.nomination(&pod.key);
         let old = pod_status::condition(&pod.object["status"], "PodScheduled");

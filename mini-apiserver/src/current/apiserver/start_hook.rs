@@ -1,0 +1,48 @@
+//! The hook `ca-registration` of the apiservers of 2019: a write that passes the webhooks of users, and
+//! without which the server ends.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use apimachinery::Status;
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderValue};
+use tokio::time::{sleep, timeout};
+
+use super::call::Call;
+use super::form::Form;
+use super::request::{Query, find_target};
+use super::server::Server;
+use super::write;
+use crate::common::server::config::Error;
+use crate::current::rbac::User;
+use crate::current::rbac::user::MASTERS;
+
+const TIME_MAX: Duration = Duration::from_secs(30);
+const PAUSE: Duration = Duration::from_secs(1);
+const OBJECT: &str = r#"{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"extension-apiserver-authentication"}}"#;
+
+/// Writes the ConfigMap.
+///
+/// # Errors
+/// No attempt has passed admission in time.
+pub async fn run(server: &Arc<Server>) -> Result<(), Error> {
+    let attempts = async {
+        server.cache.reached(1).await;
+        while attempt(server).await.is_err_and(|status| status.code != 409) {
+            sleep(PAUSE).await;
+        }
+    };
+    timeout(TIME_MAX, attempts).await.map_err(|_| Error::StartHook)
+}
+
+async fn attempt(server: &Arc<Server>) -> Result<(), Status> {
+    let target = find_target("/api/v1/namespaces/kube-system/configmaps", &server.catalog())?;
+    let (target, query) = (target.expect("a built-in resource"), Query::parse(""));
+    let headers =
+        HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+    let form = Form::accepted(&target.resource, &headers, &query, server.env.wall().unix())?;
+    let user = Arc::new(User::new("system:apiserver", &[MASTERS]));
+    let call = Call { user, target, query, headers, body: OBJECT.into(), form };
+    write::create(server, &call).await.map(drop)
+}
