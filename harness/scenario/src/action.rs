@@ -10,6 +10,7 @@ use toml::{Table, Value};
 
 use super::SystemKind::{self, Bank, Etcd};
 use super::arguments::{Arguments, EVENT_NAMES, Parts, event_name, length, number, text};
+use super::change_action::ChangeAction;
 use super::error::{Problem, not_among, problem};
 use super::etcdctl_action::EtcdctlAction;
 use super::factor::Factor;
@@ -70,6 +71,8 @@ pub enum Action {
     Fault(FaultAction),
     /// Runs `etcdctl`.
     Etcdctl(EtcdctlAction),
+    /// Changes settings, webhooks, machines or the load.
+    Change(ChangeAction),
 }
 
 /// Every action, and the systems that have it.
@@ -97,6 +100,17 @@ const NAMES: &[(&str, &[SystemKind])] = &[
     ("disk-error", &[Bank, Etcd]),
     ("clock-skew", &[Bank, Etcd]),
     ("heal", &[Bank, Etcd]),
+    ("configure", &[Bank]),
+    ("configure-control-plane", &[Bank]),
+    ("remove", &[Bank]),
+    ("install-webhook", &[Bank]),
+    ("remove-webhook", &[Bank]),
+    ("drain", &[Bank]),
+    ("uncordon", &[Bank]),
+    ("upgrade-masters", &[Bank]),
+    ("upgrade-nodes", &[Bank]),
+    ("etcd-defrag", &[Bank]),
+    ("surge", &[Bank]),
     ("chaos", &[Etcd]),
     ("etcd-replace", &[Etcd]),
     ("remove-silent-members", &[Etcd]),
@@ -123,6 +137,7 @@ impl Action {
             Action::Deploy { service, .. }
             | Action::Rollback { service }
             | Action::Scale { service, .. } => Some(service),
+            Action::Change(change) => change.service(),
             _ => None,
         }
     }
@@ -155,6 +170,7 @@ impl Action {
             Action::EtcdRollingRestart => ("etcd-rolling-restart", vec![]),
             Action::Fault(fault) => fault.parts(),
             Action::Etcdctl(command) => command.parts(),
+            Action::Change(change) => change.parts(),
         }
     }
 
@@ -163,6 +179,7 @@ impl Action {
         match self {
             Action::Fault(fault) => fault.targets_mut(),
             Action::Etcdctl(command) => command.target_mut().into_iter().collect(),
+            Action::Change(ChangeAction::Drain(on) | ChangeAction::Uncordon(on)) => vec![on],
             _ => Vec::new(),
         }
     }
@@ -204,9 +221,10 @@ impl Action {
                 Action::EtcdGrow { members: *args.required("members", &step.members)?.get_ref() }
             }
             "etcd-rolling-restart" => Action::EtcdRollingRestart,
-            _ => match FaultAction::resolve(name, &args)? {
-                Some(fault) => Action::Fault(fault),
-                None => Action::Etcdctl(EtcdctlAction::resolve(name, &args)?),
+            _ => match (FaultAction::resolve(name, &args)?, ChangeAction::resolve(name, &args)?) {
+                (Some(fault), _) => Action::Fault(fault),
+                (_, Some(change)) => Action::Change(change),
+                _ => Action::Etcdctl(EtcdctlAction::resolve(name, &args)?),
             },
         };
         let (_, known) = action.parts();

@@ -71,9 +71,28 @@ impl Arguments<'_> {
         Target::resolve(written, Reach::Machine, self.factors, self.inventory)
     }
 
+    /// Returns the target of a kill or a pause.
+    pub fn programs(&self) -> Result<Target, Problem> {
+        Target::resolve(
+            self.required("on", &self.step.on)?,
+            Reach::Program,
+            self.factors,
+            self.inventory,
+        )
+    }
+
     /// Returns one end of a network path.
     pub fn path_end(&self, key: &str, value: &Option<Spanned<String>>) -> Result<Target, Problem> {
         let written = self.required(key, value)?;
+        let is_service = |end: &Option<Spanned<String>>| {
+            end.as_ref().is_some_and(|end| {
+                end.get_ref().split(',').all(|it| it.trim().starts_with("service "))
+            })
+        };
+        if is_service(&self.step.from) && is_service(&self.step.to) {
+            let message = "services call each other through the proxies of the mesh: write from = \"proxies\"";
+            return Err(problem(written.span(), message));
+        }
         Target::resolve(written, Reach::Path, self.factors, self.inventory)
     }
 }

@@ -9,6 +9,8 @@ use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::error::{Problem, problem};
 use super::format::Format;
+use super::parameters::Parameters;
+use super::settings::Settings;
 
 /// The keys of text that keeps its letter case.
 const FREE_TEXT: [&str; 7] = ["title", "summary", "include", "doc", "text", "source", "version"];
@@ -43,6 +45,18 @@ impl<'t> Document<'t> {
             checked.map_err(|error| problem(format.span(), error.to_string()))?;
         }
         Ok(Document { root, is_respelled })
+    }
+
+    /// Returns the values of its factors and numbers in a run with `settings`, or their defaults.
+    pub fn parameters(&self, settings: Option<&Settings>) -> Parameters {
+        Parameters::of(self.root.get_ref(), settings)
+    }
+
+    /// Returns the document with values in place of the names in braces.
+    pub fn filled<'v>(&'v self, parameters: &'v Parameters) -> Result<Document<'v>, Problem> {
+        let mut root: Spanned<DeTable<'v>> = self.root.clone();
+        parameters.fill(root.get_mut(), "")?;
+        Ok(Document { root, is_respelled: self.is_respelled })
     }
 
     /// Returns the content as a `T`.
@@ -127,6 +141,7 @@ fn respell(
         DeValue::String(text) => keyword(text),
         DeValue::Integer(number) if NUMERALS.contains(&key) => number.to_string(),
         DeValue::Float(number) if NUMERALS.contains(&key) => number.to_string(),
+        DeValue::Boolean(level) if key == "levels" => level.to_string(),
         DeValue::Datetime(_) if table == "act" || ["time-zero", "zero"].contains(&key) => {
             return Ok(false);
         }

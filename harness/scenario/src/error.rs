@@ -30,6 +30,16 @@ impl Error {
         self.line
     }
 
+    pub(super) fn into_message(self) -> String {
+        self.message
+    }
+
+    /// Says with which setting the mistake occurs.
+    pub(super) fn with_setting(mut self: Box<Self>, given: &str) -> Box<Self> {
+        self.message = format!("with {}: {}", escape::terminal(given), self.message);
+        self
+    }
+
     /// Returns the allowed values, if they are known.
     pub fn allowed(&self) -> Option<&str> {
         self.help.as_deref()

@@ -156,8 +156,10 @@ impl FaultAction {
         Ok(Some(match name {
             "power-off" => FaultAction::PowerOff(on()?),
             "power-on" => FaultAction::PowerOn(on()?),
-            "kill" => FaultAction::Kill(on()?),
-            "pause" => FaultAction::Pause(on()?, args.duration("duration", &step.duration)?),
+            "kill" => FaultAction::Kill(args.programs()?),
+            "pause" => {
+                FaultAction::Pause(args.programs()?, args.duration("duration", &step.duration)?)
+            }
             "partition" => {
                 let one_way = step.one_way.as_ref().is_some_and(|one_way| *one_way.get_ref());
                 FaultAction::Partition(from()?, to()?, one_way, lasting()?)

@@ -3,13 +3,17 @@
 //! Every table rejects unknown keys. An `alias` is the older name of a key, which stays valid.
 //! `docs/scenarios.md` explains each key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use serde::Deserialize;
+use serde::de::{Error, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use toml::{Spanned, Value};
 
 use super::factor::Kind;
+
+/// A table whose keys a [`Schema`](super::platform::Schema) checks.
+pub type WrittenKeys = BTreeMap<Spanned<String>, Spanned<Value>>;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
@@ -27,6 +31,8 @@ pub struct File {
     pub seed: u64,
     pub world: Option<Spanned<String>>,
     pub cluster: Cluster,
+    pub nodes: Option<Spanned<WrittenKeys>>,
+    pub control_plane: Option<Spanned<WrittenKeys>>,
     #[serde(default)]
     pub versions: BTreeMap<Spanned<String>, Spanned<String>>,
     #[serde(default)]
@@ -51,6 +57,9 @@ pub struct File {
     pub reference: Vec<Reference>,
     #[serde(alias = "lottery")]
     pub rare_event: Option<RareEvent>,
+    /// The factors and numbers that stood in braces.
+    #[serde(skip)]
+    pub parameters: BTreeSet<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -93,6 +102,7 @@ pub struct Journey {
     pub path: Option<Spanned<Vec<Spanned<String>>>>,
     pub rate: Spanned<f64>,
     pub objective: Spanned<f64>,
+    pub latency: Option<Spanned<String>>,
     #[serde(default)]
     pub critical: bool,
     pub mesh: Option<Spanned<bool>>,
@@ -107,11 +117,41 @@ pub struct Client {
     pub pause: Spanned<String>,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[derive(Debug)]
 pub struct Service {
     pub name: Spanned<String>,
     pub replicas: Option<Spanned<u32>>,
+    /// All other keys.
+    pub keys: WrittenKeys,
+}
+
+// `#[serde(flatten)]` would lose the positions.
+impl<'de> Deserialize<'de> for Service {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(ServiceVisitor)
+    }
+}
+
+struct ServiceVisitor;
+
+impl<'de> Visitor<'de> for ServiceVisitor {
+    type Value = Service;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the table of a service")
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Service, M::Error> {
+        let (mut name, mut replicas, mut keys) = (None, None, WrittenKeys::new());
+        while let Some(key) = map.next_key::<Spanned<String>>()? {
+            match key.get_ref().as_str() {
+                "name" => name = Some(map.next_value()?),
+                "replicas" => replicas = Some(map.next_value()?),
+                _ => _ = keys.insert(key, map.next_value()?),
+            }
+        }
+        Ok(Service { name: name.ok_or_else(|| Error::missing_field("name"))?, replicas, keys })
+    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -154,6 +194,9 @@ pub struct Step {
     #[serde(alias = "through")]
     pub member: Option<Spanned<String>>,
     pub serializable: Option<Spanned<bool>>,
+    pub set: Option<Spanned<WrittenKeys>>,
+    pub journey: Option<Spanned<String>>,
+    pub rate: Option<Spanned<f64>>,
     pub every: Option<Spanned<String>>,
     pub times: Option<Spanned<u32>>,
     pub factor: Option<Spanned<String>>,
@@ -185,6 +228,9 @@ impl Step {
             place("duration", &self.duration),
             place("member", &self.member),
             place("serializable", &self.serializable),
+            place("set", &self.set),
+            place("journey", &self.journey),
+            place("rate", &self.rate),
         ];
         all.into_iter().flatten()
     }

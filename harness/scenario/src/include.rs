@@ -11,6 +11,7 @@ use toml::{Spanned, Table, Value};
 use super::document::Document;
 use super::error::{Error, Problem, problem};
 use super::file::{self, File};
+use super::parameters::Parameters;
 use super::{library, suggest};
 
 /// The files that need no path.
@@ -39,8 +40,8 @@ impl Include {
     }
 
     /// Adds the services and journeys before those of `file`.
-    pub fn add_to(&self, file: &mut File) -> Result<(), Problem> {
-        let included: file::Include = self.parse()?;
+    pub fn add_to(&self, file: &mut File, parameters: &Parameters) -> Result<(), Problem> {
+        let included: file::Include = self.parse(Some(parameters))?;
         file.service.splice(0..0, included.service);
         file.workload.journey.splice(0..0, included.workload.journey);
         file.workload.patience = file.workload.patience.take().or(included.workload.patience);
@@ -50,13 +51,17 @@ impl Include {
     /// Puts the tables of this file in place of the key `include` of the including one.
     pub fn inline_in(&self, including: &mut Table) -> Result<(), Problem> {
         including.remove("include");
-        insert(including, self.parse()?);
+        insert(including, self.parse(None)?);
         Ok(())
     }
 
-    fn parse<T: DeserializeOwned>(&self) -> Result<T, Problem> {
+    fn parse<T: DeserializeOwned>(&self, parameters: Option<&Parameters>) -> Result<T, Problem> {
         let text = " ".repeat(self.start) + &self.text;
-        Document::parse(&text).and_then(|document| document.read()).map_err(|problem| {
+        let read = |document: Document| match parameters {
+            Some(parameters) => document.filled(parameters)?.read(),
+            None => document.read(),
+        };
+        Document::parse(&text).and_then(read).map_err(|problem| {
             let span = problem.span.start.max(self.start)..problem.span.end.max(self.start);
             Problem { span, ..problem }
         })

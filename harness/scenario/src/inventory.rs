@@ -4,6 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use super::file::File;
+use super::platform::Platform;
+use super::target::Reach;
 use super::{Number, SystemKind, known_names};
 
 pub(super) const MEMBERS_MAX: u32 = 9;
@@ -14,23 +16,29 @@ pub(super) struct Inventory {
     pub zones: Vec<String>,
     /// The kinds of machines with their highest numbers, those of etcd first.
     pub machines: Vec<(&'static str, u32)>,
-    /// The valid targets with a factor: the factor, the text, and whether it ends a network path.
-    pub checked: RefCell<BTreeSet<(String, String, bool)>>,
+    /// The services of the file and of its steps.
+    pub services: BTreeSet<String>,
+    /// The valid targets with a factor: the factor, the text, and what the action changes.
+    pub checked: RefCell<BTreeSet<(String, String, Reach)>>,
 }
 
 impl Inventory {
-    pub fn of(file: &File, system: SystemKind, numbers: &[Number]) -> Self {
+    pub fn of(file: &File, system: SystemKind, numbers: &[Number], platform: &Platform) -> Self {
         let cluster = &file.cluster;
         let zones = cluster.zones.get_ref().iter().map(|zone| zone.get_ref().clone()).collect();
         let workers = numbers.iter().find(|number| number.name == "workers");
         let workers = workers.map(|number| number.max);
         let workers = workers.or(known_names::number("workers")).unwrap_or_default() as u32;
+        let workers = workers + platform.nodes.as_ref().map_or(0, |nodes| nodes.spare);
+        let deployed = file.step.iter().filter_map(|step| step.service.as_ref());
+        let services = file.service.iter().map(|service| &service.name).chain(deployed);
+        let services = services.map(|name| name.get_ref().clone()).collect();
         let masters = cluster.apiservers.as_ref().map_or(0, |count| *count.get_ref());
         let machines = match system {
             SystemKind::Bank => vec![("etcd", MEMBERS_MAX), ("master", masters), ("node", workers)],
             SystemKind::Etcd => vec![("etcd", 2 * MEMBERS_MAX)],
         };
-        Inventory { system, zones, machines, checked: RefCell::default() }
+        Inventory { system, zones, machines, services, checked: RefCell::default() }
     }
 
     /// Returns the number of machines for members. Without a bank, each member has a spare one.

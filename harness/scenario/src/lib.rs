@@ -10,6 +10,7 @@ mod action;
 mod acts;
 mod arguments;
 mod calendar;
+mod change_action;
 mod client;
 mod constraint;
 mod course;
@@ -33,6 +34,9 @@ mod limits;
 mod number;
 mod object_names;
 pub mod outcome;
+mod parameters;
+pub mod platform;
+mod programs;
 pub mod recipe;
 mod recorded_incident;
 mod request;
@@ -50,11 +54,12 @@ mod written_time;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use action::Action;
 pub use calendar::Calendar;
+pub use change_action::ChangeAction;
 pub use client::{Client, ClientKind};
 pub use constraint::Constraint;
 pub use course::Course;
@@ -69,6 +74,7 @@ pub use format::{Format, FormatError, Stamped};
 pub use include::inline_include;
 pub use library::{BUILT_IN, FindError, POLICIES, Source, find, source};
 pub use outcome::Outcome;
+pub use programs::Programs;
 pub use recorded_incident::{RecordedPhase, Reference};
 pub use request::{EventSink, Progress, ProgressSink, Request, Runner};
 pub use settings::{Setting, Settings, SettingsError};
@@ -101,6 +107,10 @@ pub struct Scenario {
     pub workload: Workload,
     /// The named services. The number `services` can add generated ones.
     pub services: Vec<Service>,
+    /// The optional keys of services, workers and the control plane.
+    pub platform: platform::Platform,
+    /// The factors and numbers that values name in braces: see [`Scenario::with_settings`].
+    pub parameters: BTreeSet<String>,
     /// etcd clients with a checked history, if only etcd is simulated.
     pub clients: Vec<Client>,
     /// The acts, in order of time.
@@ -185,6 +195,15 @@ pub struct Journey {
     pub critical: bool,
     /// Whether it needs the mesh, or a quorum. An outage is total if all these journeys fail.
     pub mesh: bool,
+    /// The time after which an answer counts as a failure.
+    pub latency: Option<Duration>,
+}
+
+impl Journey {
+    /// Whether an answer after this time meets its objective.
+    pub fn is_in_time(&self, took: Duration) -> bool {
+        self.latency.is_none_or(|latency| took <= latency)
+    }
 }
 
 /// The source of a journey's requests.
@@ -202,6 +221,19 @@ pub enum EntryPoint {
     Read,
     /// Serializable reads from etcd.
     SerializableRead,
+    /// Lists the pods through the apiservers.
+    ApiList,
+    /// Scales a Deployment, and waits for its controller.
+    ApiScale,
+    /// Creates a Deployment, and waits for its pod.
+    ApiDeploy,
+}
+
+impl EntryPoint {
+    /// Whether its requests go to the apiservers.
+    pub fn is_api(self) -> bool {
+        matches!(self, EntryPoint::ApiList | EntryPoint::ApiScale | EntryPoint::ApiDeploy)
+    }
 }
 
 /// A named service.

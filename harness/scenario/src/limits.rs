@@ -73,6 +73,12 @@ pub(super) fn check_totals(file: &File, scenario: &Scenario) -> Result<(), Probl
         (f64::from(client.count) / client.pause.as_secs_f64().max(0.001), written.pause.span())
     });
     let requests = rates.chain(client_rates).map(|(rate, span)| (rate * seconds, span));
+    let surges = file.step.iter().filter_map(|step| {
+        let (rate, lasts) =
+            (step.rate.as_ref()?, super::parse_duration(step.duration.as_ref()?.get_ref())?);
+        Some((rate.get_ref() * lasts.as_secs_f64().min(seconds), rate.span()))
+    });
+    let requests = requests.chain(surges);
     sum("requests in a run (the rates times the length of all acts)", requests, REQUESTS_MAX)
 }
 

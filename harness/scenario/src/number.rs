@@ -2,7 +2,7 @@
 
 use super::error::{Problem, not_among, problem};
 use super::limits::SERVICES_MAX;
-use super::values::{between, unique};
+use super::values::{between, label, unique};
 use super::{Number, Service, Setting, file, known_names};
 
 /// Returns the values of a number that the simulation supports, and whether it is a count.
@@ -20,14 +20,29 @@ fn supported(name: &str) -> (f64, f64, bool) {
 }
 
 /// Returns the numbers of a file.
-pub(super) fn numbers(file: &[file::Number], services: &[Service]) -> Result<Vec<Number>, Problem> {
-    unique("the number", file.iter().map(|number| &number.name))?;
-    file.iter().map(|written| number(written, services)).collect()
+pub(super) fn numbers(file: &file::File, services: &[Service]) -> Result<Vec<Number>, Problem> {
+    unique("the number", file.number.iter().map(|number| &number.name))?;
+    unique(
+        "the name",
+        file.factor
+            .iter()
+            .map(|it| &it.name)
+            .chain(file.number.iter().map(|it| &it.name))
+            .filter(|name| file.parameters.contains(name.get_ref())),
+    )?;
+    let is_in_braces = |written: &file::Number| file.parameters.contains(written.name.get_ref());
+    file.number.iter().map(|written| number(written, is_in_braces(written), services)).collect()
 }
 
-fn number(file: &file::Number, services: &[Service]) -> Result<Number, Problem> {
+fn number(
+    file: &file::Number,
+    is_in_braces: bool,
+    services: &[Service],
+) -> Result<Number, Problem> {
     let name = known_names::current(file.name.get_ref());
-    if known_names::number(name).is_none() {
+    if is_in_braces {
+        label(&file.name)?;
+    } else if known_names::number(name).is_none() {
         let names = known_names::NUMBERS.iter().map(|(name, ..)| *name);
         return Err(not_among(file.name.span(), "the number", name, names));
     }

@@ -13,21 +13,44 @@ use super::factor::Factor;
 use super::file::{self, File};
 use super::include::Include;
 use super::inventory::Inventory;
+use super::platform::{self, Platform, Role};
 use super::values::{Named, between, distinct, duration, label, time_text, unique, within};
 use super::{
     Act, Action, Calendar, Cluster, EntryPoint, Journey, RareEvent, RecordedPhase, Reference,
-    Scenario, Service, SystemKind, Workload, acts, client, constraint, known_names, limits, number,
-    text_file,
+    Scenario, Service, Settings, SystemKind, Workload, acts, client, constraint, known_names,
+    limits, number, text_file,
 };
 
-/// Parses and checks the text of a file.
+/// The most text that the check of the levels in braces reads. A run checks its own levels in any case.
+const VARIATION_BYTES_MAX: usize = 1 << 20;
+
+/// Parses and checks the text of a file, also with the other levels of the names in braces.
 pub(super) fn resolve(name: &str, file: &str, text: &str) -> Result<Scenario, Box<Error>> {
+    let scenario = resolve_with(name, file, text, None)?;
+    for (given, settings) in
+        scenario.variations().take(VARIATION_BYTES_MAX / scenario.source.len().max(text.len()))
+    {
+        resolve_with(name, file, text, Some(&settings))
+            .map_err(|error| error.with_setting(&given))?;
+    }
+    Ok(scenario)
+}
+
+/// Parses and checks the text of a file for a run with `settings`, or with the defaults.
+pub(super) fn resolve_with(
+    name: &str,
+    file: &str,
+    text: &str,
+    settings: Option<&Settings>,
+) -> Result<Scenario, Box<Error>> {
     let text = &text_file::normalize(text);
     let mut include = None;
-    let scenario = read(file, text, &mut include).and_then(|(written, source)| {
+    let scenario = read(file, text, settings, &mut include).and_then(|(written, source)| {
         let included = include.as_ref().map_or("", Include::text);
         let hash = xxh3_64((text.to_owned() + included).as_bytes());
-        scenario(name, &written, source, hash)
+        let scenario = scenario(name, &written, source, hash)?;
+        platform::check::check(&written, &scenario, settings.unwrap_or(&scenario.defaults()))?;
+        Ok(scenario)
     });
     scenario.map_err(|problem| {
         let problem = match include {
@@ -40,12 +63,19 @@ pub(super) fn resolve(name: &str, file: &str, text: &str) -> Result<Scenario, Bo
 
 /// Parses the text of a file and adds the file that it includes, if any. Also returns one text with
 /// both in the usual spelling.
-fn read(file: &str, text: &str, include: &mut Option<Include>) -> Result<(File, String), Problem> {
+fn read(
+    file: &str,
+    text: &str,
+    settings: Option<&Settings>,
+    include: &mut Option<Include>,
+) -> Result<(File, String), Problem> {
     let document = Document::parse(text)?;
-    let mut written: File = document.read()?;
+    let parameters = document.parameters(settings);
+    let mut written: File = document.filled(&parameters)?.read()?;
     if let Some(name) = &written.include {
-        include.insert(Include::read(name, file, text.len())?).add_to(&mut written)?;
+        include.insert(Include::read(name, file, text.len())?).add_to(&mut written, &parameters)?;
     }
+    written.parameters = parameters.used.take();
     limits::check_lists(&written)?;
     if include.is_none() && !document.is_respelled {
         return Ok((written, text.to_owned()));
@@ -60,11 +90,12 @@ fn read(file: &str, text: &str, include: &mut Option<Include>) -> Result<(File, 
 fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenario, Problem> {
     let calendar = Calendar::new(&time_text(&file.time_zero))
         .map_err(|wrong| problem(file.time_zero.span(), wrong))?;
-    let services = services(&file.service, &file.workload)?;
     let (world, factors) = (world(file)?, factors(&file.factor)?);
-    let (cluster, numbers) =
-        (cluster(&file.cluster, world)?, number::numbers(&file.number, &services)?);
-    let (named, inventory) = (Factor::by_name(&factors), Inventory::of(file, world, &numbers));
+    let platform = platform::check::read(file, world)?;
+    let services = services(&file.service, &file.workload, &platform)?;
+    let (cluster, numbers) = (cluster(&file.cluster, world)?, number::numbers(file, &services)?);
+    let (named, inventory) =
+        (Factor::by_name(&factors), Inventory::of(file, world, &numbers, &platform));
     let acts = acts::resolve(file, &calendar, &named, &services, &inventory)?;
     check_factors(file, world, &acts)?;
     #[cfg(feature = "defects")]
@@ -88,6 +119,8 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
         numbers,
         clients: client::clients(&file.client)?,
         services,
+        platform,
+        parameters: file.parameters.clone(),
         acts,
         factors,
         phases: phases(file, &calendar)?,
@@ -173,7 +206,11 @@ fn versions(file: &File) -> Result<BTreeMap<String, String>, Problem> {
     Ok(versions)
 }
 
-fn services(file: &[file::Service], workload: &file::Workload) -> Result<Vec<Service>, Problem> {
+fn services(
+    file: &[file::Service],
+    workload: &file::Workload,
+    platform: &Platform,
+) -> Result<Vec<Service>, Problem> {
     distinct("the service", file.iter().map(|service| &service.name))?;
     let paths = workload.journey.iter().filter_map(|journey| journey.path.as_ref());
     let entries: BTreeSet<&String> =
@@ -183,6 +220,7 @@ fn services(file: &[file::Service], workload: &file::Workload) -> Result<Vec<Ser
         let replicas = match &service.replicas {
             Some(replicas) => Some(within(replicas, "replicas", 1..=100)?),
             None if entries.contains(&name) => None,
+            None if matches!(platform.profile(&name).role, Role::Agent | Role::Dns) => None,
             None => return Err(problem(service.name.span(), "missing field `replicas`")),
         };
         Ok(Service { name, replicas })
@@ -213,10 +251,13 @@ fn workload(
     Ok(Workload { patience: duration(patience)?, journeys: journeys? })
 }
 
-const BANK_ENTRIES: [(&str, EntryPoint); 3] = [
+const BANK_ENTRIES: [(&str, EntryPoint); 6] = [
     ("app", EntryPoint::App),
     ("data-centre", EntryPoint::DataCentre),
     ("health-check", EntryPoint::HealthCheck),
+    ("api-list", EntryPoint::ApiList),
+    ("api-scale", EntryPoint::ApiScale),
+    ("api-deploy", EntryPoint::ApiDeploy),
 ];
 const ETCD_ENTRIES: [(&str, EntryPoint); 3] = [
     ("write", EntryPoint::Write),
@@ -231,9 +272,11 @@ fn journey(
 ) -> Result<Journey, Problem> {
     let (entries, needs, other) = match world {
         SystemKind::Bank => {
-            (&BANK_ENTRIES, &file.mesh, file.quorum.as_ref().map(|q| ("quorum", q)))
+            (&BANK_ENTRIES[..], &file.mesh, file.quorum.as_ref().map(|q| ("quorum", q)))
         }
-        SystemKind::Etcd => (&ETCD_ENTRIES, &file.quorum, file.mesh.as_ref().map(|m| ("mesh", m))),
+        SystemKind::Etcd => {
+            (&ETCD_ENTRIES[..], &file.quorum, file.mesh.as_ref().map(|m| ("mesh", m)))
+        }
     };
     if let Some((key, written)) = other {
         return Err(problem(
@@ -242,10 +285,22 @@ fn journey(
         ));
     }
     let Some((_, entry)) = entries.iter().find(|(name, _)| name == file.entry.get_ref()) else {
-        let names = entries.map(|(name, _)| name);
+        let names = entries.iter().map(|(name, _)| *name);
         return Err(not_among(file.entry.span(), "the entry", file.entry.get_ref(), names));
     };
+    if let (SystemKind::Etcd, Some(latency)) = (world, &file.latency) {
+        return Err(problem(latency.span(), "`latency` is not allowed in this kind of scenario"));
+    }
+    let rate_max = match entry {
+        EntryPoint::ApiScale | EntryPoint::ApiDeploy => 1.0,
+        EntryPoint::ApiList => 100.0,
+        _ => 10_000.0,
+    };
     let path = match (world, &file.path) {
+        (_, None) if entry.is_api() => &[],
+        (_, Some(path)) if entry.is_api() => {
+            return Err(problem(path.span(), "a journey to the apiservers has no `path`"));
+        }
         (SystemKind::Bank, Some(path)) => path.get_ref().as_slice(),
         (SystemKind::Bank, None) => {
             return Err(problem(file.name.span(), "missing field `path`"));
@@ -266,10 +321,11 @@ fn journey(
         doc: file.doc.clone(),
         entry: *entry,
         path: path.iter().map(|hop| hop.get_ref().clone()).collect(),
-        rate: between(&file.rate, "rate", 0.001, 10_000.0)?,
+        rate: between(&file.rate, "rate", 0.001, rate_max)?,
         objective: between(&file.objective, "objective", 0.0, 1.0)?,
         critical: file.critical,
-        mesh: needs.as_ref().is_none_or(|needs| *needs.get_ref()),
+        mesh: needs.as_ref().map_or(!entry.is_api(), |needs| *needs.get_ref()),
+        latency: file.latency.as_ref().map(duration).transpose()?,
     })
 }
 
@@ -308,6 +364,15 @@ fn check_factors(file: &File, world: SystemKind, acts: &[Act]) -> Result<(), Pro
     }
     for factor in &file.factor {
         let name = factor.name.get_ref();
+        if file.parameters.contains(name) {
+            if governors.contains_key(name) || known_names::levels(name).is_some() {
+                let message = format!(
+                    "`{name}` stands in braces, so it cannot also decide a step, a version or a switch"
+                );
+                return Err(problem(factor.name.span(), message));
+            }
+            continue;
+        }
         if selectors.contains(name.as_str()) {
             // `Target::resolve` has checked its levels.
             continue;

@@ -6,9 +6,10 @@ use std::ops::Range;
 use toml::Spanned;
 
 use super::SystemKind;
-use super::error::{Problem, problem};
+use super::error::{Problem, not_among, problem};
 use super::factor::Factor;
 use super::inventory::Inventory;
+use super::programs::Programs;
 use super::settings::Settings;
 use super::values::Named;
 
@@ -47,13 +48,17 @@ pub enum ResolvedTarget {
     Follower,
     /// The machines of several targets.
     Several(Vec<ResolvedTarget>),
+    /// One kind of program on the machines of a target.
+    Programs(Programs, Box<ResolvedTarget>),
 }
 
 /// The effect of an action on its target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
-    /// It changes the machine, its disk or its programs.
+    /// It changes the machine or its disk.
     Machine,
+    /// It changes its programs.
+    Program,
     /// It changes only the network path to it.
     Path,
 }
@@ -74,6 +79,17 @@ impl ResolvedTarget {
     }
 
     fn parse_one(text: &str, zones: &[String]) -> Option<Self> {
+        let (what, on) =
+            text.split_once(" on ").or(text.split_once(" in ")).unwrap_or((text, "all"));
+        match Programs::parse(what) {
+            Some(programs) => {
+                Some(Self::Programs(programs, Self::parse_machines(on, zones)?.into()))
+            }
+            None => Self::parse_machines(text, zones),
+        }
+    }
+
+    fn parse_machines(text: &str, zones: &[String]) -> Option<Self> {
         let number = |text: &str| text.parse().ok().filter(|n| (1..=20).contains(n));
         // "of the rest" is the older form.
         let suffixes = [" running members", " running member", " of the rest"];
@@ -135,6 +151,10 @@ impl fmt::Display for ResolvedTarget {
             ResolvedTarget::FirstRunning(n) => write!(f, "{n} running members"),
             ResolvedTarget::Leader => f.write_str("the leader"),
             ResolvedTarget::Follower => f.write_str("a follower"),
+            ResolvedTarget::Programs(programs, on) if **on == ResolvedTarget::All => {
+                programs.fmt(f)
+            }
+            ResolvedTarget::Programs(programs, on) => write!(f, "{programs} on {on}"),
             ResolvedTarget::Several(targets) => {
                 let targets: Vec<_> = targets.iter().map(ToString::to_string).collect();
                 f.write_str(&targets.join(", "))
@@ -165,7 +185,7 @@ impl Target {
                 continue;
             };
             // Many steps can use a factor with many levels.
-            let key = (factor.name.clone(), part.trim().to_owned(), reach == Reach::Path);
+            let key = (factor.name.clone(), part.trim().to_owned(), reach);
             if !inventory.checked.borrow_mut().insert(key) {
                 continue;
             }
@@ -216,9 +236,28 @@ fn check(
         Some(ResolvedTarget::Machine(kind, n) | ResolvedTarget::Machines(kind, _, n)) => {
             has(kind, n)
         }
+        Some(ResolvedTarget::Programs(..)) if !has("master", 1) => false,
+        Some(ResolvedTarget::Programs(..)) if reach == Reach::Machine => {
+            let message = "this action needs machines: only `kill`, `pause` and faults with `from` and \
+                           `to` can select programs";
+            return Err(problem(span, message));
+        }
+        Some(ResolvedTarget::Programs(Programs::Service(name), _))
+            if !inventory.services.contains(&name) =>
+        {
+            return Err(not_among(
+                span,
+                "the service",
+                &name,
+                inventory.services.iter().map(String::as_str),
+            ));
+        }
+        Some(ResolvedTarget::Programs(_, on)) => {
+            return check(&on.to_string(), Reach::Machine, span, inventory);
+        }
         Some(ResolvedTarget::AllMasters) => has("master", 1),
         Some(ResolvedTarget::AllNodes) => has("node", 1),
-        Some(ResolvedTarget::LoadBalancer) if reach == Reach::Machine && has("master", 1) => {
+        Some(ResolvedTarget::LoadBalancer) if reach != Reach::Path && has("master", 1) => {
             let message = "`load-balancer` is a service of the cloud provider, not a machine: only \
                            faults with `from` and `to` can affect it";
             return Err(problem(span, message));
@@ -239,7 +278,11 @@ fn unknown_target(text: &str, span: Range<usize>, inventory: &Inventory) -> Prob
         SystemKind::Etcd => "",
     };
     let forms = format!("a machine's name, {kinds}{FORMS}");
-    let help = format!("machines: {machines}; {zones}");
+    let mut help = format!("machines: {machines}; {zones}");
+    if inventory.system == SystemKind::Bank {
+        help += "; programs, also with \"on MACHINES\": apiservers, controller-managers, schedulers, \
+                 kubelets, proxies, pods, service NAME";
+    }
     let message = format!("the target `{text}` does not exist; allowed: {forms}");
     Problem { span, message, help: Some(help) }
 }

@@ -7,12 +7,16 @@
 
 use std::sync::Arc;
 
-use harness_env::Env;
+use futures_util::future::join_all;
+use harness_env::{Env, Lock};
+use harness_scenario::outcome::event_kind::APISERVER_FAILED;
+use harness_scenario::platform::{self, Keys, Schema};
 use harness_sim::World;
 use mini_apiserver::apiserver;
 use mini_apiserver::cluster::Description;
 use mini_apiserver::controllers::{self, LeaderLock};
 use mini_apiserver::scheduler;
+use mini_apiserver::{Version, generic};
 use tokio::time::{Duration, sleep};
 
 use super::topology::{Topology, port};
@@ -33,6 +37,10 @@ const APISERVER: &str = "kube-apiserver";
 pub struct ControlPlane {
     /// The masters and their units.
     pub masters: Vec<SupervisedMachine>,
+    /// The release with which the programs of each master start.
+    versions: Vec<Arc<Lock<Version>>>,
+    /// The keys with which the apiservers start.
+    keys: Arc<Lock<Keys>>,
 }
 
 /// A program that is dropped when it has to stop.
@@ -52,22 +60,65 @@ where
     })
 }
 
+/// Runs an apiserver with the keys of `[control-plane]`.
+async fn run_apiserver(
+    env: Env,
+    mut config: apiserver::Config,
+    keys: platform::ControlPlane,
+) -> Result<(), String> {
+    config.max_in_flight = keys.max_reads as usize;
+    config.max_mutating_in_flight = keys.max_writes as usize;
+    config.request_cpu = keys.cpu_per_request.unwrap_or(config.request_cpu);
+    if config.version < Version::V1_35 {
+        return apiserver::run(env, config).await.map_err(|e| e.to_string());
+    }
+    let mut settings = generic::Settings::default();
+    (settings.has_fairness, settings.has_start_hook) = (keys.has_fairness, keys.has_start_hook);
+    settings.list_cost = generic::ListCost {
+        cpu: keys.cpu_per_object,
+        memory: keys.memory_per_object,
+        memory_limit: keys.memory_limit,
+    };
+    // Requests wait while it fills its caches, and then arrive together.
+    let listener = crate::bank::http::listen(&env, config.port).await?;
+    crate::pods::container::wait(keys.start_time).await;
+    let served = mini_apiserver::cluster::apiserver::serve_and_compact(
+        env, config, settings, listener, None,
+    );
+    served.await.map_err(|error| {
+        tracing::info!(kind = APISERVER_FAILED, "the apiserver ends: {error}");
+        error.to_string()
+    })
+}
+
 impl ControlPlane {
     /// Starts all programs of the masters.
     pub fn start(world: World, topology: &Topology, config: &Config) -> Self {
-        let (mut masters, version) = (Vec::new(), config.apiserver.version);
+        Self::start_with(world, topology, config, Arc::default())
+    }
+
+    pub(crate) fn start_with(
+        world: World,
+        topology: &Topology,
+        config: &Config,
+        keys: Arc<Lock<Keys>>,
+    ) -> Self {
+        let (mut masters, mut versions, version) =
+            (Vec::new(), Vec::new(), config.apiserver.version);
         for master in &topology.masters {
+            let installed = Arc::new(Lock::new(version));
+            versions.push(installed.clone());
             let unit = |name: &str, program: Program| {
                 let unit = Unit::new(world, &master.name, name, program);
                 unit.start();
                 unit
             };
-            let api = config.apiserver.clone();
+            let (api, release, keys) = (config.apiserver.clone(), installed.clone(), keys.clone());
             let apiserver = unit(
                 APISERVER,
                 until_stopped(move |env| {
-                    let api = api.clone();
-                    async move { apiserver::run(env, api).await.map_err(|e| e.to_string()) }
+                    let api = apiserver::Config { version: *release.lock(), ..api.clone() };
+                    run_apiserver(env, api, platform::ControlPlane::of(&keys.lock()))
                 }),
             );
             let local = master.port(port::APISERVER);
@@ -77,11 +128,14 @@ impl ControlPlane {
                 identity: master.name.clone(),
                 version,
             };
-            let housekeeping = Description::new(local).housekeeping();
+            let (housekeeping, release) =
+                (Description::new(local).housekeeping(), installed.clone());
             let manager = unit(
                 "kube-controller-manager",
                 until_stopped(move |env| {
-                    let running = controllers::run_with(env, manager.clone(), housekeeping.clone());
+                    let manager =
+                        controllers::Config { version: *release.lock(), ..manager.clone() };
+                    let running = controllers::run_with(env, manager, housekeeping.clone());
                     async move { running.await.map_err(|e| e.to_string()) }
                 }),
             );
@@ -93,7 +147,7 @@ impl ControlPlane {
             let scheduling = unit(
                 "kube-scheduler",
                 until_stopped(move |env| {
-                    let scheduling = scheduling.clone();
+                    let (scheduling, version) = (scheduling.clone(), *installed.lock());
                     async move {
                         scheduler::run_release(env, scheduling, version)
                             .await
@@ -104,7 +158,30 @@ impl ControlPlane {
             let units = vec![apiserver, manager, scheduling];
             masters.push(SupervisedMachine { host: master.clone(), units });
         }
-        ControlPlane { masters }
+        ControlPlane { masters, versions, keys }
+    }
+
+    /// Changes keys for the next start of each program. Returns the settings before and after.
+    pub(crate) fn configure(
+        &self,
+        changes: &Keys,
+    ) -> (platform::ControlPlane, platform::ControlPlane) {
+        let mut keys = self.keys.lock();
+        let old = Schema::of(&keys);
+        keys.extend(changes.clone());
+        (old, Schema::of(&keys))
+    }
+
+    /// Stops the programs of the master `n`, and starts them after a time, optionally with another release.
+    pub(crate) async fn replace(
+        &self,
+        n: usize,
+        to: Option<Version>,
+        away: Duration,
+    ) -> Result<(), String> {
+        to.inspect(|to| *self.versions[n].lock() = *to);
+        let units = self.masters[n].units.iter();
+        join_all(units.map(|unit| unit.restart_after(away, None))).await.into_iter().collect()
     }
 
     /// The apiserver of each master.

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_env::Env;
+use harness_env::{Env, Lock};
+use harness_scenario::platform::{self, Schema};
 use harness_sim::World;
 use mini_apiserver::Version;
 use mini_apiserver::cluster::Description;
@@ -26,7 +27,7 @@ use super::operators::{self, Machines, OperatorContext};
 use super::samples::Samples;
 use super::step_runner::{Operator, StepRunner};
 use super::topology::{Topology, port};
-use super::{balancer, manifests, nodes};
+use super::{balancer, cloud, manifests, nodes};
 use harness_scenario::Request;
 use harness_scenario::outcome::event_kind::SCENARIO_ENDED;
 use harness_scenario::outcome::{ActSpan, Downtime, LeftoverSocket, StepOutcome};
@@ -77,11 +78,13 @@ pub async fn run_scenario(
 
     let leaders = Leaders::default();
     let certificates = Certificates::of(request, &topology.etcd)?;
+    let keys = Arc::new(Lock::new(scenario.platform.control_plane.clone()));
     let config_override = {
-        let (leaders, certificates) = (leaders.clone(), certificates.clone());
+        let (leaders, certificates, keys) = (leaders.clone(), certificates.clone(), keys.clone());
         Arc::new(move |config: &mut server::Config| {
             config.observer = Some(leaders.on(&config.name));
             certificates.install(config);
+            config.quota_bytes = Some(platform::ControlPlane::of(&keys.lock()).etcd_quota);
         })
     };
     let etcd = Arc::new(Etcd::start(world, &topology.etcd, members, profile, config_override));
@@ -98,17 +101,20 @@ pub async fn run_scenario(
             _ => LeaderLock::ConfigMaps,
         },
     };
-    let control_plane = ControlPlane::start(world, &topology, &config);
+    let control_plane = ControlPlane::start_with(world, &topology, &config, keys);
     let applications =
         Arc::new(manifests::applications(scenario, settings.number("services") as usize));
     let backends = balance(world, &topology, &applications);
     let apiservers = Apiservers { units: control_plane.apiservers(), backends };
     let images = Arc::new(Images::new(&topology, scenario, &applications));
     external.start_database(world, &topology);
-    let workers = nodes::start(world, &topology, &images, version);
-    let (others, zones) =
-        ([control_plane.masters.clone(), workers].concat(), &scenario.cluster.zones);
-    let faults = FaultInjector::new(world, etcd.clone(), leaders.clone(), others, zones, settings);
+    let workers = Arc::new(nodes::Workers::start(world, &topology, &images, version));
+    let (others, zones) = (
+        [control_plane.masters.clone(), workers.machines.clone()].concat(),
+        &scenario.cluster.zones,
+    );
+    let faults = FaultInjector::new(world, etcd.clone(), leaders.clone(), others, zones, settings)
+        .with_pods(workers.pods.clone());
 
     let context = OperatorContext {
         world,
@@ -122,9 +128,16 @@ pub async fn run_scenario(
         listed_members: members,
         applications: applications.clone(),
         deployed: Arc::default(),
+        scenario: scenario.clone(),
+        workers,
+        images,
+        external: external.clone(),
     };
     context.deploy_bank(&mesh).await?;
     external.start(world, &topology, &applications);
+    if let Some(nodes) = &topology.nodes {
+        cloud::start(world, &topology, &context.workers, nodes);
+    }
     sleep(SETTLE_TIME).await;
 
     let runner = StepRunner::new(world, &topology.office.name, scenario.calendar);

@@ -229,6 +229,12 @@ impl Etcd {
         Ok(())
     }
 
+    /// Restarts the members one by one, with the present settings.
+    pub(crate) async fn reconfigure(&self, env: &Env) -> Result<(), String> {
+        let profile = self.state().profile;
+        self.upgrade(env, profile).await
+    }
+
     /// The version of all members, if they are known to have the same.
     fn common_profile(&self) -> Option<Profile> {
         let state = self.state();

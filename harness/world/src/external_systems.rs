@@ -11,7 +11,9 @@ use harness_sim::{Process, World};
 use tokio::time::sleep;
 
 use super::bank::client_history::{self, ClientHistory};
-use super::bank::{Entries, card_network, customers, data_centre, database, health_check, monitor};
+use super::bank::{
+    Entries, api_journeys, card_network, customers, data_centre, database, health_check, monitor,
+};
 use super::manifests::Application;
 use super::stop_condition::StopCondition;
 use super::topology::{Host, Topology, port};
@@ -32,6 +34,8 @@ const POLL: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct ExternalSystems {
     workload: Arc<Workload>,
+    namespace: String,
+    entries: Arc<Lock<Entries>>,
     stand_in: bool,
     stand_in_used: Arc<AtomicBool>,
     /// The requests of the clients and their results.
@@ -46,6 +50,8 @@ impl ExternalSystems {
         let stop_condition = severity.map(|severity| StopCondition::new(scenario, severity));
         ExternalSystems {
             workload: Arc::new(scenario.workload.clone()),
+            namespace: scenario.cluster.namespace.clone(),
+            entries: Arc::default(),
             stand_in: settings.level("standin") != "off",
             stand_in_used: Arc::default(),
             history: ClientHistory::new(stop_condition),
@@ -66,6 +72,7 @@ impl ExternalSystems {
         let entry =
             |app: &Application| Some((app.name.clone(), topology.edge_balancer.port(app.entry?)));
         let entries: Entries = apps.iter().filter_map(entry).collect::<BTreeMap<_, _>>();
+        self.entries.lock().clone_from(&entries);
         for centre in &topology.data_centres {
             let config = data_centre::DataCentreConfig {
                 port: port::WEB,
@@ -80,6 +87,8 @@ impl ExternalSystems {
         for app_port in apps.iter().filter_map(|app| app.entry) {
             targets.extend(topology.workers.iter().map(|worker| worker.host.port(app_port)));
         }
+        let uses_api = self.workload.journeys.iter().any(|journey| journey.entry.is_api());
+        targets.extend(uses_api.then(|| topology.office.port(port::WEB)));
         unit(world, &topology.monitor, "pager", move |env| {
             monitor::run(env, monitor::MonitorConfig { port: port::WEB, targets: targets.clone() })
         });
@@ -104,6 +113,39 @@ impl ExternalSystems {
             world.start(&topology.card_network.name, "cards", |env| card_network::run(env, cards)),
         ];
         *self.clients.lock() = clients;
+        if uses_api {
+            let config = api_journeys::Config {
+                server: topology.api(),
+                namespace: self.namespace.clone(),
+                workload: self.workload.clone(),
+                samples: self.history.samples.clone(),
+            };
+            let engineers = world
+                .start(&topology.office.name, "engineers", |env| api_journeys::run(env, config));
+            self.clients.lock().push(engineers);
+        }
+    }
+
+    /// Starts further customers of a journey.
+    pub(crate) fn surge(
+        &self,
+        world: World,
+        topology: &Topology,
+        journey: &str,
+        rate: f64,
+        duration: Duration,
+    ) {
+        let mut workload = (*self.workload).clone();
+        workload.journeys.retain(|known| known.name == journey);
+        workload.journeys.iter_mut().for_each(|journey| journey.rate = rate);
+        let config = customers::CustomersConfig {
+            entries: self.entries.lock().clone(),
+            workload: workload.into(),
+            history: self.history.clone(),
+        };
+        // The same name gives them the next range of request ids.
+        let program = move |env| customers::run_for(env, config, Some(duration));
+        self.clients.lock().push(world.start(&topology.customers.name, "customers", program));
     }
 
     /// Whether the cluster failed to answer a card payment, so that stand-in made a difference.

@@ -43,6 +43,10 @@ thread_local! {
 ///
 /// Returns only if the requests have no common beginning, with the reason.
 pub fn run_family(requests: Vec<Request>, deliver: Deliver) -> String {
+    let requests: Vec<Request> = match requests.iter().map(super::with_values).collect() {
+        Ok(requests) => requests,
+        Err(why) => return why,
+    };
     let member = |(index, request): (usize, Request)| {
         super::actors::check_recipe(&request)?;
         Course::of(&request.scenario, &request.settings).map(|course| Member {

@@ -6,7 +6,9 @@
 //!
 //! A kill or a pause concerns the supervised programs of a machine: etcd, the three programs of a
 //! master, or a kubelet. Pods run on without their kubelet. A power loss ends all processes.
+//! A target can also name single programs, pods included.
 
+mod programs;
 mod record;
 mod targets;
 mod text;
@@ -21,6 +23,7 @@ use harness_sim::{Fault, Link, Process, Side, World};
 
 use super::etcd::Etcd;
 use super::leaders::Leaders;
+use super::nodes::StartedPods;
 use super::step_results::log_no_effect;
 use super::unit::{SupervisedMachine, Unit};
 use record::{Injection, Record};
@@ -36,6 +39,7 @@ pub struct FaultInjector {
     etcd: Arc<Etcd>,
     leaders: Leaders,
     others: Arc<[SupervisedMachine]>,
+    pods: StartedPods,
     zones: Arc<[String]>,
     settings: Settings,
     record: Arc<Lock<Record>>,
@@ -52,7 +56,16 @@ impl FaultInjector {
         settings: &Settings,
     ) -> Self {
         let (others, zones, settings) = (others.into(), zones.into(), settings.clone());
-        FaultInjector { world, etcd, leaders, others, zones, settings, record: Arc::default() }
+        FaultInjector {
+            world,
+            etcd,
+            leaders,
+            others,
+            zones,
+            settings,
+            pods: Arc::default(),
+            record: Arc::default(),
+        }
     }
 
     /// Injects the fault of a step and logs it. Returns when the fault has ended, or at once if it
@@ -66,6 +79,7 @@ impl FaultInjector {
             return Ok(());
         }
         let on = |target: &Target| self.machines(target);
+        let sides = |from, to| describe_sides(&self.labels(from), &self.labels(to));
         let kind = format!("step.{}", fault.name());
         let log = |text: String| tracing::info!(kind, because, "{text}");
         match fault {
@@ -85,44 +99,36 @@ impl FaultInjector {
                 self.power_on(&machines);
             }
             FaultAction::Kill(target) => {
-                let machines = self.with_programs(target);
-                let (programs, is_one) = self.programs(&machines);
-                log(format!("{programs} {} killed", if is_one { "is" } else { "are" }));
-                self.kill(&machines);
+                log(format!("{} killed", self.programs_are(target)));
+                self.victims(target).iter().for_each(|process| self.world.kill(process));
             }
             FaultAction::Pause(target, duration) => {
-                let machines = self.with_programs(target);
-                let (programs, is_one) = self.programs(&machines);
-                let are = if is_one { "is" } else { "are" };
-                log(format!("{programs} {are} paused for {}", format_duration(*duration)));
-                self.pause(&machines, *duration).await;
+                log(format!(
+                    "{} paused for {}",
+                    self.programs_are(target),
+                    format_duration(*duration)
+                ));
+                self.pause_processes(self.victims(target), *duration).await;
             }
             FaultAction::Partition(from, to, one_way, duration) => {
-                let (from, to) = (on(from), on(to));
-                log(describe_partition(&from, &to, *one_way));
-                self.inject_for(partition(&from, &to, *one_way), *duration).await;
+                log(describe_partition(&self.labels(from), &self.labels(to), *one_way));
+                let cut = |from, to| Fault::Partition { from, to, both_ways: !one_way };
+                self.inject_on(self.paths(from, to, false), cut, *duration).await;
             }
             FaultAction::SlowLink(from, to, by, duration) => {
-                let (from, to) = (on(from), on(to));
-                let sides = describe_sides(&from, &to);
-                log(format!("{} more latency between {sides}", format_duration(*by)));
-                self.inject_for(slow_link(&from, &to, *by), *duration).await;
+                log(format!("{} more latency between {}", format_duration(*by), sides(from, to)));
+                let slow = |from, to| Fault::Degrade { from, to, link: Link::with_latency(*by) };
+                self.inject_on(self.paths(from, to, false), slow, *duration).await;
             }
             FaultAction::PacketLoss(from, to, rate, duration) => {
-                let (from, to) = (on(from), on(to));
-                let sides = describe_sides(&from, &to);
-                log(format!("{rate} of the packets between {sides} are lost"));
-                let rate = rate.probability();
-                let loss = |(from, to)| Fault::Loss { from, to, rate };
-                let pairs = undirected_pairs(&from, &to).map(|(a, b)| (side(a), side(b)));
-                self.inject_for(pairs.map(loss).collect(), *duration).await;
+                log(format!("{rate} of the packets between {} are lost", sides(from, to)));
+                let loss = |from, to| Fault::Loss { from, to, rate: rate.probability() };
+                self.inject_on(self.paths(from, to, true), loss, *duration).await;
             }
             FaultAction::DropConnections(from, to) => {
-                let (from, to) = (on(from), on(to));
-                let sides = describe_sides(&from, &to);
-                log(format!("the connections between {sides} lose all packets"));
-                for (a, b) in undirected_pairs(&from, &to) {
-                    self.world.drop_connections(a, b);
+                log(format!("the connections between {} lose all packets", sides(from, to)));
+                for (a, b, scope) in self.paths(from, to, true) {
+                    self.world.drop_connections_within(&a, &b, &scope);
                 }
             }
             FaultAction::SlowDisk(target, by, duration) => {
@@ -184,9 +190,10 @@ impl FaultInjector {
                 format!("{} without power already", are(machines))
             }
             (FaultAction::Kill(target) | FaultAction::Pause(target, _), [machines])
-                if self.with_programs(target).is_empty() =>
+                if self.victims(target).is_empty() =>
             {
-                format!("no program runs on {}", join_names(machines))
+                let such = if self.names_programs(target) { "such " } else { "" };
+                format!("no {such}program runs on {}", join_names(machines))
             }
             (FaultAction::Pause(_, amount) | FaultAction::ClockSkew(_, amount, _), _)
                 if amount.is_zero() =>
@@ -234,10 +241,13 @@ impl FaultInjector {
             .collect()
     }
 
-    /// Describes the programs on machines; the second value says whether it is a single program.
-    fn programs(&self, machines: &[String]) -> (String, bool) {
+    /// Describes the programs of a target, with "is" or "are".
+    fn programs_are(&self, target: &Target) -> String {
+        if self.names_programs(target) {
+            return format!("{} are", join_names(&self.labels(target)));
+        }
         let mut groups: Vec<(Vec<String>, Vec<String>)> = Vec::new();
-        for machine in machines {
+        for machine in &self.with_programs(target) {
             let other = self.others.iter().find(|other| other.host.name == *machine);
             let programs: Vec<String> = match other {
                 Some(other) => other.units.iter().map(|unit| unit.name().to_owned()).collect(),
@@ -252,7 +262,8 @@ impl FaultInjector {
             .iter()
             .map(|(programs, on)| format!("{} on {}", join_names(programs), join_names(on)));
         let text = text.collect::<Vec<_>>().join("; ");
-        (text, matches!(&groups[..], [(programs, _)] if programs.len() == 1))
+        let is_one = matches!(&groups[..], [(programs, _)] if programs.len() == 1);
+        format!("{text} {}", if is_one { "is" } else { "are" })
     }
 
     /// Kills the supervised processes of machines.
@@ -265,6 +276,10 @@ impl FaultInjector {
     /// Pauses the supervised processes of machines.
     pub async fn pause(&self, machines: &[String], duration: Duration) {
         let paused: Vec<_> = machines.iter().flat_map(|machine| self.processes(machine)).collect();
+        self.pause_processes(paused, duration).await;
+    }
+
+    async fn pause_processes(&self, paused: Vec<Process>, duration: Duration) {
         paused.iter().for_each(|process| self.world.pause(process));
         self.hold(Injection::Pause(paused), Some(duration)).await;
     }

@@ -1,5 +1,6 @@
 //! Container images: the programs behind the image names in pod manifests.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +11,15 @@ use mini_apiserver::kubelet::Sandbox;
 
 use super::bank::service::{self, ServiceConfig};
 use super::manifests::{Application, BANK, MESH};
+use super::pods::api_use::Api;
+use super::pods::container::{self, Spec};
+use super::pods::memory::NodeMemory;
+use super::pods::webhook::Webhooks;
+use super::pods::{dns, template};
 use super::topology::{Topology, Worker, port};
 use harness_scenario::Scenario;
 use harness_scenario::Workload;
+use harness_scenario::platform::Role;
 
 /// A program that can be started once.
 pub type Start = Box<dyn FnOnce(Env) -> BoxFuture<'static, Result<(), String>> + Send>;
@@ -32,6 +39,9 @@ pub struct Images {
     database: SocketAddr,
     applications: Arc<Vec<Application>>,
     workload: Arc<Workload>,
+    pub(crate) webhooks: Option<Webhooks>,
+    /// What the containers of each worker share.
+    specs: BTreeMap<String, Spec>,
 }
 
 impl Images {
@@ -41,7 +51,22 @@ impl Images {
         scenario: &Scenario,
         applications: &Arc<Vec<Application>>,
     ) -> Self {
+        let dns = scenario.platform.with_role(Role::Dns).next().map(str::to_owned);
+        let spec = |worker: &Worker| {
+            let memory = NodeMemory::new(topology.nodes.as_ref().map(|nodes| nodes.memory));
+            (
+                worker.host.name.clone(),
+                Spec {
+                    dns: dns.clone(),
+                    cores: topology.worker_cores(),
+                    memory,
+                    ..Spec::default()
+                },
+            )
+        };
         Images {
+            webhooks: Webhooks::of(scenario),
+            specs: topology.workers.iter().map(spec).collect(),
             apiserver: topology.api(),
             database: topology.database.port(port::WEB),
             applications: applications.clone(),
@@ -70,7 +95,20 @@ impl Images {
             database: self.database,
             workload: self.workload.clone(),
         };
-        Ok(Box::new(move |env| Box::pin(service::run(env, config))))
+        let shared = self.specs.get(&worker.host.name).cloned().unwrap_or_default();
+        let spec =
+            Spec { service: service.to_owned(), profile: template::profile(sandbox), ..shared };
+        let (server, namespace, webhooks) =
+            (self.apiserver, sandbox.namespace.clone(), self.webhooks.clone());
+        let program = move |container| -> BoxFuture<'static, _> {
+            let api = Api::start(&container, server, namespace);
+            match (container.profile.role, webhooks) {
+                (Role::Dns, _) => Box::pin(dns::run(container, api)),
+                (Role::Webhook, Some(webhooks)) => Box::pin(webhooks.run(container)),
+                _ => Box::pin(service::run_in(container, config)),
+            }
+        };
+        Ok(Box::new(move |env| Box::pin(container::run(env, spec, program))))
     }
 
     fn mesh(&self, sandbox: &Sandbox) -> Result<Start, String> {

@@ -10,6 +10,7 @@
 //! * [`timeline`], [`quota_pools`], [`causal_chain`], [`injected_faults`]: what events show
 //! * `step_results`, `downtimes`: what became of each step, and of the control plane
 //! * `etcd_clients`: keepalive, TLS and other settings of the clients of etcd
+//! * `pods`, `cloud`: capacity, DNS and retries in pods; repair and autoscaling of workers
 //! * `limits`: the sizes that can be simulated
 //! * [`etcd_only`]: etcd without a cluster around it
 
@@ -18,6 +19,7 @@ pub mod balancer;
 pub mod bank;
 mod branch;
 pub mod causal_chain;
+mod cloud;
 pub mod control_plane;
 pub mod director;
 mod downtimes;
@@ -34,6 +36,7 @@ mod limits;
 pub mod manifests;
 pub mod nodes;
 pub mod operators;
+mod pods;
 pub mod quota_pools;
 pub mod retry;
 pub mod samples;
@@ -69,7 +72,15 @@ const BOOT_LEAD_TIME: Duration = Duration::from_secs(3600);
 /// # Errors
 /// The system cannot be built with these settings.
 pub fn run(request: &Request) -> Result<Outcome, String> {
-    execute(request, None)
+    execute(&with_values(request)?, None)
+}
+
+/// Returns the request with its settings in place of the names in braces.
+fn with_values(request: &Request) -> Result<Request, String> {
+    Ok(Request {
+        scenario: request.scenario.with_settings(&request.settings)?.into(),
+        ..request.clone()
+    })
 }
 
 fn execute(request: &Request, family: Option<Family>) -> Result<Outcome, String> {

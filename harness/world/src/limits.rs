@@ -30,6 +30,7 @@ pub fn check_capacity(scenario: &Scenario, settings: &Settings) -> Result<(), St
             return Err(format!("{name} is {value}: the simulator supports {min} to {max}"));
         }
     }
+    let scenario = &scenario.with_settings(settings)?;
     if scenario.world == SystemKind::Etcd {
         return Ok(());
     }

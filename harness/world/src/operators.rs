@@ -4,7 +4,9 @@
 //! monitor, the apiservers and the admin pages of the proxies ([`observe`]). They act through the
 //! apiserver ([`execute`]) or directly on masters and etcd machines, as over SSH ([`Machines`]).
 
+mod change;
 mod execute;
+mod maintenance;
 mod observe;
 mod pods;
 mod restart_mesh;
@@ -21,12 +23,15 @@ use serde_json::Value;
 
 use super::control_plane::ControlPlane;
 use super::etcd::Etcd;
+use super::external_systems::ExternalSystems;
 use super::faults::FaultInjector;
+use super::images::Images;
 use super::manifests::Application;
+use super::nodes::Workers;
 use super::step_runner;
 use super::topology::Topology;
 use harness_scenario::outcome::Evidence;
-use harness_scenario::{Action, Journey, RolloutMode, Step, Symptom};
+use harness_scenario::{Action, Journey, RolloutMode, Scenario, Step, Symptom};
 
 /// The timeout of a request of an operator. An assumption: `kubectl` has none.
 const KUBECTL_TIMEOUT: Duration = Duration::from_secs(75);
@@ -64,6 +69,10 @@ pub struct OperatorContext {
     pub applications: Arc<Vec<Application>>,
     /// The services that exist, with their number of replicas if it is known.
     pub deployed: Arc<Lock<BTreeMap<String, Option<u32>>>>,
+    pub(crate) scenario: Arc<Scenario>,
+    pub(crate) workers: Arc<Workers>,
+    pub(crate) images: Arc<Images>,
+    pub(crate) external: ExternalSystems,
 }
 
 /// An operator of the bank.

@@ -23,7 +23,7 @@ pub fn timeline(
     steps: &[StepOutcome],
     calendar: &Calendar,
 ) -> Vec<TimelineEntry> {
-    let mut timeline = Timeline::default();
+    let mut timeline = Timeline { keeps_series: true, ..Timeline::default() };
     let entries = events.iter().filter_map(|event| timeline.entry(event, steps, calendar));
     summaries::summarize(entries.map(|entry| with_result(entry, steps)).collect(), calendar)
 }
@@ -53,6 +53,8 @@ pub struct Timeline {
     repeated: BTreeSet<(Option<usize>, String)>,
     /// Whether the scenario has ended. Later events are reactions to the final checks.
     is_over: bool,
+    /// Whether all events of a series pass, to be summarized later.
+    keeps_series: bool,
     /// The number of evicted pods without a replacement, by owner.
     evicted: BTreeMap<String, usize>,
     /// The nodes of the replaced pods since the last entry about them.
@@ -91,8 +93,9 @@ impl Timeline {
         if event.kind == POD_EVICTED {
             *self.evicted.entry(subject(event)).or_default() += 1;
         }
-        let pause = match EventKind::find(&event.kind)?.repetition {
-            Repetition::Always => Duration::ZERO,
+        let repetition = EventKind::find(&event.kind)?.repetition;
+        let pause = match repetition {
+            Repetition::Always | Repetition::Series => Duration::ZERO,
             Repetition::HalfHourly => Duration::from_secs(30 * 60),
             Repetition::Once => Duration::MAX,
         };
@@ -108,6 +111,13 @@ impl Timeline {
             if times > 1 && FaultAction::is_injected_by(&event.kind) {
                 entry.text += &format!(", {times} times");
             }
+        }
+        if repetition == Repetition::Series && !self.keeps_series {
+            let key = (String::new(), event.kind.clone(), summaries::service(&entry).to_owned());
+            let last = self.last.insert(key, event.at);
+            return last
+                .is_none_or(|at| (event.at - at).as_secs_f64() > summaries::SERIES_PAUSE)
+                .then_some(entry);
         }
         let key = (entry.actor.clone(), event.kind.clone(), subject(event));
         if !pause.is_zero() && self.last.get(&key).is_some_and(|at| event.at - *at < pause) {

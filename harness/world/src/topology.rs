@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use harness_sim::MachineSpec;
 
+use harness_scenario::platform::Nodes;
 use harness_scenario::{Scenario, Settings};
 
 /// The machine of the load balancer in front of the apiservers.
@@ -94,6 +95,8 @@ pub struct Topology {
     pub health_check: Host,
     /// The operators' machine.
     pub office: Host,
+    /// The capacity of the workers, and the number of spare ones at the end of `workers`.
+    pub nodes: Option<Nodes>,
 }
 
 /// Checks that `workers` have enough addresses for `pods`.
@@ -132,7 +135,9 @@ impl Topology {
             zone: zones[n as usize % zones.len()].clone(),
             ip: address(8, 0, n),
         };
-        let workers = settings.number("workers") as usize;
+        let nodes = scenario.platform.nodes.clone();
+        let workers =
+            settings.number("workers") as usize + nodes.as_ref().map_or(0, |it| it.spare as usize);
         let worker = |n: usize| Worker {
             host: Host {
                 name: format!("node-{}", n + 1),
@@ -158,15 +163,21 @@ impl Topology {
             monitor: outside("monitor", 5),
             health_check: outside("pingdom", 6),
             office: outside("office", 7),
+            nodes,
         }
+    }
+
+    pub(crate) fn worker_cores(&self) -> usize {
+        self.nodes.clone().unwrap_or_default().cpu.div_ceil(1000) as usize
     }
 
     /// The machines as the simulator needs them.
     pub fn machines(&self) -> Vec<MachineSpec> {
         let plain =
             |host: &Host| MachineSpec::new(&host.name).zone(&host.zone).ip(host.ip).cores(2);
-        let worker =
-            |worker: &Worker| plain(&worker.host).cores(8).pod_ips(worker.pod_ips.iter().copied());
+        let worker = |worker: &Worker| {
+            plain(&worker.host).cores(self.worker_cores()).pod_ips(worker.pod_ips.iter().copied())
+        };
         let mut machines: Vec<MachineSpec> = Vec::new();
         machines.extend(self.etcd.iter().map(plain));
         machines.extend(self.masters.iter().map(|host| plain(host).cores(4)));

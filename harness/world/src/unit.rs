@@ -159,6 +159,15 @@ impl Unit {
     /// # Errors
     /// The machine stays without power for [`RETRY_LIMIT`].
     pub async fn restart(&self, upgrade: Option<Program>) -> Result<(), String> {
+        self.restart_after(Duration::ZERO, upgrade).await
+    }
+
+    /// As [`Unit::restart`], with a pause between the stop and the start.
+    pub(crate) async fn restart_after(
+        &self,
+        pause: Duration,
+        upgrade: Option<Program>,
+    ) -> Result<(), String> {
         retry(RETRY_LIMIT, || async {
             let has_power = self.world.has_power(&self.machine);
             has_power.then_some(()).ok_or_else(|| format!("{} does not answer", self.machine))
@@ -169,6 +178,7 @@ impl Unit {
             self.replace(program);
         }
         self.stop().await;
+        crate::pods::container::wait(pause).await;
         self.start();
         Ok(())
     }

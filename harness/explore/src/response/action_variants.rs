@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use harness_scenario::{
-    Action, EtcdctlAction, FaultAction, ResolvedTarget, Scenario, Settings, SystemKind,
-    format_duration, known_names,
+    Action, ChangeAction, EtcdctlAction, FaultAction, ResolvedTarget, Scenario, Settings,
+    SystemKind, format_duration, known_names,
 };
 
 use super::unsafe_action::UnsafeControlAction::{WrongLength, WrongTarget};
@@ -111,6 +111,18 @@ pub fn action_variants(
                 ]
             }
         },
+        Action::Change(ChangeAction::Configure(service, keys)) => {
+            wrong_service(scenario, service, |other| {
+                Action::Change(ChangeAction::Configure(other.to_owned(), keys.clone()))
+            })
+        }
+        Action::Change(ChangeAction::Remove(service)) => {
+            wrong_service(scenario, service, |other| {
+                Action::Change(ChangeAction::Remove(other.to_owned()))
+            })
+        }
+        // Of the other changes, only those of single workers have a target.
+        Action::Change(_) => [targets.wrong_target(), targets.other_extents()].concat(),
         Action::Fault(fault) => {
             [targets.wrong_target(), targets.other_extents(), fault_variants(scenario, fault)]
                 .concat()

@@ -70,6 +70,7 @@ impl StepTarget<'_> {
             | ResolvedTarget::AllMembers
             | ResolvedTarget::LoadBalancer
             | ResolvedTarget::Machines(..)
+            | ResolvedTarget::Programs(..)
             | ResolvedTarget::Several(_) => return None,
             ResolvedTarget::AllMasters => ResolvedTarget::AllNodes,
             ResolvedTarget::AllNodes => ResolvedTarget::AllMasters,
@@ -108,6 +109,11 @@ impl StepTarget<'_> {
             }
             ResolvedTarget::Several(targets) => targets.first().cloned().into_iter().collect(),
             ResolvedTarget::LoadBalancer => Vec::new(),
+            ResolvedTarget::Programs(programs, on) => {
+                let first = ResolvedTarget::Machine(programs.machine_kind(), 1);
+                let other = if *on == ResolvedTarget::All { first } else { ResolvedTarget::All };
+                vec![ResolvedTarget::Programs(programs, other.into())]
+            }
             ResolvedTarget::FirstRunning(n) => {
                 let others = [n - 1, n + 1].into_iter().filter(|n| (1..=20).contains(n));
                 others.map(ResolvedTarget::FirstRunning).collect()

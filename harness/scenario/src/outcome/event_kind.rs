@@ -34,6 +34,8 @@ pub enum Repetition {
     HalfHourly,
     /// Never.
     Once,
+    /// After a pause. One entry stands for a series of events about the same service, from any actor.
+    Series,
 }
 
 /// A lane of the timeline in reports, in their order.
@@ -166,6 +168,20 @@ event_kinds! {
     SERVICE_DELETED          "service.deleted"             Always     Operators    Neutral;
     STANDIN_OFF              "standin.off"                 Always     StandIn      Good;
     STANDIN_ON               "standin.on"                  Always     StandIn      Bad;
+    APISERVER_FAILED         "apiserver.failed"            Series     ControlPlane Bad .link();
+    APISERVER_OVERLOADED     "apiserver.overloaded"        Series     ControlPlane Bad .link();
+    API_REQUEST_FAILED       "api.request-failed"          Series     Clients      Bad;
+    API_FORGOTTEN            "service.api-lost"            Series     Nodes        Bad .link();
+    CALL_RETRIED             "service.retries"             Series     Mesh         Bad .link();
+    DNS_FAILED               "dns.failed"                  Series     Mesh         Bad .link();
+    MACHINE_UPGRADED         "machine.upgraded"            Always     Operators    Neutral;
+    NODE_ADDED               "node.added"                  Always     Nodes        Good;
+    NODE_RECREATED           "node.recreated"              Always     Nodes        Bad .link();
+    POD_OUT_OF_MEMORY        "pod.out-of-memory"           Series     Nodes        Bad .link();
+    POD_OVERLOADED           "pod.overloaded"              Series     Nodes        Bad .link();
+    POD_PENDING              "pod.pending"                 Series     Nodes        Bad .link();
+    POD_PREEMPTED            "pod.preempted"               Series     Nodes        Bad .link();
+    WEBHOOK_FAILED           "apiserver.webhook-failing"   Series     ControlPlane Bad .link();
     STEP_NO_EFFECT           "step.no-effect"              Always     Operators    Neutral;
     STEP_DELETE_SERVICES     "step.delete-empty-services"  Always     Operators    Action .link();
     STEP_DEPLOY              "step.deploy"                 Always     Operators    Action

@@ -9,6 +9,7 @@ use crate::{EntryPoint, Journey, Request, find};
 /// the mesh).
 pub fn journeys() -> Vec<Journey> {
     let journey = |name: &str, critical, mesh| Journey {
+        latency: None,
         name: name.to_owned(),
         doc: String::new(),
         entry: EntryPoint::App,

@@ -16,7 +16,7 @@ use super::client_history::ClientHistory;
 use super::customers::Arrivals;
 use super::http::{Client, OutgoingRequest, to_json};
 use super::payment::{Authorisation, Request};
-use harness_scenario::{EntryPoint, Workload};
+use harness_scenario::{EntryPoint, Journey, Workload};
 
 /// How long the network waits for one data centre: longer than a data centre waits for the cluster.
 /// This value and the next two are assumptions.
@@ -61,13 +61,18 @@ pub async fn run(env: Env, config: CardNetworkConfig) -> Result<(), String> {
     let cards = config.workload.journeys.iter().filter(|j| j.entry == EntryPoint::DataCentre);
     for journey in cards {
         let (name, network): (Arc<str>, _) = (journey.name.as_str().into(), network.clone());
-        let arrivals = Arrivals::of(&env, &Arc::new(journey.clone()));
+        let journey = Arc::new(journey.clone());
+        let arrivals = Arrivals::of(&env, &journey);
         let mut drawn = env.rng(&format!("card/{name}"));
         let payments = env.tasks();
         tasks.spawn(async move {
             let begin = |request| {
                 let card = Some(drawn.below(CARDS) as u32);
-                payments.spawn(network.clone().pay(name.clone(), Request { card, ..request }));
+                payments.spawn(network.clone().pay(
+                    name.clone(),
+                    journey.clone(),
+                    Request { card, ..request },
+                ));
             };
             arrivals.run(begin).await;
         });
@@ -95,14 +100,15 @@ struct Centre {
 }
 
 impl Network {
-    async fn pay(self, name: Arc<str>, request: Request) {
-        let began = self.env.wall();
+    async fn pay(self, name: Arc<str>, journey: Arc<Journey>, request: Request) {
+        let (began, start) = (self.env.wall(), Instant::now());
         let response = tokio::time::timeout(self.request_timeout, self.authorise(&request)).await;
         let approved = response.ok().flatten().filter(|authorisation| authorisation.approved);
         if let Some(authorisation) = &approved {
             self.history.acknowledge(&request.id, authorisation.by, request.amount);
         }
-        self.history.samples.record(&name, began, self.env.wall(), approved.is_some());
+        let ok = approved.is_some() && journey.is_in_time(start.elapsed());
+        self.history.samples.record(&name, began, self.env.wall(), ok);
     }
 
     async fn authorise(&self, request: &Request) -> Option<Authorisation> {

@@ -39,7 +39,16 @@ pub struct CustomersConfig {
 /// # Errors
 /// The first service of a journey has no address outside the cluster.
 pub async fn run(env: Env, config: CustomersConfig) -> Result<(), String> {
-    let tasks = env.tasks();
+    run_for(env, config, None).await
+}
+
+/// As [`run`]. With a `duration` it ends when the requests of that time have ended.
+pub(crate) async fn run_for(
+    env: Env,
+    config: CustomersConfig,
+    duration: Option<Duration>,
+) -> Result<(), String> {
+    let (tasks, start) = (env.tasks(), Instant::now());
     let client = Client::without_keep_alive(&env);
     for (journey, to) in journeys_from(&config.workload, EntryPoint::App, &config.entries)? {
         let customer = Customer {
@@ -54,10 +63,17 @@ pub async fn run(env: Env, config: CustomersConfig) -> Result<(), String> {
         let arrivals = Arrivals::of(&env, &customer.journey);
         let requests = env.tasks();
         tasks.spawn(async move {
-            arrivals.run(|request| requests.spawn(customer.clone().send(request))).await
+            let begin = |request| {
+                if duration.is_none_or(|duration| start.elapsed() < duration) {
+                    requests.spawn(customer.clone().send(request));
+                }
+            };
+            arrivals.run(begin).await
         });
     }
-    std::future::pending().await
+    let Some(duration) = duration else { return std::future::pending().await };
+    sleep_until(start + duration + 2 * config.workload.patience).await;
+    Ok(())
 }
 
 /// Generates the requests of a journey.
@@ -122,7 +138,7 @@ struct Customer {
 
 impl Customer {
     async fn send(self, request: Request) {
-        let began = self.env.wall();
+        let (began, start) = (self.env.wall(), Instant::now());
         let outgoing = OutgoingRequest {
             method: Method::POST,
             to: self.to,
@@ -136,6 +152,7 @@ impl Customer {
         if ok && payment::books(&self.journey) {
             self.history.acknowledge(&request.id, Approver::Cluster, request.amount);
         }
+        let ok = ok && self.journey.is_in_time(start.elapsed());
         self.history.samples.record(&self.name, began, self.env.wall(), ok);
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use harness_env::Env;
 use http::{Method, StatusCode};
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::client_history::ClientHistory;
 use super::http::{Answer, Client, IncomingRequest, OutgoingRequest, listen, serve, to_json};
@@ -91,7 +91,7 @@ impl Check {
             let (journey, id) = (self.journey.name.clone(), format!("{name}-{n}"));
             n += 1;
             let request = Request { id, journey, amount: 0, card: None, hops: Vec::new() };
-            let began = self.env.wall();
+            let (began, start) = (self.env.wall(), Instant::now());
             let outgoing = OutgoingRequest {
                 method: Method::POST,
                 to: self.to,
@@ -101,7 +101,8 @@ impl Check {
                 within: self.request_timeout,
             };
             let answer = self.client.send(outgoing).await;
-            let ok = answer.is_ok_and(|answer| answer.status == StatusCode::OK);
+            let ok = answer.is_ok_and(|answer| answer.status == StatusCode::OK)
+                && self.journey.is_in_time(start.elapsed());
             self.metrics.count(&name, ok);
             self.history.samples.record(&name, began, self.env.wall(), ok);
         }

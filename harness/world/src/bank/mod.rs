@@ -9,6 +9,7 @@
 //! monzo.com/blog, "Processing payments in Monzo stand-in"). The design of these programs is not
 //! published: constants without a source are assumptions.
 
+pub(crate) mod api_journeys;
 pub mod card_network;
 pub mod client_history;
 pub mod customers;

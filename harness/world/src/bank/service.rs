@@ -22,13 +22,11 @@ use super::http::{
 };
 use super::metrics::Metrics;
 use super::payment::{BOOKING_SERVICES, Booking, Reply, Request};
+use crate::pods::container::{self, Container, Spec};
+use crate::pods::resolver::Resolver;
+use crate::pods::retries::Retries;
 use harness_scenario::Workload;
 
-/// The CPU time of a request. An estimate.
-const CPU: Duration = Duration::from_millis(1);
-/// The timeout of a call to the next service. Go's `net/http` client has none by default; the ten
-/// seconds are an assumption.
-const NEXT_HOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of a booking: the default `Timeout` of gocql, the Go client of Cassandra.
 const DATABASE_TIMEOUT: Duration = Duration::from_millis(600);
 
@@ -48,7 +46,9 @@ pub struct ServiceConfig {
 }
 
 struct Pod {
-    env: Env,
+    container: Arc<Container>,
+    resolver: Arc<Resolver>,
+    retries: Retries,
     config: ServiceConfig,
     client: Client,
     metrics: Metrics,
@@ -59,13 +59,20 @@ struct Pod {
 /// # Errors
 /// The port is in use.
 pub async fn run(env: Env, config: ServiceConfig) -> Result<(), String> {
+    let spec = Spec { service: config.name.clone(), ..Spec::default() };
+    container::run(env, spec, |container| run_in(container, config)).await
+}
+
+pub(crate) async fn run_in(container: Arc<Container>, config: ServiceConfig) -> Result<(), String> {
+    let env = container.env.clone();
     let tasks = env.tasks();
     let listener = listen(&env, config.port).await?;
     let begins_here = |path: &Vec<String>| path.first().is_some_and(|first| *first == config.name);
     let journeys = config.workload.journeys.iter().filter(|journey| begins_here(&journey.path));
     let metrics = Metrics::of(journeys.map(|journey| journey.name.as_str()));
     let client = Client::new(&env);
-    let pod = Arc::new(Pod { env, config, client, metrics });
+    let (resolver, retries) = (Resolver::new(&container, config.proxy), Retries::new(&container));
+    let pod = Arc::new(Pod { container, resolver, retries, config, client, metrics });
     let answer = move |incoming| {
         let pod = pod.clone();
         async move { pod.answer(incoming).await }
@@ -94,22 +101,24 @@ impl Pod {
         };
         let entry = journey.path.first().is_some_and(|first| *first == self.config.name);
         let pending = entry.then(|| self.metrics.begin(name));
+        let began = tokio::time::Instant::now();
         let (status, error) = match self.handle(request).await {
             Ok(()) => (StatusCode::OK, None),
             Err((status, why)) => (status, Some(format!("{}: {why}", self.config.name))),
         };
         let ok = error.is_none();
         if let Some(pending) = pending {
-            pending.end(ok);
+            pending.end(ok && journey.is_in_time(began.elapsed()));
         }
         Answer::json(status, &Reply { ok, error })
     }
 
     async fn handle(&self, mut request: Request) -> Result<(), (StatusCode, String)> {
-        self.env.use_cpu(CPU).await;
+        let refused = |why: &str| (StatusCode::SERVICE_UNAVAILABLE, why.to_owned());
+        let _open = self.container.work(1).await.map_err(refused)?;
         if !request.hops.is_empty() {
             let next = request.hops.remove(0);
-            self.call_next(&next, &request).await?;
+            self.retries.call(&next, || self.call_next(&next, &request)).await?;
         }
         if !BOOKING_SERVICES.contains(&self.config.name.as_str()) {
             return Ok(());
@@ -128,9 +137,10 @@ impl Pod {
             host: next,
             path: &format!("/{}", request.journey),
             body: to_json(request),
-            within: NEXT_HOP_TIMEOUT,
+            within: self.container.profile.timeout,
         };
-        match self.client.send(outgoing).await {
+        let (look_up, reuses) = (self.resolver.resolve(next), self.container.profile.has_keepalive);
+        match self.client.send_after(look_up, reuses, outgoing).await {
             Ok(answer) if answer.status == StatusCode::OK => Ok(()),
             Ok(answer) => {
                 let error = answer.read::<Reply>().ok().and_then(|reply| reply.error);

@@ -50,6 +50,11 @@ impl FaultInjector {
             ResolvedTarget::AllMasters => of_kind("master"),
             ResolvedTarget::AllNodes => of_kind("node"),
             ResolvedTarget::LoadBalancer => vec![API_BALANCER.to_owned()],
+            ResolvedTarget::Programs(programs, on) => {
+                let mut machines = self.select(*on);
+                machines.retain(|name| name.starts_with(programs.machine_kind()));
+                machines
+            }
             ResolvedTarget::Several(targets) => {
                 let mut all: Vec<String> = Vec::new();
                 for name in targets.into_iter().flat_map(|target| self.select(target)) {

@@ -7,9 +7,12 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::BankOperator;
+use super::change::TEMPLATE_BEFORE;
 use crate::manifests::{self, Application, image};
+use crate::pods::template;
 use crate::retry::{RETRY_LIMIT, retry};
 use crate::step_results::log_no_effect;
+use harness_scenario::platform::{ControlPlane, Schema};
 use harness_scenario::{Action, RolloutMode, Step};
 
 /// How long pods may take to start.
@@ -54,6 +57,7 @@ impl BankOperator {
                 let listed = Some(self.context.listed_members);
                 self.context.machines.etcd.execute(&self.env, &step.action, listed, because).await
             }
+            Action::Change(change) => Box::pin(self.change(change, because)).await,
             Action::Fault(fault) => self.context.faults.inject(fault, because).await,
             Action::Etcdctl(command) => Err(format!("the bank has no action {}", command.name())),
         }
@@ -63,8 +67,21 @@ impl BankOperator {
         manifests::path(self.context.workload_api, &self.context.namespace, kind)
     }
 
+    /// Returns a service that the file declares.
+    pub(super) fn application(&self, service: &str) -> Option<&Application> {
+        self.context.applications.iter().find(|app| app.name == service)
+    }
+
+    /// Returns the path of the Deployment or DaemonSet of a service.
+    pub(super) fn workload_path(&self, service: &str) -> String {
+        format!(
+            "{}/{service}",
+            self.path(self.application(service).map_or("deployments", Application::resource))
+        )
+    }
+
     /// Creates an object unless it exists.
-    async fn create(&self, path: &str, object: &Value) -> Result<(), String> {
+    pub(super) async fn create(&self, path: &str, object: &Value) -> Result<(), String> {
         retry(RETRY_LIMIT, || async {
             match self.api.create(path, object).await {
                 Err(error) if error.is_already_exists() => Ok(()),
@@ -86,7 +103,7 @@ impl BankOperator {
             return self.set_image(service, Some(version)).await;
         }
         let app = Application { name: service.to_owned(), replicas: Some(replicas), entry: None };
-        self.create_application(&app, version).await
+        self.create_application(self.application(service).unwrap_or(&app), version).await
     }
 
     async fn create_application(&self, app: &Application, version: &str) -> Result<(), String> {
@@ -94,7 +111,11 @@ impl BankOperator {
             self.create(&self.path(kind), &object).await?;
         }
         self.create(&self.path("services"), &app.service()).await?;
-        let workload = app.workload(self.context.workload_api, version);
+        let mut workload = app.workload(self.context.workload_api, version);
+        if let Some(keys) = self.context.scenario.platform.services.get(&app.name) {
+            self.create_priority_class(keys).await?;
+            template::write(&mut workload, keys);
+        }
         self.create(&self.path(app.resource()), &workload).await?;
         self.context.deployed.lock().entry(app.name.clone()).or_insert(app.replicas);
         Ok(())
@@ -124,13 +145,19 @@ impl BankOperator {
     async fn set_image(&self, service: &str, version: Option<&str>) -> Result<(), String> {
         const BEFORE: &str = "bank/image-before";
         const IMAGE: &str = "/spec/template/spec/containers/0/image";
-        let known = self.context.applications.iter().find(|app| app.name == service);
-        let resource = known.map_or("deployments", Application::resource);
-        let path = format!("{}/{service}", self.path(resource));
+        let path = self.workload_path(service);
         // Only the first answer decides: a later one may show this step's own change.
-        let wanted = OnceLock::new();
+        let (wanted, configured) = (OnceLock::new(), OnceLock::new());
         retry(RETRY_LIMIT, || async {
             let mut deployment = self.api.get(&path).await?;
+            let annotations =
+                deployment.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut);
+            let template = annotations.and_then(|all| all.remove(TEMPLATE_BEFORE));
+            if let (None, Some(Value::String(before))) =
+                (version, configured.get_or_init(|| template))
+            {
+                return self.restore_template(&path, deployment, before).await;
+            }
             let current = deployment.pointer(IMAGE).cloned().unwrap_or_default();
             let change = wanted.get_or_init(|| {
                 let previous = deployment["metadata"]["annotations"][BEFORE].as_str();
@@ -176,13 +203,7 @@ impl BankOperator {
         }
         for name in empty {
             let path = format!("{}/{name}", self.path("services"));
-            retry(RETRY_LIMIT, || async {
-                match self.api.delete(&path).await {
-                    Err(error) if error.is_not_found() => Ok(()),
-                    other => other.map(|_| ()),
-                }
-            })
-            .await?;
+            self.delete(&path).await?;
             tracing::info!(kind = "service.deleted", service = %name, "the empty service {name} is deleted");
         }
         Ok(())
@@ -197,13 +218,29 @@ impl BankOperator {
         }
         let config = manifests::mesh_config(&self.context.namespace, mesh_version);
         self.create(&self.path("configmaps"), &config).await?;
+        let (scenario, workers) = (&self.context.scenario, self.context.workers.names().len());
+        self.create_default_priority(&ControlPlane::of(&scenario.platform.control_plane)).await?;
         let mesh = manifests::mesh(self.context.workload_api, mesh_version);
         self.create(&self.path("daemonsets"), &mesh).await?;
-        let mut pods = self.context.topology.workers.len();
-        for app in self.context.applications.iter() {
+        let (mut pods, mut start_time, applications) =
+            (workers, Duration::ZERO, &self.context.applications);
+        let unnamed = scenario.services.len()..applications.len();
+        for app in scenario.deploy_order().into_iter().chain(unnamed).map(|n| &applications[n]) {
             self.create_application(app, FIRST_VERSION).await?;
-            pods += app.replicas.map_or(self.context.topology.workers.len(), |n| n as usize);
+            pods += app.replicas.map_or(workers, |n| n as usize);
+            let profile = scenario.platform.profile(&app.name);
+            start_time = start_time.max(profile.start_time);
+            if scenario.platform.nodes.is_some() && profile.requests() != [0, 0] {
+                // Smaller pods must not take the room of these.
+                self.await_pods(pods).await?;
+            }
         }
+        self.await_pods(pods).await?;
+        crate::pods::container::wait(start_time).await;
+        Ok(())
+    }
+
+    async fn await_pods(&self, pods: usize) -> Result<(), String> {
         let began = Instant::now();
         loop {
             let found = self.list_pods().await.unwrap_or_default();
@@ -212,7 +249,7 @@ impl BankOperator {
                 return Ok(());
             }
             if began.elapsed() > DEPLOY_MAX {
-                return Err(format!("{ready} of {pods} pods run"));
+                return Err(format!("the cluster does not start: {ready} of {pods} pods run"));
             }
             sleep(POLL).await;
         }

@@ -91,13 +91,7 @@ impl BankOperator {
     /// Deletes a proxy and waits until another one runs on its node.
     async fn restart_proxy(&self, old: &Proxy) -> Result<(), String> {
         let path = format!("{}/{}", self.path("pods"), old.name);
-        retry(RETRY_LIMIT, || async {
-            match self.api.delete(&path).await {
-                Err(error) if error.is_not_found() => Ok(()),
-                other => other.map(|_| ()),
-            }
-        })
-        .await?;
+        self.delete(&path).await?;
         let began = Instant::now();
         loop {
             let pods = self.list_pods().await.unwrap_or_default();

@@ -3,23 +3,57 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_scenario::Calendar;
-use harness_scenario::outcome::TimelineEntry;
-use harness_scenario::outcome::event_kind::{ETCD_LEADER, ETCD_READY, JOURNEY_FAILS, JOURNEY_WELL};
+use harness_scenario::outcome::event_kind::{
+    ETCD_LEADER, ETCD_READY, JOURNEY_FAILS, JOURNEY_WELL, Repetition,
+};
+use harness_scenario::outcome::{EventKind, TimelineEntry, pod_service};
 
 /// A state of a journey that lasts so many seconds always has its entry.
 const STEADY_SECONDS: f64 = 30.0;
 /// A longer series of changes of a journey is summarized.
 const CHANGES_MAX: usize = 16;
 
-/// Summarizes quick changes of journeys and elections that were not stored.
+/// The seconds without an event that end a series: more than the longest back-off of a container.
+pub(super) const SERIES_PAUSE: f64 = 360.0;
+
+/// Summarizes failures that repeat, quick changes of journeys and elections that were not stored.
 pub(super) fn summarize(
     mut entries: Vec<TimelineEntry>,
     calendar: &Calendar,
 ) -> Vec<TimelineEntry> {
     let mut left_out = quick_changes(&mut entries, calendar);
     left_out.extend(unstored_elections(&mut entries, calendar));
+    left_out.extend(repeated_failures(&mut entries, calendar));
     let kept = entries.into_iter().enumerate().filter(|(n, _)| !left_out.contains(n));
     kept.map(|(_, entry)| entry).collect()
+}
+
+/// Returns the service that an entry is about; empty for none.
+pub(super) fn service(entry: &TimelineEntry) -> &str {
+    entry.field("service").or_else(|| pod_service(entry.field("pod")?)).unwrap_or_default()
+}
+
+/// Keeps the first entry of each [`Repetition::Series`], and returns the others.
+fn repeated_failures(entries: &mut [TimelineEntry], calendar: &Calendar) -> Vec<usize> {
+    let mut all: BTreeMap<_, Vec<(usize, f64)>> = BTreeMap::new();
+    for (n, entry) in entries.iter().enumerate() {
+        if let Some(kind) =
+            EventKind::find(&entry.kind).filter(|it| it.repetition == Repetition::Series)
+        {
+            all.entry((kind.name, service(entry).to_owned())).or_default().push((n, entry.at));
+        }
+    }
+    let mut left_out = Vec::new();
+    for series in
+        all.values().flat_map(|all| all.chunk_by(|one, next| next.1 - one.1 <= SERIES_PAUSE))
+    {
+        if let [(first, _), .., (_, last)] = series {
+            entries[*first].text +=
+                &format!(" ({} such reports until {})", series.len(), calendar.time(*last));
+            left_out.extend(series[1..].iter().map(|(n, _)| n));
+        }
+    }
+    left_out
 }
 
 /// Returns the indexes of the entries of some kinds, by actor and term.

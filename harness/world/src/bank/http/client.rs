@@ -32,6 +32,9 @@ pub enum RequestError {
     /// The connection ended before the response was complete, or the response was invalid.
     #[error("{0}: {1}")]
     Broken(SocketAddr, String),
+    /// The name of the service could not be resolved.
+    #[error("{0}")]
+    Unresolved(String),
 }
 
 /// A request with its destination and timeout.
@@ -74,8 +77,25 @@ impl Client {
     /// # Errors
     /// There is no complete response before the timeout.
     pub async fn send(&self, outgoing: OutgoingRequest<'_>) -> Result<Answer, RequestError> {
+        self.send_after(async { Ok(()) }, false, outgoing).await
+    }
+
+    /// As [`Client::send`], after a look-up within the same timeout. With `reuses`, only a new connection needs it.
+    pub(crate) async fn send_after(
+        &self,
+        look_up: impl Future<Output = Result<(), String>>,
+        reuses: bool,
+        outgoing: OutgoingRequest<'_>,
+    ) -> Result<Answer, RequestError> {
         let within = outgoing.within;
-        match tokio::time::timeout(within, self.exchange(&outgoing)).await {
+        let exchange = async {
+            match if reuses { self.pool.take_idle(outgoing.to).await } else { None } {
+                Some(idle) => idle.release(),
+                None => look_up.await.map_err(RequestError::Unresolved)?,
+            }
+            self.exchange(&outgoing).await
+        };
+        match tokio::time::timeout(within, exchange).await {
             Ok(answer) => answer,
             Err(_) => Err(RequestError::TimedOut(within)),
         }

@@ -1,0 +1,222 @@
+//! Tables of optional keys, and the values that they can have.
+//!
+//! Keys stay text, because steps change them one by one and pods receive them through the API. A
+//! [`Schema`] gives them their types and defaults.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::error::{Problem, not_among, problem};
+use crate::file::WrittenKeys;
+use crate::values::time_text;
+use crate::{format_duration, parse_duration};
+
+/// The keys that a file sets, with the text of their values.
+pub type Keys = BTreeMap<String, String>;
+
+/// The meaning of the keys of one kind of table.
+pub trait Schema: Default {
+    /// All keys.
+    const KEYS: &[&str];
+
+    /// Sets one key.
+    ///
+    /// # Errors
+    /// The values that the key can have.
+    fn set(&mut self, key: &str, text: &str) -> Result<(), String>;
+
+    /// Returns the defaults with `keys` applied.
+    ///
+    /// # Panics
+    /// If they are not those of a checked scenario.
+    fn of(keys: &Keys) -> Self {
+        let mut table = Self::default();
+        keys.iter().for_each(|(key, text)| table.set(key, text).expect("the key was checked"));
+        table
+    }
+}
+
+/// Checks the keys of a table. `others` are further keys of it, which the caller has taken out.
+pub(crate) fn read<S: Schema>(written: &WrittenKeys, others: &[&str]) -> Result<Keys, Problem> {
+    let (mut table, mut keys) = (S::default(), Keys::new());
+    for (key, value) in written {
+        let (name, text) = (key.get_ref(), time_text(value));
+        if !S::KEYS.contains(&name.as_str()) {
+            return Err(not_among(
+                key.span(),
+                "the key",
+                name,
+                others.iter().chain(S::KEYS).copied(),
+            ));
+        }
+        let wrong =
+            |allowed| problem(value.span(), format!("`{name}` is {text}; expected {allowed}"));
+        table.set(name, &text).map_err(wrong)?;
+        keys.insert(name.clone(), text);
+    }
+    Ok(keys)
+}
+
+/// Declares a struct with its [`Schema`]. Each field has its key, its default and its parser.
+macro_rules! schema {
+    ($(#[$doc:meta])* $name:ident {
+        $($(#[$field_doc:meta])* $key:literal $field:ident: $type:ty = $default:expr, $parse:expr;)*
+    }) => {
+        $(#[$doc])*
+        #[derive(Clone, Debug, PartialEq)]
+        #[non_exhaustive]
+        pub struct $name {
+            $($(#[$field_doc])* pub $field: $type,)*
+        }
+
+        impl Default for $name {
+            fn default() -> Self {
+                $name { $($field: $default,)* }
+            }
+        }
+
+        impl $crate::platform::Schema for $name {
+            const KEYS: &[&str] = &[$($key),*];
+
+            fn set(&mut self, key: &str, text: &str) -> Result<(), String> {
+                match key {
+                    $($key => self.$field = ($parse)(text)?,)*
+                    _ => return Err("another key".to_owned()),
+                }
+                Ok(())
+            }
+        }
+    };
+}
+pub(super) use schema;
+
+type Parsed<T> = Result<T, String>;
+
+pub(super) const ZERO: Duration = Duration::ZERO;
+pub(super) const MILLISECOND: Duration = Duration::from_millis(1);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
+pub(super) const MINUTE: Duration = Duration::from_secs(60);
+pub(super) const HOUR: Duration = Duration::from_secs(3600);
+pub(super) const DAY: Duration = Duration::from_secs(86_400);
+
+pub(super) fn optional<T>(parse: impl Fn(&str) -> Parsed<T>) -> impl Fn(&str) -> Parsed<Option<T>> {
+    move |text| match text {
+        "none" | "off" | "false" => Ok(None),
+        _ => parse(text).map(Some).map_err(|allowed| format!("{allowed}, or \"none\"")),
+    }
+}
+
+pub(super) fn time(min: Duration, max: Duration) -> impl Fn(&str) -> Parsed<Duration> {
+    move |text| {
+        let time = if text == "0" { Some(ZERO) } else { parse_duration(text) };
+        time.filter(|time| (min..=max).contains(time)).ok_or_else(|| {
+            let min = if min.is_zero() { "0s".to_owned() } else { format_duration(min) };
+            format!("a duration from \"{min}\" to \"{}\"", format_duration(max))
+        })
+    }
+}
+
+pub(super) fn count(min: u32, max: u32) -> impl Fn(&str) -> Parsed<u32> {
+    move |text| {
+        let number = text.parse().ok().filter(|number| (min..=max).contains(number));
+        number.ok_or_else(|| format!("an integer from {min} to {max}"))
+    }
+}
+
+pub(super) fn one_of<T: Copy>(words: &[(&str, T)]) -> impl Fn(&str) -> Parsed<T> {
+    move |text| {
+        let found = words.iter().find(|(word, _)| *word == text.replace([' ', '_'], "-"));
+        let words = || words.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(", ");
+        found.map(|(_, value)| *value).ok_or_else(|| format!("one of {}", words()))
+    }
+}
+
+pub(super) fn switch(text: &str) -> Parsed<bool> {
+    match text {
+        "true" | "on" | "yes" => Ok(true),
+        "false" | "off" | "no" => Ok(false),
+        _ => Err("true or false".to_owned()),
+    }
+}
+
+/// Splits a value into its number and its unit.
+fn quantity(text: &str) -> Option<(f64, &str)> {
+    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
+    Some((text[..end].parse().ok()?, text[end..].trim()))
+}
+
+/// Parses a percentage, and returns it as a share of 1.
+pub(super) fn share(text: &str) -> Parsed<f64> {
+    match quantity(text) {
+        Some((percent @ ..=100.0, "%") | (percent @ 0.0, "")) => Ok(percent / 100.0),
+        _ => Err("a percentage from \"0%\" to \"100%\"".to_owned()),
+    }
+}
+
+/// Parses cores, and returns thousandths of a core.
+pub(super) fn cpu(text: &str) -> Parsed<u64> {
+    let millis = match quantity(text) {
+        Some((cores, "" | "core" | "cores")) => (cores * 1000.0).round() as u64,
+        Some((millis, "m")) => millis.round() as u64,
+        _ => 0,
+    };
+    let allowed = || "cores from \"1m\" to 256, such as \"500m\" or 2".to_owned();
+    (1..=256_000).contains(&millis).then_some(millis).ok_or_else(allowed)
+}
+
+/// Parses a size of at most 4 TiB, and returns bytes. A number without a unit is ambiguous.
+pub(super) fn size(text: &str) -> Parsed<u64> {
+    let bytes = || {
+        let (number, unit) =
+            quantity(text).filter(|(number, unit)| !unit.is_empty() || *number == 0.0)?;
+        let prefix = unit.strip_suffix('b').unwrap_or(unit);
+        let power = |prefixes: [&str; 5]| prefixes.iter().position(|known| *known == prefix);
+        let binary = power(["", "ki", "mi", "gi", "ti"]).map(|n| 1024_u64.pow(n as u32));
+        let decimal = power(["", "k", "m", "g", "t"]).map(|n| 1000_u64.pow(n as u32));
+        Some((number * binary.or(decimal)? as f64) as u64).filter(|bytes| *bytes <= 4 << 40)
+    };
+    bytes().ok_or_else(|| {
+        "a size with its unit up to \"4Ti\", such as \"100Mi\" or \"2 GB\"".to_owned()
+    })
+}
+
+pub(super) fn size_within(min: u64, max: u64) -> impl Fn(&str) -> Parsed<u64> {
+    move |text| {
+        let allowed = || format!("{} to {}", describe_size(min), describe_size(max));
+        Some(size(text)?).filter(|bytes| (min..=max).contains(bytes)).ok_or_else(allowed)
+    }
+}
+
+/// Describes a number of bytes: `100 MiB`, `1.5 GiB`.
+pub fn describe_size(bytes: u64) -> String {
+    let power = (bytes.max(1).ilog2() / 10).min(4);
+    let amount = bytes as f64 / 1024_u64.pow(power) as f64;
+    format!(
+        "{} {}",
+        (amount * 100.0).round() / 100.0,
+        ["B", "KiB", "MiB", "GiB", "TiB"][power as usize]
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quantities_are_read_as_people_type_them() {
+        let sizes = ["100mi", "100 mib", "1.5gi", "2 gb", "64k", "0"].map(size);
+        assert_eq!(sizes, [100 << 20, 100 << 20, 3 << 29, 2_000_000_000, 64_000, 0].map(Ok));
+        assert_eq!(["500m", "0.5", "2 cores"].map(cpu), [500, 500, 2000].map(Ok));
+        assert_eq!(share("10 %"), Ok(0.1));
+        assert!(["100", "1,5gi", "-1mi", "5ti", "mi"].iter().all(|text| size(text).is_err()));
+        assert!(["0.1", "101%", "nan%"].iter().all(|text| share(text).is_err()));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn described_size_is_read_back(bytes in 0_u64..4 << 40) {
+            let read = size(&describe_size(bytes).to_lowercase()).expect("a size");
+            proptest::prop_assert!(read.abs_diff(bytes) <= bytes / 100);
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! A container: its start, the cost of its requests, and its end for lack of memory.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::tasks::Executor;
+use harness_env::{Env, Lock, Rng};
+use harness_scenario::outcome::event_kind::{API_FORGOTTEN, POD_OUT_OF_MEMORY, POD_OVERLOADED};
+use harness_scenario::platform::Profile;
+use hyper::rt::Executor as _;
+use mini_apiserver::rest_client::throttle::Throttle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::memory::{Account, NodeMemory};
+
+/// `cpu.cfs_period_us`: a container can use the quota of one period at once.
+const QUOTA_PERIOD: Duration = Duration::from_millis(100);
+/// A longer wait for the CPU is on the timeline.
+const NOTABLE_WAIT: Duration = Duration::from_secs(1);
+
+/// What a container is started with.
+#[derive(Clone, Default)]
+pub struct Spec {
+    pub service: String,
+    pub profile: Profile,
+    /// The service that resolves names, if there is one.
+    pub dns: Option<String>,
+    /// The cores and the memory of its node.
+    pub cores: usize,
+    pub memory: NodeMemory,
+}
+
+/// A running container.
+pub struct Container {
+    pub env: Env,
+    pub service: String,
+    pub profile: Profile,
+    pub dns: Option<String>,
+    /// When an apiserver last answered.
+    pub api_answer: Lock<Option<Instant>>,
+    executor: Executor,
+    memory: Arc<Account>,
+    places: Arc<Semaphore>,
+    /// Requests wait here and not at the cores of the node, so that their queue ends with the container.
+    threads: Semaphore,
+    /// The instant until which its CPU quota is spent.
+    quota_spent: Lock<Instant>,
+    errors: Lock<Rng>,
+    throttle: Throttle,
+}
+
+/// A request that holds its memory.
+pub struct OpenRequest {
+    memory: Arc<Account>,
+    bytes: u64,
+    _place: OwnedSemaphorePermit,
+}
+
+impl Drop for OpenRequest {
+    fn drop(&mut self) {
+        self.memory.free(self.bytes);
+    }
+}
+
+/// Runs a program in a container.
+///
+/// # Errors
+/// That of the program, or it is killed for its memory.
+pub async fn run<F>(
+    env: Env,
+    spec: Spec,
+    program: impl FnOnce(Arc<Container>) -> F,
+) -> Result<(), String>
+where
+    F: Future<Output = Result<(), String>>,
+{
+    let (tasks, Spec { service, profile, dns, cores, memory }) = (env.tasks(), spec);
+    let threads = profile.cpu_limit.map_or(cores, |limit| limit.div_ceil(1000) as usize);
+    let container = Arc::new(Container {
+        api_answer: Lock::default(),
+        executor: tasks.executor(),
+        memory: memory.open(&profile),
+        places: Arc::new(Semaphore::new(profile.max_requests as usize)),
+        threads: Semaphore::new(threads.max(1)),
+        quota_spent: Lock::new(Instant::now()),
+        errors: Lock::new(env.rng("errors")),
+        throttle: Throttle::default(),
+        env,
+        service,
+        profile,
+        dns,
+    });
+    let running = async {
+        wait(container.profile.start_time).await;
+        program(container.clone()).await
+    };
+    tokio::select! {
+        biased;
+        why = container.memory.killed() => {
+            container.report(POD_OUT_OF_MEMORY, format_args!("is killed for memory: {why}"));
+            Err("OOMKilled".to_owned())
+        }
+        result = running => result,
+    }
+}
+
+/// Sleeps, but not until the next tick of the timers if the time is zero.
+pub async fn wait(time: Duration) {
+    if !time.is_zero() {
+        sleep(time).await;
+    }
+}
+
+impl Container {
+    /// Starts a task that ends with the container.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.executor.execute(task);
+    }
+
+    /// Logs what happens to this pod, at most once a minute for each kind.
+    pub fn report(&self, kind: &str, what: impl std::fmt::Display) {
+        if self.throttle.admit(kind).is_some() {
+            let service = self.service.as_str();
+            tracing::info!(kind, service, "a pod of {service} {what}");
+        }
+    }
+
+    /// Does the pod's own work for `count` requests that arrive together.
+    ///
+    /// # Errors
+    /// Why it refuses them.
+    pub async fn work(self: &Arc<Self>, count: u32) -> Result<OpenRequest, &'static str> {
+        let profile = &self.profile;
+        let Ok(place) = self.places.clone().try_acquire_owned() else {
+            self.report(
+                POD_OVERLOADED,
+                format_args!("refuses requests: {} are open", profile.max_requests),
+            );
+            return Err("too many requests");
+        };
+        self.check_api()?;
+        let bytes = profile.memory_per_request * u64::from(count);
+        self.memory.allocate(bytes + profile.leak_per_request * u64::from(count));
+        let mut request = OpenRequest { memory: self.memory.clone(), bytes, _place: place };
+        let cpu = profile.cpu_per_request * count;
+        if cpu <= Duration::from_millis(1) && profile.cpu_limit.is_none() && profile.delay.is_zero()
+        {
+            // So little work builds no queue.
+            self.env.use_cpu(cpu).await;
+        } else if profile.cancels {
+            self.compute(cpu).await;
+        } else {
+            let (container, (done, result)) = (self.clone(), oneshot::channel());
+            self.spawn(async move {
+                container.compute(cpu).await;
+                drop(done.send(request));
+            });
+            request = result.await.map_err(|_| "the container stops")?;
+        }
+        if self.errors.lock().chance(profile.errors) {
+            Err("an internal error")
+        } else {
+            Ok(request)
+        }
+    }
+
+    fn check_api(&self) -> Result<(), &'static str> {
+        let answered = *self.api_answer.lock();
+        if self
+            .profile
+            .api_grace
+            .is_some_and(|grace| answered.is_none_or(|at| at.elapsed() > grace))
+        {
+            self.report(API_FORGOTTEN, "stops serving: it has no recent answer of the apiservers");
+            return Err("no connection to the apiservers");
+        }
+        Ok(())
+    }
+
+    async fn compute(&self, cpu: Duration) {
+        let arrived = Instant::now();
+        let thread = self.threads.acquire().await;
+        let released = self.profile.cpu_limit.map(|limit| {
+            let mut spent = self.quota_spent.lock();
+            *spent = (*spent).max(Instant::now()) + cpu * 1000 / limit as u32;
+            *spent - QUOTA_PERIOD
+        });
+        self.env.use_cpu(cpu).await;
+        if let Some(released) = released.filter(|at| *at > Instant::now()) {
+            sleep_until(released).await;
+        }
+        drop(thread);
+        if arrived.elapsed() > cpu + NOTABLE_WAIT {
+            self.report(POD_OVERLOADED, "lacks CPU: requests wait for more than a second");
+        }
+        wait(self.profile.delay).await;
+    }
+}
