@@ -56,6 +56,7 @@ use tokio::sync::mpsc;
 
 pub use config::{Config, InitialState};
 pub use error::Error;
+pub use grpc::embedded::{Embedded, EmbeddedWatch};
 pub use refusal::Refusal;
 pub use rpc_error::RpcError;
 
@@ -65,6 +66,7 @@ pub mod refusal {
 }
 
 use crate::storage::Directory;
+use grpc::embedded::Entrance;
 use node::{Growth, Node};
 use peer::admission::Admission;
 use shared::{Channels, Shared};
@@ -99,19 +101,35 @@ pub fn run<'a>(
     config: Config,
     stop: impl Future<Output = ()> + Send + 'a,
 ) -> BoxFuture<'a, Result<(), Error>> {
-    run_boxed(env, config, Box::pin(stop))
+    run_boxed(env, config, None, Box::pin(stop))
+}
+
+/// Returns the future of [`run`], and a handle through which this process calls the member directly.
+pub fn embed<'a>(
+    env: Env,
+    config: Config,
+    stop: impl Future<Output = ()> + Send + 'a,
+) -> (BoxFuture<'a, Result<(), Error>>, Embedded) {
+    let (entrance, embedded) = Entrance::new();
+    (run_boxed(env, config, Some(entrance), Box::pin(stop)), embedded)
 }
 
 /// Not generic, so that other crates do not compile the member again.
 fn run_boxed(
     env: Env,
     config: Config,
+    entrance: Option<Entrance>,
     stop: BoxFuture<'_, ()>,
 ) -> BoxFuture<'_, Result<(), Error>> {
-    Box::pin(run_until(env, config, stop))
+    Box::pin(run_until(env, config, entrance, stop))
 }
 
-async fn run_until(env: Env, config: Config, mut stop: BoxFuture<'_, ()>) -> Result<(), Error> {
+async fn run_until(
+    env: Env,
+    config: Config,
+    entrance: Option<Entrance>,
+    mut stop: BoxFuture<'_, ()>,
+) -> Result<(), Error> {
     let name = config.name.clone();
     // Listen on the client port now, but accept connections only when the member is ready: until
     // then the kernel accepts them without a response (as etcd's `startClientListeners` before
@@ -182,6 +200,9 @@ async fn run_until(env: Env, config: Config, mut stop: BoxFuture<'_, ()>) -> Res
     tasks.spawn(expiry::run(shared.clone()));
     tasks.spawn(publish(shared.clone()));
     tasks.spawn(compactor::run(shared.clone()));
+    if let Some(entrance) = entrance {
+        tasks.spawn(entrance.serve(env.clone(), shared.clone()));
+    }
     let served = Arc::new(env.tasks());
     let tls = shared.config.secure_port.as_ref().map(|port| port.handshake.clone());
     let plain = clients.into_iter().map(|listener| (listener, None));

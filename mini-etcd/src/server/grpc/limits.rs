@@ -4,6 +4,8 @@
 //! limit by more than 512 KiB are already rejected by gRPC (etcd 3.2 etcdserver/api/v3rpc/grpc.go
 //! `grpcOverheadBytes`), where tonic's error has another code and text than grpc-go's.
 
+use std::fmt::Display;
+
 use http::{HeaderValue, Response};
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -19,6 +21,11 @@ pub(super) fn message_bytes(max_request_bytes: usize) -> usize {
     max_request_bytes.min(REQUEST_BYTES_MAX) + OVERHEAD
 }
 
+/// Returns the text with which grpc-go rejects a large message.
+pub(super) fn too_large(found: impl Display, limit: impl Display) -> String {
+    format!("grpc: received message larger than max ({found} vs. {limit})")
+}
+
 /// Replaces tonic's error for large messages by that of grpc-go, and prost's error for deep ones by
 /// one that names the limit.
 pub(super) fn with_go_errors(mut response: Response<Body>) -> Response<Body> {
@@ -28,8 +35,7 @@ pub(super) fn with_go_errors(mut response: Response<Body>) -> Response<Body> {
         return Status::from(RpcError::TooDeep).into_http();
     }
     let Some((found, limit)) = message.to_str().ok().and_then(sizes) else { return response };
-    let message = format!("grpc: received message larger than max ({found} vs. {limit})");
-    let message = message.replace(' ', "%20");
+    let message = too_large(found, limit).replace(' ', "%20");
     if let Ok(message) = HeaderValue::from_str(&message) {
         headers.insert(Status::GRPC_MESSAGE, message);
         headers.insert(Status::GRPC_STATUS, HeaderValue::from(Code::ResourceExhausted as i32));

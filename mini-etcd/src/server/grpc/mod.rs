@@ -4,6 +4,7 @@ mod auth;
 mod authority;
 mod check;
 mod cluster;
+pub(super) mod embedded;
 mod header;
 mod http;
 mod kv;

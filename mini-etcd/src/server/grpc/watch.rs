@@ -39,6 +39,18 @@ struct Session {
     needs_leader: bool,
 }
 
+impl Api {
+    /// Returns the watches of a new stream.
+    pub(super) fn watchers(&self) -> Result<Watchers, RpcError> {
+        let config = &self.shared.config;
+        let largest = message_bytes(config.max_request_bytes);
+        let subscription = self.shared.subscriptions.subscribe().ok_or(RpcError::TooManyWatches)?;
+        let mut watchers = Watchers::new(largest, subscription);
+        watchers.plant(config.defects);
+        Ok(watchers)
+    }
+}
+
 #[tonic::async_trait]
 impl Watch for Api {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchResponse, Status>> + Send>>;
@@ -48,11 +60,7 @@ impl Watch for Api {
         request: Request<Streaming<WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         self.admit(request.metadata())?;
-        let config = &self.shared.config;
-        let largest = message_bytes(config.max_request_bytes);
-        let subscription = self.shared.subscriptions.subscribe().ok_or(RpcError::TooManyWatches)?;
-        let mut watchers = Watchers::new(largest, subscription);
-        watchers.plant(config.defects);
+        let watchers = self.watchers()?;
         let session = Session {
             api: self.clone(),
             needs_leader: wants_leader(request.metadata()),
