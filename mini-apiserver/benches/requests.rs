@@ -1,6 +1,7 @@
 //! Requests a second of the apiserver of 1.35 and of that of 1.7, each with an etcd of its own.
 //!
 //! The server runs on one thread and its clients on another. `--check` exits with 1 if 1.35 is slower.
+//! 1.35 calls its etcd directly, as the program does; with `--grpc` it uses gRPC like 1.7.
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures this machine")]
 
 mod load;
@@ -18,6 +19,10 @@ use serde_json::json;
 /// The number of measurements of each release. The releases take turns.
 const ROUNDS: usize = 9;
 
+fn has_flag(flag: &str) -> bool {
+    std::env::args().any(|argument| argument == flag)
+}
+
 /// Starts etcd and an apiserver on a thread of their own, and returns the address of the latter.
 #[expect(clippy::disallowed_methods, reason = "the clients must not share the server's thread")]
 fn start(version: Version) -> SocketAddr {
@@ -28,6 +33,9 @@ fn start(version: Version) -> SocketAddr {
             sender.send(listener.local_addr()).expect("the main thread waits");
             let mut local = Local::new();
             local.cluster = local.cluster.release(version).apiserver_alone();
+            if has_flag("--grpc") {
+                local.calls_etcd_directly = false;
+            }
             local.run(listener, std::future::pending()).await.expect("it runs");
         });
     });
@@ -58,5 +66,5 @@ fn main() -> ExitCode {
         println!("{name:<14} {old:>10.0} {new:>10.0} {:>7.2}", new / old);
         is_slower |= new < old;
     }
-    ExitCode::from(u8::from(is_slower && std::env::args().any(|argument| argument == "--check")))
+    ExitCode::from(u8::from(is_slower && has_flag("--check")))
 }

@@ -39,6 +39,9 @@ pub struct Local {
     pub data_dir: Option<PathBuf>,
     /// Whether the release of the stored data replaces that of `cluster`. Otherwise the two must fit.
     pub follows_data: bool,
+    /// Whether the apiserver of 1.35 calls the cluster's own etcd member without gRPC. Earlier releases
+    /// never do, because they model the connections of their etcd clients.
+    pub calls_etcd_directly: bool,
 }
 
 /// Why a cluster stopped.
@@ -78,7 +81,7 @@ impl Local {
         (member.snapshot_count, member.catch_up_entries) = (SNAPSHOT_COUNT, 0);
         let mut cluster = Description::new(at(443)).etcd_member(member);
         cluster.apiserver.idle_time = Some(IDLE_TIME);
-        Local { cluster, data_dir: None, follows_data: false }
+        Local { cluster, data_dir: None, follows_data: false, calls_etcd_directly: true }
     }
 
     /// Runs the cluster until `stop` resolves. Its apiserver serves `listener`.
@@ -123,7 +126,7 @@ impl Local {
 
     /// Not generic, so that other crates do not compile the programs again.
     fn run_boxed<'a>(
-        self,
+        mut self,
         ports: Ports,
         prepare: Prepare<'a>,
         stop: BoxFuture<'a, ()>,
@@ -137,7 +140,12 @@ impl Local {
                     // The whole path, so that errors name it.
                     member.data_dir =
                         self.data_dir.clone().unwrap_or_default().join(member.data_dir);
-                    server::run(env, member, stop)
+                    let apiserver = &mut self.cluster.apiserver;
+                    let is_direct =
+                        self.calls_etcd_directly && apiserver.etcd == member.advertise_clients;
+                    let (running, embedded) = server::embed(env, member, stop);
+                    apiserver.etcd_settings.embedded = is_direct.then_some(embedded);
+                    running
                 }
                 None => Box::pin(async {
                     stop.await;

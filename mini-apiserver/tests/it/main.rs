@@ -6,6 +6,7 @@ mod arguments;
 mod control_plane;
 mod custom_resources;
 mod differential;
+mod embedded_etcd;
 mod envtest;
 mod housekeeping;
 mod kube_operator;

@@ -12,7 +12,7 @@ use super::etcd::{Etcd, EtcdError, EtcdWatch};
 /// The etcd client of one resource.
 pub struct EtcdClient(pub client::Client);
 
-fn failed(error: client::Error) -> EtcdError {
+pub(super) fn failed(error: client::Error) -> EtcdError {
     EtcdError { message: error.to_string(), code: error.code() }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mini_etcd::client::{Generation, Options, Pings};
+use mini_etcd::server::Embedded;
 use mini_etcd::tls::Handshake;
 
 use crate::Version;
@@ -20,6 +21,8 @@ pub struct EtcdSettings {
     pub watches_require_leader: Option<bool>,
     /// The client's side of the TLS handshake (`--etcd-cafile`); `None` without TLS.
     pub tls: Option<Arc<dyn Handshake>>,
+    /// The member, if it runs in this process. Only 1.35 calls it directly.
+    pub(crate) embedded: Option<Embedded>,
 }
 
 // A handshake does not change its settings.
@@ -30,7 +33,13 @@ impl Default for EtcdSettings {
     /// Returns `keepaliveTime` and `keepaliveTimeout` of `storagebackend/factory/etcd3.go`.
     fn default() -> Self {
         let pings = Pings { interval: Duration::from_secs(30), timeout: Duration::from_secs(10) };
-        EtcdSettings { keepalive: None, pings, watches_require_leader: None, tls: None }
+        EtcdSettings {
+            keepalive: None,
+            pings,
+            watches_require_leader: None,
+            tls: None,
+            embedded: None,
+        }
     }
 }
 

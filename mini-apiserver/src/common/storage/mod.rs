@@ -3,6 +3,7 @@
 pub(crate) mod compactor;
 pub mod etcd;
 pub mod etcd_client;
+pub(crate) mod etcd_embedded;
 pub mod etcd_settings;
 pub mod names;
 pub(crate) mod transaction;

@@ -65,6 +65,7 @@ use harness_http::Limits;
 use crate::common::server::config::{Config, Error};
 use crate::common::storage::compactor::Compactor;
 use crate::common::storage::etcd_client::EtcdClient;
+use crate::common::storage::etcd_embedded::EtcdEmbedded;
 use crate::common::tls::{Acceptor, Chain, Roots};
 use auth::Peer;
 pub use cost::ListCost;
@@ -114,7 +115,10 @@ pub async fn serve_with(
     let tasks = env.tasks();
     let client = config.connect_to_etcd(&env, "registry");
     let compactor = Arc::new(Compactor::default());
-    let etcd = compactor.meter(EtcdClient(client.clone()));
+    let etcd = match config.etcd_settings.embedded.clone() {
+        Some(member) => compactor.meter(EtcdEmbedded(member, EtcdClient(client.clone()))),
+        None => compactor.meter(EtcdClient(client.clone())),
+    };
     tasks.spawn(compactor.run(client));
     let address = listener.local_addr();
     let server = Arc::new(Server::start(&env, &tasks, &config, settings, etcd));
