@@ -15,6 +15,7 @@
 pub mod assumptions;
 pub mod counterfactual;
 mod edit_scenario;
+mod ending;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
 pub mod formats;

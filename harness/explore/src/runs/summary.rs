@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::ending::final_severity;
 use crate::sweep::RunKey;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
@@ -18,6 +19,9 @@ pub struct RunSummary {
     pub seed: u64,
     /// The highest severity.
     pub severity: Severity,
+    /// The severity in the last minute. Earlier releases did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_severity: Option<Severity>,
     /// The severity at which the run stopped, or `None` if it is complete.
     pub stopped_at: Option<Severity>,
     /// When the run first reached each severity above `ok`.
@@ -105,6 +109,7 @@ impl RunSummary {
         RunSummary {
             seed: outcome.seed,
             severity: outcome.severity,
+            final_severity: Some(final_severity(scenario, outcome)),
             stopped_at: outcome.stopped_at,
             reached: outcome.reached.clone(),
             impact: impact(outcome, f64::MIN),

@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::ending::final_severity;
 use harness_scenario::Settings;
 use harness_scenario::outcome::{Phase, PoolState, Severity, Violation};
-use harness_scenario::{Outcome, Request};
+use harness_scenario::{Outcome, Request, Scenario};
 
 /// Everything that determines a run, except its seed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -41,6 +42,9 @@ pub struct SweepLine {
     pub seed: u64,
     /// The severity.
     pub severity: Severity,
+    /// The severity in the last minute. Earlier releases did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_severity: Option<Severity>,
     /// The run's digest.
     pub digest: String,
     /// Its simulated duration in seconds.
@@ -74,7 +78,13 @@ pub struct JourneyLine {
 }
 
 impl SweepLine {
-    /// Returns the line of an outcome.
+    /// Returns the line of a run of `scenario`.
+    pub fn of_run(scenario: &Scenario, key: RunKey, outcome: &Outcome) -> Self {
+        let final_severity = Some(final_severity(scenario, outcome));
+        SweepLine { final_severity, ..SweepLine::of(key, outcome) }
+    }
+
+    /// Returns the line of an outcome, without the final severity, which needs the objectives.
     pub fn of(key: RunKey, outcome: &Outcome) -> Self {
         let journey = |journey: &harness_scenario::outcome::JourneyOutcome| JourneyLine {
             name: journey.name.clone(),
@@ -85,6 +95,7 @@ impl SweepLine {
         SweepLine {
             seed: outcome.seed,
             severity: outcome.severity,
+            final_severity: None,
             digest: outcome.digest.clone(),
             sim_seconds: outcome.sim_seconds,
             wall_seconds: outcome.wall_seconds,
