@@ -1,4 +1,4 @@
-//! Opens the file of a sweep to continue it.
+//! Opens the file of a sweep to continue or to read it.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -76,8 +76,30 @@ pub(crate) fn lines<T: DeserializeOwned>(
     let mut file = options.map_err(io)?;
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(io)?;
+    let (all, incomplete) = parse(&bytes, path, option, what, format)?;
+    let complete = &bytes[..bytes.len() - incomplete];
+    if incomplete > 0 {
+        file.set_len(complete.len() as u64).map_err(io)?;
+    }
+    file.seek(SeekFrom::End(0)).map_err(io)?;
+    if complete.last().is_some_and(|last| *last != b'\n') {
+        file.write_all(b"\n").map_err(io)?;
+    }
+    Ok(Lines { all, file })
+}
+
+/// Returns the complete lines, and the length of an incomplete last one.
+fn parse<T: DeserializeOwned>(
+    bytes: &[u8],
+    path: &Path,
+    option: &'static str,
+    what: &'static str,
+    format: Format,
+) -> Result<(Vec<T>, usize), ResumeError> {
+    let shown = path.display().to_string();
+    let io = |error| ResumeError::Io { option, path: shown.clone(), error };
     let (mut all, mut incomplete) = (Vec::new(), 0);
-    for (text, line) in formats::without_mark(&bytes).split_inclusive(|b| *b == b'\n').zip(1..) {
+    for (text, line) in formats::without_mark(bytes).split_inclusive(|b| *b == b'\n').zip(1..) {
         if text.trim_ascii().is_empty() {
             continue;
         }
@@ -91,15 +113,17 @@ pub(crate) fn lines<T: DeserializeOwned>(
         let other = |error| ResumeError::OtherFormat { option, path, line, what, error };
         all.push(serde_json::from_slice(text).map_err(other)?);
     }
-    let complete = &bytes[..bytes.len() - incomplete];
-    if incomplete > 0 {
-        file.set_len(complete.len() as u64).map_err(io)?;
-    }
-    file.seek(SeekFrom::End(0)).map_err(io)?;
-    if complete.last().is_some_and(|last| *last != b'\n') {
-        file.write_all(b"\n").map_err(io)?;
-    }
-    Ok(Lines { all, file })
+    Ok((all, incomplete))
+}
+
+/// Reads the complete lines of a sweep, and leaves the file unchanged. Errors name `option`.
+///
+/// # Errors
+/// See [`ResumeError`].
+pub fn read(path: &Path, option: &'static str) -> Result<Vec<SweepLine>, ResumeError> {
+    let io = |error| ResumeError::Io { option, path: path.display().to_string(), error };
+    let bytes = std::fs::read(path).map_err(io)?;
+    Ok(parse(&bytes, path, option, "a sweep", formats::ROW)?.0)
 }
 
 /// Opens or creates the file of a sweep, and reads the lines with the same key.
@@ -107,9 +131,20 @@ pub(crate) fn lines<T: DeserializeOwned>(
 /// # Errors
 /// See [`ResumeError`].
 pub fn open(path: &Path, key: &RunKey) -> Result<ExistingLines, ResumeError> {
+    open_matching(path, |other| other == key)
+}
+
+/// As [`open`], for the lines of several keys.
+///
+/// # Errors
+/// See [`ResumeError`].
+pub fn open_matching(
+    path: &Path,
+    is_wanted: impl Fn(&RunKey) -> bool,
+) -> Result<ExistingLines, ResumeError> {
     let Lines { all, file } = lines::<SweepLine>(path, "--out", "a sweep", formats::ROW)?;
     let count = all.len();
-    let lines: Vec<SweepLine> = all.into_iter().filter(|line| line.key == *key).collect();
+    let lines: Vec<SweepLine> = all.into_iter().filter(|line| is_wanted(&line.key)).collect();
     Ok(ExistingLines { others: count - lines.len(), lines, file })
 }
 
