@@ -10,12 +10,15 @@
 
 mod client_generators;
 pub mod generators;
+mod lasting;
 pub mod odds;
 pub mod schedule;
 pub mod search;
+mod triggers;
 
 #[cfg(test)]
 mod tests;
 
+pub use lasting::LastingSearch;
 pub use schedule::{Injection, Schedule};
 pub use search::{Failure, Finding, Open, Plan, SavedFinding, Search, check_baseline, fuzz_seed};

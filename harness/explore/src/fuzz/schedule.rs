@@ -7,14 +7,14 @@ use harness_env::rng::derive;
 use serde::{Serialize, Serializer};
 use toml::Value;
 
-use super::generators::{self, Steps};
+use super::generators::{self, Generator, Steps};
 use crate::edit_scenario::with_steps;
 use harness_scenario::{Scenario, Source};
 
 /// The number of injections.
 const COUNT: std::ops::RangeInclusive<u64> = 4..=12;
 /// The part of the main act in which injections begin. The rest shows whether the system recovers.
-const INJECTION_PART: f64 = 0.6;
+pub(super) const INJECTION_PART: f64 = 0.6;
 
 /// An injection.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -45,14 +45,9 @@ impl Schedule {
     /// Draws the schedule of a seed.
     pub fn draw(scenario: &Scenario, seed: u64) -> Self {
         let mut rng = Rng::from_key(derive(seed, "hunt"));
-        let all = generators::of(scenario);
-        let mut some = all.clone();
-        some.retain(|_| rng.chance(0.5));
-        if some.is_empty() {
-            some.extend(rng.pick(&all));
-        }
+        let some = draw_swarm(&generators::of(scenario), &mut rng);
         let span = scenario.main_act().lasts_at_most().mul_f64(INJECTION_PART);
-        let count = COUNT.start() + rng.below(COUNT.end() - COUNT.start() + 1);
+        let count = draw_count(&mut rng);
         let mut injections = Vec::new();
         for _ in 0..count {
             let Some(generator) = rng.pick(&some).copied() else { break };
@@ -91,4 +86,19 @@ impl Schedule {
         }
         with_steps(source, scenario, steps)
     }
+}
+
+/// Draws the generators of one schedule: about half of all, and at least one.
+pub(super) fn draw_swarm<'g>(all: &[&'g Generator], rng: &mut Rng) -> Vec<&'g Generator> {
+    let mut some = all.to_vec();
+    some.retain(|_| rng.chance(0.5));
+    if some.is_empty() {
+        some.extend(rng.pick(all));
+    }
+    some
+}
+
+/// Draws the number of injections.
+pub(super) fn draw_count(rng: &mut Rng) -> u64 {
+    COUNT.start() + rng.below(COUNT.end() - COUNT.start() + 1)
 }

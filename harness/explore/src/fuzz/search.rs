@@ -39,6 +39,8 @@ pub enum Failure {
     Checkers(BTreeSet<String>),
     /// It reaches the target severity.
     Severity(Severity),
+    /// It still has the target severity after the quiet time.
+    Lasting(Severity),
 }
 
 /// The result of a seed.
@@ -128,15 +130,26 @@ fn execute(plan: &Plan, runs: &Runs, seed: u64) -> Result<Arc<RunSummary>, Strin
 /// # Errors
 /// As [`Runs::execute`], or the scenario with the schedule is invalid.
 pub fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Search, String> {
-    let Plan { source, scenario, target, budget, .. } = plan;
-    let schedule = Schedule::draw(scenario, seed);
+    search_schedule(plan, seed, &Schedule::draw(&plan.scenario, seed), |changed| {
+        let row = execute(plan, &open(changed, seed)?, seed)?;
+        Ok(failure(&row, plan.target))
+    })
+}
+
+/// Runs a schedule, and shrinks it if it fails. `run` returns the failure of a changed scenario.
+pub(super) fn search_schedule(
+    plan: &Plan,
+    seed: u64,
+    schedule: &Schedule,
+    run: impl Fn(&Arc<Scenario>) -> Result<Option<Failure>, String>,
+) -> Result<Search, String> {
+    let Plan { source, scenario, budget, .. } = plan;
     let mut runs = 0;
     let mut evaluate = |faults: &Faults| -> Result<Option<Failure>, String> {
         let some = schedule.only(faults.iter().copied());
         let (_, changed) = some.apply_to(source, scenario)?;
         runs += 1;
-        let row = execute(plan, &open(&Arc::new(changed), seed)?, seed)?;
-        Ok(failure(&row, *target))
+        run(&Arc::new(changed))
     };
     let all: Faults = (0..schedule.injections.len()).collect();
     let found = match evaluate(&all)? {
@@ -180,7 +193,9 @@ pub fn check_baseline(plan: &Plan, seed: u64, runs: &Runs) -> Result<(), String>
     let row = execute(plan, runs, seed)?;
     match failure(&row, plan.target) {
         None => Ok(()),
-        Some(Failure::Severity(severity)) => Err(format!("its severity is {}", severity.name())),
+        Some(Failure::Severity(severity) | Failure::Lasting(severity)) => {
+            Err(format!("its severity is {}", severity.name()))
+        }
         Some(Failure::Checkers(checkers)) => {
             let named: Vec<String> = checkers.into_iter().collect();
             Err(format!("violations: {}", named.join(", ")))

@@ -20,7 +20,7 @@ fn plan() -> Plan {
     over("ordinary-day")
 }
 
-fn over(name: &str) -> Plan {
+pub(super) fn over(name: &str) -> Plan {
     let source = scenario::source(name).expect("the built-in scenario");
     let scenario = Arc::new(source.parse().expect("a valid scenario"));
     let settings = Scenario::defaults(&scenario);
@@ -52,20 +52,20 @@ fn stand_in(request: &Request) -> Result<Outcome, String> {
 }
 
 /// A folder with run caches and a count of the executed runs.
-struct Caches {
-    folder: PathBuf,
+pub(super) struct Caches {
+    pub(super) folder: PathBuf,
     count: RunCounter,
 }
 
 impl Caches {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let name = format!("anatomy-fuzz-{}-{number}", std::process::id());
         Caches { folder: std::env::temp_dir().join(name), count: RunCounter::default() }
     }
 
-    fn runs(&self, folder: &Path, scenario: &Arc<Scenario>, runner: Runner) -> Runs<'_> {
+    pub(super) fn runs(&self, folder: &Path, scenario: &Arc<Scenario>, runner: Runner) -> Runs<'_> {
         let cache = RunCache::open(folder, scenario, "build").expect("a cache");
         Runs::new(cache, runner, 1, &self.count)
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use super::evidence::{note, seeds};
 use super::table::Table;
@@ -15,12 +16,22 @@ type Find<'t> = (&'t SavedFinding<'t>, &'t Finding);
 
 /// Renders the page.
 pub fn fuzz_results(scenario: &Scenario, results: &[SavedFinding]) -> String {
+    render(scenario, results, "failing schedules")
+}
+
+/// Renders the page of a search for failures that outlast the time `quiet`.
+pub fn lasting_results(scenario: &Scenario, results: &[SavedFinding], quiet: Duration) -> String {
+    let quiet = super::duration(quiet.as_secs_f64());
+    render(scenario, results, &format!("schedules that still fail {quiet} after their end"))
+}
+
+fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> String {
     let mut page = String::new();
     let finds =
         results.iter().filter_map(|one| one.search.found.as_ref().map(|found| (one, found)));
     let finds: Vec<Find> = finds.collect();
     let share = wilson(finds.len() as u64, results.len() as u64);
-    let _ = writeln!(page, "{}: failing schedules: {share}", escape::terminal(&scenario.name));
+    let _ = writeln!(page, "{}: {counted}: {share}", escape::terminal(&scenario.name));
     let seeds = seeds(&results.iter().map(|one| one.search.seed).collect::<Vec<_>>());
     let evidence = format!(
         "seeds {seeds}; 95 % interval. Each schedule ran with its own seed only, and is minimal for \
@@ -38,6 +49,7 @@ pub fn fuzz_results(scenario: &Scenario, results: &[SavedFinding]) -> String {
     for ((kinds, failure), all) in &sorts {
         let how = match failure {
             Failure::Severity(severity) => severity.name().to_owned(),
+            Failure::Lasting(severity) => format!("{}, lasting", severity.name()),
             Failure::Checkers(names) => names.iter().cloned().collect::<Vec<_>>().join(", "),
         };
         let kinds = match kinds.is_empty() {

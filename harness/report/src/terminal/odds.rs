@@ -29,7 +29,9 @@ pub fn odds(found: &Odds) -> String {
             Failure::Checkers(names) => {
                 format!("violates {}", Vec::from_iter(names.clone()).join(", "))
             }
-            Failure::Severity(severity) => format!("reaches {}", severity.name()),
+            Failure::Severity(severity) | Failure::Lasting(severity) => {
+                format!("reaches {}", severity.name())
+            }
         };
         paragraph(&mut page, "  ", 2, &format!("A run that {what}:"));
         command(&mut page, 4, &example.replay);
