@@ -2,4 +2,5 @@
 
 pub mod export;
 pub mod incident_report;
+mod map_view;
 pub mod terminal;

@@ -30,14 +30,17 @@ mod sealing;
 mod share_bar;
 mod success_rate;
 mod summary_card;
+mod sweep_file;
 #[cfg(test)]
 mod tests;
 mod timeline;
 
 pub use analysis_files::Analyses;
 pub use sealing::read_sealing;
+pub use sweep_file::read_maps;
 
 use harness_explore::sealing::Sealing;
+use harness_explore::sweep::RecoveryMap;
 use harness_scenario::outcome::Event;
 use harness_scenario::{Outcome, Scenario};
 
@@ -73,7 +76,12 @@ impl Report<'_> {
 
     /// As [`Report::html`], with the probability of the outage over time if `sealing` is about this run.
     pub fn html_with_sealing(&self, sealing: Option<&Sealing>) -> String {
-        page::html(self, sealing)
+        self.html_with_maps(sealing, &[])
+    }
+
+    /// As [`Report::html_with_sealing`], with the maps of a sweep.
+    pub fn html_with_maps(&self, sealing: Option<&Sealing>, maps: &[RecoveryMap]) -> String {
+        page::html(self, sealing, maps)
     }
 
     /// Renders the initial frame of the replay as SVG; none if the run has no recorded machines.
@@ -83,6 +91,11 @@ impl Report<'_> {
 
     /// Renders a post-mortem in Markdown.
     pub fn markdown(&self) -> String {
-        markdown::markdown(self)
+        self.markdown_with_maps(&[])
+    }
+
+    /// As [`Report::markdown`], with the maps of a sweep.
+    pub fn markdown_with_maps(&self, maps: &[RecoveryMap]) -> String {
+        markdown::markdown(self, maps)
     }
 }

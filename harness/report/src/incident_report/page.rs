@@ -9,20 +9,23 @@ use super::{
     Report, but_for, causes, cutsets, health, impact, indicators, markdown, overview, policies,
     replay, sealing, summary_card, timeline,
 };
+use crate::map_view;
 use harness_explore::sealing::Sealing;
+use harness_explore::sweep::RecoveryMap;
 use harness_scenario::{Format, escape};
 
 /// The templates. Their extensions turn on escaping.
-const TEMPLATES: [(&str, &str); 5] = [
+const TEMPLATES: [(&str, &str); 6] = [
     ("page.html", include_str!("page.html")),
     ("replay.html", include_str!("replay.html")),
     ("sealing.html", include_str!("sealing.html")),
+    ("recovery_map.html", include_str!("recovery_map.html")),
     ("cluster.xml", include_str!("cluster.xml")),
     ("picture.xml", include_str!("picture.xml")),
 ];
 
 /// Renders the page.
-pub fn html(report: &Report, found: Option<&Sealing>) -> String {
+pub fn html(report: &Report, found: Option<&Sealing>, maps: &[RecoveryMap]) -> String {
     let replay = replay::replay(report);
     let with_time = |(at, text, effects)| (report.scenario.calendar.time(at), text, effects);
     let faults: Vec<_> = report.outcome.effects_of_steps().into_iter().map(with_time).collect();
@@ -42,6 +45,8 @@ pub fn html(report: &Report, found: Option<&Sealing>) -> String {
             causes => Value::from(Serde(causes::causes(report))),
             card => Value::from(Serde(summary_card::card(report))),
             sealing => Value::from(Serde(found.and_then(|found| sealing::chart(report, found)))),
+            maps => Value::from(Serde(map_view::views(report.scenario, maps))),
+            map_legend => map_view::LEGEND,
             timeline => Value::from(Serde(timeline::timeline(report))),
             health => Value::from(Serde(health::health(report))),
             explained => Value::from(Serde(but_for::explained(report))),
@@ -60,7 +65,7 @@ pub fn html(report: &Report, found: Option<&Sealing>) -> String {
             replay_style => asset(include_str!("replay.css")),
             style => asset(include_str!("page.css")),
             script => asset(include_str!("page.js")),
-            postmortem => Value::from_safe_string(embedded(&markdown::markdown(report))),
+            postmortem => Value::from_safe_string(embedded(&markdown::markdown(report, maps))),
             outcome => Value::from_safe_string(embedded(&Format::OUTCOME.stamp(report.outcome))),
             impact => Value::from_safe_string(embedded(&impact::impact(report))),
         },

@@ -19,7 +19,7 @@ pub(super) fn assumed(page: &mut String, assumptions: &[String]) {
 }
 
 /// Describes ascending seeds: `0 to 39`, or each of them if there are gaps.
-pub(super) fn seeds(seeds: &[u64]) -> String {
+pub(crate) fn seeds(seeds: &[u64]) -> String {
     const LISTED_MAX: usize = 20;
     match seeds {
         [first, _, .., last] if seeds.windows(2).all(|two| two[1] == two[0].wrapping_add(1)) => {

@@ -5,12 +5,13 @@
 
 mod comparison;
 mod cutsets;
-mod evidence;
+pub(crate) mod evidence;
 mod explanation;
 mod fuzz;
 mod header;
 mod odds;
 mod phases;
+mod recovery_map;
 pub(crate) mod sealing;
 mod sparkline;
 mod sweep;
@@ -25,8 +26,9 @@ mod tests;
 pub use comparison::comparison;
 pub use cutsets::cut_sets;
 pub use explanation::explained;
-pub use fuzz::fuzz_results;
+pub use fuzz::{fuzz_results, lasting_results};
 pub use odds::odds;
+pub use recovery_map::recovery_maps;
 pub use sealing::sealing;
 pub use sweep::summary;
 pub use table::Table;

@@ -5,6 +5,8 @@ use std::fmt::Write as _;
 use super::markup::{commands, heading, line, list, table};
 use crate::incident_report::share_bar::ShareBar;
 use crate::incident_report::{Report, but_for, cause, cutsets, policies};
+use crate::map_view;
+use harness_explore::sweep::RecoveryMap;
 
 /// Adds the causes or, without an explanation, the candidates.
 pub fn causes(page: &mut String, report: &Report) {
@@ -147,4 +149,20 @@ pub fn policies(page: &mut String, report: &Report) {
         vec![one.factor.clone(), how, what, one.ratio.clone(), one.total.clone()]
     });
     table(page, &heads, rows);
+}
+
+/// Adds the maps of a sweep.
+pub fn recovery_maps(page: &mut String, report: &Report, maps: &[RecoveryMap]) {
+    for view in map_view::views(report.scenario, maps) {
+        heading(page, &view.title);
+        let _ = writeln!(page, "Over {}.\n", line(&view.evidence));
+        let rows = view.rows.into_iter().map(|row| {
+            [row.value].into_iter().chain(row.cells.into_iter().map(|cell| cell.text)).collect()
+        });
+        table(page, &Vec::from_iter(view.heads.iter().map(String::as_str)), rows);
+        list(page, view.boundary);
+    }
+    if !maps.is_empty() {
+        let _ = writeln!(page, "{}\n", map_view::LEGEND);
+    }
 }

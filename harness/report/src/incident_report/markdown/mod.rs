@@ -12,6 +12,7 @@ use markup::{heading, section, table};
 
 use super::{Report, health, impact, lessons_learned, recorded_incident, summary_card};
 use crate::terminal::duration;
+use harness_explore::sweep::RecoveryMap;
 use harness_scenario::FaultAction;
 use harness_scenario::outcome::TimelineEntry;
 
@@ -19,7 +20,7 @@ use harness_scenario::outcome::TimelineEntry;
 const EVIDENCE_MAX: usize = 3;
 
 /// Renders the post-mortem.
-pub fn markdown(report: &Report) -> String {
+pub fn markdown(report: &Report, maps: &[RecoveryMap]) -> String {
     let Report { scenario, outcome, .. } = report;
     let card = summary_card::card(report);
     let mut page = String::new();
@@ -37,6 +38,7 @@ pub fn markdown(report: &Report) -> String {
     analyses::but_for(&mut page, report);
     analyses::fixes(&mut page, report);
     analyses::policies(&mut page, report);
+    analyses::recovery_maps(&mut page, report, maps);
     section(&mut page, "Excluded by constraints", report.analyses.skipped());
     section(&mut page, "Assumptions", card.assumptions.into_iter().chain(card.versions));
     let steps = outcome.timeline.iter().filter(|entry| entry.kind.starts_with("step."));

@@ -80,9 +80,22 @@ fn render<T>(text: &str, writer: impl FnOnce(&Report) -> T) -> T {
     writer(&Report { scenario, outcome, events: &[], analyses, build: "" })
 }
 
+/// Returns two maps. The second has the title of the report as its act and its build.
+fn maps(report: &Report) -> Vec<RecoveryMap> {
+    let mut lines =
+        harness_explore::fixtures::sweep::lines(&[("workers=3", "o"), ("workers=4", "#")]);
+    let mut maps = RecoveryMap::all(report.scenario, &lines, &[]).expect("a map");
+    for line in &mut lines {
+        line.key.until = Some(report.scenario.title.clone());
+        line.key.build.clone_from(&report.scenario.title);
+    }
+    maps.extend(RecoveryMap::all(report.scenario, &lines, &[]).expect("a map"));
+    maps
+}
+
 /// Returns the markup of a post-mortem and its first text, which is the title.
 fn markdown(report: &Report) -> (Vec<String>, String) {
-    let page = report.markdown();
+    let page = report.markdown_with_maps(&maps(report));
     let of_github = Options::ENABLE_TABLES
         | Options::ENABLE_STRIKETHROUGH
         | Options::ENABLE_FOOTNOTES
@@ -101,7 +114,7 @@ fn markdown(report: &Report) -> (Vec<String>, String) {
 
 /// Returns the tags of a report with the names of their attributes, and the text of `h1`.
 fn html(report: &Report) -> (Vec<String>, String) {
-    let page = report.html();
+    let page = report.html_with_maps(None, &maps(report));
     let mut emitter = html5gum::DefaultEmitter::default();
     emitter.naively_switch_states(true);
     let (mut markup, mut title) = (Vec::<String>::new(), String::new());
