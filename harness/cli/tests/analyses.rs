@@ -3,6 +3,7 @@
 
 mod claims;
 mod program;
+mod recovery;
 #[path = "program/small.rs"]
 mod small;
 mod stored;

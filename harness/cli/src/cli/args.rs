@@ -213,6 +213,10 @@ pub struct SweepArgs {
     /// The seeds from A up to, but not including, B
     #[arg(long, env = "ANATOMY_SEEDS", value_name = "A..B", value_parser = value_parsers::range)]
     pub seeds: Range<u64>,
+    /// Run every seed with each of these values of a number, and print a map of recovery and
+    /// collapse: `workers=3..9:2`, which includes 9, or `workers=3,4,8`; repeatable, up to 10,000 cells
+    #[arg(long, value_name = "NAME=FROM..TO:STEP")]
+    pub range: Vec<String>,
     /// Run only the I-th of N parts; join their files with `anatomy merge`
     #[arg(long, value_name = "I/N", value_parser = value_parsers::shard)]
     pub shard: Option<Shard>,
@@ -396,6 +400,11 @@ pub struct FuzzArgs {
     /// that come closer to a failure
     #[arg(long, conflicts_with = "budget")]
     pub odds: bool,
+    /// Inject only triggers that end, and report only failures that stay for this quiet time after
+    /// the last one [default: 40 % of the main act, at least 2m]
+    #[arg(long, value_name = "DURATION", require_equals = true, conflicts_with = "odds",
+          value_parser = value_parsers::timeout)]
+    pub lasting: Option<Option<Duration>>,
     #[command(flatten)]
     pub analysis: AnalysisArgs,
 }
@@ -425,6 +434,9 @@ pub struct ReportArgs {
     /// The cache of `anatomy compare`, to include its result
     #[arg(long, alias = "league", value_name = "DIR")]
     pub comparison: Option<PathBuf>,
+    /// The file of `anatomy sweep --range`, to include its map
+    #[arg(long, value_name = "FILE.jsonl")]
+    pub sweep: Option<PathBuf>,
     /// Also write a picture of the cluster in the middle of the outage
     #[arg(long, value_name = "FILE.svg")]
     pub picture: Option<PathBuf>,

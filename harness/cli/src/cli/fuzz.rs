@@ -7,7 +7,7 @@ use super::args::{FuzzArgs, RunOptions};
 use super::error::CliError;
 use super::{analysis, output, request};
 use harness_explore::formats;
-use harness_explore::fuzz::{Plan, SavedFinding, Search, check_baseline, fuzz_seed};
+use harness_explore::fuzz::{LastingSearch, Plan, SavedFinding, Search, check_baseline, fuzz_seed};
 use harness_explore::runs::{Execute, RunCache, RunCounter, Runs};
 use harness_report::terminal;
 use harness_scenario as scenario;
@@ -26,8 +26,15 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         target: args.target,
         budget: args.budget,
     };
-    let folder =
+    let wrong = |why| CliError::Usage(format!("--lasting: {why}"));
+    let lasting =
+        args.lasting.map(|quiet| LastingSearch::new(&plan, quiet).map_err(wrong)).transpose()?;
+    let mut folder =
         args.analysis.cache.clone().unwrap_or_else(|| Path::new(analysis::FOLDER).join("hunt"));
+    if lasting.is_some() {
+        // Both kinds of search name their finds by scenario and seed.
+        folder.push("lasting");
+    }
     let file = format!("{}.json", scenario.name);
     analysis::check_replaceable("--cache", formats::FUZZ_RESULT, &folder.join(&file))?;
     // A run stops at the target severity, so another target needs other runs. Seeds are searched in
@@ -50,13 +57,19 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
             scenario.name
         ))
     })?;
+    if let Some(lasting) = lasting {
+        lasting.check_quiet_time(args.seeds.start, &itself).map_err(wrong)?;
+    }
 
     let bar = output::bar(args.seeds.clone().count(), "fuzzing");
     let (mut searches, mut failed) = (Vec::new(), None);
     harness_env::run_parallel(
         args.analysis.workers.jobs(),
         args.seeds.clone(),
-        |seed| fuzz_seed(&plan, seed, &open),
+        |seed| match lasting {
+            Some(lasting) => lasting.fuzz_seed(seed, &open),
+            None => fuzz_seed(&plan, seed, &open),
+        },
         |searched| {
             bar.inc(1);
             match searched {
@@ -77,10 +90,11 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let stamped: Vec<_> = findings.iter().map(|one| formats::FUZZ_RESULT.stamp(one)).collect();
     let json = analysis::json(&stamped)?;
     analysis::save(&folder, &file, &json)?;
-    match args.analysis.json {
-        true => output::print_result(&json),
-        false => output::print_result(&terminal::fuzz_results(&scenario, &findings)),
-    }
+    output::print_result(&match lasting {
+        _ if args.analysis.json => json,
+        Some(lasting) => terminal::lasting_results(&scenario, &findings, lasting.quiet()),
+        None => terminal::fuzz_results(&scenario, &findings),
+    });
     Ok(0)
 }
 

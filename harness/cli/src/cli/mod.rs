@@ -31,6 +31,7 @@ mod run;
 mod run_cost;
 mod search_luck;
 mod sweep;
+mod sweep_cells;
 mod test;
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,7 @@ use super::error::CliError;
 use super::recorded_run::{self, RecordedRun};
 use super::{output, request};
 use harness_report::incident_report::{
-    Analyses, Report, analysis_files::AnalysisDirs, read_sealing,
+    Analyses, Report, analysis_files::AnalysisDirs, read_maps, read_sealing,
 };
 use harness_scenario::Runner;
 
@@ -19,10 +19,13 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
         cut_sets: args.cutsets.clone(),
         comparison: args.comparison.clone(),
     };
-    let analyses = Analyses::read(&scenario, &request::program_hash(), &dirs)
+    let mut analyses = Analyses::read(&scenario, &request::program_hash(), &dirs)
         .map_err(|error| CliError::Usage(error.to_string()))?;
     let sealing = args.explanation.as_deref().map_or(Ok(None), read_sealing);
     let sealing = sealing.map_err(|error| CliError::Usage(error.to_string()))?;
+    let read = |path| read_maps(path, &scenario, &request::program_hash()).map_err(CliError::Usage);
+    let (maps, remarks) = args.sweep.as_deref().map(read).transpose()?.unwrap_or_default();
+    analyses.remarks.extend(remarks);
     for remark in &analyses.remarks {
         output::print_labelled("warning", remark);
     }
@@ -35,13 +38,13 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
     let RecordedRun { scenario, outcome, events } = &run;
     let build = request::program_hash();
     let report = Report { scenario, outcome, events, analyses: &analyses, build: &build };
-    recorded_run::write("--out", &out, report.html_with_sealing(sealing.as_ref()).as_bytes())?;
+    recorded_run::write("--out", &out, report.html_with_maps(sealing.as_ref(), &maps).as_bytes())?;
     if let Some(path) = &args.picture {
         let picture = report.picture().expect("a simulated run has machines");
         recorded_run::write("--picture", path, picture.as_bytes())?;
     }
     if let Some(path) = &args.markdown {
-        recorded_run::write("--markdown", path, report.markdown().as_bytes())?;
+        recorded_run::write("--markdown", path, report.markdown_with_maps(&maps).as_bytes())?;
     }
     if args.json {
         let others = args.picture.iter().chain(&args.markdown);

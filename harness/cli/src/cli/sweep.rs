@@ -1,51 +1,68 @@
 //! `anatomy sweep`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use super::args::SweepArgs;
 use super::error::CliError;
 use super::value_parsers::Shard;
-use super::{output, request};
+use super::{output, request, sweep_cells};
 use harness_explore::formats;
 use harness_explore::runs::Execute;
-use harness_explore::sweep::{RunKey, SweepLine, open};
-use harness_report::terminal::summary;
+use harness_explore::sweep::{NumberRange, RecoveryMap, RunKey, SweepLine, open_matching};
+use harness_report::terminal::{recovery_maps, summary};
 use harness_scenario::Request;
 
-/// Runs the seeds that the file does not contain yet, then prints a summary of all.
+/// Executes the runs that the file does not contain yet, then prints a summary or a map of all.
 pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
-    let request = request::request(&scenario, &args.options, None)?;
-    let key = RunKey::of(&request, &request::program_hash());
-    let mut kept = open(&args.out, &key).map_err(|error| CliError::Usage(error.to_string()))?;
-    let mut seeds: BTreeSet<u64> = Shard::of(args.shard, args.seeds.clone()).collect();
-    let mut lines: Vec<SweepLine> =
-        kept.lines.drain(..).filter(|line| seeds.remove(&line.seed)).collect();
+    let ranges = sweep_cells::ranges(&scenario, args)?;
+    let cells = sweep_cells::cells(&scenario, &ranges, args)?;
+    let names: Vec<&str> = ranges.iter().map(NumberRange::name).collect();
+    let values =
+        |key: &RunKey| Vec::from_iter(names.iter().map(|name| key.settings.number(name).to_bits()));
+    let by_values: BTreeMap<_, usize> =
+        cells.iter().map(|cell| values(&cell.key)).zip(0..).collect();
+    let cell_of =
+        |key: &RunKey| by_values.get(&values(key)).copied().filter(|n| cells[*n].key == *key);
+    let mut kept = open_matching(&args.out, |key| cell_of(key).is_some())
+        .map_err(|error| CliError::Usage(error.to_string()))?;
+    // Seed by seed, so that an interrupted sweep covers the whole map.
+    let all = args.seeds.clone().flat_map(|seed| (0..cells.len()).map(move |cell| (seed, cell)));
+    let mut runs: BTreeSet<(u64, usize)> = Shard::of(args.shard, all).collect();
+    let mut lines = kept.lines;
+    lines.retain(|line| cell_of(&line.key).is_some_and(|cell| runs.remove(&(line.seed, cell))));
     print_reused(lines.len(), kept.others);
 
-    let bar = output::bar(seeds.len(), &format!("sweeping {}", scenario.name));
+    let bar = output::bar(runs.len(), &format!("sweeping {}", scenario.name));
     let mut failures = Vec::new();
     let mut write_error = None;
-    let work = |seed: u64| (seed, execute(&Request { seed, ..request.clone() }));
-    harness_env::run_parallel(args.workers.jobs(), seeds, work, |(seed, result)| {
+    let work = |(seed, n): (u64, usize)| {
+        (seed, &cells[n], execute(&Request { seed, ..cells[n].request.clone() }))
+    };
+    harness_env::run_parallel(args.workers.jobs(), runs, work, |(seed, cell, result)| {
         bar.inc(1);
         match result {
             Ok(outcome) => {
-                let line = SweepLine::of(key.clone(), &outcome);
+                let line = SweepLine::of_run(&scenario, cell.key.clone(), &outcome);
                 let text = serde_json::to_string(&formats::ROW.stamp(&line))
                     .map_err(std::io::Error::other);
                 let written = text.and_then(|text| kept.file.write_all((text + "\n").as_bytes()));
                 write_error = write_error.take().or(written.err());
                 lines.push(line);
             }
-            Err(error) => failures.push(format!("seed {seed}: {error}")),
+            Err(error) => failures.push(format!("seed {seed}{}: {error}", cell.values)),
         }
     });
     bar.finish_and_clear();
 
-    lines.sort_by_key(|line| line.seed);
-    output::print_result(&summary(&scenario, &lines));
+    lines.sort_by_cached_key(|line| (cell_of(&line.key), line.seed));
+    if ranges.is_empty() {
+        output::print_result(&summary(&scenario, &lines));
+    } else {
+        let maps = RecoveryMap::all(&scenario, &lines, &names).map_err(CliError::Failed)?;
+        output::print_result(&recovery_maps(&scenario, &maps, &lines));
+    }
     if let Some(error) = write_error {
         let message = format!("--out {}: some lines are missing: {error}", args.out.display());
         return Err(CliError::Failed(message));
