@@ -15,7 +15,7 @@ use super::search::{Failure, Open, Plan, Search, search_schedule};
 use super::triggers;
 use crate::runs::{Extent, RunQuery, RunSummary, Runs};
 use harness_scenario::outcome::StepOutcome;
-use harness_scenario::{End, Scenario, describe_duration};
+use harness_scenario::{End, describe_duration};
 
 /// A minute to recover, and the minute that is judged.
 const QUIET_MIN: Duration = Duration::from_secs(120);
@@ -68,7 +68,7 @@ impl<'p> LastingSearch<'p> {
     /// A step ends later, or the scenario cannot run.
     pub fn check_quiet_time(&self, seed: u64, runs: &Runs) -> Result<(), String> {
         let (scenario, row) = (&self.plan.scenario, self.execute(runs, seed)?);
-        let Some(step) = self.late_step(scenario, &row) else { return Ok(()) };
+        let Some(step) = self.late_step(&row) else { return Ok(()) };
         Err(format!(
             "the step {} at {} reaches into the quiet time, the last {}; leave it out or lengthen \
              the act",
@@ -100,7 +100,7 @@ impl<'p> LastingSearch<'p> {
         let parts = Schedule { injections: drawn.iter().flat_map(split).collect() };
         let mut search = search_schedule(self.plan, seed, &parts, |changed| {
             let row = self.execute(&open(changed, seed)?, seed)?;
-            Ok(self.failure(changed, &row))
+            Ok(self.failure(&row))
         })?;
         if let Some(found) = &mut search.found {
             found.injections = join(&found.injections);
@@ -124,28 +124,22 @@ impl<'p> LastingSearch<'p> {
         Ok(runs.execute("fuzzing", &[query])?.remove(0))
     }
 
-    fn failure(&self, scenario: &Scenario, row: &RunSummary) -> Option<Failure> {
+    fn failure(&self, row: &RunSummary) -> Option<Failure> {
         // Lost data stays lost, whatever the journeys show.
         let losses = || row.violations.iter().filter(|violation| violation.data_loss);
         if losses().next().is_some() {
             return Some(Failure::Checkers(losses().map(|one| one.checker.clone()).collect()));
         }
         let target = self.plan.target;
-        let lasts = row.final_severity? >= target && self.late_step(scenario, row).is_none();
+        let lasts = row.final_severity? >= target && self.late_step(row).is_none();
         lasts.then_some(Failure::Lasting(target))
     }
 
-    /// Returns a step that had not ended when the quiet time began.
-    fn late_step<'r>(&self, scenario: &Scenario, row: &'r RunSummary) -> Option<&'r StepOutcome> {
+    /// Returns a step that had not ended when the quiet time began. A step ends with its fault.
+    fn late_step<'r>(&self, row: &'r RunSummary) -> Option<&'r StepOutcome> {
         let begins = row.ended() - self.quiet.as_secs_f64();
-        row.steps.iter().filter(|step| step.taken && step.result.may_matter()).find(|step| {
-            // A fault outlives its step, which ends with the last injection.
-            let duration = step.action_in(scenario).and_then(triggers::duration).unwrap_or(0.0);
-            step.ended.is_none_or(|ended| {
-                let injected = if step.times.is_some() { ended } else { step.decided_at() };
-                ended.max(injected + duration) > begins
-            })
-        })
+        let mut steps = row.steps.iter().filter(|step| step.taken && step.result.may_matter());
+        steps.find(|step| step.ended.is_none_or(|ended| ended > begins))
     }
 }
 

@@ -31,7 +31,7 @@ pub(super) fn own_length(action: &Action) -> Option<f64> {
 }
 
 /// Returns the key `duration` of an action in seconds.
-pub(super) fn duration(action: &Action) -> Option<f64> {
+fn duration(action: &Action) -> Option<f64> {
     Some(parse_duration(action.to_table().get("duration")?.as_str()?)?.as_secs_f64())
 }
 

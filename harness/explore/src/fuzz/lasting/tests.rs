@@ -5,14 +5,15 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::fuzz::tests::{Caches, over};
 use harness_scenario::outcome::{ActSpan, RunRecord, Sample, Severity};
-use harness_scenario::{Outcome, Request};
+use harness_scenario::{Outcome, Request, Scenario};
 
 /// Any step causes an outage. It stays after a slow link, and during a restart of the mesh, which
 /// never ends.
 fn stand_in(request: &Request) -> Result<Outcome, String> {
     let mut steps = crate::fixtures::steps(request, false);
     for step in &mut steps {
-        step.ended = (step.action != "restart-mesh").then_some(step.due);
+        let length = step.action_in(&request.scenario).and_then(triggers::own_length);
+        step.ended = (step.action != "restart-mesh").then_some(step.due + length.unwrap_or(0.0));
     }
     let stays = steps.iter().any(|step| step.action == "slow-link" || step.ended.is_none());
     let mut samples = Vec::new();
