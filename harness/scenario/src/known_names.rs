@@ -36,6 +36,8 @@ pub const NUMBERS: &[(&str, f64, (f64, f64))] = &[
     ("services", 25.0, (1.0, 2000.0)),
     ("workers", 6.0, (1.0, 200.0)),
     ("preemption", 0.05, (0.0, 1.0)),
+    ("controller-qps", 20.0, (5.0, 10_000.0)),
+    ("controller-burst", 30.0, (1.0, 10_000.0)),
     ("etcd-keepalive-time", 30.0, (10.0, 3600.0)),
     ("etcd-keepalive-timeout", 10.0, (1.0, 3600.0)),
     ("snapshot-count", 10_000.0, (100.0, 100_000.0)),

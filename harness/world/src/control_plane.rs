@@ -14,7 +14,7 @@ use harness_scenario::platform::{self, Keys, Schema};
 use harness_sim::World;
 use mini_apiserver::apiserver;
 use mini_apiserver::cluster::Description;
-use mini_apiserver::controllers::{self, LeaderLock};
+use mini_apiserver::controllers::{self, LeaderLock, RateLimit};
 use mini_apiserver::scheduler;
 use mini_apiserver::{Version, generic};
 use tokio::time::{Duration, sleep};
@@ -94,13 +94,14 @@ async fn run_apiserver(
 impl ControlPlane {
     /// Starts all programs of the masters.
     pub fn start(world: World, topology: &Topology, config: &Config) -> Self {
-        Self::start_with(world, topology, config, Arc::default())
+        Self::start_with(world, topology, config, RateLimit::default(), Arc::default())
     }
 
     pub(crate) fn start_with(
         world: World,
         topology: &Topology,
         config: &Config,
+        limit: RateLimit,
         keys: Arc<Lock<Keys>>,
     ) -> Self {
         let (mut masters, mut versions, version) =
@@ -135,7 +136,8 @@ impl ControlPlane {
                 until_stopped(move |env| {
                     let manager =
                         controllers::Config { version: *release.lock(), ..manager.clone() };
-                    let running = controllers::run_with(env, manager, housekeeping.clone());
+                    let running =
+                        controllers::run_with_rate_limit(env, manager, housekeeping.clone(), limit);
                     async move { running.await.map_err(|e| e.to_string()) }
                 }),
             );

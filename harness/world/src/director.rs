@@ -8,7 +8,7 @@ use harness_scenario::platform::{self, Schema};
 use harness_sim::World;
 use mini_apiserver::Version;
 use mini_apiserver::cluster::Description;
-use mini_apiserver::controllers::LeaderLock;
+use mini_apiserver::controllers::{LeaderLock, RateLimit};
 use mini_etcd::server;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -101,7 +101,11 @@ pub async fn run_scenario(
             _ => LeaderLock::ConfigMaps,
         },
     };
-    let control_plane = ControlPlane::start_with(world, &topology, &config, keys);
+    let limit = RateLimit {
+        qps: settings.number("controller-qps"),
+        burst: settings.number("controller-burst") as u32,
+    };
+    let control_plane = ControlPlane::start_with(world, &topology, &config, limit, keys);
     let applications =
         Arc::new(manifests::applications(scenario, settings.number("services") as usize));
     let backends = balance(world, &topology, &applications);

@@ -15,10 +15,22 @@ use crate::common::rest_client::{Client, Identity};
 use crate::current::{housekeeping, workloads};
 use crate::{Version, legacy};
 
-/// `--kube-api-qps` and `--kube-api-burst` of the controller-manager of 1.7. They apply to each
+/// `--kube-api-qps` and `--kube-api-burst` of the controller-manager. They apply to each
 /// controller, because each has its own client (`ClientBuilder`).
-const QPS: f64 = 20.0;
-const BURST: u32 = 30;
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct RateLimit {
+    /// The requests per second; above 0.
+    pub qps: f64,
+    /// The requests that a controller may send without a delay after a pause; at least 1.
+    pub burst: u32,
+}
+
+impl Default for RateLimit {
+    /// Returns the defaults of 1.7.
+    fn default() -> Self {
+        RateLimit { qps: 20.0, burst: 30 }
+    }
+}
 
 /// Settings of a controller-manager.
 #[derive(Clone, Debug)]
@@ -51,18 +63,32 @@ pub fn run_with(
     config: Config,
     housekeeping: housekeeping::Config,
 ) -> BoxFuture<'static, Result<(), Error>> {
-    Box::pin(run_controllers(env, config, housekeeping))
+    run_with_rate_limit(env, config, housekeeping, RateLimit::default())
+}
+
+/// As [`run_with`], with another rate limit. The housekeeping controllers of 1.35 keep the default.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with_rate_limit(
+    env: Env,
+    config: Config,
+    housekeeping: housekeeping::Config,
+    limit: RateLimit,
+) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(run_controllers(env, config, housekeeping, limit))
 }
 
 async fn run_controllers(
     env: Env,
     config: Config,
     housekeeping: housekeeping::Config,
+    RateLimit { qps, burst }: RateLimit,
 ) -> Result<(), Error> {
     let client = |name: &str| {
         let user = Identity::User("system:kube-controller-manager".to_string());
         let name = format!("kube-controller-manager/{name}");
-        Client::new(&env, &name, config.server, user).with_rate_limit(QPS, BURST)
+        Client::new(&env, &name, config.server, user).with_rate_limit(qps, burst)
     };
     let elector = Elector::new(
         &env,
@@ -75,7 +101,7 @@ async fn run_controllers(
         if config.version >= Version::V1_35 {
             // These controllers share one client, which has the sum of their limits.
             let count = workloads::CONTROLLERS;
-            let client = client("workloads").with_rate_limit(QPS * f64::from(count), BURST * count);
+            let client = client("workloads").with_rate_limit(qps * f64::from(count), burst * count);
             tokio::join!(
                 workloads::run(env.clone(), client),
                 housekeeping::run(env.clone(), housekeeping)
