@@ -1,7 +1,7 @@
 //! The local copy of a collection.
 //!
-//! Besides their keys, the store finds objects by label and by controller, like the indexes of client-go.
-//! Controllers would otherwise compare every pod with every Service.
+//! Besides their keys, the store finds objects by label, by selector and by controller, like the indexes of
+//! client-go. Controllers would otherwise compare every pod with every Service.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,6 +28,8 @@ struct Objects {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Property {
     Label(String, String),
+    /// The first label of `spec.selector`, if that is a map of labels.
+    Selector(String, String),
     /// Kind and name of the owner that controls the object.
     Controller(String, String),
 }
@@ -97,6 +99,14 @@ impl Store {
         self.find(namespace, Property::Controller(kind.to_owned(), name.to_owned()))
     }
 
+    /// Returns the Services that select a pod, in no defined order. One without a selector selects none.
+    pub(crate) fn selecting(&self, pod: &Value) -> impl Iterator<Item = Arc<Value>> {
+        let find =
+            |(label, value)| self.find(accessors::namespace(pod), Property::Selector(label, value));
+        let candidates = accessors::labels(pod).into_iter().flat_map(find);
+        candidates.filter(|service| accessors::has_labels(pod, &selector(service)))
+    }
+
     fn find(&self, namespace: &str, property: Property) -> Vec<Arc<Value>> {
         let objects = self.objects.lock();
         let keys = objects.by_property.get(&(namespace.to_owned(), property));
@@ -136,6 +146,7 @@ impl Objects {
             ["labels", "ownerReferences"]
                 .iter()
                 .all(|field| old["metadata"][field] == new["metadata"][field])
+                && old["spec"]["selector"] == new["spec"]["selector"]
         };
         if !old.as_ref().is_some_and(is_indexed) {
             if let Some(old) = &old {
@@ -170,6 +181,10 @@ impl Objects {
     }
 }
 
+fn selector(object: &Value) -> BTreeMap<String, String> {
+    accessors::map(object, "/spec/selector")
+}
+
 fn properties(object: &Value) -> impl Iterator<Item = (String, Property)> {
     let labels = accessors::labels(object).into_iter();
     let labels = labels.map(|(label, value)| Property::Label(label, value));
@@ -178,7 +193,9 @@ fn properties(object: &Value) -> impl Iterator<Item = (String, Property)> {
         Property::Controller(text("/kind"), text("/name"))
     });
     let namespace = accessors::namespace(object).to_owned();
-    labels.chain(controller).map(move |property| (namespace.clone(), property))
+    let selector =
+        selector(object).pop_first().map(|(label, value)| Property::Selector(label, value));
+    labels.chain(selector).chain(controller).map(move |property| (namespace.clone(), property))
 }
 
 #[cfg(test)]
@@ -216,6 +233,25 @@ mod tests {
             store.apply(Delta::Upsert(of(namespace)));
         }
         assert_eq!(store.namespace("a"), [Arc::new(of("a"))]);
+    }
+
+    #[test]
+    fn service_selects_pods_with_all_labels_of_its_latest_selector() {
+        let (store, pod) = (Store::default(), object("a", 1));
+        for (namespace, selector, count) in [
+            ("other", json!({"app": "a"}), 0),
+            ("n", json!({"app": "b"}), 0),
+            ("n", json!({"app": "a", "version": "odd"}), 1),
+            ("n", json!({"app": "a", "version": "even"}), 0),
+            ("n", json!({"version": "odd"}), 1),
+            ("n", json!({}), 0),
+        ] {
+            let metadata = json!({"namespace": namespace, "name": "service"});
+            store.apply(Delta::Upsert(
+                json!({"metadata": metadata, "spec": {"selector": selector}}),
+            ));
+            assert_eq!(store.selecting(&pod).count(), count, "{selector} in {namespace}");
+        }
     }
 
     proptest! {

@@ -8,6 +8,7 @@
 //! 30 s. Later releases read the informer and resync every 12 to 24 hours (kubernetes#47731,
 //! kubernetes#47788; not in 1.7).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,14 +96,9 @@ fn add_services_of(change: &Change, services: &Store, queue: &Queue) {
         Change::Updated(old, new) => (old, new),
         Change::Added(pod) | Change::Deleted(pod) => (pod, pod),
     };
-    for service in services.namespace(accessors::namespace(new)) {
-        let selector = accessors::map(&service, "/spec/selector");
-        let behind = !selector.is_empty()
-            && (accessors::has_labels(new, &selector) || accessors::has_labels(old, &selector));
-        if behind {
-            queue.add(&accessors::key(&service));
-        }
-    }
+    let selecting = services.selecting(old).chain(services.selecting(new));
+    let keys: BTreeSet<String> = selecting.map(|service| accessors::key(&service)).collect();
+    keys.iter().for_each(|key| queue.add(key));
 }
 
 /// Queues all Endpoints once, to find those whose Service was deleted while no controller was
