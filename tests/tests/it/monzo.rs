@@ -11,7 +11,9 @@ use harness_scenario::Outcome;
 use harness_scenario::outcome::Severity;
 
 use crate::shared_runs::{run_without_mesh_restart, shared_run};
-use crate::short_incident::{APISERVER_RESTART, DELETION, MESH_RESTART, run, short_incident};
+use crate::short_incident::{
+    APISERVER_RESTART, DELETION, MESH_RESTART, request, run, short_incident,
+};
 
 const MINUTE: i64 = 60;
 
@@ -110,6 +112,41 @@ fn short_incident_has_the_same_phases_as_the_full_one() {
     assert_eq!(start_of(outcome, "partial"), Some(0));
     assert!(start_of(outcome, "total").is_some_and(|at| at > APISERVER_RESTART));
     assert!(is_ended_by(DELETION, outcome));
+}
+
+fn run_until(act: &str, set: &[&str]) -> Outcome {
+    let scenario = scenario::find("monzo-2017").expect("a built-in scenario");
+    let mut request = request(scenario.clone(), set, scenario.seed);
+    request.until = Some(act.to_owned());
+    harness_world::run(&request).expect("the cluster can be built")
+}
+
+/// The settings are those of `docs/incidents/monzo-2017.md`, with the luck that its command finds.
+#[test]
+fn bank_of_500_services_loses_both_quotas_with_the_documented_luck() {
+    let set = [
+        "services=500",
+        "workers=50",
+        "controller-qps=300",
+        "controller-burst=600",
+        "etcd-restart=on@09:01:08",
+        "branch.recipe=09:01:08=luck:14",
+    ];
+    assert_eq!(lost_quotas(&run_until("morning", &set)), ["endpoints", "secrets"]);
+}
+
+#[test]
+fn higher_rate_or_burst_of_the_controllers_starts_the_bank_sooner() {
+    let seconds_outside_the_act = |qps: u32, burst: u32| {
+        let set = [format!("controller-qps={qps}"), format!("controller-burst={burst}")];
+        let outcome =
+            run_until("reconfiguration", &[&set[0], &set[1], "services=60", "workers=12"]);
+        outcome.sim_seconds - (outcome.acts[0].end - outcome.acts[0].start)
+    };
+    let slow = seconds_outside_the_act(5, 1);
+    for fast in [seconds_outside_the_act(300, 1), seconds_outside_the_act(5, 600)] {
+        assert!(fast + 4.0 < slow, "{fast} s and {slow} s");
+    }
 }
 
 #[test]
