@@ -2,7 +2,6 @@
 //! The cost is linear if the last column is the same in all rows of a group.
 //!
 //! `cargo bench -p anatomy-tests --bench scaling`; `-- SERVICES WORKERS` measures one size, for a profiler.
-#![expect(clippy::disallowed_methods, reason = "a benchmark measures this machine")]
 
 use std::process::Command;
 use std::sync::Arc;
