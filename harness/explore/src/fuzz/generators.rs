@@ -34,6 +34,7 @@ pub fn of(scenario: &Scenario) -> Vec<&'static Generator> {
         SystemKind::Etcd => MACHINE_FAULTS.iter().chain(ETCD_OPERATIONS).collect(),
     };
     all.extend(super::client_generators::of(scenario));
+    all.extend(super::platform_generators::of(scenario));
     all
 }
 
@@ -181,11 +182,11 @@ const ETCD_OPERATIONS: &[Generator] = &[
     Generator { name: "rolling restart", draw: |_, _| Some(once(Action::EtcdRollingRestart)) },
 ];
 
-fn once(action: Action) -> Steps {
+pub(super) fn once(action: Action) -> Steps {
     vec![(0.0, action)]
 }
 
-fn fault(fault: FaultAction) -> Option<Steps> {
+pub(super) fn fault(fault: FaultAction) -> Option<Steps> {
     Some(once(Action::Fault(fault)))
 }
 
@@ -225,7 +226,7 @@ fn duration(rng: &mut Rng) -> FaultDuration {
     Some(Duration::from_secs(seconds(rng)))
 }
 
-fn seconds(rng: &mut Rng) -> u64 {
+pub(super) fn seconds(rng: &mut Rng) -> u64 {
     1 + rng.below(120)
 }
 

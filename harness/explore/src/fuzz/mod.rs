@@ -12,6 +12,7 @@ mod client_generators;
 pub mod generators;
 mod lasting;
 pub mod odds;
+mod platform_generators;
 pub mod schedule;
 pub mod search;
 mod triggers;

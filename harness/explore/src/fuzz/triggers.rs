@@ -3,7 +3,7 @@
 //! The decision reads the actions and not their generator, so a new action with a `duration` is a
 //! trigger without an entry here. An unknown action counts as a change that stays.
 
-use harness_scenario::{Action, FaultAction, parse_duration};
+use harness_scenario::{Action, ChangeAction, FaultAction, parse_duration};
 
 /// The time that a schedule leaves for restarts, in seconds. The run shows when they really end.
 const RESTART_SECONDS: f64 = 60.0;
@@ -26,6 +26,8 @@ pub(super) fn own_length(action: &Action) -> Option<f64> {
         Action::Fault(FaultAction::Kill(_) | FaultAction::DropConnections(..)) => Some(0.0),
         Action::RestartApiservers | Action::EtcdRollingRestart => Some(RESTART_SECONDS),
         Action::RestartMesh { within } => Some(within.as_secs_f64() + RESTART_SECONDS),
+        // Their `duration` is that of each machine.
+        Action::Change(ChangeAction::UpgradeMasters(..) | ChangeAction::UpgradeNodes(..)) => None,
         _ => duration(action),
     }
 }
@@ -39,6 +41,12 @@ fn is_undone_by(action: &Action, later: &Action) -> bool {
     match (action, later) {
         (Action::Fault(FaultAction::PowerOff(off)), Action::Fault(FaultAction::PowerOn(on))) => {
             off == on
+        }
+        (Action::Change(ChangeAction::Drain(off)), Action::Change(ChangeAction::Uncordon(on))) => {
+            off == on
+        }
+        (Action::Change(ChangeAction::Configure(changed, _)), Action::Rollback { service }) => {
+            changed == service
         }
         _ => false,
     }

@@ -32,6 +32,8 @@ pub(super) struct Draw {
     pub members: u64,
     pub masters: u64,
     pub workers: u64,
+    /// Whether the bank has the optional keys, and steps that need them.
+    pub has_platform: bool,
 }
 
 /// An act in which steps can be drawn.
@@ -92,7 +94,8 @@ impl Draw {
         };
         file.insert("time-zero".into(), zero);
         let case = Case { file, set: Vec::new(), extra: None };
-        Draw { rng, case, system, zones, members, masters, workers }
+        let has_platform = system == SystemKind::Bank && number % 2 == 1;
+        Draw { rng, case, system, zones, members, masters, workers, has_platform }
     }
 
     pub fn one_of<T: Copy>(&mut self, items: &[T]) -> T {
@@ -151,7 +154,10 @@ impl Draw {
             };
             self.push("service", service);
         }
-        let services = (SERVICES.len() as u64 + self.rng.below(2)) as i64;
+        if self.has_platform {
+            self.platform();
+        }
+        let services = (self.case.tables("service").count() as u64 + self.rng.below(2)) as i64;
         self.number("services", services);
         self.number("workers", self.workers as i64);
         let mut journeys = Vec::new();
@@ -167,7 +173,10 @@ impl Draw {
                 journeys.push(journey);
             }
         }
-        self.workload(&["3s", "10s"], journeys);
+        if self.has_platform {
+            journeys.push(self.api_journey());
+        }
+        self.workload(if self.has_platform { &["15s"] } else { &["3s", "10s"] }, journeys);
         self.switch("standin", &["on", "off"]);
         self.switch("leader-lock", &["configmaps", "endpoints"]);
         if self.rng.chance(0.5) {

@@ -87,6 +87,9 @@ impl Draw {
 
     /// Draws an action with its arguments. `left` is the rest of the act in seconds.
     fn action(&mut self, left: u64) -> Table {
+        if self.has_platform && self.rng.chance(0.4) {
+            return self.change();
+        }
         let action = match (self.rng.chance(0.6), self.system) {
             (true, _) => self.one_of(&FAULTS),
             (false, SystemKind::Bank) => self.one_of(&BANK_OPERATIONS),
@@ -128,6 +131,19 @@ impl Draw {
             }
             _ => None,
         };
+        let key = match action {
+            "kill" | "pause" => Some("on"),
+            "partition" | "slow-link" | "packet-loss" | "drop-connections" => Some("to"),
+            _ => None,
+        };
+        if let Some(key) = key.filter(|_| self.has_platform && self.rng.chance(0.6)) {
+            // A target with a factor stays, because that factor must decide something.
+            if let Some(old) =
+                set(key, self.programs().into()).filter(|old| old.to_string().contains('{'))
+            {
+                set(key, old);
+            }
+        }
         let lasts = match action {
             "kill" | "drop-connections" => Some(0),
             "power-off" | "power-on" | "heal" => None,

@@ -7,6 +7,7 @@
 mod case;
 mod draw;
 mod draw_clients;
+mod draw_platform;
 mod draw_steps;
 mod recovery;
 mod severity;

@@ -39,8 +39,8 @@ fn drawn_cases_are_valid_and_have_every_action_key_and_target() {
             assert!(actions.contains(action), "{action} is never drawn");
         }
     }
-    let expected = "act action actor amount at duration every factor from member members on one-way replicas \
-                    serializable service symptom times to version within";
+    let expected = "act action actor amount at duration every factor from journey member members on one-way rate replicas \
+                    serializable service set symptom times to version within";
     assert_eq!(Vec::from_iter(keys).join(" "), expected);
     for form in [
         "all masters",
@@ -51,6 +51,8 @@ fn drawn_cases_are_valid_and_have_every_action_key_and_target() {
         "follower",
         " to ",
         "load-b",
+        "kubelets",
+        "service ",
         ",",
         "{",
     ] {
