@@ -181,7 +181,9 @@ impl ControlPlane {
         to: Option<Version>,
         away: Duration,
     ) -> Result<(), String> {
-        to.inspect(|to| *self.versions[n].lock() = *to);
+        if let Some(to) = to {
+            *self.versions[n].lock() = to;
+        }
         let units = self.masters[n].units.iter();
         join_all(units.map(|unit| unit.restart_after(away, None))).await.into_iter().collect()
     }

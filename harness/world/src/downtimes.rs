@@ -87,6 +87,10 @@ impl Downtimes {
     fn note(&self, part: ControlPlanePart, why: &'static str, time: Duration, now: Duration) {
         let (mut periods, from) = (self.0.lock(), now.saturating_sub(time));
         match periods.iter_mut().rev().find(|period| period.part == part) {
+            // A restart within a longer failure must not give it its name.
+            Some(last) if last.why != why && from < last.from && last.to - last.from < SHORTEST => {
+                *last = Period { part, why, from, to: now }
+            }
             Some(last) if from <= last.to + RECOVERY_MIN => last.to = now,
             _ => periods.push(Period { part, why, from, to: now }),
         }

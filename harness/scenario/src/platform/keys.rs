@@ -40,7 +40,7 @@ pub trait Schema: Default {
 pub(crate) fn read<S: Schema>(written: &WrittenKeys, others: &[&str]) -> Result<Keys, Problem> {
     let (mut table, mut keys) = (S::default(), Keys::new());
     for (key, value) in written {
-        let (name, text) = (key.get_ref(), time_text(value));
+        let (name, text) = (key.get_ref(), with_usual_unit(time_text(value)));
         if !S::KEYS.contains(&name.as_str()) {
             return Err(not_among(
                 key.span(),
@@ -55,6 +55,12 @@ pub(crate) fn read<S: Schema>(written: &WrittenKeys, others: &[&str]) -> Result<
         keys.insert(name.clone(), text);
     }
     Ok(keys)
+}
+
+/// Restores the capital of a binary unit, which the respelling of the file has taken.
+fn with_usual_unit(text: String) -> String {
+    let restore = |unit: &&str| Some(text.strip_suffix(&unit.to_lowercase())?.to_owned() + unit);
+    ["Ki", "Mi", "Gi", "Ti"].iter().find_map(restore).unwrap_or(text)
 }
 
 /// Declares a struct with its [`Schema`]. Each field has its key, its default and its parser.
@@ -169,7 +175,8 @@ pub(super) fn size(text: &str) -> Parsed<u64> {
     let bytes = || {
         let (number, unit) =
             quantity(text).filter(|(number, unit)| !unit.is_empty() || *number == 0.0)?;
-        let prefix = unit.strip_suffix('b').unwrap_or(unit);
+        let unit = unit.to_lowercase();
+        let prefix = unit.strip_suffix('b').unwrap_or(&unit);
         let power = |prefixes: [&str; 5]| prefixes.iter().position(|known| *known == prefix);
         let binary = power(["", "ki", "mi", "gi", "ti"]).map(|n| 1024_u64.pow(n as u32));
         let decimal = power(["", "k", "m", "g", "t"]).map(|n| 1000_u64.pow(n as u32));

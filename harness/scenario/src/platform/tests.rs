@@ -1,1 +1,43 @@
+use crate::{Scenario, find, source};
 
+#[test]
+fn mistakes_are_refused_with_their_line() {
+    for (name, old, new, message) in [
+        (
+            "grafana-2019",
+            "\"ingester\"\nreplicas = 8",
+            "\"ingester\"\nreplicas = 9",
+            "8 of its 9 pods",
+        ),
+        ("grafana-2019", "\"15G\"", "15", "a size with its unit"),
+        ("grafana-2019", "spare = 1", "spares = 1", "`spares` is unknown"),
+        ("retry-storm", "cpu-limit = 1", "cpu-limit = 0", "expected cores"),
+        ("retry-storm", "cpu-limit = 1", "priority = 1", "needs the table [nodes]"),
+        ("retry-storm", "cpu-limit = 1", "dns-cache = '5s'", "the role `dns`"),
+        ("retry-storm", "cpu-limit = 1", "max-requests = '{retries}'", "with retries=0"),
+        ("retry-storm", "{load}", "{lead}", "`lead` is unknown"),
+        ("retry-storm", "service backend", "service back", "`back` is unknown"),
+        ("zalando-2019", "\"50Mi\"", "\"500Mi\"", "no pod can start"),
+        ("jetstack-2019", "duration = \"1m\"", "version = '1.7'", "cannot run beside"),
+    ] {
+        let text = source(name).expect("a built-in scenario").text;
+        let line = text[..text.find(old).expect(old)].matches('\n').count() + 1;
+        let error = Scenario::parse(name, name, &text.replacen(old, new, 1)).expect_err(new);
+        assert!(error.line() == line && error.to_string().contains(message), "{new}: {error}");
+    }
+}
+
+#[test]
+fn settings_replace_the_names_in_braces() {
+    let with = |name: &str, given: &str| {
+        let scenario = find(name).expect("a built-in scenario");
+        let mut settings = scenario.defaults();
+        settings.set(&scenario, given).expect("a declared setting");
+        scenario.with_settings(&settings).expect("valid values")
+    };
+    assert_eq!(with("retry-storm", "load=2").workload.journeys[0].rate, 2.0);
+    assert_eq!(
+        with("zalando-2019", "dns-memory=2000Mi").platform.profile("coredns").memory_limit,
+        Some(2000 << 20)
+    );
+}

@@ -56,7 +56,9 @@ impl BankOperator {
                 duration.is_zero().then(|| "its time is zero".to_owned())
             }
         };
-        idle.inspect(|why| log_no_effect(keyword, why));
+        if let Some(why) = idle {
+            log_no_effect(keyword, &why);
+        }
         Ok(())
     }
 

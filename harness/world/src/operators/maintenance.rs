@@ -91,7 +91,9 @@ impl BankOperator {
         for (n, node) in workers.names().iter().enumerate() {
             self.drain_all(std::slice::from_ref(node)).await?;
             world.power_off(node);
-            release(to).inspect(|to| workers.set_version(n, *to));
+            if let Some(to) = release(to) {
+                workers.set_version(n, to);
+            }
             sleep(away).await;
             world.power_on(node);
             let report = || async {

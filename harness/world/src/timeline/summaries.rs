@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness_scenario::Calendar;
 use harness_scenario::outcome::event_kind::{
-    ETCD_LEADER, ETCD_READY, JOURNEY_FAILS, JOURNEY_WELL, Repetition,
+    APISERVER_FAILED, APISERVER_STARTED, ETCD_LEADER, ETCD_READY, JOURNEY_FAILS, JOURNEY_WELL,
+    Repetition,
 };
 use harness_scenario::outcome::{EventKind, TimelineEntry, pod_service};
 
@@ -23,6 +24,7 @@ pub(super) fn summarize(
 ) -> Vec<TimelineEntry> {
     let mut left_out = quick_changes(&mut entries, calendar);
     left_out.extend(unstored_elections(&mut entries, calendar));
+    left_out.extend(futile_starts(&entries));
     left_out.extend(repeated_failures(&mut entries, calendar));
     let kept = entries.into_iter().enumerate().filter(|(n, _)| !left_out.contains(n));
     kept.map(|(_, entry)| entry).collect()
@@ -31,6 +33,16 @@ pub(super) fn summarize(
 /// Returns the service that an entry is about; empty for none.
 pub(super) fn service(entry: &TimelineEntry) -> &str {
     entry.field("service").or_else(|| pod_service(entry.field("pod")?)).unwrap_or_default()
+}
+
+/// Returns the starts of an apiserver between two of its failures.
+fn futile_starts(entries: &[TimelineEntry]) -> Vec<usize> {
+    let all = series(entries, &[APISERVER_STARTED, APISERVER_FAILED]);
+    let is_futile = |three: &&[usize]| {
+        three.iter().map(|n| entries[*n].kind == APISERVER_FAILED).eq([true, false, true])
+            && entries[three[2]].at - entries[three[1]].at < STEADY_SECONDS
+    };
+    all.iter().flat_map(|one| one.windows(3)).filter(is_futile).map(|three| three[1]).collect()
 }
 
 /// Keeps the first entry of each [`Repetition::Series`], and returns the others.

@@ -29,14 +29,15 @@ const OBJECT: &str = r#"{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name"
 pub async fn run(server: &Arc<Server>) -> Result<(), Error> {
     let attempts = async {
         server.cache.reached(1).await;
-        while attempt(server).await.is_err_and(|status| status.code != 409) {
+        while !matches!(attempt(server).await.unwrap_or_else(|status| status.code), 201 | 409) {
             sleep(PAUSE).await;
         }
     };
     timeout(TIME_MAX, attempts).await.map_err(|_| Error::StartHook)
 }
 
-async fn attempt(server: &Arc<Server>) -> Result<(), Status> {
+/// Returns the status of a create. A conflict comes after admission, so it counts as a success.
+async fn attempt(server: &Arc<Server>) -> Result<u16, Status> {
     let target = find_target("/api/v1/namespaces/kube-system/configmaps", &server.catalog())?;
     let (target, query) = (target.expect("a built-in resource"), Query::parse(""));
     let headers =
@@ -44,5 +45,5 @@ async fn attempt(server: &Arc<Server>) -> Result<(), Status> {
     let form = Form::accepted(&target.resource, &headers, &query, server.env.wall().unix())?;
     let user = Arc::new(User::new("system:apiserver", &[MASTERS]));
     let call = Call { user, target, query, headers, body: OBJECT.into(), form };
-    write::create(server, &call).await.map(drop)
+    write::create(server, &call).await.map(|response| response.status().as_u16())
 }
