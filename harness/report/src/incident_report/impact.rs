@@ -151,8 +151,11 @@ fn journey_impact(
     let ratios = journey.buckets.iter().filter_map(Bucket::ratio);
     let missed = missed_buckets(&journey.buckets, objective);
     let missed: Vec<f64> = missed.into_iter().map(|start| start as f64).collect();
-    let undetected =
-        missed.iter().filter(|at| !alerts.is_firing(&[journey.name.as_str()], **at)).count();
+    let undetected = missed
+        .iter()
+        .flat_map(|start| seconds(*start as i64..*start as i64 + WIDTH))
+        .filter(|at| !alerts.is_firing(&[journey.name.as_str()], *at))
+        .count();
     let first = missed.first().copied();
     let fired = alerts.of_journey(&journey.name);
     let detected = first.and_then(|first| fired.iter().find(|(since, _)| *since >= first));
@@ -165,7 +168,7 @@ fn journey_impact(
         depth: 1.0 - ratios.fold(1.0, f64::min),
         lost,
         missed: (missed.len() as i64 * WIDTH) as f64,
-        undetected: is_monitored(scenario).then_some((undetected as i64 * WIDTH) as f64),
+        undetected: is_monitored(scenario).then_some(undetected as f64),
         detected_after: first.zip(detected).map(|(first, (since, _))| since - first),
         burn: allowed.map(|allowed| worst_hour(&journey.buckets) / allowed),
         budget: allowed.map(|allowed| lost / (BUDGET_PERIOD * allowed)),
@@ -227,9 +230,13 @@ fn recovered_at(buckets: &[Bucket], objective: f64, from: i64) -> Option<i64> {
 /// Returns the duration of the outage without an alert.
 fn undetected(phases: &[Phase], alerts: &Alerts) -> f64 {
     let outage = phases.iter().filter(|phase| phase.is_outage());
-    let buckets = outage.flat_map(|phase| (phase.start..phase.end).step_by(WIDTH as usize));
-    let undetected = buckets.filter(|at| !alerts.is_any_firing(*at as f64)).count();
-    (undetected as i64 * WIDTH) as f64
+    let seconds = outage.flat_map(|phase| seconds(phase.start..phase.end));
+    seconds.filter(|at| !alerts.is_any_firing(*at)).count() as f64
+}
+
+/// Returns the middle of each second, so that a count of them is rounded as the time to detect is.
+fn seconds(period: std::ops::Range<i64>) -> impl Iterator<Item = f64> {
+    period.map(|second| second as f64 + 0.5)
 }
 
 /// Returns the number of payments that stand-in accepted and replayed.

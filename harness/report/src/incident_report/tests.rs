@@ -104,7 +104,7 @@ fn availability_table_has_the_time_without_an_alert() {
     let row = rows.iter().find(|row| row.name == "current-payment").expect("it is a journey");
     assert_eq!(row.detected.as_deref(), Some("1 min 5 s"));
     // Seven buckets before the alert.
-    assert_eq!(row.undetected, "1 min 10 s");
+    assert_eq!(row.undetected, "1 min 5 s");
     let unmonitored = rows.iter().find(|row| row.name == "app-feed").expect("it is a journey");
     assert_eq!(unmonitored.missed, unmonitored.undetected);
     assert_eq!(unmonitored.detected, None);

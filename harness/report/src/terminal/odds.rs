@@ -17,13 +17,15 @@ pub fn odds(found: &Odds) -> String {
             estimate.probability
         ),
         None if failing == 0 => "no failure, which gives no bound".to_owned(),
-        None => "no interval: all populations have the same estimate".to_owned(),
+        None => format!("{:.1e} in all populations, which gives no interval", estimate.probability),
     };
     paragraph(&mut page, "  with copies  ", 15, &format!("{result} ({} copies)", found.copies));
     paragraph(&mut page, "  seeds alone  ", 15, &found.plain.to_string());
     let limit = "The interval comes from the variation between the populations. It is too narrow if few of them \
                  have a failure: use more seeds then.";
-    note(&mut page, limit);
+    if estimate.interval.is_some() {
+        note(&mut page, limit);
+    }
     for example in &found.examples {
         let what = match &example.failure {
             Failure::Checkers(names) => {

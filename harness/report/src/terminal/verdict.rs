@@ -77,7 +77,12 @@ fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
         return;
     }
     listed(page, "candidates", Paint::HEAD, &chain);
-    let note = "one run cannot show which of these mattered. To repeat it without each step:";
+    let note = match scenario.acts.iter().all(|act| act.steps.is_empty()) {
+        true => {
+            "the run has no step. To test a setting, make it a factor (docs/mechanisms.md), and run:"
+        }
+        false => "one run cannot show which of these mattered. To repeat it without each step:",
+    };
     listed(page, "untested", Paint::DIM, &[note.to_owned()]);
     let _ = writeln!(page, "{:14}{}", "", escape::terminal(&outcome.explain_command(scenario)));
 }

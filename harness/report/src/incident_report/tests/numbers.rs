@@ -13,7 +13,7 @@ fn impact_of_the_sample_run_is_measured() {
     assert_eq!((impact.outage, impact.total), (4860.0, 1070.0));
     assert_eq!((impact.failed, impact.requests), (9277, 36_000));
     // Seven buckets before the alert. Payments succeed from 4870 on.
-    assert_eq!((impact.detected_after, impact.undetected), (Some(65.0), Some(70.0)));
+    assert_eq!((impact.detected_after, impact.undetected), (Some(65.0), Some(65.0)));
     assert_eq!(impact.mitigated_after, Some(4870.0));
     assert_eq!(
         (impact.blast_radius, impact.data_errors, impact.replayed_payments),
