@@ -122,7 +122,7 @@ impl ChangeAction {
 
 fn set<S: Schema>(args: &Arguments) -> Result<Keys, Problem> {
     let written = args.required("set", &args.step.set)?;
-    let keys = keys::read::<S>(written.get_ref(), &[])?;
+    let keys = keys::read::<S>(written.get_ref())?;
     match ["role", "deployed"].into_iter().find(|key| keys.contains_key(*key)) {
         Some(key) => {
             Err(problem(written.get_ref()[key].span(), format!("no step can change `{key}`")))

@@ -5,14 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use toml::{Spanned, Value};
 
 use super::factor::Kind;
+use super::platform::{Profile, Schema};
 
-/// A table whose keys a [`Schema`](super::platform::Schema) checks.
+/// A table whose keys a [`Schema`] checks.
 pub type WrittenKeys = BTreeMap<Spanned<String>, Spanned<Value>>;
 
 #[derive(Debug, Deserialize)]
@@ -132,6 +134,21 @@ impl<'de> Deserialize<'de> for Service {
     }
 }
 
+/// A known key of a service.
+struct ServiceKey(Spanned<String>);
+
+impl<'de> Deserialize<'de> for ServiceKey {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        static KEYS: LazyLock<Vec<&str>> =
+            LazyLock::new(|| [&["name", "replicas"], Profile::KEYS].concat());
+        let key = Spanned::<String>::deserialize(deserializer)?;
+        match KEYS.contains(&key.get_ref().as_str()) {
+            true => Ok(ServiceKey(key)),
+            false => Err(Error::unknown_field(key.get_ref(), &KEYS)),
+        }
+    }
+}
+
 struct ServiceVisitor;
 
 impl<'de> Visitor<'de> for ServiceVisitor {
@@ -143,7 +160,7 @@ impl<'de> Visitor<'de> for ServiceVisitor {
 
     fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Service, M::Error> {
         let (mut name, mut replicas, mut keys) = (None, None, WrittenKeys::new());
-        while let Some(key) = map.next_key::<Spanned<String>>()? {
+        while let Some(ServiceKey(key)) = map.next_key()? {
             match key.get_ref().as_str() {
                 "name" => name = Some(map.next_value()?),
                 "replicas" => replicas = Some(map.next_value()?),

@@ -145,6 +145,20 @@ fn first_failures<'e>(
     found
 }
 
+/// Describes the first sign that something ran out while the cluster started, which no act shows.
+pub(crate) fn failure_before_the_acts(events: &[Event], scenario: &Scenario) -> Option<String> {
+    let signs = [
+        kinds::API_REQUEST_FAILED,
+        kinds::APISERVER_FAILED,
+        kinds::POD_OUT_OF_MEMORY,
+        kinds::POD_OVERLOADED,
+    ];
+    let starts = scenario.acts.first()?.starts.0;
+    let mut before = events.iter().take_while(|event| event.wall < starts);
+    let first = before.find(|event| signs.contains(&event.kind.as_str()))?;
+    Some(format!("already in the warm-up before the first act: {}", first.message))
+}
+
 /// The first member that sent its clients a stream limit. Clients do not use their quota before, so
 /// their release has no effect.
 pub fn stream_limit(events: &[Event]) -> Option<&Event> {

@@ -46,6 +46,8 @@ struct Period {
     from: Duration,
     /// The last look at which the part was down.
     to: Duration,
+    /// The last look at which it was down for the reason `why`.
+    seen: Duration,
 }
 
 /// The periods so far. Clones share them.
@@ -89,10 +91,18 @@ impl Downtimes {
         match periods.iter_mut().rev().find(|period| period.part == part) {
             // A restart within a longer failure must not give it its name.
             Some(last) if last.why != why && from < last.from && last.to - last.from < SHORTEST => {
-                *last = Period { part, why, from, to: now }
+                *last = Period { part, why, from, to: now, seen: now }
             }
-            Some(last) if from <= last.to + RECOVERY_MIN => last.to = now,
-            _ => periods.push(Period { part, why, from, to: now }),
+            Some(last) if from <= last.to + RECOVERY_MIN => {
+                // A reason that holds for the whole period replaces one that has ended.
+                if last.why == why
+                    || (now - last.seen > 2 * SHORTEST && from <= last.from + SHORTEST)
+                {
+                    (last.why, last.seen) = (why, now);
+                }
+                last.to = now;
+            }
+            _ => periods.push(Period { part, why, from, to: now, seen: now }),
         }
     }
 

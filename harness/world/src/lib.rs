@@ -259,6 +259,7 @@ fn build_outcome<T>(
             stopped: state.stopped,
         },
     );
+    outcome.reasons.extend(causal_chain::failure_before_the_acts(events, &request.scenario));
     outcome.causal_chain = causal_chain::causal_chain(events, &faults, &outcome, &request.scenario);
     Ok(outcome)
 }

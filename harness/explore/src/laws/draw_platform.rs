@@ -80,7 +80,7 @@ impl Draw {
             array(&mut self.case.file, "service")[n].as_table_mut().expect("a table").extend(keys);
         }
         let mut agent = self.some_of(&AGENT_KEYS);
-        agent.extend(toml! { name = "agent" role = "agent" api-request = "{request}" });
+        agent.extend(toml! { name = "agent" role = "agent" retries = 1 api-request = "{request}" });
         self.push("service", agent);
         self.factor(
             "request",

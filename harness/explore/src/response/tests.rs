@@ -183,7 +183,10 @@ fn variants_of_built_in_scenarios_are_valid_and_distinct() {
             assert!(found[..n].iter().all(|other| key(other) != key(one)), "{name}: {}", one.what);
         }
     }
-    assert_eq!(human, 9, "four steps of monzo-2017, four of zone-loss-9, one of turnitin-2018");
+    assert_eq!(
+        human, 15,
+        "steps of monzo 4, zone-loss 4, openai 3, jetstack 2, turnitin 1, zalando 1"
+    );
 }
 
 /// Returns a built-in scenario with one operator step after two minutes.

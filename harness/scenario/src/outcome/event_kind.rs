@@ -170,7 +170,7 @@ event_kinds! {
     STANDIN_ON               "standin.on"                  Always     StandIn      Bad;
     APISERVER_FAILED         "apiserver.failed"            Series     ControlPlane Bad .link();
     APISERVER_OVERLOADED     "apiserver.overloaded"        Series     ControlPlane Bad .link();
-    API_REQUEST_FAILED       "api.request-failed"          Series     Clients      Bad;
+    API_REQUEST_FAILED       "api.request-failed"          Series     Clients      Bad .link();
     API_FORGOTTEN            "service.api-lost"            Series     Nodes        Bad .link();
     CALL_RETRIED             "service.retries"             Series     Mesh         Bad .link();
     DNS_FAILED               "dns.failed"                  Series     Mesh         Bad .link();

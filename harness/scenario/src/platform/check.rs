@@ -29,7 +29,7 @@ pub(crate) fn read(file: &File, world: SystemKind) -> Result<Platform, Problem> 
     }
     let (mut platform, mut has_dns) = (Platform::default(), false);
     for service in file.service.iter().filter(|service| !service.keys.is_empty()) {
-        let keys = keys::read::<Profile>(&service.keys, &["name", "replicas"])?;
+        let keys = keys::read::<Profile>(&service.keys)?;
         let (profile, at) = (Profile::of(&keys), |key: &str| service.keys[key].span());
         if let Some(key) = profile.excessive_request() {
             return Err(problem(at(key), format!("`{key}` is above its limit")));
@@ -46,10 +46,10 @@ pub(crate) fn read(file: &File, world: SystemKind) -> Result<Platform, Problem> 
         platform.services.insert(service.name.get_ref().clone(), keys);
     }
     if let Some(nodes) = &file.nodes {
-        platform.nodes = Some(Nodes::of(&keys::read::<Nodes>(nodes.get_ref(), &[])?));
+        platform.nodes = Some(Nodes::of(&keys::read::<Nodes>(nodes.get_ref())?));
     }
     if let Some(table) = &file.control_plane {
-        platform.control_plane = keys::read::<ControlPlane>(table.get_ref(), &[])?;
+        platform.control_plane = keys::read::<ControlPlane>(table.get_ref())?;
     }
     Ok(platform)
 }
@@ -77,6 +77,7 @@ fn check_prerequisites(file: &File, scenario: &Scenario) -> Result<(), Problem> 
     let platform = &scenario.platform;
     let has_dns = platform.with_role(Role::Dns).next().is_some();
     let has_api_request = all_keys(file).any(|(key, _)| key == "api-request");
+    let has_retries = all_keys(file).any(|(key, _)| key == "retries");
     for (key, span) in all_keys(file) {
         let missing = match key {
             "cpu-request" | "memory-request" | "priority" | "default-priority"
@@ -84,6 +85,7 @@ fn check_prerequisites(file: &File, scenario: &Scenario) -> Result<(), Problem> 
             {
                 "the table [nodes]: without it every pod fits"
             }
+            "retry-backoff" | "retry-budget" if !has_retries => "`retries`",
             "api-count" | "api-interval" | "api-size" if !has_api_request => "`api-request`",
             _ if !has_dns && (key.starts_with("dns-") || key == "keepalive") => {
                 "a service with the role `dns`"

@@ -36,18 +36,13 @@ pub trait Schema: Default {
     }
 }
 
-/// Checks the keys of a table. `others` are further keys of it, which the caller has taken out.
-pub(crate) fn read<S: Schema>(written: &WrittenKeys, others: &[&str]) -> Result<Keys, Problem> {
+/// Checks the keys of a table.
+pub(crate) fn read<S: Schema>(written: &WrittenKeys) -> Result<Keys, Problem> {
     let (mut table, mut keys) = (S::default(), Keys::new());
     for (key, value) in written {
         let (name, text) = (key.get_ref(), with_usual_unit(time_text(value)));
         if !S::KEYS.contains(&name.as_str()) {
-            return Err(not_among(
-                key.span(),
-                "the key",
-                name,
-                others.iter().chain(S::KEYS).copied(),
-            ));
+            return Err(not_among(key.span(), "the key", name, S::KEYS.iter().copied()));
         }
         let wrong =
             |allowed| problem(value.span(), format!("`{name}` is {text}; expected {allowed}"));
@@ -172,6 +167,11 @@ pub(super) fn cpu(text: &str) -> Parsed<u64> {
 
 /// Parses a size of at most 4 TiB, and returns bytes. A number without a unit is ambiguous.
 pub(super) fn size(text: &str) -> Parsed<u64> {
+    if let Some((_, "m")) = quantity(text) {
+        return Err(
+            "\"Mi\" or \"MB\": in Kubernetes, a small m means thousandths of a byte".to_owned()
+        );
+    }
     let bytes = || {
         let (number, unit) =
             quantity(text).filter(|(number, unit)| !unit.is_empty() || *number == 0.0)?;
@@ -215,7 +215,9 @@ mod tests {
         assert_eq!(sizes, [100 << 20, 100 << 20, 3 << 29, 2_000_000_000, 64_000, 0].map(Ok));
         assert_eq!(["500m", "0.5", "2 cores"].map(cpu), [500, 500, 2000].map(Ok));
         assert_eq!(share("10 %"), Ok(0.1));
-        assert!(["100", "1,5gi", "-1mi", "5ti", "mi"].iter().all(|text| size(text).is_err()));
+        assert!(
+            ["100", "100m", "1,5gi", "-1mi", "5ti", "mi"].iter().all(|text| size(text).is_err())
+        );
         assert!(["0.1", "101%", "nan%"].iter().all(|text| share(text).is_err()));
     }
 

@@ -121,12 +121,12 @@ fn leader_and_follower_are_known_and_follow_an_election() {
 
 #[test]
 fn kill_ends_supervised_processes_and_power_loss_ends_all() {
-    with_bank(&["zone a"], |world, faults, _, targets| async move {
+    with_bank(&["zone a", "etcd-1"], |world, faults, _, targets| async move {
         let zone = faults.machines(&targets[0]);
         let text =
             "etcd on etcd-1; apiserver and scheduler on master-1; kubelet on node-1 and node-4";
-        assert_eq!(faults.programs(&zone), (text.to_owned(), false));
-        assert_eq!(faults.programs(&zone[..1]), ("etcd on etcd-1".to_owned(), true));
+        assert_eq!(faults.programs_are(&targets[0]), format!("{text} are"));
+        assert_eq!(faults.programs_are(&targets[1]), "etcd on etcd-1 is");
         let pod = world.start("node-1", "pod", |_| std::future::pending());
         let running = || -> Vec<Process> {
             let all = zone.iter().flat_map(|machine| faults.processes(machine));

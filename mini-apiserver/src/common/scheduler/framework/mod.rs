@@ -345,7 +345,7 @@ impl Scheduler {
         if why.contains("Insufficient")
             && pod_status::condition(&pod.object["status"], "PodScheduled").is_null()
         {
-            let why = why.split(" preemption:").next().unwrap_or(why).trim_end_matches('.');
+            let why = why.split(". ").next().unwrap_or(why).trim_end_matches('.');
             tracing::info!(kind = "pod.pending", pod = %key, "{key} is Pending: {why}");
         }
         self.events.warn(&Subject::pod(&pod.object), "FailedScheduling", why);
