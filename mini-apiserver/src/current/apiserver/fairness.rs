@@ -80,7 +80,7 @@ mod tests {
             Some(waited)
         };
         let users = ["flood"; 20].into_iter().chain(["other", "system:node:a"]);
-        let waits = join_all(users.map(|user| request(user))).await;
+        let waits = join_all(users.map(&request)).await;
         assert_eq!(waits[19..], [None, Some(4), Some(0)]);
     }
 }
