@@ -8,10 +8,12 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use crate::fault::FaultId;
+use crate::ends::connections_of;
+use crate::fault::{Fault, FaultId};
 use crate::process_state::{ProcessId, ProcessState};
+use crate::world::{World, with_run};
 
-/// Selects processes by their name. It must not use the [`World`](crate::World).
+/// Selects processes by their name. It must not use the [`World`].
 pub type ProcessFilter = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 
 /// The processes on the two sides of a fault. `None` is the whole machine.
@@ -32,5 +34,34 @@ impl Scopes {
             let owner = self.owners.get(&end).map(|id| processes[*id].name.as_str());
             filter.as_ref().is_none_or(|filter| owner.is_some_and(&**filter))
         })
+    }
+}
+
+impl World {
+    /// Starts a fault of the network that affects only the connections of some processes, also of later ones.
+    pub fn begin_within(&self, fault: Fault, scope: Scope) -> FaultId {
+        let id = self.begin(fault);
+        if scope.iter().any(Option::is_some) {
+            with_run(|state| state.scopes.faults.insert(id, scope));
+        }
+        id
+    }
+
+    /// As [`World::drop_connections`], for the connections of some processes.
+    ///
+    /// # Panics
+    /// If there is no such machine.
+    pub fn drop_connections_within(&self, a: &str, b: &str, scope: &Scope) {
+        let all = connections_of(self.ip(a)).map(|(ends, _)| ends);
+        with_run(|state| {
+            let b = state.machine(b);
+            let all =
+                all.filter(|it| state.scopes.covers(scope, [it.local, it.peer], &state.processes));
+            let ends: Vec<_> =
+                all.filter(|it| state.by_ip.get(&it.peer.ip()) == Some(&b)).collect();
+            let kind = Fault::Point("dropped connections".into());
+            let fault = state.record_fault(kind, ends.len() as u64);
+            state.fabric.drop_connections(&ends, fault);
+        });
     }
 }

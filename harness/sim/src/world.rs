@@ -36,7 +36,7 @@ type Program = Box<dyn FnOnce(Env) -> BoxFuture<'static, Result<(), String>> + S
 pub struct World(());
 
 /// Calls `f` with the state of the run.
-fn with_run<R>(f: impl FnOnce(&mut State) -> R) -> R {
+pub(crate) fn with_run<R>(f: impl FnOnce(&mut State) -> R) -> R {
     with_state(f).expect("World is used inside its run")
 }
 
@@ -393,15 +393,6 @@ impl World {
         with_run(|state| state.begin(fault))
     }
 
-    /// Starts a fault of the network that affects only the connections of some processes, also of later ones.
-    pub fn begin_within(&self, fault: Fault, scope: Scope) -> FaultId {
-        let id = self.begin(fault);
-        if scope.iter().any(Option::is_some) {
-            with_run(|state| state.scopes.faults.insert(id, scope));
-        }
-        id
-    }
-
     /// Ends a fault.
     pub fn end(&self, id: FaultId) {
         with_run(|state| state.end(id));
@@ -425,24 +416,6 @@ impl World {
     /// If there is no such machine.
     pub fn drop_connections(&self, a: &str, b: &str) {
         self.drop_connections_within(a, b, &Scope::default());
-    }
-
-    /// As [`World::drop_connections`], for the connections of some processes.
-    ///
-    /// # Panics
-    /// If there is no such machine.
-    pub fn drop_connections_within(&self, a: &str, b: &str, scope: &Scope) {
-        let all = connections_of(self.ip(a)).map(|(ends, _)| ends);
-        with_run(|state| {
-            let b = state.machine(b);
-            let all =
-                all.filter(|it| state.scopes.covers(scope, [it.local, it.peer], &state.processes));
-            let ends: Vec<_> =
-                all.filter(|it| state.by_ip.get(&it.peer.ip()) == Some(&b)).collect();
-            let kind = Fault::Point("dropped connections".into());
-            let fault = state.record_fault(kind, ends.len() as u64);
-            state.fabric.drop_connections(&ends, fault);
-        });
     }
 
     /// Ends every [`World::drop_connections`] so far. The packets arrive from their next retransmission on, as after
