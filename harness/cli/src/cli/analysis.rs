@@ -118,7 +118,8 @@ pub fn rate(requested: &str, new_runs: u64, seconds: f64) -> String {
     }
     let (took, rate) =
         (harness_report::terminal::duration(seconds), new_runs as f64 / seconds * 60.0);
-    format!("{requested}, {new_runs} new runs in {took}: {rate:.1} runs a minute\n")
+    let runs = if new_runs == 1 { "run" } else { "runs" };
+    format!("{requested}, {new_runs} new {runs} in {took}: {rate:.1} runs a minute\n")
 }
 
 /// Seconds between two lines of progress if standard error is not a terminal.
