@@ -12,8 +12,8 @@ use harness_explore::formats;
 use harness_explore::sealing::{LastMoment, Moment, Sealing};
 
 /// The vertical positions of 100 % and of 0 %.
-const TOP: f64 = 30.0;
-const BOTTOM: f64 = 130.0;
+const TOP: f64 = 46.0;
+const BOTTOM: f64 = 146.0;
 /// The height of the row of an action.
 const ROW: f64 = 20.0;
 
@@ -30,10 +30,12 @@ pub(super) struct Chart {
     bottom: f64,
     pieces: Vec<Piece>,
     ticks: Vec<Tick>,
+    /// The beginnings of the acts before the main one, which have no ticks.
+    starts: Vec<Tick>,
     /// The line through the instants with all futures.
     path: String,
     points: Vec<Point>,
-    sealed: Option<f64>,
+    sealed: Option<Tick>,
     marks: Vec<Mark>,
     actions: Vec<String>,
 }
@@ -114,6 +116,8 @@ pub(super) fn chart(report: &Report, found: &Sealing) -> Option<Chart> {
         }
     });
     let marks: Vec<Mark> = marks.collect();
+    let tick = |at: f64, label: String| Tick { x: round(axis.x(at)), label };
+    let strips = axis.pieces.iter().filter(|piece| !piece.main);
     Some(Chart {
         title: format!("Probability of {} over time", found.target.name()),
         sentences: describe(calendar, found),
@@ -124,9 +128,10 @@ pub(super) fn chart(report: &Report, found: &Sealing) -> Option<Chart> {
         top: TOP,
         bottom: BOTTOM,
         ticks: axis.ticks(report.scenario),
+        starts: strips.map(|piece| tick(piece.from, calendar.minute(piece.from))).collect(),
         path: if line.is_empty() { String::new() } else { format!("M{}", line.join("L")) },
         points,
-        sealed: found.sealed().map(|moment| round(axis.x(moment.at))),
+        sealed: found.sealed().map(|moment| tick(moment.at, calendar.time_and_day(moment.at))),
         marks,
         actions: found.actions.iter().map(text).collect(),
         pieces: axis.pieces,
