@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use anatomy_tests::manual::{shows, unknown_flags};
+
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package is in the repository")
 }
@@ -161,4 +163,16 @@ fn tests_that_the_docs_name_exist() {
         }
     }
     assert!(missing.is_empty(), "{}", missing.join("\n"));
+}
+
+#[test]
+fn ellipsis_stands_for_any_text_and_nothing_else_is_left_out() {
+    assert!(shows("a\n…\nd\n…\n", "a\nb\nc\nd\n") && shows("a  b\n", "a b"));
+    assert!(!shows("a\n…\nc\n", "a\nb\nc\nd\n") && !shows("b\n…\n", "a\nb\n"));
+    assert!(!shows("…b…a…", "a b") && !shows("a…a", "a") && !shows("", "a"));
+}
+
+#[test]
+fn flag_is_unknown_if_the_help_has_only_a_longer_one() {
+    assert_eq!(unknown_flags("`--seed=1`, --jobs |---| --", "--seeds <N> --jobs"), ["--seed"]);
 }

@@ -1,5 +1,9 @@
 //! `anatomy test` with the small Python programs of `tests/executables`, and the tutorial.
 
+#[allow(dead_code, reason = "each package uses a part")]
+#[path = "../../../tests/src/manual.rs"]
+mod pages;
+
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -175,12 +179,11 @@ fn tutorial_finds_the_bug_of_its_kopf_project() {
             "kopf is missing"
         );
         // Bypasses the capture of the test's output.
-        return writeln!(std::io::stderr(), "skipped: kopf is not on the PATH").unwrap();
+        return writeln!(std::io::stderr(), "SKIPPED: kopf is not on the PATH").unwrap();
     }
     let tutorial = std::fs::read_to_string(format!("{ROOT}/docs/testing-executables.md")).unwrap();
     let section = tutorial.split("\n## ").find(|it| it.starts_with("A kopf project")).unwrap();
-    let blocks: Vec<_> =
-        section.split("```").skip(1).step_by(2).filter_map(|it| it.split_once('\n')).collect();
+    let blocks: Vec<_> = pages::blocks(section).iter().map(|it| (it.language, it.text)).collect();
     let [("python", source), ("sh", command), ("text", report), ..] = blocks[..] else {
         panic!("{blocks:?}")
     };
@@ -189,5 +192,9 @@ fn tutorial_finds_the_bug_of_its_kopf_project() {
             .unwrap()
             .contains(source)
     );
-    shell(command).assert(1, &[report.lines().next().unwrap()]);
+    let ended = shell(command);
+    ended.assert(1, &[]);
+    // The times of an executable are not guaranteed to repeat.
+    let (finding, _) = report.split_once("timeline").unwrap();
+    assert!(pages::shows(&format!("{finding}…"), &ended.output), "{}", ended.output);
 }

@@ -15,6 +15,7 @@ mod large_input;
 mod launch;
 mod limits;
 mod local_control_plane;
+mod manual;
 mod pods;
 mod program;
 mod reference;

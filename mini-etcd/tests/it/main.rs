@@ -6,6 +6,7 @@ mod client_quota;
 mod client_recipes;
 mod client_support;
 mod fuzzed;
+mod manual;
 mod port;
 mod raft_differential;
 mod raft_invariants;

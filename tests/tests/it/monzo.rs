@@ -5,6 +5,7 @@
 //! shorter version with the same acts before the outage, in which a race decides which clients lose
 //! their quota.
 
+use anatomy_tests::manual;
 use harness_report::terminal;
 use harness_scenario as scenario;
 use harness_scenario::Outcome;
@@ -101,6 +102,14 @@ fn full_incident_matches_the_recorded_times() {
     let stays = |line: &&str| !varies.iter().any(|name| line.trim_start().starts_with(name));
     let page: Vec<&str> = page.lines().filter(stays).collect();
     insta::assert_snapshot!(page.join("\n"));
+
+    let readme = manual::blocks(include_str!("../../../README.md"));
+    let verdict = readme.iter().find(|block| block.prose.contains("<!-- output: "));
+    let shown = Vec::from_iter(verdict.expect("a verdict").text.lines().filter(stays)).join("\n");
+    assert!(
+        manual::shows(&format!("…{shown}…"), &page.join("\n")),
+        "the README has another verdict"
+    );
 }
 
 #[test]

@@ -1,45 +1,116 @@
-//! Follows the tutorial as a reader does: saves its files, runs its commands and compares their output.
+//! Follows the manual as a reader does: saves its files, runs its commands and compares their output.
 
+#[allow(dead_code, reason = "each package uses a part")]
+#[path = "../../../../tests/src/manual.rs"]
+mod pages;
+
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
-const TUTORIAL: &str = include_str!("../../../../docs/explaining-outages.md");
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
-/// Whether `text` is `pattern`, in which `…` stands for any text.
-fn matches(pattern: &str, text: &str) -> bool {
-    let Some((start, rest)) = pattern.split_once('…') else { return pattern == text };
-    let Some(text) = text.strip_prefix(start) else { return false };
-    let rest = rest.trim_start_matches('\n');
-    (0..=text.len()).filter_map(|from| text.get(from..)).any(|end| matches(rest, end))
+fn page(path: impl AsRef<Path>) -> String {
+    std::fs::read_to_string(Path::new(ROOT).join(path)).expect("a page")
 }
 
-#[test]
-fn ellipsis_stands_for_any_text_and_nothing_else_is_left_out() {
-    assert!(matches("a\n…\nd\n…\n", "a\nb\nc\nd\n"));
-    assert!(!matches("a\n…\nc\n", "a\nb\nc\nd\n") && !matches("b\n…\n", "a\nb\n"));
+/// Runs a command that begins with `anatomy` and must succeed, and returns its output.
+fn run(folder: &Path, line: &str) -> String {
+    let arguments = line.strip_prefix("anatomy ").expect("a command").split_whitespace();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_anatomy"));
+    command.args(arguments).current_dir(folder).env_clear().env("ANATOMY_STATE", folder);
+    let output = command.output().expect("the program starts");
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+fn follow(page: &str) {
+    let folder = tempfile::tempdir().expect("a folder");
+    for block in pages::blocks(page) {
+        if let Some((_, name)) = block.prose.rsplit_once("<!-- file: ") {
+            let path = folder.path().join(name.trim_end_matches(" -->\n"));
+            std::fs::write(path, block.text).expect("a file");
+        }
+    }
+    pages::follow(page, |line| run(folder.path(), line));
 }
 
 #[test]
 fn commands_of_the_tutorial_print_what_it_shows() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("tutorial");
-    let _ = std::fs::remove_dir_all(&folder);
-    std::fs::create_dir_all(&folder).expect("a folder");
-    let (parts, mut commands) = (Vec::from_iter(TUTORIAL.split("```")), 0);
-    for [prose, block] in parts.as_chunks().0 {
-        let (language, text) = block.split_once('\n').expect("a block has lines");
-        if let Some((_, name)) = prose.rsplit_once("<!-- file: ") {
-            std::fs::write(folder.join(name.trim_end_matches(" -->\n")), text).expect("a file");
-        } else if language == "console" {
-            let (line, shown) = text.split_once('\n').expect("a command");
-            let arguments = line.strip_prefix("$ anatomy ").expect("a command").split(' ');
-            let mut command = Command::new(env!("CARGO_BIN_EXE_anatomy"));
-            command.args(arguments).current_dir(&folder).env_clear().env("ANATOMY_STATE", &folder);
-            let output = command.output().expect("the program starts");
-            assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-            let printed = String::from_utf8_lossy(&output.stdout);
-            assert!(matches(shown, &printed), "{line} prints\n{printed}");
-            commands += 1;
+    follow(&page("docs/explaining-outages.md"));
+}
+
+#[test]
+fn commands_of_the_readme_print_what_it_shows() {
+    follow(&page("README.md"));
+}
+
+/// Returns the help of each command by its name.
+fn helps() -> BTreeMap<String, String> {
+    let help = |name: &str| run(Path::new(ROOT), &format!("anatomy help {name}"));
+    let commands = |help: &str| {
+        let list = help.split_once("Commands:\n").map_or("", |(_, list)| list);
+        let rows = list.lines().map_while(|row| row.strip_prefix("  ")?.split(' ').next());
+        Vec::from_iter(rows.filter(|name| !["", "help"].contains(name)).map(str::to_owned))
+    };
+    let with_subcommands = |name: String| {
+        let mut text = help(&name);
+        text.extend(commands(&text).iter().map(|sub| help(&format!("{name} {sub}"))));
+        (name, text)
+    };
+    commands(&help("")).into_iter().map(with_subcommands).collect()
+}
+
+/// Returns the lines of code on a page, and the code in its prose.
+fn code(page: &str) -> Vec<String> {
+    let page = page.replace("\\\n", " ").replace("cargo run --release -- ", "anatomy ");
+    let lines = pages::blocks(&page).into_iter().flat_map(|block| block.text.lines());
+    let spans = page.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2));
+    lines.chain(spans).map(str::to_owned).collect()
+}
+
+#[test]
+fn commands_in_the_manual_have_only_their_own_flags() {
+    let folders = ["", "docs", "docs/fidelity", "docs/incidents"];
+    let entries =
+        folders.iter().flat_map(|name| Path::new(ROOT).join(name).read_dir().expect("a folder"));
+    let paths = entries.map(|entry| entry.expect("an entry").path());
+    let (helps, mut checked) = (helps(), 0);
+    for path in paths.filter(|path| path.extension().is_some_and(|ending| ending == "md")) {
+        for code in code(&page(&path)) {
+            let command = code.split_once("anatomy ").map_or(&*code, |(_, rest)| rest);
+            let Some(help) = command.split(' ').next().and_then(|name| helps.get(name)) else {
+                continue;
+            };
+            // The flags of other programs are quoted, or follow `--`.
+            let own = command.split_once(" -- ").map_or(command, |(own, _)| own);
+            let own: String = own.split('\'').step_by(2).collect();
+            assert_eq!(pages::unknown_flags(&own, help), [""; 0], "{}: {code}", path.display());
+            checked += pages::flags(&own).count();
         }
     }
-    assert_eq!(commands, TUTORIAL.matches("\n$ ").count());
+    assert!(checked > 100, "{checked}");
+}
+
+#[test]
+fn flags_on_the_pages_of_the_program_exist() {
+    let of_others = " --kube-api-qps --kube-api-burst --security-opt --cap-add --mem-per-cpu --time --partition";
+    let help = helps().into_values().collect::<String>() + of_others;
+    for name in [
+        "analyses",
+        "branches",
+        "clusters",
+        "commands",
+        "laws",
+        "scenarios",
+        "testing-executables",
+        "verdict",
+    ] {
+        for code in
+            code(&page(format!("docs/{name}.md"))).iter().filter(|code| code.starts_with("--"))
+        {
+            let own: String = code.split('\'').step_by(2).collect();
+            assert_eq!(pages::unknown_flags(&own, &help), [""; 0], "{name}.md: {code}");
+        }
+    }
 }

@@ -34,7 +34,7 @@ pub fn is_met(is_met: bool, requirement: &str) -> bool {
     assert!(is_met || !is_required, "this test needs {requirement}");
     if !is_met {
         // Bypasses the capture of the test's output.
-        let note = format!("skipped: this test needs {requirement}\n");
+        let note = format!("SKIPPED: this test needs {requirement}\n");
         std::io::Write::write_all(&mut std::io::stderr(), note.as_bytes()).unwrap();
     }
     is_met

@@ -1,0 +1,55 @@
+//! Follows the tutorial of the control plane, and looks up the flags of the manual.
+
+#[allow(dead_code, reason = "each package uses a part")]
+#[path = "../../../tests/src/manual.rs"]
+mod pages;
+
+use std::io::Write;
+use std::path::Path;
+use std::process::Command;
+
+use crate::kubectl::is_installed;
+use crate::program::Program;
+
+fn output(command: &mut Command) -> String {
+    let output = command.output().expect("the command starts");
+    eprint!("{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+#[test]
+fn commands_of_the_tutorial_print_what_it_shows() {
+    if !is_installed("kubectl") {
+        let message = "\nSKIPPED the tutorial of the control plane: kubectl is not installed\n";
+        return drop(std::io::stderr().write_all(message.as_bytes()));
+    }
+    let data = Path::new(env!("CARGO_TARGET_TMPDIR")).join("tutorial-cluster");
+    let _ = std::fs::remove_dir_all(&data);
+    let (data, mut cluster) = (data.to_string_lossy(), None::<Program>);
+    pages::follow(include_str!("../../../docs/running-a-control-plane.md"), |line| {
+        let mut shell = Command::new("sh");
+        let Some(arguments) = line.strip_prefix("mini-apiserver ") else {
+            let cluster = cluster.as_ref().expect("a cluster");
+            shell.env("KUBECONFIG", cluster.kubeconfig()).env("HOME", &cluster.dir);
+            return output(shell.args(["-c", line]));
+        };
+        let words = output(shell.args(["-c", &format!(r"printf '%s\n' {arguments}")]));
+        let words = words.lines().map(|word| if word == "cluster" { &data } else { word });
+        // The old program has to release the data directory first.
+        drop(cluster.take());
+        let started = cluster.insert(Program::start("tutorial", &Vec::from_iter(words)));
+        format!("export KUBECONFIG={}", started.kubeconfig().display())
+    });
+}
+
+#[test]
+fn flags_of_the_manual_exist() {
+    for (page, arguments) in [
+        (include_str!("../../../docs/control-plane.md"), &["--help"][..]),
+        (include_str!("../../../docs/access.md"), &["--help"]),
+        (include_str!("../../../docs/envtest.md"), &["envtest", "--help"]),
+    ] {
+        let help = output(Command::new(env!("CARGO_BIN_EXE_mini-apiserver")).args(arguments));
+        assert_eq!(pages::unknown_flags(&pages::flag_cells(page), &help), [""; 0]);
+    }
+}

@@ -1,0 +1,15 @@
+//! Looks up the flags of the manual.
+
+#[allow(dead_code, reason = "each package uses a part")]
+#[path = "../../../tests/src/manual.rs"]
+mod pages;
+
+use std::process::Command;
+
+#[test]
+fn flags_of_the_manual_exist() {
+    let output = Command::new(env!("CARGO_BIN_EXE_mini-etcd")).arg("--help").output();
+    let help = String::from_utf8(output.expect("the program starts").stdout).expect("text");
+    let cells = pages::flag_cells(include_str!("../../../docs/mini-etcd.md"));
+    assert_eq!(pages::unknown_flags(&cells, &help), [""; 0]);
+}
