@@ -250,6 +250,14 @@ fn explanation_finds_the_last_moment_for_a_repair_and_the_report_draws_it() {
 }
 
 #[test]
+fn verdict_proposes_explain_only_with_a_recipe_that_it_takes() {
+    let verdict = |change| succeed(&["run", SCENARIO, "--quiet", "--then", change]).0;
+    assert!(verdict("+1s=luck:1").contains("anatomy explain"));
+    let page = verdict("+1s=repair:off");
+    assert!(page.contains("untested") && !page.contains("anatomy explain"), "{page}");
+}
+
+#[test]
 fn other_luck_replaces_the_random_faults_that_have_not_begun() {
     let faults = |recipe: &str| {
         let mut request = request("etcd-chaos", &format!("members=1&branch.recipe={recipe}"));

@@ -21,8 +21,8 @@ pub fn odds(found: &Odds) -> String {
     };
     paragraph(&mut page, "  with copies  ", 15, &format!("{result} ({} copies)", found.copies));
     paragraph(&mut page, "  seeds alone  ", 15, &found.plain.to_string());
-    let limit = "The interval comes from the variation between the populations. It is too narrow if few of them \
-                 have a failure: use more seeds then.";
+    let limit = "The first interval (99 %) comes from the variation between the populations. It is too narrow if \
+                 few of them have a failure: use more seeds then. The second has 95 %.";
     if estimate.interval.is_some() {
         note(&mut page, limit);
     }

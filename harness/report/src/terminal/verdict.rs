@@ -77,6 +77,11 @@ fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
         return;
     }
     listed(page, "candidates", Paint::HEAD, &chain);
+    if outcome.settings.recipe(scenario).into_iter().flatten().any(|change| !change.is_luck()) {
+        let note = "one run cannot show which of these mattered. `explain` takes only changes of luck: \
+                    write the other changes of the recipe into the file, or use --set";
+        return listed(page, "untested", Paint::DIM, &[note.to_owned()]);
+    }
     let note = match scenario.acts.iter().all(|act| act.steps.is_empty()) {
         true => {
             "the run has no step. To test a setting, make it a factor (docs/mechanisms.md), and run:"

@@ -145,7 +145,9 @@ impl Coverage {
             line("warning: no schedule was executed".to_owned());
         }
         let effects: usize = self.faults.values().sum();
-        line(format!("{effects} faults of {} kinds had an effect", self.faults.len()));
+        let faults = if effects == 1 { "fault" } else { "faults" };
+        let kinds = if self.faults.len() == 1 { "kind" } else { "kinds" };
+        line(format!("{effects} {faults} of {} {kinds} had an effect", self.faults.len()));
         if self.without_effect > 0 {
             line(format!("in {} runs, a fault had no effect", self.without_effect));
         }
