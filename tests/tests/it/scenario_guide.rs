@@ -1,16 +1,19 @@
 //! The scenario files in `docs/scenarios.md`.
 
+use anatomy_tests::manual;
 use harness_report::incident_report::Report;
+use harness_report::terminal;
 use harness_scenario::Scenario;
 use harness_scenario::outcome::Severity;
 
 use crate::short_incident::run;
 
+const GUIDE: &str = include_str!("../../../docs/scenarios.md");
+
 /// Returns the TOML blocks of the guide.
 fn blocks() -> Vec<&'static str> {
-    let guide = include_str!("../../../docs/scenarios.md");
-    let blocks = guide.split("```toml\n").skip(1);
-    blocks.map(|rest| rest.split("```").next().unwrap_or_default()).collect()
+    let blocks = manual::blocks(GUIDE).into_iter();
+    blocks.filter(|block| block.language == "toml").map(|block| block.text).collect()
 }
 
 /// Returns the file of the tutorial after its last step, with `more` at its end.
@@ -30,6 +33,15 @@ fn every_toml_block_of_the_guide_is_valid() {
     let more = &blocks[2..];
     assert!(!more.is_empty());
     more.iter().for_each(|block| drop(tutorial(block)));
+}
+
+#[test]
+fn first_run_of_the_tutorial_has_the_verdict_that_it_shows() {
+    let scenario = Scenario::parse("mine", "mine.toml", blocks()[0]).expect("a valid file");
+    let page = terminal::render_verdict(&scenario, &run(scenario.clone(), &[], scenario.seed));
+    let page = anstream::adapter::strip_str(&page).to_string();
+    let shown = manual::blocks(GUIDE).into_iter().find(|block| block.language == "text");
+    assert!(manual::shows(&format!("…{}", shown.expect("a verdict").text), &page), "{page}");
 }
 
 #[test]
