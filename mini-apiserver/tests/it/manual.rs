@@ -38,6 +38,7 @@ fn commands_of_the_tutorial_print_what_it_shows() {
         // The old program has to release the data directory first.
         drop(cluster.take());
         let started = cluster.insert(Program::start("tutorial", &Vec::from_iter(words)));
+        // `Program::start` has read and checked this line.
         format!("export KUBECONFIG={}", started.kubeconfig().display())
     });
 }

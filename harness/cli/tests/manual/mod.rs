@@ -94,8 +94,8 @@ fn commands_in_the_manual_have_only_their_own_flags() {
 
 #[test]
 fn flags_on_the_pages_of_the_program_exist() {
-    let of_others = " --kube-api-qps --kube-api-burst --security-opt --cap-add --mem-per-cpu --time --partition";
-    let help = helps().into_values().collect::<String>() + of_others;
+    let foreign_flags = " --kube-api-qps --kube-api-burst --security-opt --cap-add --mem-per-cpu --time --partition";
+    let help = helps().into_values().collect::<String>() + foreign_flags;
     for name in [
         "analyses",
         "branches",
