@@ -1,9 +1,9 @@
 //! States what the runs of a search show, in the same words for every kind of output.
 
 use super::condition;
-use super::search::{CutSet, CutSetSearchReport, WithdrawnCutSet};
+use super::search::{CutSet, CutSetSearchReport, SafeSetReport, WithdrawnCutSet};
 use harness_analysis::cutsets::{CutSetSearchResult, Replication, SearchEnd};
-use harness_analysis::stats::Interval;
+use harness_analysis::stats::{Interval, wilson};
 
 /// The number of withdrawn cut sets, and that of undecided cells, in a description.
 const LISTED_MAX: usize = 5;
@@ -32,6 +32,14 @@ impl CutSet {
     pub fn describe_evidence(&self) -> String {
         let (seen, fresh, held) = (self.seen, self.fresh, self.describe_replication());
         format!("fails for {seen} in the search, and {fresh} of new seeds: {held}")
+    }
+}
+
+impl SafeSetReport {
+    /// Describes the seeds that were tried in vain for the rare event. Later seeds can still have it.
+    pub fn describe_missing_event(&self) -> Option<String> {
+        let share = wilson(0, self.seeds_without_event?);
+        Some(format!("no rare event in the first seeds: {share}"))
     }
 }
 

@@ -118,6 +118,11 @@ fn new_seeds_refute_a_cut_set_or_leave_it_undecided() {
         (half.replication, half.fresh.hits, half.fresh.runs),
         (Replication::Undecided, 6, 12)
     );
+    assert_eq!(half.describe_replication(), "neither confirmed nor refuted");
+    let most = &forced(|request| with_late_seeds(request, |seed| seed != 49)).cuts[0];
+    assert_eq!(most.fresh.hits + 1, most.fresh.runs);
+    assert!(most.describe_replication().starts_with("confirmed as a risk, but not sufficient"));
+    assert_eq!(forced(stand_in).cuts[0].describe_replication(), "confirmed");
 }
 
 /// Fails for runs that the scenario forbids.
@@ -175,6 +180,8 @@ fn safe_sets_without_the_rare_event_show_the_number_of_tried_seeds() {
     let never = ["without etcd-client", "without etcd-restart"].map(|s| (s.to_owned(), 30));
     assert_eq!(without_event(&found.searches[0]), never);
     assert_eq!(without_event(&found.searches[1]), []);
+    let text = found.searches[0].safe.iter().find_map(|safe| safe.describe_missing_event());
+    assert_eq!(text.as_deref(), Some("no rare event in the first seeds: ≤ 11.4 % (0/30)"));
 }
 
 #[test]

@@ -12,7 +12,6 @@ use super::axis::round;
 use super::hasse::{Hasse, hasse, relevant_factors};
 use super::interactions::{InteractionChart, interaction_chart};
 use super::share_bar::{ShareBar, share_bar};
-use harness_analysis::stats::wilson;
 use harness_explore::counterfactual::step_order::Swap;
 use harness_explore::scenario_cutsets::CutSetSearchReport;
 use harness_explore::scenario_cutsets::condition::{self, Condition};
@@ -289,8 +288,8 @@ fn timing(calendar: &Calendar, cut: &CutSet) -> Vec<String> {
 fn safe(letter: char, search: &CutSetSearchReport) -> Vec<(String, String, String)> {
     let one = |(n, safe): (usize, &harness_explore::scenario_cutsets::search::SafeSetReport)| {
         let mut share = safe.seen.map_or("inferred".to_owned(), |share| share.to_string());
-        if let Some(seeds) = safe.seeds_without_event {
-            share += &format!("; no rare event: {}", wilson(0, seeds));
+        if let Some(missing) = safe.describe_missing_event() {
+            share += &format!("; {missing}");
         }
         (format!("{letter}s{}", n + 1), condition::describe_changes(&safe.without), share)
     };

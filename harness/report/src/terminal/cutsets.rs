@@ -6,7 +6,6 @@ use super::evidence::{assumed, note};
 use super::table::Table;
 use super::text::{Paint, command, heading, paint, paragraph};
 use super::{assumption_legend, mark_assumption, skipped};
-use harness_analysis::stats::wilson;
 use harness_explore::scenario_cutsets::condition::{self, Condition};
 use harness_explore::scenario_cutsets::{CutSetAnalysis, CutSetSearchReport};
 use harness_scenario::outcome::Severity;
@@ -130,9 +129,8 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
     ]);
     for one in &search.safe {
         let share = one.seen.map_or("inferred".to_owned(), |share| share.to_string());
-        let without_event = one
-            .seeds_without_event
-            .map_or(String::new(), |seeds| format!(" (no rare event: {})", wilson(0, seeds)));
+        let without_event =
+            one.describe_missing_event().map_or(String::new(), |text| format!(" ({text})"));
         let changes =
             Some(condition::describe_changes(&one.without)).filter(|text| !text.is_empty());
         safe.row([share, changes.unwrap_or_else(|| "none".to_owned()) + &without_event]);
