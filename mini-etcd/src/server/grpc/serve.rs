@@ -21,6 +21,13 @@ use crate::server::shared::Shared;
 use crate::server::slots::{Slot, Slots};
 use crate::tls::Handshake;
 
+/// The flow-control window of a connection on a real socket.
+///
+/// h2 charges up to 256 bytes for each unread DATA frame, and closes the connection when the sum exceeds half of
+/// this window. The value covers a stream whose own window, 1 MiB, is full of the shortest gRPC messages.
+/// Simulated members keep hyper's 1 MiB, because the window is part of the packets of every recorded run.
+const REAL_CONNECTION_WINDOW: u32 = 128 << 20;
+
 /// Serves clients once the member is ready, until it stops accepting.
 pub(crate) async fn run(
     env: Env,
@@ -111,10 +118,12 @@ impl Connection {
         let stopping = self.api.shared.stopping.wait(|stopping| stopping);
         if is_http2 {
             let limit = self.api.shared.config.profile.stream_limit(self.tls.is_some());
+            let is_real = self.api.wall.descriptors_max().is_some();
             let connection = hyper::server::conn::http2::Builder::new(self.executor)
                 .timer(TokioTimer::new())
                 .auto_date_header(false)
                 .max_concurrent_streams(limit)
+                .initial_connection_window_size(is_real.then_some(REAL_CONNECTION_WINDOW))
                 .serve_connection(TokioIo::new(AuthorityRewriter::new(stream)), service);
             let mut connection = std::pin::pin!(connection);
             tokio::select! {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb::WatchRequest;
+use bytes::Bytes;
 use harness_env::Stream;
 use mini_etcd::Profile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -54,6 +55,32 @@ async fn stream_limit_is_advertised_from_3_2_3_on() {
         let mut stream = connect_http2(&world, 0).await;
         assert_eq!(stream_limit(&mut stream).await, expected, "{profile}");
     }
+}
+
+#[tokio::test]
+async fn burst_of_renewals_with_a_frame_each_is_answered() {
+    const RENEWALS: usize = 9000;
+    /// A `LeaseKeepAliveRequest` for lease 1, after the five bytes of gRPC.
+    const RENEWAL: Bytes = Bytes::from_static(&[0, 0, 0, 0, 2, 8, 1]);
+    let world = World::new("burst", 1, Profile::V3_4);
+    world.client(0).await;
+    let stream = world.env.connect(world.members[0].config.client_addrs[0]).await.unwrap();
+    let mut builder = h2::client::Builder::new();
+    let handshake = builder.data_frame_budget(256 * RENEWALS).handshake(stream);
+    let (mut sender, connection) = handshake.await.unwrap();
+    world.tasks.spawn(async move { drop(connection.await) });
+    let request = http::Request::post("http://etcd/etcdserverpb.Lease/LeaseKeepAlive");
+    let request = request.header("content-type", "application/grpc").body(()).unwrap();
+    let (response, mut renewals) = sender.send_request(request, false).unwrap();
+    for n in 1..=RENEWALS {
+        renewals.send_data(RENEWAL, n == RENEWALS).unwrap();
+    }
+    let (mut body, mut answers) = (response.await.unwrap().into_body(), Vec::new());
+    while let Some(data) = body.data().await.transpose().unwrap() {
+        body.flow_control().release_capacity(data.len()).unwrap();
+        answers.extend(data);
+    }
+    assert_eq!(answers.len(), RENEWALS * (5 + usize::from(answers[4])));
 }
 
 #[tokio::test]
