@@ -21,6 +21,8 @@ use crate::channel::Channel;
 
 const KEYS: usize = 1000;
 const VALUE_BYTES: usize = 256;
+/// With the window of a [`Channel`], h2 closes a connection at about 140 short answers that are not read yet.
+const UNREAD_ANSWERS_MAX: usize = 100;
 /// Watch streams per connection.
 const WATCHERS_PER_CONNECTION: usize = 50;
 /// The time before the measurement starts.
@@ -105,11 +107,13 @@ pub async fn run(env: &Env, addr: SocketAddr, load: Load, time: Duration) -> Mea
         return watch(env, &tasks, addr, &first, watchers, time).await;
     }
     let (Load::Put { clients } | Load::Get { clients } | Load::Watch { watchers: clients }) = load;
-    join_all((0..KEYS).map(|n| {
-        let mut kv = kv(&first);
-        async move { kv.put(put(n)).await.expect("it answers") }
-    }))
-    .await;
+    for start in (0..KEYS).step_by(UNREAD_ANSWERS_MAX) {
+        join_all((start..start + UNREAD_ANSWERS_MAX).map(|n| {
+            let mut kv = kv(&first);
+            async move { kv.put(put(n)).await.expect("it answers") }
+        }))
+        .await;
+    }
     let channels = join_all((0..clients).map(|_| connect(env, &tasks, addr))).await;
     let begin = Instant::now() + WARM_UP;
     let end = begin + time;

@@ -22,7 +22,9 @@ fn main() {
         measure("Go, with leader election", programs::go(&[]).schedules(schedules), jobs);
     }
     if programs::is_installed("kopf") {
-        measure("kopf", programs::kopf("fixed.py").schedules(schedules.div_ceil(4)), jobs);
+        // kopf itself does not start while an API group fails.
+        let kopf = programs::kopf("fixed.py").without_faults(["broken-group"]);
+        measure("kopf", kopf.schedules(schedules.div_ceil(4)), jobs);
     }
     measure("kube-rs", programs::rust(&[]).schedules(schedules), jobs);
     let status = std::fs::read_to_string("/proc/self/status").expect("Linux");

@@ -65,6 +65,15 @@ fn fixed_kopf_operator_passes() {
 }
 
 #[test]
+fn kopf_does_not_start_while_an_api_group_fails() {
+    if is_installed("kopf") {
+        let failure = found(kopf("fixed.py").faults(["broken-group"]).schedules(1));
+        assert_eq!(failure.check(), "colors", "{failure}");
+        assert!(failure.timeline(false).contains("exit status 1"), "{failure}");
+    }
+}
+
+#[test]
 fn rust_operator_that_does_not_retry_is_found() {
     let failure = found(rust(&["--faulty"]));
     assert_eq!(failure.check(), "colors", "{failure}");
