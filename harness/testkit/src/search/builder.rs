@@ -173,6 +173,7 @@ impl<C: Subject> Test<C> {
     /// # Panics
     /// If a run violates a check. The message has the fewest faults, a timeline and the command that
     /// replays the run.
+    #[track_caller]
     pub fn test(self) {
         if let Ok(text) = std::env::var(SCHEDULE) {
             match self.try_replay(&text).unwrap_or_else(|error| panic!("{SCHEDULE}: {error}")) {
@@ -196,9 +197,13 @@ impl<C: Subject> Test<C> {
     ///
     /// # Panics
     /// If the run violates a check, or if `schedule` is not valid.
+    #[track_caller]
     pub fn replay(self, schedule: &str) {
         let result = self.try_replay(schedule).unwrap_or_else(|error| panic!("{error}"));
-        let timeline = result.unwrap_or_else(|failure| panic!("{failure}"));
+        let timeline = match result {
+            Ok(timeline) => timeline,
+            Err(failure) => panic!("{failure}"),
+        };
         for warning in timeline.lines().filter(|line| line.starts_with("warning: ")) {
             // A test that passes hides the output of `eprintln!`.
             let _ = writeln!(std::io::stderr(), "{warning}");
