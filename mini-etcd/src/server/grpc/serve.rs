@@ -118,6 +118,7 @@ impl Connection {
         let stopping = self.api.shared.stopping.wait(|stopping| stopping);
         if is_http2 {
             let limit = self.api.shared.config.profile.stream_limit(self.tls.is_some());
+            // Only real sockets count towards a limit of descriptors.
             let is_real = self.api.wall.descriptors_max().is_some();
             let connection = hyper::server::conn::http2::Builder::new(self.executor)
                 .timer(TokioTimer::new())
