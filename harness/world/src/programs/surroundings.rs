@@ -1,7 +1,7 @@
 //! What a program sees besides its disk: the files of this machine, the names of the others, its user and variables.
 
-use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
 use std::net::IpAddr;
@@ -17,6 +17,8 @@ use super::Spec;
 
 /// The folder with a link for each `--program`. It comes first on the `PATH`.
 const GIVEN: &str = "/programs";
+/// The folders that end the `PATH`.
+const STANDARD: [&str; 2] = ["/usr/bin", "/bin"];
 /// Every address outside of a machine answers queries for names.
 const RESOLVER: &str = "nameserver 10.255.255.53\n";
 
@@ -64,8 +66,8 @@ impl Surroundings {
         prepare().map_err(|error: io::Error| error.to_string())?;
 
         let own = std::env::var_os("PATH").unwrap_or_default();
-        let folders = std::env::split_paths(&own).filter_map(|it| std::path::absolute(it).ok());
-        let folders: Vec<PathBuf> = [GIVEN.into()].into_iter().chain(folders).collect();
+        let is_given = |name: &str| settings.programs().any(|(given, _)| given == name);
+        let folders = search_path(&own, |name| scenario.commands.mentions(name) && !is_given(name));
         let given = settings
             .programs()
             .flat_map(|(_, path)| [Some(path.to_owned()), path.canonicalize().ok()]);
@@ -144,6 +146,27 @@ impl Surroundings {
     }
 }
 
+/// Returns the `PATH` of a run. Of the user's folders, it has only those in which a shell would find a program that
+/// the scenario names: the length of a variable changes a run, so the others would keep a seed from repeating elsewhere.
+fn search_path(own: &OsStr, is_named: impl Fn(&str) -> bool) -> Vec<PathBuf> {
+    let (mut folders, mut found) = (vec![PathBuf::from(GIVEN)], BTreeSet::new());
+    for folder in std::env::split_paths(own).filter_map(|it| std::path::absolute(it).ok()) {
+        let is_program = |name: &String| {
+            let file = folder.join(name).metadata();
+            file.is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
+        };
+        let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
+        let names = entries.filter_map(|it| it.file_name().into_string().ok());
+        let before = found.len();
+        found.extend(names.filter(|it| is_named(it)).filter(is_program));
+        if found.len() > before && !STANDARD.iter().any(|it| folder == Path::new(it)) {
+            folders.push(folder);
+        }
+    }
+    folders.extend(STANDARD.map(PathBuf::from));
+    folders
+}
+
 /// Returns the numbers of a user and of its group.
 fn find_user(user: &str) -> Option<[u32; 2]> {
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
@@ -154,4 +177,33 @@ fn find_user(user: &str) -> Option<[u32; 2]> {
         _ => None,
     };
     users.lines().find_map(entry).or_else(|| user.parse().ok().map(|number| [number; 2]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn path_has_only_the_folders_in_which_a_named_program_is_found() {
+        let home = tempfile::tempdir().unwrap();
+        let folder = |folder: &str, name: &str, mode| {
+            let folder = home.path().join(folder);
+            fs::create_dir(&folder).unwrap();
+            fs::write(folder.join(name), "").unwrap();
+            fs::set_permissions(folder.join(name), fs::Permissions::from_mode(mode)).unwrap();
+            folder
+        };
+        let own = [
+            folder("unused", "other", 0o755),
+            folder("data", "server", 0o644),
+            home.path().join("missing"),
+            "/bin".into(),
+            folder("first", "server", 0o755),
+            folder("second", "server", 0o755),
+            folder("late", "sh", 0o755),
+        ];
+        let joined = std::env::join_paths(&own).unwrap();
+        let path = search_path(&joined, |name| ["server", "sh"].contains(&name));
+        assert_eq!(path, [Path::new(GIVEN), &own[4], Path::new("/usr/bin"), Path::new("/bin")]);
+    }
 }
