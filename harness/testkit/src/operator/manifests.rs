@@ -2,19 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
-use apimachinery::yaml;
+use apimachinery::manifest::{self, Mistake};
 use serde_json::Value;
 
-use super::api::{items, text};
+use super::api::items;
 use crate::text::decode;
 
 const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 /// The keys of a kustomization that change no object.
 const PLAIN_KEYS: [&str; 6] =
     ["apiVersion", "kind", "metadata", "resources", "bases", "configurations"];
-/// The metadata that belongs to an object in another cluster.
-const SET_BY_SERVER: [&str; 5] =
-    ["uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"];
 /// The depth of folders at which a link or a kustomization must be leading in a circle.
 const DEPTH_MAX: usize = 16;
 
@@ -82,7 +79,7 @@ impl Manifests {
         let name = file.display().to_string();
         let content =
             std::fs::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
-        let settings = documents(&name, &content)?.pop().unwrap_or_default().1;
+        let settings = read(&name, &content, manifest::documents)?.pop().unwrap_or_default().1;
         let is_set =
             |value: &Value| !value.is_null() && value.as_array().is_none_or(|it| !it.is_empty());
         let keys = settings.as_object().into_iter().flatten();
@@ -98,42 +95,8 @@ impl Manifests {
     }
 
     fn add_text(&mut self, name: &str, content: &[u8]) -> Result<(), String> {
-        for (line, document) in documents(name, content)? {
-            self.add_document(document)
-                .map_err(|why| format!("{name}: the document at line {line} {why}"))?;
-        }
-        Ok(())
-    }
-
-    fn add_document(&mut self, mut document: Value) -> Result<(), &'static str> {
-        if text(&document, "/kind").ends_with("List") && document.get("items").is_some() {
-            document = document["items"].take();
-        }
-        let has = |pointer| !text(&document, pointer).is_empty();
-        match document {
-            Value::Null => {}
-            Value::Array(items) => {
-                items.into_iter().try_for_each(|item| self.add_document(item))?
-            }
-            _ if !has("/apiVersion") || !has("/kind") => {
-                return Err("is no object with `apiVersion` and `kind`");
-            }
-            _ if document["kind"] == "Kustomization" && !has("/metadata/name") => {
-                return Err(
-                    "is a kustomization; name its folder, or use the output of `kustomize build`",
-                );
-            }
-            _ if !has("/metadata/name") && !has("/metadata/generateName") => {
-                return Err("needs a text as `metadata.name`");
-            }
-            _ => {
-                // The output of `kubectl get` has them.
-                if let Some(metadata) = document["metadata"].as_object_mut() {
-                    metadata.retain(|field, _| !SET_BY_SERVER.contains(&field.as_str()));
-                }
-                self.objects.push(document);
-            }
-        }
+        let objects = read(name, content, manifest::objects)?;
+        self.objects.extend(objects.into_iter().map(|(_, object)| object));
         Ok(())
     }
 }
@@ -154,44 +117,11 @@ fn files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Returns the documents of a file, each with its first line.
-fn documents(name: &str, content: &[u8]) -> Result<Vec<(usize, Value)>, String> {
+/// Decodes a file and gives it to `parse`.
+fn read<T>(name: &str, content: &[u8], parse: fn(&str) -> Result<T, Mistake>) -> Result<T, String> {
     let text = decode(content)
         .ok_or_else(|| format!("{name} is neither UTF-8 nor UTF-16; save it as UTF-8"))?;
-    // JSON values can follow each other without a separator.
-    if let Ok(values) =
-        serde_json::Deserializer::from_str(&text).into_iter().collect::<Result<Vec<Value>, _>>()
-    {
-        return Ok(values.into_iter().map(|value| (1, value)).collect());
-    }
-    let mut parts = vec![(1, String::new())];
-    for (index, line) in text.split_inclusive('\n').enumerate() {
-        let marker = line.strip_prefix("---").or(line.strip_prefix("..."));
-        match marker.filter(|rest| rest.chars().next().is_none_or(char::is_whitespace)) {
-            Some(rest) => parts.push((index + 1, rest.to_owned())),
-            // A directive belongs to the marker that follows it.
-            None => {
-                parts.last_mut().expect("a part").1 +=
-                    if line.starts_with("%YAML") { "\n" } else { line }
-            }
-        }
-    }
-    let parse = |(line, part): (usize, String)| match yaml::parse(part.as_bytes(), &mut Vec::new())
-    {
-        Ok(value) => Ok((line, value)),
-        Err(error) => {
-            // With the earlier lines, the message has the line of the file.
-            let padded = "\n".repeat(line - 1) + &part;
-            let error = yaml::parse(padded.as_bytes(), &mut Vec::new()).err().unwrap_or(error);
-            let hint = if part.contains("{{") {
-                "; for a chart, use the output of `helm template`"
-            } else {
-                ""
-            };
-            Err(format!("{name}: {error}{hint}"))
-        }
-    };
-    parts.into_iter().map(parse).collect()
+    parse(&text).map_err(|it| format!("{name}, line {}: {}", it.line, it.message))
 }
 
 #[cfg(test)]
@@ -220,9 +150,9 @@ mod tests {
     fn error_names_file_line_and_cause() {
         for (content, expected) in [
             (&b"# nothing\n"[..], "f has no objects"),
-            (b"\n\n---\nkind: A\n", "f: the document at line 3 is no object with `apiVersion`"),
+            (b"\n\n---\nkind: A\n", "f, line 3: the document is no object with `apiVersion`"),
             (b"apiVersion: v1\nkind: A\n", "needs a text as `metadata.name`"),
-            (b"\n---\na: 1\n  b: 2\n", "f: yaml: line 4"),
+            (b"\n---\na: 1\n  b: 2\n", "f, line 4: invalid YAML"),
             (b"a: \xe4\n", "neither UTF-8 nor UTF-16"),
         ] {
             let error = Manifests::parse("f", content).expect_err(expected);
