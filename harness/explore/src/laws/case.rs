@@ -52,7 +52,7 @@ impl Case {
                 all.push(case);
             }
         };
-        for key in ["phase", "reference", "constraint", "rare-event", "client"] {
+        for key in ["phase", "reference", "constraint", "rare-event", "client", "rule"] {
             add(&|case| _ = case.file.remove(key));
         }
         let steps = self.tables("step").count();

@@ -68,6 +68,7 @@ impl Case {
         draw.steps(&windows);
         draw.record();
         draw.etcd_clients();
+        draw.rule();
         draw.case
     }
 }

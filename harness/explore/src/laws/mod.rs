@@ -8,6 +8,7 @@ mod case;
 mod draw;
 mod draw_clients;
 mod draw_platform;
+mod draw_rules;
 mod draw_steps;
 mod reasons;
 mod recovery;

@@ -5,6 +5,7 @@ use harness_scenario::outcome::{ActSpan, StepOutcome, StepResult};
 use harness_scenario::{Action, FaultAction, Journey, Outcome, Scenario};
 
 use super::Finding;
+use crate::counterfactual::removal::planned;
 
 /// The time at the end of the last act in which every request must succeed, in seconds.
 const HEALTHY_SECONDS: f64 = 60.0;
@@ -63,7 +64,16 @@ fn quiet_act<'o>(scenario: &Scenario, outcome: &'o Outcome) -> Option<&'o ActSpa
         |step: &&StepOutcome| step.action_in(scenario) == Some(&Action::Fault(FaultAction::Heal));
     let healed = taken().filter(is_heal).map(StepOutcome::decided_at).reduce(f64::max);
     let limit = act.start + OVERLAP_SECONDS_MAX;
+    let is_rule = |step: &StepOutcome| planned(scenario, step).is_some_and(|it| it.rule.is_some());
     let has_ended = |step: &StepOutcome| match step.action_in(scenario) {
+        // The state of the run decides when a rule acts, and for how long.
+        _ if is_rule(step) => {
+            let number = outcome.steps.iter().position(|it| it.id() == step.id());
+            let mut faults = outcome.faults.iter().filter(|it| it.step_index == number);
+            let mut entries = outcome.timeline.iter().filter(|it| it.step == number);
+            faults.all(|it| it.end.is_some_and(|end| end < limit))
+                && entries.all(|it| it.at < limit)
+        }
         // The file decides when a fault ends, so a fault that the simulation forgets to end breaks the law.
         Some(Action::Fault(fault)) if *fault != FaultAction::Heal => {
             let repeat = scenario.act(&step.act).and_then(|act| act.steps[step.index].repeat);

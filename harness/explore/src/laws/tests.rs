@@ -55,6 +55,16 @@ fn drawn_cases_are_valid_and_have_every_action_key_and_target() {
 }
 
 #[test]
+fn drawn_rules_have_every_key_of_a_condition() {
+    let cases: Vec<Case> = (0..200).map(Case::draw).collect();
+    let keys: BTreeSet<_> =
+        cases.iter().flat_map(|it| it.tables("rule")).flat_map(|it| it.keys()).collect();
+    for key in ["when", "for", "for-each", "until", "every", "times"] {
+        assert!(keys.contains(&key.to_owned()), "{key}");
+    }
+}
+
+#[test]
 fn broken_law_is_shrunk_to_the_two_steps_that_break_it() {
     let has = |request: &Request, keyword: &str| {
         let steps = request.scenario.acts.iter().flat_map(|act| &act.steps);
