@@ -13,6 +13,7 @@ use super::bidi::Bidi;
 use super::conn::{self, Conn};
 use super::dialler::{Dialler, Stage};
 use super::error::Error;
+use super::lease_stream;
 use super::metrics::PoolState;
 use super::options::Options;
 use super::quota::StreamKind;
@@ -64,6 +65,9 @@ impl Client {
                 addr_conn.run(conn.dialler(), conn.balancer()).await;
                 conn.count_abandoned();
             });
+        }
+        if conn.dialler().options.idle_lease_stream {
+            tasks.spawn(lease_stream::run(conn.clone()));
         }
         let (watcher, commands) = Watcher::new();
         tasks.spawn(watch::run(conn.clone(), commands));
@@ -162,8 +166,8 @@ impl Client {
     }
 
     async fn keep_alive_once(&self, id: i64) -> Result<pb::LeaseKeepAliveResponse, Status> {
-        let path = "/etcdserverpb.Lease/LeaseKeepAlive";
-        let mut stream = Bidi::open(&self.inner.conn, StreamKind::Unary, path).await?;
+        let mut stream =
+            Bidi::open(&self.inner.conn, StreamKind::Unary, lease_stream::PATH).await?;
         stream.send(pb::LeaseKeepAliveRequest { id });
         stream.next().await?.ok_or_else(|| Status::unknown("EOF"))
     }

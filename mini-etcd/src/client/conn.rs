@@ -22,7 +22,7 @@ use super::transport::{Opened, Transport};
 
 /// The pause between two attempts. Inferred: Go retries without a pause, limited by the speed of
 /// the machine. In a simulation, a loop without a pause would stop the clock.
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// Whether a call without a connection fails (`grpc.FailFast`) or waits for one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

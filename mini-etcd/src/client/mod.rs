@@ -2,8 +2,8 @@
 //! [`Generation`] selects the differences of an earlier or a later release.
 //!
 //! It is rebuilt layer by layer, because its bugs were *between* the layers. `api`, `retry`,
-//! `watch`, `balancer` and [`recipes`] are clientv3; `conn`, `addr_conn`, `transport`, `quota` and
-//! `pool` are grpc-go.
+//! `watch`, `lease_stream`, `balancer` and [`recipes`] are clientv3; `conn`, `addr_conn`,
+//! `transport`, `quota` and `pool` are grpc-go.
 //!
 //! Go can interrupt a goroutine anywhere, a Rust future only at an `.await`. So each race of the
 //! original has a scheduling point ([`harness_env::Preemption`]), which delays a call but never
@@ -21,6 +21,7 @@ mod frame_tap;
 mod frames;
 mod gate;
 mod generation;
+mod lease_stream;
 mod metrics;
 #[cfg(test)]
 mod model_check;

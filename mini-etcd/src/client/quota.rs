@@ -22,6 +22,8 @@ pub(super) enum StreamKind {
     Unary,
     /// Until the client closes it.
     Watch,
+    /// As long as the connection.
+    Lease,
 }
 
 /// The client and endpoint of a pool, for events.
@@ -44,6 +46,8 @@ struct Inner {
     short: usize,
     /// Streams that have not returned the rest of the quota yet.
     window: usize,
+    /// The stream that has taken a token last.
+    latest: StreamKind,
     lost: bool,
     dead: bool,
 }
@@ -55,7 +59,7 @@ struct Waiter {
 }
 
 enum Notice {
-    Lost { stranded: i64 },
+    Lost { stranded: i64, holder: StreamKind },
     Recovered,
 }
 
@@ -64,7 +68,9 @@ impl Quota {
     pub fn new(label: Label, generation: Generation, quota: i64, short: usize) -> Self {
         let pool = QuotaPool::new(generation, quota);
         let waiters = BTreeMap::new();
-        let inner = Inner { pool, next: 0, waiters, short, window: 0, lost: false, dead: false };
+        let latest = StreamKind::Watch;
+        let inner =
+            Inner { pool, next: 0, waiters, short, window: 0, latest, lost: false, dead: false };
         Quota { label, inner: Mutex::new(inner) }
     }
 
@@ -132,14 +138,23 @@ impl Quota {
     fn log(&self, notice: Notice, why: &'static str) {
         let Label { client, endpoint } = &self.label;
         match notice {
-            Notice::Lost { stranded } => tracing::info!(
-                kind = "etcd-client.quota.lost",
-                client = %client,
-                endpoint = %endpoint,
-                field = stranded,
-                "the etcd client for {client} lost its stream quota at {endpoint}: \
-                 the watch took the last token, {stranded} are stranded"
-            ),
+            Notice::Lost { stranded, holder } => {
+                let (holder, taken) = match holder {
+                    StreamKind::Lease => {
+                        ("lease", "the lease stream took the last token, so watches are dead too")
+                    }
+                    _ => ("watch", "the watch took the last token"),
+                };
+                tracing::info!(
+                    kind = "etcd-client.quota.lost",
+                    client = %client,
+                    endpoint = %endpoint,
+                    field = stranded,
+                    holder,
+                    "the etcd client for {client} lost its stream quota at {endpoint}: \
+                     {taken}, {stranded} are stranded"
+                );
+            }
             Notice::Recovered => tracing::info!(
                 kind = "etcd-client.quota.recovered",
                 client = %client,
@@ -164,6 +179,7 @@ impl Inner {
     fn count_out(&mut self, stream: StreamKind, quota: i64) {
         self.short += usize::from(stream == StreamKind::Unary);
         self.window += usize::from(quota > 1);
+        self.latest = stream;
     }
 
     /// Returns a notice if the quota was lost or recovered.
@@ -175,7 +191,7 @@ impl Inner {
             return None;
         }
         self.lost = lost;
-        Some(if lost { Notice::Lost { stranded } } else { Notice::Recovered })
+        Some(if lost { Notice::Lost { stranded, holder: self.latest } } else { Notice::Recovered })
     }
 }
 
@@ -328,6 +344,17 @@ mod tests {
         quota.stream_closed(StreamKind::Watch);
         assert!(!is_lost(&quota));
         assert_eq!(quota.snapshot(), (Some(Q), 0, 0));
+    }
+
+    #[tokio::test]
+    async fn lease_stream_with_the_last_token_keeps_the_watch_waiting() {
+        let quota = quota(Generation::Grpc104);
+        overlap(&quota).await;
+        open(&quota, StreamKind::Lease).await;
+        let mut watch = quota.take(StreamKind::Watch);
+        assert!(Pin::new(&mut watch).poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        assert!(is_lost(&quota));
+        assert_eq!(quota.lock().latest, StreamKind::Lease);
     }
 
     #[tokio::test]

@@ -12,8 +12,9 @@ pub fn phrase(entry: &TimelineEntry) -> String {
     let service = entry.service().unwrap_or("a service");
     match entry.kind.as_str() {
         kinds::QUOTA_LOST if entry.field("client").is_some() => format!(
-            "an apiserver's etcd client for {} loses its stream quota",
-            entry.field("client").unwrap_or_default()
+            "an apiserver's etcd client for {} loses its stream quota{}",
+            entry.field("client").unwrap_or_default(),
+            if entry.field("holder") == Some("lease") { " and its watch" } else { "" }
         ),
         kinds::ETCD_READY if entry.field("stream_limit").is_some() => {
             "etcd begins to send its clients a limit of streams".to_owned()

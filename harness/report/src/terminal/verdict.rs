@@ -13,6 +13,9 @@ use harness_scenario::outcome::{Downtime, Severity, StepResult, TimelineEntry};
 use harness_scenario::recipe::{Change, Effect};
 use harness_scenario::{Action, FaultAction, Outcome, Scenario, escape};
 
+/// `docs/incidents/monzo-2017.md` has the measurement.
+const SPED_UP: &str = "the number `preemption` makes this race far more likely than it is: the real \
+                       client lost it in about 1 of 3,000 bursts of reads";
 /// The number of lines for outages, for failures, and for the periods in which the control plane was down.
 const LINES_MAX: usize = 6;
 
@@ -65,10 +68,13 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
     }
     listed(&mut page, "down", Paint::BAD, &down);
     candidates(&mut page, scenario, outcome);
-    let stuck: Vec<String> = outcome
+    let mut stuck: Vec<String> = outcome
         .stuck_pools()
         .map(|pool| format!("{} on {} after the act {}", pool.resource, pool.apiserver, pool.act))
         .collect();
+    if !stuck.is_empty() {
+        stuck.push(SPED_UP.to_owned());
+    }
     listed(&mut page, "lost quota", Paint::WARN, &stuck);
     listed(
         &mut page,

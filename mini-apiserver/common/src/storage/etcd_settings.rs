@@ -54,6 +54,8 @@ impl EtcdSettings {
         options.pings = self.keepalive.unwrap_or(has_keepalive).then_some(self.pings);
         options.watches_require_leader =
             self.watches_require_leader.unwrap_or(generation >= Generation::Grpc127);
+        // The releases without pings are those with a clientv3 before 3.2.
+        options.idle_lease_stream = !has_keepalive;
         options.tls.clone_from(&self.tls);
         options
     }

@@ -64,6 +64,20 @@ async fn put_elsewhere(world: World, env: &Env, lost: usize) {
 }
 
 #[test]
+fn idle_lease_stream_follows_the_pin_to_another_member() {
+    let mut options = keepalive();
+    options.idle_lease_stream = true;
+    with_client(Generation::Grpc105, options, |world, _, etcd| async move {
+        let first = pinned(&etcd);
+        assert_eq!(etcd.pools()[first].active, 1);
+        world.power_off(&machine(first));
+        sleep(Duration::from_secs(60)).await;
+        assert_ne!(pinned(&etcd), first);
+        assert_eq!(etcd.pools()[pinned(&etcd)].active, 1);
+    });
+}
+
+#[test]
 fn write_to_a_vanished_member_waits_for_tcp_unless_the_client_pings() {
     let seconds = |options| {
         with_client(Generation::Grpc105, options, |world, _, etcd| async move {
