@@ -51,7 +51,7 @@ pub enum End {
     },
 }
 
-/// An action of an operator, or a fault, at a time.
+/// An action of the staff, or a fault, at a time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
     /// Its place among the steps of the file, from 1.

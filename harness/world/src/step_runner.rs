@@ -357,7 +357,7 @@ impl ScheduledStep {
 
     /// The outcome of the step if its act ends before the operator has decided.
     fn undecided(&self, at: f64, waited: f64) -> StepOutcome {
-        let why = "the act ended before the operator had decided".to_owned();
+        let why = "the act ended before the staff had decided".to_owned();
         let outcome = self.outcome(at, waited, Vec::new());
         StepOutcome { taken: false, result: StepResult::Skipped, why, ..outcome }
     }

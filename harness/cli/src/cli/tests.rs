@@ -272,11 +272,11 @@ fn report_contains_the_cut_sets_of_every_search_in_the_cache() {
     let text = std::fs::read_to_string(&page).expect("a page");
     assert_eq!(text.matches("<h3 id=\"cuts-").count(), 3);
     assert_eq!(
-        text.matches(">total: operators react to symptoms</h3>").count(),
+        text.matches(">total: the staff react to symptoms</h3>").count(),
         4,
         "cut sets and fixes"
     );
-    assert_eq!(text.matches(">partial: operators react to symptoms</h3>").count(), 2);
+    assert_eq!(text.matches(">partial: the staff react to symptoms</h3>").count(), 2);
     assert!(!text.contains("program build"));
 
     let change = |key: &str, to: &str| {

@@ -66,7 +66,7 @@ impl ButFor {
         self.first.is_none()
     }
 
-    /// Returns whether the factor changes the severity only because operators act differently.
+    /// Returns whether the factor changes the severity only because the staff act differently.
     pub fn is_mediated(&self, base_reaches: bool) -> bool {
         self.reaches != base_reaches && self.reaches_with_same_steps == Some(base_reaches)
     }
@@ -94,14 +94,14 @@ pub fn but_for(
         let (factor, level) = flips[n];
         let settings = &queries[n].settings;
         let pinned = pinned_steps::pin_steps(&scenario, base, settings, Some(&factor.name))?;
-        let description = format!("{}={level} with the same operator steps", factor.name);
+        let description = format!("{}={level} with the same steps of the staff", factor.name);
         runs.allows(&description, &pinned).then_some(pinned)
     };
     let pinned: Vec<(usize, RunQuery)> = (0..flips.len())
         .filter_map(|n| Some((n, RunQuery::new(pin(n)?, base.seed, Extent::UntilSeverity(target)))))
         .collect();
     let pinned_queries: Vec<RunQuery> = pinned.iter().map(|(_, query)| query.clone()).collect();
-    let pinned_rows = runs.execute("with the same operator steps", &pinned_queries)?;
+    let pinned_rows = runs.execute("with the same steps of the staff", &pinned_queries)?;
 
     let effects = flips.iter().zip(&rows).enumerate().map(|(n, ((factor, level), row))| {
         let pinned = pinned.iter().position(|(of, _)| *of == n).map(|at| &pinned_rows[at]);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use super::*;
 use crate::fixtures::counterfactual::explained_by;
 use crate::fixtures::steps::{outcome, scenario};
-use harness_scenario::outcome::Severity;
+use crate::story::Basis;
+use harness_scenario::outcome::{Severity, Violation};
 use harness_scenario::{Request, Runner};
 
 fn explained(runner: Runner) -> Explanation {
@@ -75,6 +76,28 @@ fn step_that_only_shifts_a_race_is_undecided() {
     let counts = |n: usize| (found.causes[n].seeds.len(), found.causes[n].pairs.after_only);
     assert_eq!([0, 1].map(counts), [(16, 0), (32, 16)]);
     assert!(found.causes[1].describe_evidence(found.target).starts_with("undecided"));
+}
+
+#[test]
+fn violation_without_a_failed_request_has_causes_and_a_story() {
+    let found = explained(|request| {
+        let mut outcome = outcome(request, |_| 0)?;
+        if outcome.steps[0].taken && outcome.steps[2].taken {
+            let (checker, text) = ("crash".to_owned(), "it panics\nlast lines".to_owned());
+            outcome.violations.push(Violation { checker, text, data_loss: false });
+        }
+        Ok(outcome)
+    });
+    let [violation] = &found.violations[..] else { panic!("{:?}", found.violations) };
+    let causes = violation.causes.iter().filter(|cause| cause.is_established());
+    assert_eq!(Vec::from_iter(causes.map(|it| it.conditions.join(" "))), ["step.1", "step.3"]);
+    assert_eq!(found.describe_role(&found.steps[0]), "cause of the violation of crash");
+    assert_eq!(found.story[0].text, "The check “crash” fails: it panics.");
+    let last = found.story.last().expect("a sentence");
+    assert!(
+        last.text.contains("(step.1=off), or without") && last.basis == Basis::Tested,
+        "{last:?}"
+    );
 }
 
 #[test]

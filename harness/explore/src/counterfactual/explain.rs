@@ -13,6 +13,7 @@ use super::redundancy::{apply, redundant_sets};
 use super::removal::{is_repair, planned, taken_steps};
 use super::role::Role;
 use super::step_order::{Swap, order};
+use super::violations::{ViolationCauses, explain_violations};
 use super::windows::{Window, windows};
 use crate::assumptions::assumptions;
 use crate::runs::summary::Impact;
@@ -72,6 +73,9 @@ pub struct Explanation {
     /// The causes of each outage, the largest loss first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<OutageCauses>,
+    /// The causes of the violations, unless `target` is their lost data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub violations: Vec<ViolationCauses>,
     /// The removals that prevent `target`, and the steps that could not be removed.
     #[serde(default)]
     pub causes: Vec<Cause>,
@@ -139,6 +143,7 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
         assumptions: assumptions(runs.scenario(), &plan.settings),
         story: Vec::new(),
         outages: Vec::new(),
+        violations: Vec::new(),
         causes: Vec::new(),
         redundancy_searched: false,
         latent_conditions: Vec::new(),
@@ -156,6 +161,7 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
             find_causes(runs, &base, &found, &found.changes().collect::<Vec<_>>(), usize::MAX)?;
     }
     found.outages = explain_outages(runs, &base, &found)?;
+    found.violations = explain_violations(runs, &base, &found)?;
     found.assign_roles(runs.scenario());
     found.story = story(runs.scenario(), &base, Some(&found));
     found.latent_conditions = latent_conditions(runs, &base, &found)?;

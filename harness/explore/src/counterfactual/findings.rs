@@ -37,9 +37,21 @@ impl Explanation {
         conditions.collect::<Vec<_>>().join("; or ")
     }
 
-    /// Whether a factor or the switch of a step is a cause of the severity or of an outage.
+    /// Whether a factor or the switch of a step is a cause of the severity, of an outage or of a violation.
     pub fn is_cause(&self, change: &ButFor) -> bool {
-        change.role.is_cause() || self.outages.iter().any(|one| one.has_cause(&change.factor))
+        change.role.is_cause()
+            || self.outages.iter().any(|one| one.has_cause(&change.factor))
+            || self.violated_by(change).is_some()
+    }
+
+    /// Returns the first checker of whose violations a change is an established cause.
+    fn violated_by(&self, change: &ButFor) -> Option<&str> {
+        let is_own =
+            |cause: &Cause| cause.is_established() && cause.conditions.contains(&change.factor);
+        self.violations
+            .iter()
+            .find(|one| one.causes.iter().any(is_own))
+            .map(|one| &*one.first.checker)
     }
 
     /// Returns the outages that need a list of their own: all, unless the only one has the causes of
@@ -59,8 +71,8 @@ impl Explanation {
         let target = self.target.name();
         if !self.reaches {
             return vec![format!(
-                "The run does not reach {target}, so there is nothing to explain. The comparison is of \
-                 the journeys alone; `anatomy run` shows violations, and when the control plane is down."
+                "The run does not reach {target}. The comparison is of the journeys and the checkers alone; \
+                 `anatomy run` also shows when the control plane is down."
             )];
         }
         let none = self
@@ -68,8 +80,7 @@ impl Explanation {
             .iter()
             .all(|cause| !cause.tested)
             .then(|| format!("No tested removal of steps or factors prevents {target}."));
-        let open =
-            "Not all sets of steps and factors were removed, so redundant causes may be missing.";
+        let open = super::REDUNDANCY_OPEN;
         none.into_iter().chain((!self.redundancy_searched).then(|| open.to_owned())).collect()
     }
 
@@ -78,6 +89,11 @@ impl Explanation {
         let (target, is_off) = (self.target.name(), change.to == "off");
         let numbers = (1..).zip(&self.outages).filter(|(_, one)| one.has_cause(&change.factor));
         let numbers: Vec<String> = numbers.map(|(n, _): (usize, _)| n.to_string()).collect();
+        if let Some(checker) =
+            self.violated_by(change).filter(|_| !change.role.is_cause() && numbers.is_empty())
+        {
+            return format!("cause of the violation of {checker}");
+        }
         match change.role {
             role if !role.is_cause() && !numbers.is_empty() => {
                 format!("cause of outage {}", numbers.join(" and "))

@@ -5,7 +5,7 @@
 //! * [`but_for`]: the severity without each factor, and the first event that differs
 //! * [`removal`]: the steps that can be left out one by one
 //! * [`causes`], [`redundancy`]: the removals that prevent the severity, alone or together
-//! * `outages`: the same for each outage of the run
+//! * `outages`, `violations`: the same for each outage of the run, and for each checker that fails
 //! * [`role`], [`findings`]: what each change shows
 //! * [`pinned_steps`]: the same while operators repeat the steps of the run
 //! * [`necessity`]: probabilities of necessity and sufficiency over many seeds
@@ -27,6 +27,7 @@ mod redundancy;
 pub mod removal;
 pub mod role;
 pub mod step_order;
+mod violations;
 pub mod windows;
 
 #[cfg(test)]
@@ -38,3 +39,8 @@ pub use causes::Cause;
 pub use explain::{Explanation, Plan, explain};
 pub use outages::OutageCauses;
 pub use role::Role;
+pub use violations::ViolationCauses;
+
+/// The limit of a list of causes whose search for redundant ones has used its budget.
+const REDUNDANCY_OPEN: &str =
+    "Not all sets of steps and factors were removed, so redundant causes may be missing.";

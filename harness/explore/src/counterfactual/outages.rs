@@ -37,8 +37,7 @@ impl OutageCauses {
     /// Returns the sentences that limit the list of causes, or explain why it is empty.
     pub fn describe_limits(&self) -> impl Iterator<Item = &'static str> {
         let none = "No tested removal of earlier steps or of factors prevents this outage.";
-        let open =
-            "Not all sets of steps and factors were removed, so redundant causes may be missing.";
+        let open = super::REDUNDANCY_OPEN;
         let none = self.causes.iter().all(|cause| !cause.tested).then_some(none);
         none.into_iter().chain((!self.redundancy_searched).then_some(open))
     }

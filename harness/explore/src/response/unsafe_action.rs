@@ -1,4 +1,4 @@
-//! The ways in which an action of an operator can be unsafe.
+//! The ways in which an action of the staff can be unsafe.
 
 use harness_scenario::Action;
 use serde::{Deserialize, Serialize};

@@ -10,7 +10,7 @@ use std::sync::{Arc, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 
-use super::focus::Focus;
+use super::focus::{Focus, Subject};
 use super::progress::ProgressReporter;
 use super::query::{Extent, RunQuery};
 use super::run_cache::RunCache;
@@ -62,7 +62,7 @@ pub struct Runs<'a> {
     progress: &'a dyn ProgressReporter,
     stats: Lock<RunStats>,
     skipped: Lock<BTreeSet<String>>,
-    focus: Lock<Option<Focus>>,
+    focus: Lock<Option<Subject>>,
 }
 
 impl<'a> Runs<'a> {
@@ -95,7 +95,12 @@ impl<'a> Runs<'a> {
 
     /// Executes an analysis for which a run reaches any severity if, and only if, it has one outage.
     pub fn with_focus<T>(&self, focus: &Focus, analyse: impl FnOnce() -> T) -> T {
-        let before = self.focus.lock().replace(focus.clone());
+        self.with_subject(Subject::Outage(focus.clone()), analyse)
+    }
+
+    /// As [`Runs::with_focus`], for any subject.
+    pub(crate) fn with_subject<T>(&self, subject: Subject, analyse: impl FnOnce() -> T) -> T {
+        let before = self.focus.lock().replace(subject);
         let result = analyse();
         *self.focus.lock() = before;
         result
@@ -103,7 +108,10 @@ impl<'a> Runs<'a> {
 
     /// Returns the outage of [`Runs::with_focus`].
     pub fn focused_outage(&self) -> Option<OutagePeriod> {
-        self.focus.lock().as_ref().map(|focus| focus.outage.clone())
+        match &*self.focus.lock() {
+            Some(Subject::Outage(focus)) => Some(focus.outage.clone()),
+            _ => None,
+        }
     }
 
     /// Returns how often a query tries for the rare event.
@@ -176,8 +184,7 @@ impl<'a> Runs<'a> {
             _ => query.clone(),
         };
         let judge = |row: &Arc<RunSummary>| {
-            let since = focus.period_in(row).map(|period| period.start);
-            Arc::new(RunSummary { focus: Some(since), ..RunSummary::clone(row) })
+            Arc::new(RunSummary { focus: Some(focus.since_in(row)), ..RunSummary::clone(row) })
         };
         let rows = self.answer(what, &queries.iter().map(whole).collect::<Vec<_>>())?;
         Ok(rows.iter().map(judge).collect())

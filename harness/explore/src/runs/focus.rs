@@ -11,6 +11,26 @@ use harness_scenario::Scenario;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{FailingJourney, OutagePeriod};
 
+/// What an analysis studies in place of a severity.
+#[derive(Clone, Debug)]
+pub(crate) enum Subject {
+    Outage(Focus),
+    /// Any violation that the checker with this name finds.
+    Violation(String),
+}
+
+impl Subject {
+    /// Returns since when a run has it. Checkers judge a run at its end.
+    pub fn since_in(&self, run: &RunSummary) -> Option<i64> {
+        match self {
+            Subject::Outage(focus) => focus.period_in(run).map(|period| period.start),
+            Subject::Violation(checker) => {
+                run.violations.iter().any(|it| it.checker == *checker).then(|| run.ended() as i64)
+            }
+        }
+    }
+}
+
 /// One outage as the target of an analysis.
 #[derive(Clone, Debug)]
 pub struct Focus {

@@ -25,6 +25,7 @@ mod tests;
 pub use conditioned_seeds::Seeds;
 pub use executor::{Execute, ExecuteFamily, RunStats, Runs};
 pub use focus::Focus;
+pub(crate) use focus::Subject;
 pub use progress::{NoProgress, ProgressReporter, RunCounter};
 pub use query::{Extent, RunQuery};
 pub use run_cache::RunCache;

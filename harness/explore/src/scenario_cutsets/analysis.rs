@@ -86,7 +86,7 @@ pub fn analyze_cut_sets(runs: &Runs, plan: &Plan) -> Result<CutSetAnalysis, Stri
         _ => 0,
     };
     let reacts = scenario.acts.iter().flat_map(|act| &act.steps).any(|step| step.symptom.is_some());
-    let name = if reacts { "operators react to symptoms" } else { "the steps run as written" };
+    let name = if reacts { "the staff react to symptoms" } else { "the steps run as written" };
     let mut searches = vec![search(runs, plan, name, &space, conditioned, &runs_after)?];
     if let Some((forced, space)) = forced(&searches[0].result) {
         let verb = if forced.len() == 1 { "runs" } else { "run" };

@@ -5,6 +5,7 @@
 //! back through the events that can lead to them, which is no test.
 
 mod chain;
+mod violation;
 mod words;
 
 use serde::{Deserialize, Serialize};
@@ -75,8 +76,14 @@ pub fn summarize(scenario: &Scenario, outcome: &Outcome) -> RunSummary {
     RunSummary::of(scenario, RunKey::of(&request, ""), outcome, None)
 }
 
-/// Returns the story of a run; none if every journey met its objective. `found` must explain this run.
+/// Returns the story of a run; none if every journey met its objective and no check failed. `found` must
+/// explain this run.
 pub fn story(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>) -> Vec<Sentence> {
+    let outages = of_outages(scenario, run, found);
+    [violation::tell(scenario, run, found, outages.is_empty()), outages].concat()
+}
+
+fn of_outages(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>) -> Vec<Sentence> {
     let mut told: Vec<&OutagePeriod> = run.outages.iter().take(2).chain(&run.degradation).collect();
     told.sort_by_key(|outage| outage.start);
     let parts: Vec<Part> =
@@ -316,21 +323,38 @@ impl<'a> Part<'a> {
     /// Describes the changes that prevent it, the settings first.
     fn changes(&self) -> Vec<String> {
         let Some(found) = self.found else { return Vec::new() };
-        let describe = |name: &String| {
-            let change = found.changes().find(|change| change.factor == *name)?;
-            Some(words::change(self.scenario, self.run, change))
-        };
-        let together = |cause: &&Cause| {
-            cause.conditions.iter().filter_map(describe).collect::<Vec<_>>().join(" and ")
-        };
-        let barriers = self.own.into_iter().flat_map(|own| &own.barriers).filter_map(describe);
-        let mut all: Vec<String> =
-            self.causes.iter().flatten().map(together).chain(barriers).collect();
-        all.sort_by_key(|change| change.starts_with("without"));
-        if all.len() > CHANGES_MAX {
-            let more = all.split_off(CHANGES_MAX - 1).len();
-            all.push(format!("with any of {more} other changes"));
-        }
-        all
+        let barriers = self.own.map_or(&[][..], |own| &own.barriers);
+        changes(
+            self.scenario,
+            self.run,
+            found,
+            self.causes.as_deref().unwrap_or_default(),
+            barriers,
+        )
     }
+}
+
+/// Describes the removal of each cause and the addition of each barrier, the settings first.
+fn changes(
+    scenario: &Scenario,
+    run: &RunSummary,
+    found: &Explanation,
+    causes: &[&Cause],
+    barriers: &[String],
+) -> Vec<String> {
+    let describe = |name: &String| {
+        let change = found.changes().find(|change| change.factor == *name)?;
+        Some(words::change(scenario, run, change))
+    };
+    let together = |cause: &&Cause| {
+        cause.conditions.iter().filter_map(describe).collect::<Vec<_>>().join(" and ")
+    };
+    let barriers = barriers.iter().filter_map(describe);
+    let mut all: Vec<String> = causes.iter().map(together).chain(barriers).collect();
+    all.sort_by_key(|change| change.starts_with("without"));
+    if all.len() > CHANGES_MAX {
+        let more = all.split_off(CHANGES_MAX - 1).len();
+        all.push(format!("with any of {more} other changes"));
+    }
+    all
 }

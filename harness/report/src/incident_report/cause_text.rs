@@ -2,7 +2,7 @@
 
 use super::Report;
 use crate::terminal;
-use harness_explore::counterfactual::Explanation;
+use harness_explore::counterfactual::{Cause, Explanation};
 use harness_explore::scenario_cutsets::{CutSetSearchReport, condition};
 use harness_scenario::outcome::Severity;
 
@@ -24,19 +24,22 @@ pub fn lines(report: &Report) -> Vec<String> {
     let causes = found.causes.iter().map(|cause| {
         format!("{}: {}", found.describe_cause(cause), cause.describe_evidence(found.target))
     });
-    let outages = found.distinct_outages().iter().flat_map(|one| {
-        let outage = format!("The outage of {}", one.outage.describe(&report.scenario.calendar));
-        let causes = one.causes.iter().map(|cause| {
-            format!(
-                "{}: {}",
-                found.describe_cause(cause),
-                cause.describe_evidence_for("this outage")
-            )
+    let of_one = |subject: String, short: &str, causes: &[Cause], limits: Vec<&str>| {
+        let causes = causes.iter().map(|cause| {
+            format!("{}: {}", found.describe_cause(cause), cause.describe_evidence_for(short))
         });
-        let lines = causes.chain(one.describe_limits().map(str::to_owned));
-        lines.map(move |line| format!("{outage}. {line}"))
+        let lines = causes.chain(limits.into_iter().map(str::to_owned));
+        lines.map(|line| format!("{subject}. {line}")).collect::<Vec<_>>()
+    };
+    let violations = found.violations.iter().flat_map(|one| {
+        let subject = format!("The violation of “{}”", one.first.checker);
+        of_one(subject, "this violation", &one.causes, one.describe_limits().collect())
     });
-    outages.chain(causes).chain(found.describe_limits()).collect()
+    let outages = found.distinct_outages().iter().flat_map(|one| {
+        let subject = format!("The outage of {}", one.outage.describe(&report.scenario.calendar));
+        of_one(subject, "this outage", &one.causes, one.describe_limits().collect())
+    });
+    violations.chain(outages).chain(causes).chain(found.describe_limits()).collect()
 }
 
 /// States how the entries of [`lines`] were found.

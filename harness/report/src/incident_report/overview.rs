@@ -92,11 +92,7 @@ fn beyond_journeys(report: &Report, began: f64) -> impl Iterator<Item = String> 
     });
     let gap = outcome.failing_gaps(scenario).into_iter().next();
     let gap = gap.map(|text| format!("The failures may have lasted longer: {text}."));
-    let violation = outcome.violations.first().map(|first| {
-        let more = more("first", outcome.violations.len());
-        format!("The checker “{}” found a violation{more}.", first.checker)
-    });
-    gap.into_iter().chain(downtime).chain(violation)
+    gap.into_iter().chain(downtime)
 }
 
 fn figures(

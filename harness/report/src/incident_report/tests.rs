@@ -259,8 +259,8 @@ fn names_of_several_searches_contain_the_target_severity() {
         build: "",
     });
     let heads: Vec<_> = matrices.iter().map(|one| (&*one.columns[0].label, &*one.name)).collect();
-    assert_eq!(heads[0], ("A1", "total: operators react to symptoms"));
-    assert_eq!(heads[2], ("C1", "partial: operators react to symptoms"));
+    assert_eq!(heads[0], ("A1", "total: the staff react to symptoms"));
+    assert_eq!(heads[2], ("C1", "partial: the staff react to symptoms"));
     assert_eq!(heads.len(), 4);
 }
 

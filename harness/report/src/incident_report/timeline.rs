@@ -35,7 +35,7 @@ const BEND: f64 = 22.0;
 /// The lanes, from the top, with their names.
 const LANES: &[(event_kind::Lane, &str)] = &[
     (event_kind::Lane::Faults, "faults"),
-    (event_kind::Lane::Operators, "operators"),
+    (event_kind::Lane::Operators, "staff"),
     (event_kind::Lane::Monitoring, "monitoring"),
     (event_kind::Lane::StandIn, "stand-in"),
     (event_kind::Lane::Mesh, "mesh"),

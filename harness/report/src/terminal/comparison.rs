@@ -16,7 +16,7 @@ const SIGNIFICANCE: f64 = 0.05;
 pub fn comparison(found: &PolicyComparison) -> String {
     let mut page = String::new();
     let (name, seeds) = (escape::terminal(&found.scenario), evidence::seeds(&found.seeds));
-    let _ = writeln!(page, "{name}: operator policies over the same seeds");
+    let _ = writeln!(page, "{name}: policies of the staff over the same seeds");
     paragraph(&mut page, "  ", 2, &format!("seeds {seeds} ({})", found.chosen));
     page.push('\n');
     assumed(&mut page, &found.assumptions);

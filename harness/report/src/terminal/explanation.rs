@@ -26,6 +26,7 @@ pub fn explained(scenario: &Scenario, found: &Explanation) -> String {
         page += &(super::story::story(&found.story) + "\n");
     }
     assumed(&mut page, &found.assumptions);
+    violations(&mut page, found);
     outages(&mut page, scenario, found);
     causes(&mut page, found);
     latent(&mut page, scenario, found);
@@ -53,6 +54,18 @@ fn add_cause(page: &mut String, found: &Explanation, cause: &Cause, target: &str
     }
     paragraph(page, "    ", 4, &cause.describe_evidence_for(target));
     command(page, 4, &cause.replay);
+}
+
+fn violations(page: &mut String, found: &Explanation) {
+    for one in &found.violations {
+        heading(
+            page,
+            &format!("Causes of the violation of {}", escape::terminal(&one.first.checker)),
+        );
+        one.causes.iter().for_each(|cause| add_cause(page, found, cause, "this violation"));
+        one.describe_limits().for_each(|limit| paragraph(page, "  ", 2, limit));
+        page.push('\n');
+    }
 }
 
 fn outages(page: &mut String, scenario: &Scenario, found: &Explanation) {
@@ -137,7 +150,7 @@ fn but_for(page: &mut String, scenario: &Scenario, found: &Explanation) {
 fn remarks(found: &Explanation, one: &ButFor) -> Vec<String> {
     let mut remarks = vec![found.describe_role(one)];
     if one.is_mediated(found.reaches) {
-        remarks.push("only because operators act differently".to_owned());
+        remarks.push("only because the staff act differently".to_owned());
     }
     if one.rare_event_differs {
         remarks.push("the rare event differs between these two runs".to_owned());

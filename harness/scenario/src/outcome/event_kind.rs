@@ -57,7 +57,7 @@ pub enum Lane {
 /// The meaning of an event for the health of the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
-    /// An action of an operator, or an injected fault.
+    /// An action of the staff, or an injected fault.
     Action,
     /// A failure.
     Bad,

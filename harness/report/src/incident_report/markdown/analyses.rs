@@ -123,7 +123,7 @@ pub fn fixes(page: &mut String, report: &Report) {
 /// Adds the comparison of operator policies.
 pub fn policies(page: &mut String, report: &Report) {
     let Some(found) = policies::policy_panels(report) else { return };
-    heading(page, "Operator policies");
+    heading(page, "Policies of the staff");
     let _ = writeln!(
         page,
         "Over {}, ordered by impact. Intervals have 95 % confidence.\n",

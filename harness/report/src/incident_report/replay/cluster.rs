@@ -58,7 +58,11 @@ pub fn cluster(report: &Report, clock: &ReplayClock, has_services: bool) -> Opti
     if roles.is_empty() || is_unknown {
         let used =
             outcome.state_changes.iter().filter(|change| !["", KERNEL].contains(&&*change.process));
-        for machine in used.map(|change| change.machine.as_str()) {
+        // The machines of the clients and of the staff are not part of the system.
+        let is_inside = |name: &&str| {
+            outcome.machines.iter().any(|it| it.name == *name && it.zone != "outside")
+        };
+        for machine in used.map(|change| change.machine.as_str()).filter(is_inside) {
             let role = roles.entry(machine).or_insert(Role::Other);
             if *role == Role::Etcd {
                 *role = Role::Other;

@@ -58,7 +58,7 @@ fn post_mortem_has_all_analyses_with_their_replay_commands() {
         ("Untested candidates", "Minimal cut sets"),
         ("Minimal cut sets", "Counterfactuals"),
         ("Counterfactuals", "Fixes"),
-        ("Fixes", "Operator policies"),
+        ("Fixes", "Policies of the staff"),
         ("What went wrong", "Timeline"),
         ("Timeline", "Reproduction"),
     ] {
