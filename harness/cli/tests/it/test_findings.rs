@@ -70,6 +70,17 @@ fn accepted_finding_passes_hides_no_other_fault_and_is_reported_when_fixed() {
 }
 
 #[test]
+fn replay_and_shard_accept_their_own_findings() {
+    let test = |options: &str| format!("{WISHES} --schedules 2 {options} -- {MERGES} --faulty");
+    let replay = test("--accept --replay 'kill@PATCH configmaps/default/child'");
+    let shard = |options: &str| test(&format!("--faults kill --shard 1/2 {options}"));
+    let parts = ["1 finding added", "passed, with 1 accepted finding\na violation in 1 of 2 runs"];
+    shell(&format!("{COPY} && {replay} && {}", shard(""))).assert(0, &parts);
+    shell(&format!("{COPY} && {} && grep -c differs *.toml", shard("--accept")))
+        .assert(0, &["1 finding added", "\n1\n", "1 schedule in"]);
+}
+
+#[test]
 fn each_finding_is_a_case_of_junit_and_a_section_of_the_page() {
     let test = format!("{WISHES} --faults kill --schedules 2 --keep-going --name '<b>'");
     let line = format!(
@@ -97,7 +108,8 @@ fn each_finding_is_a_case_of_junit_and_a_section_of_the_page() {
 
 #[test]
 fn cache_lets_a_test_go_on_and_a_changed_script_begin_anew() {
-    let test = |options: &str| format!("{WISHES} --cache kept --json {options} -- {MERGES}");
+    let test =
+        |options: &str| format!("{WISHES} --cache kept --json {options} -- sh -c 'exec {MERGES}'");
     let change = "echo '# changed' >> python/steps_merged.py".to_owned();
     let lines = [test("--schedules 1"), test("--max-time 1ms"), change, test("--schedules 0")];
     let [first, second, changed] = &results(&format!("{COPY}; {}", lines.join("; ")))[..] else {
@@ -105,10 +117,10 @@ fn cache_lets_a_test_go_on_and_a_changed_script_begin_anew() {
     };
     assert_eq!([&first["notes"], &changed["notes"]], [&Value::Array(Vec::new()); 2]);
     let notes = second["notes"].to_string();
-    assert!(
-        notes.contains("and 1 passed schedule;") && notes.contains("over after 2 schedules"),
-        "{notes}"
-    );
+    for part in ["and 1 passed schedule;", "other than `steps_merged.py`", "over after 2 schedules"]
+    {
+        assert!(notes.contains(part), "{notes}");
+    }
 }
 
 #[test]
@@ -196,6 +208,11 @@ fn failed_check_prints_its_values_and_the_state_on_request() {
         "objects.configmaps.exists(it, it.metadata.name == 'child' && it.data.level == '3')";
     shell(&format!("{WISHES} --check \"{check}\" --show-state -- {MERGES}")).assert(
         1,
-        &["it is child\n", "it.data.level is \"2\"\n", "--- # configmaps/default/child\n"],
+        &[
+            "it is child\n",
+            "it.data.level is \"2\"\n",
+            "--- # configmaps/default/child\n",
+            "\nkind: ConfigMap\n",
+        ],
     );
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use harness_vtime::{Error, Isolation, Launch};
 
+use super::named_files;
 use crate::search::Settings;
 
 /// The port of the webhooks of controller-runtime.
@@ -98,14 +99,12 @@ impl Executable {
     /// Makes the cache of a test depend on this command, and on the files that its words name.
     pub(crate) fn identify(&self, settings: &mut Settings) {
         settings.identity.push(format!("{self:?}"));
-        let (directory, path) =
-            (self.directory.clone().unwrap_or_default(), std::env::var_os("PATH"));
-        let folders = path.iter().flat_map(std::env::split_paths);
-        let mut programs = folders.flat_map(|folder| self.words.first().map(|it| folder.join(it)));
-        settings.files.extend(programs.find(|it| it.is_file()));
-        settings
-            .files
-            .extend(self.words.iter().map(|it| directory.join(it)).filter(|it| it.is_file()));
+        let directory = self.directory.clone().unwrap_or_default();
+        let variable = |name: &str| match self.environment.iter().rfind(|it| it.0 == name) {
+            Some((_, value)) => value.clone(),
+            None => std::env::var_os(name),
+        };
+        settings.files.extend(named_files::find(&self.words, &directory, &variable));
         self.stand_ins.iter().for_each(|it| it.program.identify(settings));
     }
 

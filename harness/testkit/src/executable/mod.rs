@@ -9,6 +9,7 @@ mod command;
 mod expression;
 mod host;
 mod log;
+mod named_files;
 mod surroundings;
 mod values;
 

@@ -10,6 +10,7 @@ use super::connections::Program;
 use super::deletions::Deletions;
 use super::end_state::{Difference, EndState};
 use super::excuses::Witnesses;
+use super::health::Doubt;
 use super::host::Hosting;
 use super::installer::{self, Account};
 use super::manifests::Manifests;
@@ -78,7 +79,7 @@ pub struct Expected {
     #[serde(skip)]
     pub(crate) witnesses: Witnesses,
     /// The signs that the program does not do its work.
-    pub(crate) doubts: Vec<String>,
+    pub(crate) doubts: Vec<Doubt>,
     pub(crate) permissions: Vec<Permission>,
     /// Whether the runs need tokio's driver of signals, which makes them slower.
     pub(crate) waits_for_signals: bool,
@@ -96,12 +97,15 @@ fn read_shared<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Arc<Expected
 }
 
 impl Expected {
-    /// Returns the tolerance that also knows the random values of the objects which the workload deletes.
+    /// Returns the tolerance that also knows what varies in the objects which the workload deletes. A run that ends
+    /// before the deletion is compared with the whole one, so both have to leave out the same fields.
     pub(crate) fn tolerance_of_writes(&self) -> Tolerance {
         let mut tolerance = self.tolerance.clone();
-        let earlier = self.before_deletion.iter().flat_map(|it| it.tolerance_of_writes().masks);
-        for (group, masks) in earlier {
-            masks.into_iter().for_each(|(place, mask)| tolerance.add(&group, &place, mask));
+        if let Some(earlier) = self.before_deletion.as_ref().map(|it| it.tolerance_of_writes()) {
+            tolerance.periodic.extend(earlier.periodic);
+            for (group, masks) in earlier.masks {
+                masks.into_iter().for_each(|(place, mask)| tolerance.add(&group, &place, mask));
+            }
         }
         tolerance
     }
@@ -174,5 +178,29 @@ impl Operator {
     pub(crate) fn has_webhooks(&self) -> bool {
         (self.webhooks.is_some() || self.hosting.serves_webhooks())
             && self.installed.objects.iter().any(webhooks::is_configuration)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fields::Fields;
+    use super::super::tolerance::Mask;
+    use super::*;
+
+    #[test]
+    fn writes_lack_the_same_fields_with_and_without_the_deletion() {
+        let group = "statefulsets/default/db";
+        let mut shorter = Expected::default();
+        shorter.tolerance.periodic.insert(Pattern::of(group, Some("/status/beat")));
+        shorter.tolerance.add(group, "/spec/key", Mask::Random);
+        let whole =
+            Expected { before_deletion: Some(Arc::new(shorter.clone())), ..Expected::default() };
+        let field = |place: &str, value: &str| (place.to_owned(), vec![value.into()]);
+        let written = ["/spec/key", "/spec/size", "/status/beat"].map(|place| field(place, "1"));
+        let compared = Fields::from([field("/spec/key", "<any value>"), field("/spec/size", "1")]);
+        for expected in [shorter, whole] {
+            let tolerance = expected.tolerance_of_writes();
+            assert_eq!(tolerance.apply(group, Fields::from(written.clone())), compared);
+        }
     }
 }

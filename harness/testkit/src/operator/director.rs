@@ -391,37 +391,39 @@ impl Director<'_> {
     }
 }
 
-/// Returns as soon as the result of the run is certain, whatever the director waits for.
-pub(crate) async fn guard(stage: &Stage, expected: &Expected, is_first: bool) -> Violation {
+/// Returns as soon as a violation ends the run, whatever the director waits for.
+pub(crate) async fn guard(find: impl Fn() -> Option<Violation>) -> Violation {
     loop {
         sleep(TICK).await;
-        if let Some(violation) = certain_violation(stage, expected, is_first) {
+        if let Some(violation) = find() {
             return violation;
         }
     }
 }
 
-/// Returns a violation that nothing can undo.
-pub(crate) fn certain_violation(
-    stage: &Stage,
-    expected: &Expected,
-    is_first: bool,
-) -> Option<Violation> {
+/// Returns the reason why the run cannot go on.
+pub(crate) fn find_breakdown(stage: &Stage) -> Option<Violation> {
     let ended = stage.helpers.iter().find_map(|(name, process)| match process.exit()? {
         Exit::Crashed(why) | Exit::Unsupported(why) | Exit::Returned(Err(why)) => {
             Some(format!("{name} failed: {why}"))
         }
         _ => Some(format!("{name} has ended")),
     });
-    let denial = || {
-        permissions::find_denial(&stage.history.lock(), &expected.tolerance)
-            .filter(|_| stage.case.has(PERMISSIONS))
-    };
-    let exit =
-        || checks::find_exit(&stage.replicas.exits()).filter(|_| is_first && stage.case.has(EXITS));
     (stage.replicas.unsupported())
         .or_else(|| ended.map(|why| Violation::new(HOST, why, Vec::new())))
-        .or_else(|| stage.mirror.lock().violation.clone())
-        .or_else(denial)
-        .or_else(exit)
+        .or_else(|| stage.mirror.lock().violation.clone().filter(|it| it.check == HOST))
+}
+
+/// Returns the violations that nothing can undo.
+pub(crate) fn certain_violation(
+    stage: &Stage,
+    expected: &Expected,
+    is_first: bool,
+) -> Option<Violation> {
+    let always = stage.mirror.lock().violation.clone();
+    let denial = permissions::find_denial(&stage.history.lock(), &expected.tolerance)
+        .filter(|_| stage.case.has(PERMISSIONS));
+    let exit =
+        || checks::find_exit(&stage.replicas.exits()).filter(|_| is_first && stage.case.has(EXITS));
+    always.into_iter().chain(denial).reduce(Violation::and).or_else(exit)
 }

@@ -19,6 +19,9 @@ use super::single_run::{self, Evidence, Purpose};
 use super::{Manifests, checks, variation};
 use crate::search::{Entry, Fault, Kind as EntryKind, RunResult, Schedule, Settings};
 
+/// The reason why an interrupted step is not tolerated.
+const INTERRUPTED: &str = "lost work looks the same: this is correct only if what it had done until then needs no further action";
+
 /// The end of a run in which several steps are one, and the values that the program has overwritten in it.
 type Merged = Option<(EndState, Rewritten)>;
 /// Such runs by their first and last merged step.
@@ -81,21 +84,26 @@ pub(crate) fn apply(
         violation.symptoms == checks::different_end(&differences, settings.timeout).symptoms;
     let mut excuse = find_successor(&run.history, nearest, &differences).filter(|_| is_alone);
     if excuse.is_none()
-        && let Some(steps) = find_unseen_steps(case, settings, expected, run, evidence)
+        && let Some((steps, is_unseen)) = find_merged_steps(case, settings, expected, run, evidence)
     {
-        let unseen = match steps.len() {
-            1 => format!("the program never saw step {}", steps.end),
-            _ => format!("the program never saw steps {} to {}", steps.start + 1, steps.end),
+        let named = match steps.len() {
+            1 => format!("step {}", steps.end),
+            _ => format!("steps {} to {}", steps.start + 1, steps.end),
+        };
+        let class = match is_unseen {
+            true => format!("the program never saw {named}"),
+            false => format!("the program was interrupted in {named}"),
         };
         let explanation = format!(
-            "{unseen}, and ends as it does without faults if it gets step {} at once",
+            "{class}, and ends as it does without faults if it gets step {} at once",
             steps.end + 1
         );
-        if is_alone && differences.iter().all(is_remark) {
+        if is_unseen && is_alone && differences.iter().all(is_remark) {
             excuse = Some(format!("{explanation}; only annotations or a status differ"));
         } else if let Some(violation) = &mut run.violation {
             violation.details.push(explanation);
-            violation.symptoms.insert(unseen);
+            violation.details.extend((!is_unseen).then(|| INTERRUPTED.to_owned()));
+            violation.symptoms.insert(class);
         }
     }
     if excuse.is_some() {
@@ -134,23 +142,24 @@ fn revised(
     places
 }
 
-/// Returns the indices of steps that the program has not acted on, if that explains its end state.
+/// Returns the indices of steps without which the program reaches the same end state, and whether it has not acted on
+/// them. If it has, a fault lasts until the next step.
 ///
 /// An equal end state is not enough: an operator that is killed between a change and its note of that change also ends
 /// as one that never saw the old value. But it has made the change.
-fn find_unseen_steps(
+fn find_merged_steps(
     case: &Operator,
     settings: &Settings,
     expected: &Arc<Expected>,
     run: &RunResult,
     evidence: &Evidence,
-) -> Option<Range<usize>> {
+) -> Option<(Range<usize>, bool)> {
     let (steps, fault) = (&evidence.steps, run.history.iter().find(|it| it.fault.is_some())?);
     let own = revised(run, evidence, expected, Duration::ZERO);
     let lasts = (1..steps.len()).filter(|last| fault.at < steps[*last]);
-    let mut ranges = lasts.flat_map(|last| (0..last).rev().map(move |first| first..last));
-    ranges.find(|range| {
-        let Some(merged) = merge(case, range) else { return false };
+    let ranges = lasts.flat_map(|last| (0..last).rev().map(move |first| first..last));
+    let mut fitting = ranges.filter_map(|range| {
+        let merged = merge(case, &range)?;
         let cell =
             expected.witnesses.merged.lock().entry((range.start, range.end)).or_default().clone();
         let witness = cell.get_or_init(|| {
@@ -158,14 +167,18 @@ fn find_unseen_steps(
             let revised = revised(&run, &evidence, expected, Duration::ZERO);
             Some((evidence.last, revised))
         });
-        let Some((state, revised)) = witness else { return false };
+        let (state, revised) = witness.as_ref()?;
         let mut traces = expected.revised.difference(revised).peekable();
         let is_unseen = match traces.peek() {
             Some(_) => traces.all(|place| !own.contains(place)),
             None => !has_read(&run.history, steps[range.start]..steps[range.end]),
         };
-        is_unseen && evidence.last.differences(state, &expected.tolerance).is_empty()
-    })
+        let is_interrupted = evidence.end_of_faults > steps[range.end];
+        let is_equal = || evidence.last.differences(state, &expected.tolerance).is_empty();
+        ((is_unseen || is_interrupted) && is_equal()).then_some((range, is_unseen))
+    });
+    let first = fitting.next()?;
+    Some(if first.1 { first } else { fitting.find(|it| it.1).unwrap_or(first) })
 }
 
 /// Returns the test in which these steps and the next one are a single step, if all of them apply manifests.

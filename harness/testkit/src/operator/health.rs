@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::api::{items, text};
@@ -25,21 +26,36 @@ const GOOD: [&str; 7] =
     ["Ready", "Available", "Synced", "Reconciled", "Success", "Succeeded", "Healthy"];
 const BAD: [&str; 5] = ["Degraded", "Failed", "Failure", "Error", "Stalled"];
 
+/// A sign that the program does not do its work.
+#[derive(Clone, Deserialize, Serialize)]
+pub(crate) struct Doubt {
+    /// What it has in common with the same sign in another run.
+    pub kind: String,
+    pub text: String,
+}
+
 /// Returns the signs that the program does not do its work.
-pub(crate) fn find_doubts(case: &Operator, run: &RunResult, evidence: &Evidence) -> Vec<String> {
-    let mut doubts = evidence.host_warnings.clone();
-    doubts.extend(unreachable_pods(case, run, &evidence.last));
-    doubts.extend(repeated_errors(run, evidence).into_iter().take(WARNINGS_MAX));
-    doubts.extend(bad_conditions(case, &evidence.last).take(WARNINGS_MAX));
+pub(crate) fn find_doubts(case: &Operator, run: &RunResult, evidence: &Evidence) -> Vec<Doubt> {
+    let errors = repeated_errors(run, evidence).into_iter().take(WARNINGS_MAX);
+    let mut at_end =
+        Vec::from_iter(errors.chain(bad_conditions(case, &evidence.last).take(WARNINGS_MAX)));
+    for doubt in at_end.iter_mut().filter(|_| case.is_shortened) {
+        doubt.text =
+            format!("before the deletion of step {}, {}", case.workload.len() + 1, doubt.text);
+    }
     let idle = Vec::from_iter(idle_steps(case, run, evidence).map(|it| (it + 1).to_string()));
-    if !idle.is_empty() && case.has(REACTION) && case.has(REQUESTS) {
+    let is_judged = case.has(REACTION) && case.has(REQUESTS) && !case.is_shortened;
+    let idle = (is_judged && !idle.is_empty()).then(|| {
         let steps = if idle.len() == 1 { "step" } else { "steps" };
-        doubts.push(format!(
+        format!(
             "without faults, the program writes nothing after {steps} {} of the workload",
             idle.join(", ")
-        ));
-    }
-    doubts
+        )
+    });
+    let plain = |text: String| Doubt { kind: text.clone(), text };
+    let first =
+        evidence.host_warnings.iter().cloned().chain(unreachable_pods(case, run, &evidence.last));
+    first.map(plain).chain(at_end).chain(idle.map(plain)).collect()
 }
 
 /// Finds a deployed operator that ignores the whole workload. Other forms of a test have passed so, and only warn.
@@ -51,7 +67,8 @@ pub(crate) fn find_no_reaction(
     let is_checked = case.hosting.is_deployed() && case.has(REACTION) && case.has(REQUESTS);
     idle_steps(case, run, evidence).next().filter(|_| is_checked && !case.is_shortened)?;
     let title = "the program writes nothing because of the workload, so there is nothing to test";
-    let details = evidence.host_warnings.iter().cloned().chain(repeated_errors(run, evidence));
+    let errors = repeated_errors(run, evidence).into_iter().map(|it| it.text);
+    let details = evidence.host_warnings.iter().cloned().chain(errors);
     let is_idle = !run.history.iter().any(|it| it.at >= evidence.steps[0] && is_work(it));
     is_idle.then(|| Violation::new(REACTION, title, details.collect()).skippable(true))
 }
@@ -89,7 +106,7 @@ fn unreachable_pods(case: &Operator, run: &RunResult, end: &EndState) -> Option<
 }
 
 /// Describes the errors that go on into the second half of the time after the last step.
-fn repeated_errors(run: &RunResult, evidence: &Evidence) -> Vec<String> {
+fn repeated_errors(run: &RunResult, evidence: &Evidence) -> Vec<Doubt> {
     let start = evidence.steps.last().copied().unwrap_or_default();
     let middle = start + run.simulated.saturating_sub(start) / 2;
     let requests = run.history.iter().filter_map(|entry| {
@@ -107,16 +124,17 @@ fn repeated_errors(run: &RunResult, evidence: &Evidence) -> Vec<String> {
         let seen = kinds.entry(kind).or_default();
         *seen = (seen.0 + 1, at, text);
     }
-    let mut repeated =
-        Vec::from_iter(kinds.into_values().filter(|it| it.0 >= REPEATS_MIN && it.1 >= middle));
-    repeated.sort_by_key(|(count, ..)| std::cmp::Reverse(*count));
-    let describe = |(count, _, text)| {
-        format!("the run without faults ends in an error, {count} times: {text}")
+    kinds.retain(|_, (count, last, _)| *count >= REPEATS_MIN && *last >= middle);
+    let mut repeated = Vec::from_iter(kinds);
+    repeated.sort_by_key(|(_, (count, ..))| std::cmp::Reverse(*count));
+    let describe = |(kind, (count, _, text))| Doubt {
+        kind,
+        text: format!("the run without faults ends in an error, {count} times: {text}"),
     };
     repeated.into_iter().map(describe).collect()
 }
 
-fn bad_conditions(case: &Operator, end: &EndState) -> impl Iterator<Item = String> {
+fn bad_conditions(case: &Operator, end: &EndState) -> impl Iterator<Item = Doubt> {
     let has_nodes = case.nodes > 0;
     let is_judged = move |key: &str, object: &Value| {
         let is_pod = key.starts_with("pods/") && object["status"]["phase"] != "Succeeded";
@@ -136,6 +154,11 @@ fn bad_conditions(case: &Operator, end: &EndState) -> impl Iterator<Item = Strin
             ["/type", "/status", "/reason", "/message"].map(|it| text(condition, it));
         let why = [reason, message].into_iter().filter(|it| !it.is_empty());
         let why: String = why.map(|it| format!(": {}", abridge(it, 160))).collect();
-        Some(format!("without faults, {} ends with {kind}={status}{why}", without_group(key)))
+        let object = without_group(key);
+        let end = match case.is_shortened {
+            true => format!("{object} has {kind}={status} without faults"),
+            false => format!("without faults, {object} ends with {kind}={status}"),
+        };
+        Some(Doubt { kind: format!("{key} {kind}"), text: end + &why })
     })
 }

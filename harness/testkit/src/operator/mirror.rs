@@ -63,13 +63,14 @@ impl Change {
 /// The objects of a run, and their changes since the start of the program.
 pub(crate) struct Mirror {
     world: World,
+    /// The checks that have held so far.
     always: Vec<(String, ObjectCheck)>,
     pub objects: Objects,
     pub changes: Vec<Change>,
     /// The last revision before the start of the program; `None` until then.
     pub start: Option<i64>,
     revision: i64,
-    /// The first check that did not hold.
+    /// The first violation of each check.
     pub violation: Option<Violation>,
 }
 
@@ -100,16 +101,16 @@ impl Mirror {
             return;
         }
         let at = self.world.now();
-        if self.violation.is_none() {
-            self.violation = self.always.iter().find_map(|(name, check)| {
-                let error = evaluate(check, &self.objects).err()?;
-                let when = format!("after the change of {key} at {:.3} s", at.as_secs_f64());
-                let title = format!("the check {name:?} does not always hold");
-                let subjects = vec![without_group(&key).trim_start_matches(OUTSIDE).to_owned()];
-                let details = error.lines().map(str::to_owned).chain([when]).collect();
-                Some(Violation { subjects, ..Violation::new(name, title, details) })
-            });
-        }
+        self.always.retain(|(name, check)| {
+            let Err(error) = evaluate(check, &self.objects) else { return true };
+            let when = format!("after the change of {key} at {:.3} s", at.as_secs_f64());
+            let title = format!("the check {name:?} does not always hold");
+            let subjects = vec![without_group(&key).trim_start_matches(OUTSIDE).to_owned()];
+            let details = error.lines().map(str::to_owned).chain([when]).collect();
+            let new = Violation { subjects, ..Violation::new(name, title, details) };
+            self.violation = self.violation.take().into_iter().chain([new]).reduce(Violation::and);
+            false
+        });
         if !is_report(&key) {
             self.changes.push(Change { at, key, before, after });
         }

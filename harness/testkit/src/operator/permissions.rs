@@ -12,14 +12,19 @@ use super::installer::{self, Account};
 use super::tolerance::Tolerance;
 use crate::search::{Entry, History, Remedy, Violation};
 
-/// Finds a request that the roles of the operator do not allow.
+/// Finds the requests that the roles of the operator do not allow.
 pub(crate) fn find_denial(history: &History, tolerance: &Tolerance) -> Option<Violation> {
-    history.denied.iter().map(|index| &history.entries[*index]).find_map(|entry| {
-        let (denial, object) = (entry.api()?.denial.clone()?, entry.moment.object.as_str());
-        let title = format!("the program lacks the permission for {}", entry.name());
-        let violation = checks::about(PERMISSIONS, title, vec![denial], [(object, None)]);
-        let remedies = vec![Remedy::SkipCheck(PERMISSIONS.into())];
-        (!tolerance.ignores_object(object)).then_some(Violation { remedies, ..violation })
+    let mut names = BTreeSet::new();
+    let denied = history.denied.iter().map(|index| &history.entries[*index]);
+    let denied = denied.filter(|it| !tolerance.ignores_object(&it.moment.object));
+    let denied = Vec::from_iter(denied.filter(|it| names.insert(it.kind_name())));
+    let title = format!("the program lacks the permission for {}", denied.first()?.name());
+    let details = denied.iter().filter_map(|it| it.api()?.denial.clone()).collect();
+    let places = denied.iter().map(|it| (it.moment.object.as_str(), None));
+    Some(Violation {
+        symptoms: names.iter().map(|name| format!("{PERMISSIONS}: {name}")).collect(),
+        remedies: vec![Remedy::SkipCheck(PERMISSIONS.into())],
+        ..checks::about(PERMISSIONS, title, details, places)
     })
 }
 

@@ -8,7 +8,7 @@ use apimachinery::Resource;
 
 use super::case::{Expected, Operator};
 use super::checks::{self, DELETIONS, EXITS, INSTALL, LEASES, REQUESTS, WORKLOAD, WRITTEN_ONCE};
-use super::director::{Director, Observed, Timing, certain_violation, guard};
+use super::director::{Director, Observed, Timing, certain_violation, find_breakdown, guard};
 use super::end_state::EndState;
 use super::mirror::Change;
 use super::pattern::Pattern;
@@ -45,6 +45,8 @@ pub(crate) struct Evidence {
     pub given: BTreeSet<String>,
     /// The time at which each step of the workload began.
     pub steps: Vec<Duration>,
+    /// The time at which the last fault ended.
+    pub end_of_faults: Duration,
     /// Only the first run has these two.
     pub observed: Option<Observed>,
     pub periodic: BTreeSet<Pattern>,
@@ -69,7 +71,7 @@ pub(crate) fn run(
     let report = config.run(settings.seed, move |cluster| async move {
         let (case, settings, schedule, expected) = own;
         match Stage::new(case, cluster, &schedule).await {
-            Ok(stage) => direct(&stage, &settings, &expected, purpose).await,
+            Ok(stage) => direct(&stage, &settings, &expected, purpose, &schedule).await,
             Err(violation) => failure(violation),
         }
     });
@@ -101,6 +103,7 @@ async fn direct(
     settings: &Settings,
     expected: &Expected,
     purpose: Purpose,
+    schedule: &Schedule,
 ) -> (RunResult, Evidence) {
     let rest = Rest::new(settings.quiet_time, expected.tolerance.clone());
     let (start, steps) = (Duration::ZERO, Vec::new());
@@ -124,11 +127,19 @@ async fn direct(
         }
     };
     let is_first = purpose == Purpose::First;
+    // After a fault, the run goes on to its end: the violation may be accepted, and must hide no other.
+    let goes_on = !schedule.0.is_empty();
+    let certain = || certain_violation(stage, expected, is_first);
+    let find_end = || find_breakdown(stage).or_else(|| if goes_on { None } else { certain() });
     let result = tokio::select! {
         biased;
         why = stage.host.drive(&stage.replicas) => Err(Violation::new(HOST, why, Vec::new())),
-        violation = guard(stage, expected, is_first) => Err(violation),
-        result = course => certain_violation(stage, expected, is_first).map_or(result, Err),
+        violation = guard(&find_end) => Err(violation),
+        result = course => match (find_end(), certain()) {
+            (Some(violation), _) => Err(violation),
+            (None, Some(violation)) => Err(result.err().into_iter().fold(violation, Violation::and)),
+            (None, None) => result,
+        },
     };
     let log = stage.host.finish();
     let (observed, mut violation) = match result {
@@ -174,6 +185,7 @@ async fn direct(
         changes: std::mem::take(&mut stage.mirror.lock().changes),
         given: std::mem::take(&mut stage.users.lock().given),
         steps: director.steps,
+        end_of_faults: stage.injector.end(),
         observed,
         periodic: director.rest.tolerance.periodic,
     };

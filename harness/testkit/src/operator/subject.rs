@@ -5,12 +5,15 @@ use std::sync::Arc;
 use super::case::{Expected, Operator, Step};
 use super::checks::COMMANDS;
 use super::director::Timing;
+use super::health::Doubt;
 use super::single_run::{self, Evidence, Purpose};
 use super::tolerance::Tolerance;
 use super::{
     commands, deletions, excuses, faults, health, permissions, rewrites, variation, workloads,
 };
-use crate::search::{Coverage, Entry, Fault, HOST, RunResult, Schedule, Settings, Subject};
+use crate::search::{
+    Coverage, Entry, Fault, HOST, RunResult, Schedule, Settings, Subject, Violation,
+};
 
 impl Expected {
     /// Accepts the deletions and the repeated writes of a run without faults.
@@ -35,6 +38,17 @@ impl Operator {
             details.push(format!("{START} {}", self.workload.len() + 1));
         }
         run
+    }
+
+    /// Adds to the violation of a longer run what its deletion has hidden. An accepted finding would hide that too.
+    fn add_earlier(&self, own: Violation, mut earlier: Violation) -> Violation {
+        if earlier.symptoms.is_subset(&own.symptoms) {
+            return own;
+        }
+        earlier.details.retain(|line| own.details.iter().all(|it| it.trim() != line.trim()));
+        let step = self.workload.len() + 1;
+        earlier.title = format!("without the deletion of step {step}, {}", earlier.title);
+        own.and(earlier)
     }
 
     /// Returns whether a longer run has had the end of this test before its deletion, which saves a run.
@@ -129,8 +143,7 @@ impl Subject for Operator {
         if let Some(shorter) = self.before_deletion() {
             let learned = shorter.learn(settings).map_err(|run| shorter.name_end(*run))?;
             // The deletion has removed the objects with their conditions.
-            let is_new =
-                |it: &&String| !expected.doubts.contains(it) && !it.ends_with("of the workload");
+            let is_new = |it: &&Doubt| expected.doubts.iter().all(|own| own.kind != it.kind);
             let doubts: Vec<_> = learned.doubts.iter().filter(is_new).cloned().collect();
             expected.doubts.extend(doubts);
             expected.before_deletion = Some(Arc::new(learned));
@@ -144,15 +157,19 @@ impl Subject for Operator {
         run.used_permissions = permissions::used(&expected.permissions, &run.history);
         let deletion = self.last_deletion().and_then(|step| evidence.steps.get(step));
         let is_early = |entry: &Entry| entry.fault.is_some() && Some(&entry.at) < deletion;
-        if run.violation.is_none()
+        if run.violation.as_ref().is_none_or(|it| it.check != HOST)
             && run.history.iter().any(is_early)
             && let Some((shorter, expected)) =
                 self.before_deletion().zip(expected.before_deletion.as_ref())
             && !shorter.has_passed_within(&run, &evidence, expected)
         {
             let other = shorter.run(settings, schedule, expected);
-            if other.violation.is_some() {
-                return shorter.name_end(other);
+            match (run.violation.take(), &other.violation) {
+                (Some(own), Some(earlier)) if earlier.check != HOST => {
+                    run.violation = Some(shorter.add_earlier(own, earlier.clone()));
+                }
+                (_, Some(_)) => return shorter.name_end(other),
+                (own, None) => run.violation = own,
             }
             run.simulated += other.simulated;
             run.tolerated = run.tolerated.or(other.tolerated);
@@ -188,7 +205,7 @@ impl Subject for Operator {
     }
 
     fn doubts(&self, expected: &Expected) -> Vec<String> {
-        expected.doubts.clone()
+        expected.doubts.iter().map(|it| it.text.clone()).collect()
     }
 
     fn identity(&self) -> String {

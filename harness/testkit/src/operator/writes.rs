@@ -1,11 +1,15 @@
 //! What a run has written, for its report: the fields that each request changed, and the objects in the end.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use apimachinery::Resource;
+use serde_json::Value;
 
 use super::end_state::{EndState, describe};
 use super::fields::{changed, dotted, flatten};
 use super::mirror::Change;
-use super::objects::Stored;
+use super::objects::{Objects, Stored};
 use super::tolerance::Tolerance;
 use crate::search::Entry;
 
@@ -61,15 +65,27 @@ pub(crate) fn annotate(
     }
 }
 
-/// Returns the objects that a run has written, as YAML.
-pub(crate) fn show(state: &EndState) -> String {
-    let mut text = String::new();
-    for (key, stored) in state.written() {
+/// Returns the objects that a run has written, as manifests.
+pub(crate) fn show(state: &EndState) -> BTreeMap<String, Value> {
+    let manifest = |(key, stored): (&String, &Arc<Stored>)| {
         let mut object = stored.value().clone();
         if let Some(metadata) = object.get_mut("metadata").and_then(|it| it.as_object_mut()) {
             metadata.remove("managedFields");
         }
-        text += &format!("--- # {key}\n{}", apimachinery::yaml::write(&object));
+        if let Some((fields, kind)) = object.as_object_mut().zip(kind(key, &state.objects)) {
+            fields.insert("kind".to_owned(), kind);
+        }
+        (key.clone(), object)
+    };
+    state.written().map(manifest).collect()
+}
+
+/// Returns the kind of an object, which the apiserver does not store.
+fn kind(key: &str, objects: &Objects) -> Option<Value> {
+    let (first, rest) = key.split_once('/')?;
+    let plural = if first.contains('.') { rest.split('/').next()? } else { first };
+    if let Some(definition) = objects.get(&format!("customresourcedefinitions/{plural}.{first}")) {
+        return Some(definition["spec"]["names"]["kind"].clone());
     }
-    if text.is_empty() { "# no object that the run has written is left\n".to_owned() } else { text }
+    Resource::builtin().iter().find(|it| it.plural == plural).map(|it| it.kind.as_str().into())
 }

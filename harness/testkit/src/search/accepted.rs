@@ -7,8 +7,12 @@ use std::io::{ErrorKind, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use super::accepted_file::{self, Accepted};
-use super::{Failure, Fault, Schedule, Settings};
-use crate::text::{decode, matches, without_random};
+use super::findings::summarize;
+use super::{Failure, Fault, Findings, Injection, RunResult, Schedule, Settings};
+use crate::text::{counted, decode, matches, without_random};
+
+/// What an entry has for the `*` of a finding, such as a generated suffix. There, `*` would also match other objects.
+const VARIES: &str = "<varies>";
 
 /// The entries of a file that concern one test.
 pub(crate) struct AcceptedFindings {
@@ -19,12 +23,113 @@ pub(crate) struct AcceptedFindings {
     pub others: usize,
 }
 
-/// Returns a schedule as an entry names it.
-fn pattern(schedule: &Schedule) -> String {
-    let parts = schedule.0.iter().map(|it| {
-        format!("{}@{} {}", it.fault.name(), it.moment.verb, without_random(&it.moment.object))
-    });
+/// The relation of a failure's differences to those of an entry.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Overlap {
+    Same,
+    /// The failure has them all, and more.
+    Further,
+    /// The failure has only some of them.
+    Partial,
+    None,
+}
+
+/// What a test has shown of an entry.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Occurred,
+    /// It is a part of a new finding.
+    Grown,
+    /// A new finding has only some of its differences.
+    Changed,
+    Gone,
+    Untested,
+}
+
+fn literal(text: &str) -> String {
+    text.replace('*', VARIES)
+}
+
+/// Returns verb and object of a fault as an entry names them.
+fn request(injection: &Injection) -> String {
+    literal(&format!("{} {}", injection.moment.verb, without_random(&injection.moment.object)))
+}
+
+fn pattern(injections: &[Injection]) -> String {
+    let parts = injections.iter().map(|it| format!("{}@{}", it.fault.name(), request(it)));
     parts.collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the fault of a new entry. Many first faults lead to one error path, and each shard follows up another one.
+fn fault_of_entry(schedule: &Schedule, good: &RunResult) -> String {
+    let is_usual = |it| good.history.iter().any(|entry| literal(&entry.kind_name()) == request(it));
+    match &schedule.0[..] {
+        [_, last] if !is_usual(last) => format!("*, {}", pattern(&schedule.0[1..])),
+        all => pattern(all),
+    }
+}
+
+fn schedules(failure: &Failure) -> impl Iterator<Item = &Schedule> {
+    failure.0.similar.iter().chain([&failure.0.schedule])
+}
+
+impl Accepted {
+    /// Returns whether it names a schedule of the failure, with or without the numbers of its moments.
+    fn has_fault_of(&self, failure: &Failure) -> bool {
+        let mut texts = schedules(failure).flat_map(|it| [pattern(&it.0), it.to_string()]);
+        failure.can_be_accepted()
+            && texts.any(|text| self.faults.iter().any(|it| matches(it, &text)))
+    }
+
+    /// Returns the differences of a failure that it does not name.
+    fn unnamed(&self, failure: &Failure) -> Vec<String> {
+        let mut all = failure.differences();
+        all.retain(|text| !self.differences.iter().any(|it| matches(it, &literal(text))));
+        all
+    }
+
+    fn overlap(&self, failure: &Failure) -> Overlap {
+        let all = Vec::from_iter(failure.differences().iter().map(|it| literal(it)));
+        let found = self.differences.iter().filter(|it| all.iter().any(|text| matches(it, text)));
+        match found.count() {
+            0 => Overlap::None,
+            count if count < self.differences.len() => Overlap::Partial,
+            _ if self.unnamed(failure).is_empty() => Overlap::Same,
+            _ => Overlap::Further,
+        }
+    }
+
+    /// Returns whether it accepts a failure.
+    pub(super) fn accepts(&self, failure: &Failure) -> bool {
+        self.has_fault_of(failure) && self.overlap(failure) == Overlap::Same
+    }
+
+    /// Returns the schedule that has shown it.
+    pub(super) fn schedule(&self) -> Option<Schedule> {
+        self.replay.as_ref()?.parse().ok()
+    }
+
+    fn state(&self, findings: &Findings, is_tested: bool) -> State {
+        let has = |failures: &[Failure], overlap| {
+            failures.iter().any(|it| self.has_fault_of(it) && self.overlap(it) == overlap)
+        };
+        let Findings { new, accepted, .. } = findings;
+        if has(accepted, Overlap::Same) || has(accepted, Overlap::Further) {
+            State::Occurred
+        } else if has(new, Overlap::Further) {
+            State::Grown
+        } else if !is_tested || self.test.is_none() {
+            State::Untested
+        } else if has(new, Overlap::Partial) {
+            State::Changed
+        } else {
+            State::Gone
+        }
+    }
+
+    fn summarize(&self) -> String {
+        summarize(self.differences.iter()).replace(VARIES, "*")
+    }
 }
 
 fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
@@ -33,7 +138,7 @@ fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
         let entries = accepted_file::parse(&text)?;
         for (number, entry) in (1..).zip(&entries) {
             let located = |error: String| format!("finding {number}: {error}");
-            for fault in entry.faults.iter().filter(|it| *it != "*") {
+            for fault in entry.faults.iter().flat_map(|it| it.split(", ")).filter(|it| *it != "*") {
                 let wrong = || located(format!("expected FAULT@MOMENT, found {fault:?}"));
                 let (name, _) = fault.split_once('@').ok_or_else(wrong)?;
                 if !Fault::ALL.iter().any(|it| matches(name, it.name())) {
@@ -69,17 +174,109 @@ impl AcceptedFindings {
 
     /// Returns the index of the entry that accepts a failure.
     pub fn find(&self, failure: &Failure) -> Option<usize> {
-        let (faults, differences) = (pattern(&failure.0.schedule), failure.differences());
-        let accepts = |entry: &Accepted| {
-            entry.differences.iter().eq(&differences)
-                && entry.faults.iter().any(|it| matches(it, &faults))
-        };
-        self.entries.iter().position(accepts).filter(|_| failure.can_be_accepted())
+        self.entries.iter().position(|entry| entry.accepts(failure))
     }
 
-    /// Adds findings to the file, and removes the entries with these indices. Tests of one project run at the same
-    /// time, so the file is locked and read again.
-    pub fn update(&self, new: &[Failure], gone: &[usize]) -> Result<(), String> {
+    /// Divides failures into new and accepted findings, and judges each entry. With `accepts`, it updates the file.
+    /// `is_tested` returns whether the runs would have shown an entry.
+    pub fn review(
+        &self,
+        failures: impl IntoIterator<Item = Failure>,
+        is_tested: impl Fn(&Accepted) -> bool,
+        good: &RunResult,
+        accepts: bool,
+    ) -> Result<Findings, String> {
+        let (mut findings, path) = (Findings::default(), self.path.display());
+        for mut failure in failures {
+            failure.0.reason = self.find(&failure).map(|it| self.entries[it].reason.clone());
+            let list =
+                if failure.0.reason.is_some() { &mut findings.accepted } else { &mut findings.new };
+            list.push(failure);
+        }
+        let states =
+            Vec::from_iter(self.entries.iter().map(|it| it.state(&findings, is_tested(it))));
+        let with = |wanted: &[State]| {
+            let entries = self.entries.iter().zip(&states).filter(|it| wanted.contains(it.1));
+            Vec::from_iter(entries.map(|(entry, _)| entry))
+        };
+        findings.gone = with(&[State::Gone]).into_iter().map(Accepted::summarize).collect();
+        let Findings { new, accepted, notes, .. } = &mut findings;
+        if !self.entries.is_empty() {
+            let entries = counted(self.entries.len(), "finding");
+            let occurred = with(&[State::Occurred, State::Grown, State::Changed]).len();
+            notes.push(format!("{path} accepts {entries}, of which {occurred} occurred"));
+        } else if self.others > 0 && !new.is_empty() && !accepts {
+            // A change of the workload changes the default name.
+            let (others, test) = (counted(self.others, "finding"), &self.test);
+            notes.push(format!("{path} has {others}, but none for the test {test:?}"));
+        }
+        for (state, how) in
+            [(State::Grown, "with further differences"), (State::Changed, "only in part")]
+        {
+            let describe =
+                |it: &Accepted| format!("an accepted finding occurs {how}: {}", it.summarize());
+            notes.extend(with(&[state]).into_iter().map(describe));
+        }
+        if accepts {
+            let mut added: Vec<_>;
+            (added, *new) = std::mem::take(new).into_iter().partition(Failure::can_be_accepted);
+            for failure in &mut added {
+                let mut changed = with(&[State::Changed]).into_iter();
+                let old = changed
+                    .find(|it| it.has_fault_of(failure) && it.overlap(failure) == Overlap::Partial);
+                failure.0.reason = Some(old.map(|it| it.reason.clone()).unwrap_or_default());
+            }
+            let removed = with(&[State::Gone, State::Changed]);
+            if !added.is_empty() || !removed.is_empty() {
+                self.update(added.iter().map(|it| self.entry(it, good)), &removed)?;
+            }
+            let count = counted(added.len(), "finding");
+            notes.push(format!("{count} added to {path}, and {} removed", removed.len()));
+            notes.extend(added.iter().map(|it| format!("  {}", it.headline())));
+            accepted.append(&mut added);
+        }
+        Ok(findings)
+    }
+
+    /// Describes the entry that almost accepts a new finding.
+    pub fn describe_nearest(&self, failure: &Failure) -> Vec<String> {
+        let path = self.path.display();
+        let with = |overlap| self.entries.iter().filter(move |it| it.overlap(failure) == overlap);
+        let Some(last) = failure.0.schedule.0.last() else { return Vec::new() };
+        if let Some(entry) = with(Overlap::Further).find(|it| it.has_fault_of(failure)) {
+            let new = summarize(entry.unnamed(failure).iter());
+            return vec![format!("{path} accepts a part of this, but not: {new}")];
+        }
+        let faults = with(Overlap::Same).flat_map(|it| &it.faults);
+        let Some(known) = faults.min_by_key(|it| !it.ends_with(&request(last))) else {
+            return Vec::new();
+        };
+        vec![
+            format!("{path} accepts the same after {known}"),
+            format!(
+                "if the cause is the same, add \"*@{}\" to the faults of that entry",
+                request(last)
+            ),
+        ]
+    }
+
+    fn entry(&self, failure: &Failure, good: &RunResult) -> Accepted {
+        Accepted {
+            test: Some(self.test.clone()),
+            reason: failure.0.reason.clone().unwrap_or_default(),
+            differences: failure.differences().iter().map(|it| literal(it)).collect(),
+            faults: schedules(failure).map(|it| fault_of_entry(it, good)).collect(),
+            replay: Some(failure.schedule()),
+        }
+    }
+
+    /// Adds and removes entries. Tests and shards of one project run at the same time, so the file is locked and read
+    /// again.
+    fn update(
+        &self,
+        added: impl Iterator<Item = Accepted>,
+        removed: &[&Accepted],
+    ) -> Result<(), String> {
         let failed = |error| format!("cannot write {}: {error}", self.path.display());
         let mut options = std::fs::File::options();
         options.read(true).write(true).create(true).truncate(false);
@@ -87,14 +284,16 @@ impl AcceptedFindings {
         let (_, mut content) = (file.lock(), Vec::new());
         file.read_to_end(&mut content).map_err(failed)?;
         let mut entries = parse(&self.path, &content)?;
-        entries.retain(|entry| gone.iter().all(|index| self.entries[*index] != *entry));
-        entries.extend(new.iter().map(|failure| Accepted {
-            test: Some(self.test.clone()),
-            reason: String::new(),
-            differences: failure.differences().into_iter().collect(),
-            faults: failure.0.similar.iter().chain([&failure.0.schedule]).map(pattern).collect(),
-            replay: Some(failure.schedule()),
-        }));
+        entries.retain(|entry| !removed.contains(&entry));
+        for new in added {
+            let covers = |it: &Accepted| {
+                (&it.test, &it.differences) == (&new.test, &new.differences)
+                    && it.faults.is_superset(&new.faults)
+            };
+            if !entries.iter().any(covers) {
+                entries.push(new);
+            }
+        }
         entries.sort_by(|one, two| one.test.cmp(&two.test));
         let text = accepted_file::write(&entries);
         let written = file.rewind().and_then(|()| file.write_all(text.as_bytes()));
@@ -105,6 +304,7 @@ impl AcceptedFindings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::search::Violation;
 
     const ENTRY: &str = "[[finding]]\ndifferences = ['é is missing']\nfaults = ['kill@PUT *']\n";
 
@@ -128,9 +328,50 @@ mod tests {
         }
     }
 
+    fn failure(schedule: &str, differences: &[&str]) -> Failure {
+        let symptoms = differences.iter().map(ToString::to_string).collect();
+        let violation = Some(Violation { symptoms, ..Violation::default() });
+        let run = RunResult { violation, ..RunResult::default() };
+        Failure::new(&run, &schedule.parse().expect("a schedule"), 3, None)
+    }
+
+    fn file(text: &str) -> AcceptedFindings {
+        let entries = parse(Path::new("f"), text.as_bytes()).expect("valid");
+        AcceptedFindings { path: "f".into(), test: "t".to_owned(), entries, others: 0 }
+    }
+
     #[test]
-    fn pattern_has_no_number_and_no_generated_name() {
-        let schedule = "kill@DELETE pods/d/web-x2x9q#3".parse().expect("a schedule");
-        assert_eq!(pattern(&schedule), "kill@DELETE pods/d/web-*");
+    fn new_entry_matches_other_numbers_and_generated_names_but_no_other_object() {
+        let first = failure("kill@DELETE pods/d/web-x2x9q#3", &["pods/d/web-* is missing"]);
+        let entry = file("").entry(&first, &RunResult::default());
+        assert!(
+            entry.accepts(&failure("kill@DELETE pods/d/web-bb7zt", &["pods/d/web-* is missing"]))
+        );
+        assert!(!entry.accepts(&failure("kill@DELETE pods/d/web-0", &["pods/d/web-* is missing"])));
+        assert!(!entry.accepts(&failure(&first.schedule(), &["pods/d/web-db is missing"])));
+    }
+
+    #[test]
+    fn entry_can_have_a_star_in_a_difference_and_a_number_in_a_fault() {
+        let file = file("[[finding]]\ndifferences = ['*-key differs']\nfaults = ['kill@PUT a#4']");
+        for (schedule, differences, is_accepted) in [
+            ("kill@PUT a#4", &["red-key differs"][..], true),
+            ("kill@PUT a#4", &["blue-key differs", "red-key differs"], true),
+            ("kill@PUT a#4", &["red-key differs", "red is missing"], false),
+            ("kill@PUT a#3", &["red-key differs"], false),
+        ] {
+            let found = file.find(&failure(schedule, differences));
+            assert_eq!(found.is_some(), is_accepted, "{schedule} {differences:?}");
+        }
+    }
+
+    #[test]
+    fn entry_behind_a_wider_one_has_occurred_too() {
+        let entry = ENTRY.replace("]]", "]]\ntest = 't'");
+        let file = file(&(entry.replace('é', "*") + &entry));
+        let failures = [failure("kill@PUT a", &["é is missing"])];
+        let findings =
+            file.review(failures, |_| true, &RunResult::default(), false).expect("no write");
+        assert_eq!(findings.notes, ["f accepts 2 findings, of which 2 occurred"]);
     }
 }

@@ -8,7 +8,7 @@ use serde::Deserialize;
 const FORMAT: i64 = 1;
 const HEAD: &str = "\
 # Findings of anatomy that do not fail a test. An entry accepts exactly its differences, and only after its faults.
-# Write the reason, or delete an entry that is a bug. In a fault, `*` stands for any text.
+# Write the reason, or delete an entry that is a bug. In differences and faults, `*` stands for any text.
 ";
 
 /// An accepted finding.
@@ -20,7 +20,7 @@ pub struct Accepted {
     #[serde(default)]
     pub reason: String,
     pub differences: BTreeSet<String>,
-    /// Patterns of schedules, without the numbers of their moments.
+    /// Patterns of schedules.
     pub faults: BTreeSet<String>,
     /// A schedule that has shown it.
     pub replay: Option<String>,

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::accepted::AcceptedFindings;
+use super::accepted_file::Accepted;
 use super::cache::{self, Cache};
 use super::plan::no_effect;
 use super::{Failure, Findings, HOST, Injection, RunResult, Schedule, Settings, Subject, timeline};
@@ -107,9 +109,10 @@ pub(super) fn replay<C: Subject>(
         }
         None => (learn(case, settings)?, None, false, Vec::new()),
     };
-    notes.extend(is_reused.then(|| {
-        "the cache had the runs without faults; after a change of a script or a library, use a new one".to_owned()
-    }));
+    notes.extend(
+        is_reused
+            .then(|| format!("the cache had the runs without faults; {}", cache::limit(settings))),
+    );
     let warnings = case.doubts(&expected);
     let mut run = case.run(&Settings { is_patient: true, ..settings.clone() }, schedule, &expected);
     let is_empty = settings.replay_needs_fault && run.missed.len() == schedule.0.len();
@@ -119,6 +122,15 @@ pub(super) fn replay<C: Subject>(
         }
         let good = good.unwrap_or_else(|| case.run(settings, &Schedule::default(), &expected));
         let mut failure = Failure::new(&run, schedule, 2, Some(&good));
+        if settings.accepts && failure.can_be_accepted() {
+            let is_tested = |entry: &Accepted| entry.schedule().as_ref() == Some(schedule);
+            let reviewed = AcceptedFindings::read(settings)
+                .and_then(|file| file.review([failure], is_tested, &good, true));
+            let mut findings = reviewed.map_err(Failure::of_host)?;
+            findings.notes.splice(0..0, notes);
+            let timeline = Some(timeline::describe(&run));
+            return Ok(Findings { timeline, state: run.state, warnings, ..findings });
+        }
         // A run that equals the stored one has shown that the program repeats.
         if !case.has_exact_digest() && !is_reused {
             failure.0.is_repeatable =

@@ -196,7 +196,7 @@ impl<C: Subject> Test<C> {
     }
 
     /// Keeps going, and adds the new findings to the file of accepted findings instead of failing. It also removes
-    /// those that no longer occur.
+    /// those that no longer occur. A replay adds only the finding of its schedule.
     pub fn accept(mut self) -> Self {
         self.settings.accepts = true;
         self.keep_going()

@@ -3,7 +3,7 @@
 //! Each test has a folder whose name is the hash of its settings, its manifests, its programs and this program. So a
 //! folder is only read by the build that has written it, and shards can share it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
@@ -16,6 +16,8 @@ use super::{Passed, Settings, Subject};
 pub(super) const FORMAT: u32 = 1;
 const LEARNED: &str = "without-faults.json";
 const PASSED: &str = "passed.jsonl";
+/// The number of files that a note names.
+const NAMES_MAX: usize = 5;
 
 /// The folder of a test.
 pub(super) struct Cache(PathBuf);
@@ -39,6 +41,19 @@ fn hash_file(hash: &mut Xxh3, path: &Path) -> io::Result<()> {
 
 fn failed(path: &Path) -> impl Fn(io::Error) -> String {
     move |error| format!("the cache cannot use {}: {error}", path.display())
+}
+
+/// Says which changes a cache notices.
+pub(super) fn limit(settings: &Settings) -> String {
+    let mut seen = BTreeSet::new();
+    let names = settings.files.iter().filter_map(|it| it.file_name()).filter(|it| seen.insert(*it));
+    let mut names = Vec::from_iter(names.map(|it| format!("`{}`", it.display())));
+    if names.len() > NAMES_MAX {
+        let more = names.split_off(NAMES_MAX - 1).len();
+        names.push(format!("{more} more"));
+    }
+    let known = if names.is_empty() { "the test's own".to_owned() } else { names.join(", ") };
+    format!("use a new one after a change of a program, script or library other than {known}")
 }
 
 impl Cache {

@@ -66,6 +66,9 @@ struct Row {
     /// Whether it concerns an object that is wrong.
     #[serde(skip)]
     is_subject: bool,
+    /// Whether it is a write of an object that is no report.
+    #[serde(skip)]
+    is_write: bool,
 }
 
 impl Row {
@@ -83,6 +86,7 @@ impl Row {
             at,
             kind,
             is_subject: false,
+            is_write: false,
         }
     }
 
@@ -96,6 +100,7 @@ impl Row {
         Row {
             has_fault: entry.fault.is_some(),
             is_subject: subjects.iter().any(is_subject),
+            is_write: entry.request().is_some_and(|it| it.is_write) && !entry.is_report(),
             ..Row::new(entry.at, mark, timeline::line(entry, &run.machines), kind)
         }
     }
@@ -323,11 +328,15 @@ fn select(rows: &mut [Row]) -> usize {
         let is_silent = !rows[centre..].iter().any(|it| it.mark == Mark::Problem);
         add(&mut later(), usize::from(is_silent), &|it| it.mark == Mark::Log);
     } else {
-        add(&mut earlier(), 4, &|it| it.mark == Mark::Same);
+        // Reads explain only an exit, or a program that writes nothing.
+        let needs_reads = exit.is_some() || !rows[..centre].iter().any(|it| it.is_write);
+        add(&mut earlier(), 4, &|it| it.mark == Mark::Same && (it.is_write || needs_reads));
         add(&mut earlier(), 3, &|it| it.mark == Mark::Same && it.is_subject);
-        add(&mut earlier(), 3, &|it| it.mark == Mark::Failed);
+        let is_lookup = |row: &Row| !row.is_write && row.text.ends_with("→ 404");
+        add(&mut earlier(), 3, &|it| it.mark == Mark::Failed && (needs_reads || !is_lookup(it)));
         add(&mut earlier(), 5, &|it| it.mark == Mark::Problem);
         add(&mut earlier(), 5, &|it| it.mark == Mark::Log);
+        shown.extend(earlier().filter(|it| rows[*it].mark == Mark::User).take(6));
     }
     shown.extend(later().filter(|it| rows[*it].mark == Mark::User).take(3));
     for (index, row) in rows.iter_mut().enumerate() {

@@ -177,18 +177,18 @@ impl Coverage {
 
     /// Returns the text of the summary, without the doubts. `took` is the real time of the search.
     pub(crate) fn describe(&self, took: Option<Duration>, is_verbose: bool) -> String {
-        let Summary { single, possible, pairs, moments, missed, simulated, requests, .. } =
-            &self.summary;
+        let Summary { single, possible, pairs, missed, simulated, requests, .. } = &self.summary;
         let hours = simulated.as_secs_f64() / 3600.0;
         let took = took.map(|took| format!(" in {:.1} s", took.as_secs_f64())).unwrap_or_default();
         let result = match self.failed {
             0 => "no violation in".to_owned(),
             failed => format!("a violation in {failed} of"),
         };
+        let two = if *pairs > 0 { format!(", {pairs} with two") } else { String::new() };
         let mut text = format!(
-            "{result} {} runs: one fault in {single}, two in {pairs}, at {moments} moments\n\
+            "{result} {}: 1 without faults, {single} with one fault{two}\n\
              {hours:.1} simulated hours{took}\n",
-            single + pairs + 1,
+            counted(single + pairs + 1, "run"),
         );
         let mut line = |line: String| _ = writeln!(text, "{line}");
         if single < possible {

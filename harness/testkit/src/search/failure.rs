@@ -1,6 +1,6 @@
 //! The failure of a test, for callers that need more than its text.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write};
 
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub(crate) struct FailedRun {
     /// It can have many megabytes, so a worker does not return it.
     #[serde(skip)]
     pub timeline: String,
-    pub state: Option<String>,
+    pub state: Option<BTreeMap<String, serde_json::Value>>,
     /// The reason for which a project has accepted it.
     pub reason: Option<String>,
     /// The warnings about the run without faults.

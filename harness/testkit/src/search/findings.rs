@@ -1,7 +1,10 @@
 //! The whole result of a test.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use std::time::Duration;
+
+use serde_json::Value;
 
 use super::{Coverage, Failure};
 use crate::text::counted;
@@ -18,14 +21,14 @@ pub struct Findings {
     pub gone: Vec<String>,
     /// What was tested; `None` after a replay, or if a run without faults has failed.
     pub coverage: Option<Coverage>,
-    /// The timeline of a replay that has passed.
+    /// The timeline of a replay without a new finding.
     pub timeline: Option<String>,
     /// The signs that the program does not do its work even without faults.
     pub warnings: Vec<String>,
     /// Sentences on the accepted findings, the cache and the budget.
     pub notes: Vec<String>,
-    /// The objects as YAML, after [`Test::show_state`](super::Test::show_state).
-    pub state: Option<String>,
+    /// The objects that the run has written, by their keys, after [`Test::show_state`](super::Test::show_state).
+    pub state: Option<BTreeMap<String, Value>>,
     /// Whether the test has left out schedules because of a finding.
     pub(crate) has_stopped: bool,
     pub(crate) took: Option<Duration>,
@@ -53,7 +56,7 @@ impl Findings {
         option: impl Fn(&str) -> String,
         is_verbose: bool,
     ) -> String {
-        let mut text = self.state.iter().map(|it| format!("{it}\n")).collect::<String>();
+        let mut text = self.state.iter().map(|it| describe_state(it) + "\n").collect::<String>();
         text.extend(self.warnings.iter().map(|it| format!("warning: {it}\n")));
         if !self.warnings.is_empty() {
             let _ = writeln!(text, "{} prints the end state\n", option("show-state"));
@@ -64,7 +67,13 @@ impl Findings {
             }
             let _ = writeln!(text, "{}", report(failure));
         }
-        text.extend(self.timeline.iter().map(|it| format!("{it}no violation\n")));
+        text.extend(self.timeline.clone());
+        if self.new.is_empty() && !self.accepted.is_empty() {
+            let _ =
+                writeln!(text, "passed, with {}", counted(self.accepted.len(), "accepted finding"));
+        } else if self.timeline.is_some() {
+            text += "no violation\n";
+        }
         if self.has_stopped {
             let option = option("keep-going");
             let _ = writeln!(text, "the test has stopped at this finding; {option} looks for all");
@@ -89,6 +98,15 @@ impl Findings {
         }
         text.trim_end().to_owned() + "\n"
     }
+}
+
+/// Returns the objects as documents of YAML.
+fn describe_state(objects: &BTreeMap<String, Value>) -> String {
+    if objects.is_empty() {
+        return "# no object that the run has written is left\n".to_owned();
+    }
+    let document = |(key, object)| format!("--- # {key}\n{}", apimachinery::yaml::write(object));
+    objects.iter().map(document).collect()
 }
 
 /// Returns the first of some differences, and the number of the others.

@@ -29,7 +29,7 @@ mod timeline;
 mod user;
 mod violation;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -170,7 +170,7 @@ pub struct Settings {
     pub identity: Vec<String>,
     /// The files that it depends on.
     pub files: Vec<PathBuf>,
-    /// Whether a run keeps its end state as text.
+    /// Whether a run keeps its end state.
     pub shows_state: bool,
     /// Whether a failing run goes on, to look for a late repair. That costs more than the run.
     pub is_patient: bool,
@@ -196,7 +196,7 @@ pub struct RunResult {
     /// The reason why a difference of the end state is no violation.
     pub(crate) tolerated: Option<String>,
     /// See [`Settings::shows_state`].
-    pub(crate) state: Option<String>,
+    pub(crate) state: Option<BTreeMap<String, serde_json::Value>>,
     pub(crate) digest: Digest,
     pub(crate) simulated: Duration,
 }

@@ -3,7 +3,8 @@
 //! 1. A kill after each distinct write that changes something: most bugs lie between two writes.
 //! 2. One fault at each kind of request that has had none, and a downtime and a stale cache at each step of the user.
 //!    These also get every fourth place among the kills, so that a small budget has several kinds of faults.
-//! 3. The faults take turns, and those that have found most bugs get more of them. Each has a queue of its moments: first
+//! 3. An error at each distinct write after a deletion by the user: a cleanup that swallows it gets no second attempt.
+//! 4. The faults take turns, and those that have found most bugs get more of them. Each has a queue of its moments: first
 //!    one of each class, such as "a deletion of a StatefulSet", then the other objects, then repeated requests.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +45,7 @@ pub(super) fn rank_at_new_request(fault: Fault) -> (usize, Fault) {
 }
 
 /// What similar moments have in common.
-type Class<'a> = (&'a str, &'a str, Option<&'a str>, bool);
+type Class<'a> = (&'a str, &'a str, Option<&'a str>, bool, usize);
 
 fn class(entry: &Entry) -> Class<'_> {
     let mut parts = entry.moment.object.split('/');
@@ -55,7 +56,10 @@ fn class(entry: &Entry) -> Class<'_> {
         Kind::Request(request) => request.status.is_none_or(|status| status >= 400),
         Kind::User => false,
     };
-    (&entry.moment.verb, resource, subresource.filter(|_| !resource.is_empty()), is_special)
+    // A list has a shorter name than an object of its resource.
+    let is_read = entry.moment.verb == "GET" && entry.api().is_some() && !resource.is_empty();
+    let depth = if is_read { entry.moment.object.split('/').take(3).count() } else { 0 };
+    (&entry.moment.verb, resource, subresource.filter(|_| !resource.is_empty()), is_special, depth)
 }
 
 /// Returns the step of the workload in which each entry lies, from 1; 0 before the first.
@@ -158,7 +162,33 @@ fn opening(history: &[Entry], steps: &[usize], offers: &[Vec<Fault>]) -> Vec<(us
         at_requests
             .extend(fault.filter(|_| struck.insert(class(&history[index]))).map(|it| (index, it)));
     }
-    interleave(kills, KILLS_IN_A_ROW, interleave(at_requests, 1, at_steps))
+    let mut all = interleave(kills, KILLS_IN_A_ROW, interleave(at_requests, 1, at_steps));
+    for error in cleanups(history).map(|index| (index, Fault::ServerError)) {
+        if offers[error.0].contains(&error.1) && !all.contains(&error) {
+            all.push(error);
+        }
+    }
+    all
+}
+
+/// Returns the indices of the distinct writes that follow a deletion by the user.
+fn cleanups(history: &[Entry]) -> impl Iterator<Item = usize> {
+    let (mut is_deleting, mut names, mut objects) = (false, BTreeSet::new(), BTreeMap::new());
+    (0..history.len()).filter(move |index| {
+        let entry = &history[*index];
+        if entry.kind == Kind::User {
+            is_deleting = entry.moment.verb.ends_with("DELETE");
+        }
+        is_deleting
+            && entry.is_change()
+            && !entry.is_report()
+            && names.insert(entry.kind_name())
+            && {
+                let count = objects.entry(class(entry)).or_insert(0);
+                *count += 1;
+                *count <= OBJECTS_MAX
+            }
+    })
 }
 
 /// Puts one of `others` after every `count` of `items`, and the rest at the end.
@@ -275,6 +305,27 @@ mod tests {
         let expected = "kill@PUT a, kill@PUT b, kill@PUT c, server-error@PUT lock, kill@PUT d, \
                         server-error@PUT same";
         assert_eq!(Schedule(all[..6].to_vec()).to_string(), expected);
+    }
+
+    #[test]
+    fn list_and_each_write_of_a_deletion_get_an_error_before_all_turns() {
+        let mut history = History::default();
+        let moments = "USER-PATCH t/d/a, GET c/d/r, GET c/d, PUT c/d/r, PUT t/d/a, \
+                       USER-DELETE t/d/a, PUT c/d/r, PUT t/d/a";
+        for (second, moment) in (0..).zip(moments.split(", ")) {
+            let (verb, object) = moment.split_once(' ').expect("a moment");
+            let (is_write, api) = (verb == "PUT", Some(Box::default()));
+            let request = Request { is_write, status: Some(200), api, ..Request::default() };
+            let kind = if verb.starts_with("USER") { Kind::User } else { Kind::Request(request) };
+            let at = Duration::from_secs(second);
+            let (index, _) = history.add(at, Sender::default(), verb, object, kind);
+            history.entries[index].changes = is_write.then(BTreeMap::new);
+        }
+        let offers = Vec::from_iter(history.entries.iter().map(Entry::faults));
+        let first = opening(&history.entries, &steps(&history.entries), &offers);
+        let errors = first.iter().filter(|it| it.1 == Fault::ServerError);
+        let moments = Vec::from_iter(errors.map(|it| history.entries[it.0].moment.to_string()));
+        assert_eq!(moments, ["GET c/d/r", "GET c/d", "PUT c/d/r#2", "PUT t/d/a#2"]);
     }
 
     #[test]

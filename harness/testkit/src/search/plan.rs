@@ -187,9 +187,9 @@ impl<'a, C: Subject> Plan<'a, C> {
         };
         let (mut failure, outcome) = execute(&task.schedule);
         let injections = &task.schedule.0;
-        if failure.is_some() && injections.len() > 1 && !task.is_minimal {
-            let mut alone = injections.iter().map(|it| Schedule(vec![it.clone()]));
-            failure = alone.find_map(|schedule| execute(&schedule).0).or(failure);
+        if injections.len() > 1 && !task.is_minimal {
+            let alone = injections.iter().filter_map(|it| execute(&Schedule(vec![it.clone()])).0);
+            failure = failure.map(|pair| self.shrink(pair, alone));
         }
         let mut run = Passed::new(&outcome, injections.len());
         if injections.len() == 1 {
@@ -200,6 +200,22 @@ impl<'a, C: Subject> Plan<'a, C> {
             !goes_on && self.accepted.find(failure).is_none()
         });
         Tried { task, run, failure: failure.map(|it| it.0), is_last }
+    }
+
+    /// Returns the failure of one fault in place of that of a pair, unless accepting it would hide a difference.
+    fn shrink(&self, pair: Failure, alone: impl Iterator<Item = Failure>) -> Failure {
+        let (mut first, mut unexplained) = (None, pair.differences());
+        for failure in alone {
+            if !self.settings.accepts && self.accepted.find(&failure).is_none() {
+                return failure;
+            }
+            unexplained.retain(|it| !failure.differences().contains(it));
+            first.get_or_insert(failure);
+            if unexplained.is_empty() {
+                break;
+            }
+        }
+        first.filter(|_| unexplained.is_empty()).unwrap_or(pair)
     }
 
     /// Returns the requests that the run without faults does not have. Events only report, so they are left out.
@@ -235,8 +251,10 @@ impl<'a, C: Subject> Plan<'a, C> {
         failure
     }
 
-    /// Adds what a failure from another thread lacks.
+    /// Adds what the report of a new finding has besides its run.
     pub(super) fn sign(&self, failure: &mut Failure) {
+        let nearest = self.accepted.describe_nearest(failure);
+        failure.0.violation.details.extend(nearest);
         failure.0.test = std::thread::current().name().unwrap_or_default().to_owned();
         failure.0.doubts.clone_from(&self.doubts);
     }

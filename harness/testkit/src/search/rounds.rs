@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::accepted_file::Accepted;
 use super::failure::FailedRun;
-use super::findings::summarize;
 use super::plan::{FIRST_RUN, Plan};
-use super::{Coverage, Failure, Findings, Injection, Passed, Schedule, Subject, order};
+use super::{Coverage, Failure, Findings, Injection, Passed, Schedule, Subject, cache, order};
 use crate::text::counted;
 
 /// The size of the first two rounds. Each later one doubles the number of runs, so that workers start rarely.
@@ -100,12 +100,18 @@ impl<'a, C: Subject> Rounds<'a, C> {
         }
     }
 
-    /// Returns the number of finished schedules, of all as far as they are known, and of the findings so far.
+    /// Returns the number of finished schedules, of all as far as they are known, and of the new findings so far.
     pub fn progress(&self) -> (usize, usize, usize) {
         let (done, issued) = (self.finished.len() + self.results.len(), self.issued.len());
         let all = issued + self.planned.len() + self.follow_ups.len();
-        let all = if self.plan.is_shard { all } else { all.min(self.plan.budget).max(issued) };
-        (done, all, self.found.len())
+        let all = all.min(self.limit()).max(issued);
+        (done, all, self.found.iter().filter(|(entry, _)| entry.is_none()).count())
+    }
+
+    /// Returns the largest number of schedules. The follow-ups of a shard displace no planned schedule, so neither do
+    /// those of a test that accepts: it has to meet what its shards will.
+    fn limit(&self) -> usize {
+        if self.plan.is_shard || self.plan.settings.accepts { usize::MAX } else { self.plan.budget }
     }
 
     /// Returns the time after which no further run begins.
@@ -147,8 +153,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
     }
 
     fn choose(&mut self) -> Vec<Task> {
-        let done = self.issued.len();
-        let limit = if self.plan.is_shard { usize::MAX } else { self.plan.budget };
+        let (done, limit) = (self.issued.len(), self.limit());
         let mut round = Vec::new();
         while round.len() < done.max(ROUND).min(limit.saturating_sub(done)) {
             let has_single = self.planned.front().is_some_and(|it| it.0.len() == 1);
@@ -164,19 +169,14 @@ impl<'a, C: Subject> Rounds<'a, C> {
     /// Returns the schedules of the accepted findings that the search has not met, to see whether they still occur.
     fn unconfirmed(&mut self) -> Vec<Task> {
         let plan = self.plan;
-        let entries = plan.accepted.entries.iter().enumerate();
-        let open = entries.filter(|(index, it)| it.test.is_some() && !self.has_occurred(*index));
-        let schedules =
-            open.filter_map(|(_, entry)| entry.replay.as_ref()?.parse::<Schedule>().ok());
+        let has_occurred = |entry: &Accepted| self.found.iter().any(|(_, it)| entry.accepts(it));
+        let open = plan.accepted.entries.iter().filter(|it| it.test.is_some() && !has_occurred(it));
+        let schedules = open.filter_map(Accepted::schedule);
         let is_wanted = |it: &Schedule| {
             plan.budget > 0 && plan.has_first && it.0.iter().all(|it| plan.injects(it.fault))
         };
         let schedules: Vec<_> = schedules.filter(is_wanted).collect();
         schedules.into_iter().filter_map(|schedule| self.issue(schedule, true)).collect()
-    }
-
-    fn has_occurred(&self, entry: usize) -> bool {
-        self.found.iter().any(|(index, _)| *index == Some(entry))
     }
 
     /// Adds the result of a task.
@@ -261,19 +261,13 @@ impl<'a, C: Subject> Rounds<'a, C> {
         }
     }
 
-    /// Returns the indices of the accepted findings whose schedule has had another result.
-    fn gone(&self) -> Vec<usize> {
+    /// Returns whether the runs so far would have shown an accepted finding.
+    fn has_tested(&self, entry: &Accepted) -> bool {
         let summary = &self.coverage.summary;
-        let is_gone = |index: &usize| {
-            let entry = &self.plan.accepted.entries[*index];
-            let schedule = entry.replay.as_ref().and_then(|it| it.parse::<Schedule>().ok());
-            let is_tested = match schedule {
-                Some(schedule) => self.finished.contains(&schedule.to_string()),
-                None => summary.single >= summary.possible && !self.plan.settings.has_chosen_faults,
-            };
-            entry.test.is_some() && is_tested && !self.has_occurred(*index)
-        };
-        (0..self.plan.accepted.entries.len()).filter(is_gone).collect()
+        match entry.schedule() {
+            Some(schedule) => self.finished.contains(&schedule.to_string()),
+            None => summary.single >= summary.possible && !self.plan.settings.has_chosen_faults,
+        }
     }
 
     /// Ends the search. Each new finding runs again, on `jobs` threads.
@@ -282,45 +276,23 @@ impl<'a, C: Subject> Rounds<'a, C> {
         if let Some(why) = self.error {
             return Failure::of_host(why).into();
         }
-        let (plan, gone, (done, all, _)) = (self.plan, self.gone(), self.progress());
-        let (settings, file) = (plan.settings, &plan.accepted);
+        let (plan, (done, all, _)) = (self.plan, self.progress());
         if plan.is_reused {
-            self.notes.push(format!(
-                "the cache had the runs without faults and {}; after a change of a script or a library, use a new one",
-                counted(self.reused, "passed schedule")
-            ));
+            let (passed, limit) =
+                (counted(self.reused, "passed schedule"), cache::limit(plan.settings));
+            self.notes.push(format!("the cache had the runs without faults and {passed}; {limit}"));
         }
         if !self.has_stopped && done < all {
             self.notes.push(format!("the time was over after {}", counted(done, "schedule")));
         }
-        let (mut new, mut accepted) = (Vec::new(), Vec::new());
-        for (entry, mut failure) in self.found {
-            failure.0.reason = entry.map(|index| file.entries[index].reason.clone());
-            if entry.is_some() { &mut accepted } else { &mut new }.push(failure);
-        }
-        let path = file.path.display();
-        if !file.entries.is_empty() {
-            let entries = counted(file.entries.len(), "finding");
-            self.notes
-                .push(format!("{path} accepts {entries}, of which {} occurred", accepted.len()));
-        } else if file.others > 0 && !new.is_empty() && !settings.accepts {
-            // A change of the workload changes the default name.
-            let (others, test) = (counted(file.others, "finding"), &file.test);
-            self.notes.push(format!("{path} has {others}, but none for the test {test:?}"));
-        }
-        if settings.accepts {
-            let mut added: Vec<_>;
-            (added, new) = new.into_iter().partition(Failure::can_be_accepted);
-            let is_changed = !added.is_empty() || !gone.is_empty();
-            if let Some(Err(why)) = is_changed.then(|| file.update(&added, &gone)) {
-                return Failure::of_host(why).into();
-            }
-            let count = counted(added.len(), "finding");
-            self.notes.push(format!("{count} added to {path}, and {} removed", gone.len()));
-            self.notes.extend(added.iter().map(|it| format!("  {}", it.headline())));
-            added.iter_mut().for_each(|it| it.0.reason = Some(String::new()));
-            accepted.append(&mut added);
-        }
+        let failures = std::mem::take(&mut self.found).into_iter().map(|(_, failure)| failure);
+        let is_tested = |entry: &Accepted| self.has_tested(entry);
+        let Findings { new, accepted, gone, notes, .. } =
+            match plan.accepted.review(failures, is_tested, &plan.good, plan.settings.accepts) {
+                Ok(findings) => findings,
+                Err(why) => return Failure::of_host(why).into(),
+            };
+        self.notes.extend(notes);
         let mut confirmed = BTreeMap::new();
         let confirm = |(index, failure)| (index, plan.confirm(failure));
         harness_env::run_parallel(
@@ -339,7 +311,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
         Findings {
             new,
             accepted,
-            gone: gone.iter().map(|it| summarize(file.entries[*it].differences.iter())).collect(),
+            gone,
             warnings: plan.doubts.clone(),
             notes: self.notes,
             state: plan.good.state.clone(),

@@ -14,19 +14,19 @@ use serde_json::{Value, from_value, json};
 
 use crate::{assert_fails, create_parent, maps, pause};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-async fn create(client: &Client, map: Value) -> kube::Result<()> {
+pub async fn create(client: &Client, map: Value) -> kube::Result<()> {
     let map: ConfigMap = from_value(map).expect("a ConfigMap");
     maps(client.clone()).create(&Default::default(), &map).await.map(drop)
 }
 
-fn named(name: &str) -> Value {
+pub fn named(name: &str) -> Value {
     json!({ "metadata": { "name": name } })
 }
 
 /// Creates three objects, and gives up after an error.
-fn careless() -> OperatorTest {
+pub fn careless() -> OperatorTest {
     let run = async |client: Client| {
         for name in ["a", "b", "c"] {
             if create(&client, named(name)).await.is_err() {
@@ -83,7 +83,7 @@ fn tests_share_a_file_of_accepted_findings_and_remove_only_their_own() {
 }
 
 /// After an error it creates a marker, and removes that when it has succeeded. A kill in between leaves the marker.
-fn marks_errors() -> OperatorTest {
+pub fn marks_errors() -> OperatorTest {
     async fn run(client: Client) {
         let (maps, mut is_marked) = (maps(client.clone()), false);
         loop {
@@ -366,8 +366,8 @@ fn successor_of_a_child_may_have_the_next_running_number() {
     assert_fails(numbers_its_child(0), &["users-r0 is missing"]);
 }
 
-#[test]
-fn run_without_faults_that_ends_unready_and_in_errors_is_the_first_warning() {
+/// Returns the test of an operator that fails for ever, and the custom resource of its workload.
+fn never_ready() -> (OperatorTest, Manifests) {
     let definition = "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: ts.a.io},
         spec: {group: a.io, scope: Cluster, names: {plural: ts, kind: T}, versions: [{name: v1, served: true,
         storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}";
@@ -380,8 +380,13 @@ fn run_without_faults_that_ends_unready_and_in_errors_is_the_first_warning() {
             pause(10).await;
         }
     };
-    let test = anatomy::operator(run).install_manifests(definition).apply(unready).timeout(TIMEOUT);
-    let text = test.schedules(0).findings().to_string();
+    let test = anatomy::operator(run).install_manifests(definition).apply(unready.clone());
+    (test.timeout(TIMEOUT).schedules(0), unready)
+}
+
+#[test]
+fn run_without_faults_that_ends_unready_and_in_errors_is_the_first_warning() {
+    let text = never_ready().0.findings().to_string();
     let lines = Vec::from_iter(text.lines().take(3));
     assert!(
         lines[0].starts_with("warning: the run without faults ends in an error")
@@ -390,4 +395,71 @@ fn run_without_faults_that_ends_unready_and_in_errors_is_the_first_warning() {
     );
     assert_eq!(lines[1], "warning: without faults, ts/t ends with Ready=False: NoQuorum");
     assert!(lines[2].ends_with("writes nothing after step 1 of the workload"), "{text}");
+}
+
+#[test]
+fn warning_about_a_deleted_object_says_so_and_an_error_warns_once() {
+    let (test, unready) = never_ready();
+    let warnings = test.delete(unready).findings().warnings;
+    assert_eq!(warnings.iter().filter(|it| it.contains("→ 422")).count(), 1, "{warnings:?}");
+    let expected = "before the deletion of step 2, ts/t has Ready=False without faults: NoQuorum";
+    assert_eq!(warnings.last().map(String::as_str), Some(expected));
+}
+
+#[test]
+fn state_has_the_kind_of_a_custom_resource() {
+    let state = never_ready().0.show_state().findings().state.expect("the objects");
+    assert_eq!(state["a.io/ts/t"]["kind"], "T");
+}
+
+/// Returns a step for each level of the ConfigMap `wish`.
+fn with_wishes(test: OperatorTest) -> OperatorTest {
+    [1, 2].into_iter().fold(test.timeout(TIMEOUT), |test, level| {
+        let text = format!(
+            "{{apiVersion: v1, kind: ConfigMap, metadata: {{name: wish}}, data: {{level: '{level}'}}}}"
+        );
+        test.apply(Manifests::parse("wish", text.as_bytes()).expect("a manifest"))
+    })
+}
+
+/// Creates `first`, and then `child`, whose annotations have the current and the previous level of `wish`.
+async fn history(client: Client) {
+    async fn reconcile(client: &Client) -> kube::Result<()> {
+        let maps = maps(client.clone());
+        let level = maps.get("wish").await?.data.unwrap_or_default().remove("level");
+        if maps.get_opt("first").await?.is_none() {
+            create(client, named("first")).await?;
+        }
+        let mut child = json!({ "metadata": { "name": "child", "annotations": { "now": level } } });
+        let Some(old) = maps.get_opt("child").await? else { return create(client, child).await };
+        let old = old.metadata.annotations.unwrap_or_default().remove("now");
+        if old != level {
+            child["metadata"]["annotations"]["before"] = json!(old);
+            maps.patch("child", &PatchParams::default(), &Patch::Merge(child)).await?;
+        }
+        Ok(())
+    }
+    loop {
+        let _ = reconcile(&client).await;
+        pause(10).await;
+    }
+}
+
+#[test]
+fn interrupted_step_is_a_violation_with_its_explanation() {
+    let replayed = with_wishes(anatomy::operator(history))
+        .try_replay("downtime@POST configmaps/default/first");
+    let failure = replayed.expect("a schedule").expect_err("lost work looks the same");
+    let class = "the program was interrupted in step 1".to_owned();
+    assert!(failure.differences().contains(&class), "{failure}");
+    assert!(failure.to_string().contains("if it gets step 2 at once\n  lost work"), "{failure}");
+}
+
+#[test]
+fn timeline_of_a_failed_check_has_the_steps_and_the_writes_and_no_reads() {
+    let test = with_wishes(anatomy::operator(history)).check_objects("never", |_| Err("no"));
+    let timeline = test.run().expect_err("the check fails").timeline(true);
+    let count = |part: &str| timeline.matches(part).count();
+    let counts = ["USER-PATCH", "POST", "GET"].map(count);
+    assert_eq!(counts, [2, 2, 0], "{timeline}");
 }

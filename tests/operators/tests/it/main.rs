@@ -1,5 +1,6 @@
 //! Tests of the operators under faults.
 
+mod accepted;
 mod accidents;
 mod credentials;
 mod deployments;

@@ -84,7 +84,7 @@ fn create_that_is_repeated_after_a_failed_status_is_found() {
 }
 
 #[test]
-fn check_that_must_always_hold_ends_the_run_at_the_write() {
+fn check_that_must_always_hold_names_the_write() {
     let test = with_cloud(repeated_create::faulty).always("one server", |objects| {
         let servers = objects.outside("cloud").and_then(|servers| servers.as_array());
         assert!(servers.map_or(0, Vec::len) <= objects.list("databases").count(), "too many");

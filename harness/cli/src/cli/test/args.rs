@@ -103,8 +103,9 @@ pub struct TestArgs {
     /// Use the whole budget, and group the failing runs into findings
     #[arg(long, help_heading = FINDINGS)]
     keep_going: bool,
-    /// Keep going, and add the new findings to anatomy.accepted.toml instead of failing
-    #[arg(long, conflicts_with_all = ["replay", "shard"], help_heading = FINDINGS)]
+    /// Keep going, and add the new findings to anatomy.accepted.toml instead of failing. With --replay,
+    /// add only the finding of that schedule
+    #[arg(long, help_heading = FINDINGS)]
     pub accept: bool,
     /// The name of the test in that file and in results [default: its workload]
     #[arg(long, value_name = "NAME", help_heading = FINDINGS)]

@@ -25,7 +25,7 @@ const CONFIG: &str = "anatomy.toml";
 const WORKER_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The seconds before the second line of progress, if standard error is no terminal, and between later ones.
 const FIRST_INTERVAL: f64 = 5.0;
-const INTERVAL_MAX: f64 = 60.0;
+const INTERVAL: f64 = 10.0;
 /// The most bytes of manifests on standard input.
 const INPUT_MAX: u64 = 256 << 20;
 
@@ -41,11 +41,6 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     let input = read_input(&settings).map_err(CliError::Usage)?;
     let (mut test, warning) = build(&settings, &accepted_file, &input).map_err(CliError::Usage)?;
     if args.accept {
-        if settings.replay.is_some() {
-            return Err(CliError::Usage(
-                "--accept does not go with `replay` in the settings".to_owned(),
-            ));
-        }
         check_writable(&accepted_file)
             .map_err(|it| request::unwritable("--accept", &accepted_file, &it))?;
         test = test.accept();
@@ -86,7 +81,8 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     if let Some(coverage) = &verdict.result.coverage {
         let (runs, took) = (coverage.summary.single + coverage.summary.pairs, seconds);
         let (rate, took) = (runs as f64 / took * 60.0, harness_report::terminal::duration(took));
-        output::print_message(&format!("{runs} schedules in {took}: {rate:.0} a minute\n"));
+        let noun = if runs == 1 { "schedule" } else { "schedules" };
+        output::print_message(&format!("{runs} {noun} in {took}: {rate:.0} a minute\n"));
     }
     let name = settings.title() + &args.shard.map(|it| format!(", shard {it}")).unwrap_or_default();
     let outputs: [(_, _, &dyn Fn() -> String); 3] = [
@@ -182,18 +178,18 @@ impl Search<'_> {
             let (done, total, found) = rounds.progress();
             bar.set_length(total as u64);
             bar.set_position(done as u64);
+            let findings =
+                if found > 0 { format!("; new findings so far: {found}") } else { String::new() };
+            bar.set_message(format!("schedules{findings}"));
             let seconds = clock.seconds();
             if seconds < next_line {
                 return;
             }
-            next_line = seconds + seconds.min(INTERVAL_MAX);
+            next_line = seconds + INTERVAL;
             // The report begins with them, but a long test should not wait for that.
             for warning in std::mem::take(&mut warnings) {
                 bar.suspend(|| output::print_labelled("warning", warning));
             }
-            let findings =
-                if found > 0 { format!("; findings so far: {found}") } else { String::new() };
-            bar.set_message(format!("schedules{findings}"));
             if bar.is_hidden() {
                 let of = if settings.max_time.is_some() {
                     String::new()

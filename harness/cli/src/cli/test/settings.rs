@@ -279,7 +279,8 @@ impl Settings {
         self.name.clone().or(steps).unwrap_or_else(|| "no workload".to_owned())
     }
 
-    /// Returns the name of the test in results: its commands, its name, and a hash of all that decides its runs.
+    /// Returns the name of the test in results: its commands, its name, and a hash of its settings. A CI system keeps the
+    /// history of a name, so the hash has no budget, and no setting that a later release adds.
     pub fn title(&self) -> String {
         let own = match &self.command[..] {
             [.., wrapper, line] if wrapper == SHELL_LINE => line.clone(),
@@ -288,8 +289,15 @@ impl Settings {
         let images = self.image.iter().map(|it| it.command.join(" "));
         let commands: Vec<_> = images.chain([own]).filter(|it| !it.is_empty()).collect();
         let (jobs, through, worker_timeout, cache) = Default::default();
+        let (format, schedules, max_time, keep_going) = Default::default();
         let test = Settings { jobs, through, worker_timeout, cache, ..self.clone() };
-        let hash = xxhash_rust::xxh3::xxh3_64(format!("{test:?}").as_bytes());
+        let test = Settings { format, schedules, max_time, keep_going, ..test };
+        // Only a path that is no UTF-8 has no JSON.
+        let [test, default] =
+            [test, Settings::default()].map(|it| serde_json::to_value(it).unwrap_or_default());
+        let given = test.as_object().into_iter().flatten().filter(|(key, it)| default[key] != **it);
+        let text: String = given.map(|(key, value)| format!("{key}={value}\n")).collect();
+        let hash = xxhash_rust::xxh3::xxh3_64(text.as_bytes());
         format!("{} ({}; {:06x})", commands.join(", "), self.name(), hash >> 40)
     }
 
@@ -340,4 +348,13 @@ fn split_words<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Err
 /// Reads a command: a list of words, or a line that the shell splits and then becomes.
 fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
     from.deserialize_any(OneOrMany(|line| vec!["sh", "-c", SHELL_LINE, line], Default::default()))
+}
+
+#[test]
+fn title_changes_with_the_faults_and_not_with_the_budget() {
+    let title = |text| serde_json::from_str::<Settings>(text).expect("valid").title();
+    let budget =
+        r#"{"keep-going": true, "schedules": 9, "max-time": "1m", "cache": "c", "jobs": 2}"#;
+    assert_eq!(title(budget), title("{}"));
+    assert_ne!(title(r#"{"faults": ["kill"]}"#), title("{}"));
 }

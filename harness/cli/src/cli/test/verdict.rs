@@ -1,9 +1,11 @@
 //! The result of `anatomy test`, as text, JSON and HTML.
 
+use std::collections::BTreeMap;
+
 use anatomy::{Coverage, Failure, Findings, Remedy};
 use harness_scenario::{Format, escape, format_duration};
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 pub const FORMAT: Format = Format::new("result of `test`", 1);
 
@@ -27,7 +29,7 @@ const FLAGS_NOT_REPEATED: [&str; 3] = ["--keep-going", "--accept", "--verbose"];
 pub enum Kind {
     /// No schedule has a new finding.
     Passed,
-    /// The replayed schedule has violated no check.
+    /// The replayed schedule has violated no check, or `--accept` has accepted it.
     Replayed,
     /// A run has violated a check.
     Failed,
@@ -59,7 +61,7 @@ struct Json<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     timeline: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    state: Option<&'a str>,
+    state: Option<&'a BTreeMap<String, Value>>,
 }
 
 /// A [`Failure`] in the words of the command line.
@@ -197,7 +199,7 @@ fn option(remedy: &Remedy) -> String {
         Remedy::Ignore(pattern) => format!("--ignore {}", escape::shell(pattern)),
         Remedy::SkipCheck(name) => format!("--skip-check {}", escape::shell(name)),
         Remedy::Timeout(time) => format!("--timeout {}", format_duration(*time)),
-        Remedy::Accept => "--accept".to_owned(),
+        Remedy::Accept => "--accept (beside that --replay, for this schedule alone)".to_owned(),
         other => other.to_string(),
     }
 }
@@ -257,7 +259,7 @@ impl Verdict {
             notes: &result.notes,
             coverage: result.coverage.as_ref(),
             timeline: result.timeline.as_deref(),
-            state: result.state.as_deref(),
+            state: result.state.as_ref(),
         };
         serde_json::to_string_pretty(&FORMAT.stamp(&all)).expect("all keys are strings") + "\n"
     }
