@@ -20,13 +20,13 @@ pub(crate) fn outages(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
 }
 
 /// Describes how and where requests failed, the most frequent way first, in at most `lines_max` lines.
-pub(crate) fn failures(outcome: &Outcome, lines_max: usize) -> Vec<String> {
+pub(crate) fn failures(scenario: &Scenario, outcome: &Outcome, lines_max: usize) -> Vec<String> {
     let describe = |total: &FailureTotal| {
         let is_slow = matches!(total.failure.reason, FailureReason::Late | FailureReason::TimedOut);
         let after =
             if is_slow { format!(", after {}", latency(total.latency)) } else { String::new() };
         let (count, journeys) = (thousands(total.requests), total.journeys.join(", "));
-        format!("{count} of {journeys} {}{after}", total.failure.describe())
+        format!("{count} of {journeys} {}{after}", total.failure.describe_in(scenario))
     };
     let mut totals = failure_totals(&outcome.failures, &(i64::MIN..i64::MAX));
     let rest =
@@ -40,7 +40,7 @@ pub(crate) fn failures(outcome: &Outcome, lines_max: usize) -> Vec<String> {
 
 /// Returns a row of [`SERVICE_HEADS`] for each service.
 pub(crate) fn services(outcome: &Outcome) -> Vec<Vec<String>> {
-    let row = |ServiceOutcome { name, total, .. }: &ServiceOutcome| {
+    let row = |ServiceOutcome { name, total, warm_up_restarts, .. }: &ServiceOutcome| {
         let or_none = |is_known: bool, text: String| if is_known { text } else { "–".to_owned() };
         vec![
             name.clone(),
@@ -50,7 +50,10 @@ pub(crate) fn services(outcome: &Outcome) -> Vec<Vec<String>> {
             or_none(total.requests > 0, latency(total.latency_p95)),
             thousands(total.queue),
             or_none(total.memory > 0, describe_size(total.memory)),
-            thousands(total.restarts),
+            match warm_up_restarts {
+                0 => thousands(total.restarts),
+                before => format!("{} (+{before} in the warm-up)", thousands(total.restarts)),
+            },
         ]
     };
     outcome.services.iter().map(row).collect()

@@ -7,6 +7,7 @@ mod action;
 mod action_kind;
 mod built_in;
 mod calendar;
+mod calls;
 mod change_action;
 mod client;
 #[doc(hidden)]
@@ -61,6 +62,8 @@ pub use action::Action;
 pub use action_kind::{ActionClass, ActionKind};
 pub use built_in::{BUILT_IN, POLICIES};
 pub use calendar::Calendar;
+#[doc(hidden)]
+pub use calls::{Calls, Hop};
 pub use change_action::ChangeAction;
 pub use client::{Client, ClientKind};
 pub use constraint::Constraint;

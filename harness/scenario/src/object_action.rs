@@ -80,6 +80,27 @@ impl ObjectAction {
         }
     }
 
+    /// As [`ObjectAction::describe`], with the fields of a patch in place of its text.
+    pub fn describe_effect(&self) -> String {
+        let Self::Patch(selection, patch) = self else { return self.describe() };
+        let mut changes = Vec::new();
+        for (_, document) in manifest::documents(patch).unwrap_or_default() {
+            match &document {
+                Value::Array(all) => changes.extend(all.iter().map(describe_operation)),
+                Value::Object(_) => describe_fields("", &document, &mut changes),
+                _ => {}
+            }
+        }
+        if changes.len() > NAMED_MAX {
+            let more = changes.split_off(NAMED_MAX - 1).len();
+            changes.push(format!("change {more} more fields"));
+        }
+        match changes.is_empty() {
+            true => self.describe(),
+            false => format!("{} to {}", selection.describe(), changes.join(" and ")),
+        }
+    }
+
     pub(super) fn parts(&self) -> Parts {
         let select = |it: &Selection| {
             let optional = |value: &Option<String>| value.as_deref().and_then(text);
@@ -102,5 +123,67 @@ impl ObjectAction {
         };
         let Selection { object, namespace, selector } = selection;
         [Some(object), namespace.as_mut(), selector.as_mut(), patch].into_iter().flatten().collect()
+    }
+}
+
+/// Describes an operation of a JSON patch.
+fn describe_operation(operation: &Value) -> String {
+    let text = |key: &str| operation[key].as_str().unwrap_or_default();
+    let path = text("path").trim_start_matches('/').replace('/', ".");
+    let path = path.replace("~1", "/").replace("~0", "~");
+    match text("op") {
+        "add" | "replace" => describe_value(&path, &operation["value"]),
+        other => format!("{other} {path}"),
+    }
+}
+
+/// Describes the fields that a merge patch has below `path`. The items of lists go by their names.
+fn describe_fields(path: &str, value: &Value, changes: &mut Vec<String>) {
+    let is_named =
+        |item: &Value| item["name"].is_string() && item.as_object().is_some_and(|it| it.len() > 1);
+    match value {
+        Value::Object(fields) if !fields.is_empty() => {
+            for (name, inner) in
+                fields.iter().filter(|(it, _)| *it != "name" || !path.ends_with(']'))
+            {
+                describe_fields(format!("{path}.{name}").trim_start_matches('.'), inner, changes);
+            }
+        }
+        Value::Array(items) if !items.is_empty() && items.iter().all(is_named) => {
+            for item in items {
+                let name = item["name"].as_str().unwrap_or_default();
+                describe_fields(&format!("{path}[{name}]"), item, changes);
+            }
+        }
+        Value::Null => changes.push(format!("remove {path}")),
+        _ => changes.push(describe_value(path, value)),
+    }
+}
+
+fn describe_value(path: &str, value: &Value) -> String {
+    let text =
+        value.as_str().filter(|it| !it.is_empty()).map_or_else(|| value.to_string(), str::to_owned);
+    match text.len() > PATCH_MAX || text.contains('\n') {
+        true => format!("set {path}"),
+        false => format!("set {path} = {text}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patch_is_described_by_the_fields_that_it_changes() {
+        for (patch, expected) in [
+            ("spec: {selector: {app: b}}", "set spec.selector.app = b"),
+            ("metadata: {labels: {a: null}}", "remove metadata.labels.a"),
+            ("containers: [{name: a, image: b}]", "set containers[a].image = b"),
+            ("[{op: replace, path: /ports/0/port, value: 9}]", "set ports.0.port = 9"),
+        ] {
+            let selection = Selection { object: "x/y".into(), namespace: None, selector: None };
+            let action = ObjectAction::Patch(selection, patch.to_owned());
+            assert_eq!(action.describe_effect(), format!("x/y to {expected}"));
+        }
     }
 }

@@ -4,8 +4,8 @@
 //! those that changed nothing, and those that came too late.
 
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{Severity, StepOutcome, TimelineEntry};
-use harness_scenario::{Action, FaultAction, Outcome, Scenario};
+use harness_scenario::outcome::{Outage, Severity, StepOutcome, TimelineEntry};
+use harness_scenario::{Action, Calls, FaultAction, Outcome, Scenario};
 use harness_sim::{Event, FaultReport};
 
 use super::injected_faults::is_inert;
@@ -35,7 +35,10 @@ impl Failures {
     /// Without an outage, missed objectives count; without these, or with lost data, the whole run.
     fn of(outcome: &Outcome, scenario: &Scenario) -> Self {
         let missed = outcome.missed_objectives(scenario).map(|missed| (missed.from, missed.to));
-        let (began, mut end) = match outcome.outage() {
+        let outages = outcome.outages();
+        // Without a partial outage, the missed objectives cover all others.
+        let severe = outcome.outage().and_then(|it| Outage::spanning(Some(it), &outages));
+        let (began, mut end) = match severe {
             Some(outage) => (outage.began as f64, outage.ended.map_or(f64::MAX, |at| at as f64)),
             None => missed.unwrap_or((f64::MAX, f64::MAX)),
         };
@@ -44,7 +47,10 @@ impl Failures {
                 pair[1].name == "total" || (pair[1].is_outage() && !pair[0].is_outage())
             });
         let mut last_onset = match outcome.outage() {
-            Some(_) => worse.map_or(began, |pair| pair[1].start as f64),
+            Some(_) => {
+                let onsets = outages.iter().map(|outage| outage.last_start() as f64);
+                onsets.fold(worse.map_or(began, |pair| pair[1].start as f64), f64::max)
+            }
             None => end,
         };
         if outcome.severity == Severity::DataLoss {
@@ -80,9 +86,29 @@ pub fn causal_chain(
     let mut chain: Vec<_> = steps.map(|(n, step)| candidate(n, step, &outcome.timeline)).collect();
     let observed = first_failures(events, faults, &failures, scenario).into_iter();
     chain.extend(observed.map(|event| entry(event, &outcome.steps, &scenario.calendar)));
+    chain.extend(program_writes(outcome, &failures, scenario).into_iter().cloned());
     chain.sort_by(|one, other| one.at.total_cmp(&other.at));
     chain.iter_mut().for_each(|entry| entry.tested = Some(false));
     chain
+}
+
+/// Returns the last writes of real programs that delete something or change a service, before the failures began.
+fn program_writes<'o>(
+    outcome: &'o Outcome,
+    failures: &Failures,
+    scenario: &Scenario,
+) -> Vec<&'o TimelineEntry> {
+    const WRITES_MAX: usize = 4;
+    if scenario.manifests.images.is_empty() {
+        return Vec::new();
+    }
+    let calls = Calls::of(scenario, &outcome.settings);
+    let may_matter = |entry: &&TimelineEntry| {
+        entry.kind == kinds::PROGRAM_WROTE
+            && (failures.act..failures.last_onset).contains(&entry.at)
+            && (entry.field("method") == Some("DELETE") || calls.service_of_event(entry).is_some())
+    };
+    outcome.timeline.iter().rev().filter(may_matter).take(WRITES_MAX).collect()
 }
 
 fn may_have_mattered(step: &StepOutcome, failures: &Failures, scenario: &Scenario) -> bool {

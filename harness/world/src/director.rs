@@ -78,7 +78,9 @@ pub(crate) async fn run_with(
     external: ExternalSystems,
     images: ProgramImages,
 ) -> Result<DirectorState, String> {
-    let Some((programs, mut notices)) = ImagePrograms::start(world, &topology, images)? else {
+    let Some((programs, mut notices)) =
+        ImagePrograms::start(world, &topology, &request.scenario, images)?
+    else {
         return run_cluster(world, request, topology, external, None).await;
     };
     tokio::select! {

@@ -10,14 +10,16 @@ use std::sync::Arc;
 use harness_containers::{Container, Image, Notice, Runtime, Selector};
 use harness_env::Env;
 use harness_scenario::outcome::event_kind::{PROGRAM_EXITED, PROGRAM_WARNING};
-use harness_scenario::{Action, Scenario};
+use harness_scenario::{Action, ObjectAction, Scenario};
 use harness_sim::World;
 use mini_apiserver::rest_client::accessors;
 use mini_apiserver::tls::{Acceptor, Authority};
+use serde_json::Value;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::nodes::{StartedPod, StartedPods};
 use crate::pods::model::service_of;
+use crate::program_writes::Tap;
 use crate::topology::{Topology, port};
 
 /// The images that have programs.
@@ -37,6 +39,39 @@ pub(crate) fn find(scenario: &Scenario) -> Result<ProgramImages, String> {
     scenario.manifests.images.iter().map(find).collect()
 }
 
+/// Checks that the programs of a scenario's images exist.
+///
+/// # Errors
+/// A program does not exist, or its archive cannot be read.
+pub fn check_images(scenario: &Scenario) -> Result<(), String> {
+    find(scenario).map(drop)
+}
+
+/// Returns the names of the images with a program that no manifest and no patch mentions.
+pub fn unused_images(scenario: &Scenario) -> Vec<&str> {
+    fn mentions(value: &Value, image: &Selector) -> bool {
+        match value {
+            Value::String(text) => text.split(['=', ' ', '\n']).any(|word| image.matches(word)),
+            Value::Array(all) => all.iter().any(|it| mentions(it, image)),
+            Value::Object(all) => all.values().any(|it| mentions(it, image)),
+            _ => false,
+        }
+    }
+    let is_used = |name: &&str| {
+        let (image, manifests) = (Selector((*name).to_owned()), &scenario.manifests);
+        let mut steps = scenario.acts.iter().flat_map(|act| &act.steps);
+        manifests.objects.iter().any(|it| mentions(it, &image))
+            || steps.any(|step| match &step.action {
+                Action::Object(ObjectAction::Apply(text)) => {
+                    mentions(&manifests.objects_of(text).into(), &image)
+                }
+                Action::Object(ObjectAction::Patch(_, patch)) => patch.contains("image"),
+                _ => false,
+            })
+    };
+    scenario.manifests.images.iter().map(|it| it.name.as_str()).filter(|it| !is_used(it)).collect()
+}
+
 pub(crate) struct ImagePrograms {
     pub runtime: Runtime,
     /// The certificate that signs that of the API.
@@ -51,6 +86,7 @@ impl ImagePrograms {
     pub fn start(
         world: World,
         topology: &Topology,
+        scenario: &Arc<Scenario>,
         images: ProgramImages,
     ) -> Result<Option<(Self, UnboundedReceiver<Notice>)>, String> {
         if images.is_empty() {
@@ -69,7 +105,10 @@ impl ImagePrograms {
         let authority = Authority::new("kubernetes-ca").map_err(|error| error.to_string())?;
         let acceptor = authority.server(&names).and_then(|pair| Acceptor::new(&pair));
         let acceptor = acceptor.map_err(|error| error.to_string())?;
-        world.start(&topology.api_balancer.name, "elb-tls", move |env| end_tls(env, acceptor, api));
+        let clients = (runtime.clone(), scenario.clone());
+        world.start(&topology.api_balancer.name, "elb-tls", move |env| {
+            end_tls(env, acceptor, api, clients)
+        });
         let root_certificate = authority.certificate().to_owned();
         Ok(Some((ImagePrograms { runtime, root_certificate }, notices)))
     }
@@ -132,16 +171,26 @@ pub(crate) async fn follow(notices: &mut UnboundedReceiver<Notice>) -> String {
     }
 }
 
-async fn end_tls(env: Env, acceptor: Acceptor, api: SocketAddr) -> Result<(), String> {
+async fn end_tls(
+    env: Env,
+    acceptor: Acceptor,
+    api: SocketAddr,
+    (runtime, scenario): (Runtime, Arc<Scenario>),
+) -> Result<(), String> {
     let (tasks, listener) =
         (env.tasks(), crate::bank::http::listen(&env, port::APISERVER_TLS).await?);
     loop {
         let client = listener.accept().await.map_err(|error| error.to_string())?;
-        let (env, handshake) = (env.clone(), acceptor.accept(client));
+        let program =
+            runtime.container_at(client.peer_addr()).map_or("a program".to_owned(), |it| {
+                service_of(&scenario, &it.pod(), it.name.rsplit('/').next().unwrap_or_default()).0
+            });
+        let (env, scenario, handshake) = (env.clone(), scenario.clone(), acceptor.accept(client));
         tasks.spawn(async move {
-            if let Ok((mut client, _)) = handshake.await
+            if let Ok((client, _)) = handshake.await
                 && let Ok(mut server) = env.connect(api).await
             {
+                let mut client = Tap::new(client, program, scenario);
                 // On an error both connections are dropped, and both peers see it.
                 let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
             }

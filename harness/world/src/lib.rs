@@ -12,7 +12,7 @@
 //! * `etcd_clients`: keepalive, TLS and other settings of the clients of etcd
 //! * `pods`, `cloud`: capacity, DNS and retries in pods; repair and autoscaling of workers
 //! * `programs`: real programs as members and as the commands of machines
-//! * `image_programs`: real programs for the images of manifests
+//! * `image_programs`, `program_writes`: real programs for the images of manifests, and their writes to the API
 //! * `limits`: the sizes that can be simulated
 //! * [`etcd_only`]: etcd without a cluster around it
 
@@ -40,6 +40,7 @@ pub mod manifests;
 pub mod nodes;
 pub mod operators;
 mod pods;
+mod program_writes;
 mod programs;
 pub mod quota_pools;
 pub mod retry;
@@ -67,6 +68,8 @@ use harness_scenario::outcome::{self, RunRecord, StepOutcome};
 use harness_scenario::{Outcome, Progress, Request};
 use topology::Topology;
 
+#[doc(hidden)]
+pub use image_programs::{check_images, unused_images};
 pub use limits::check_capacity;
 
 /// The time between the boot of the machines and the first act.

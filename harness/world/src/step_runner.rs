@@ -150,7 +150,8 @@ impl StepRunner {
         let worker = self.world.start(&self.machine, &actor, move |env| async move {
             let operator = operator(env.clone(), &due.step.actor);
             let due = ScheduledStep { process_id: own_id.get().copied(), ..due };
-            runner.follow_rule(&env, &due, &operator, number).await
+            runner.follow_rule(&env, &due, &operator, number).await;
+            Ok(())
         });
         process_id.get_or_init(|| worker.id);
         if let Some(why) = error_of(worker.exited().await) {

@@ -113,7 +113,7 @@ impl Timeline {
             }
         }
         if repetition == Repetition::Series && !self.keeps_series {
-            let key = (String::new(), event.kind.clone(), summaries::service(&entry).to_owned());
+            let key = (String::new(), event.kind.clone(), summaries::topic(&entry).to_owned());
             let last = self.last.insert(key, event.at);
             return last
                 .is_none_or(|at| (event.at - at).as_secs_f64() > summaries::SERIES_PAUSE)
@@ -182,6 +182,9 @@ fn subject(event: &Event) -> String {
 fn actor(event: &Event, is_operator: bool) -> String {
     match event.process.as_str() {
         "" => "world".to_owned(),
+        // These are logged on a machine that only the simulation has.
+        _ if event.kind == kinds::PROGRAM_WROTE => event.fields["program"].clone(),
+        name if event.kind == kinds::POD_AUTOSCALED => name.to_owned(),
         name if is_operator || name == event.machine => name.to_owned(),
         program => format!("{program} on {}", event.machine),
     }

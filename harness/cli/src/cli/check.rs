@@ -10,8 +10,11 @@ use harness_scenario::{Scenario, escape, known_names};
 pub fn check(args: &CheckArgs) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let request = request::request(&scenario, &args.options, None)?;
+    harness_world::check_images(&scenario)
+        .map_err(|why| CliError::Usage(format!("{}: {why}", args.scenario)))?;
     let (settings, commands) = (&request.settings, scenario.commands.all().count());
     let simulated = known_names::components(scenario.world)
+        .filter(|name| *name != "linkerd" || !scenario.manifests.is_given)
         .filter(|name| scenario.has_etcd() && settings.program(name).is_none());
     let versions: Vec<String> = simulated
         .map(|name| format!("{name} {}", scenario.version(settings, name)))

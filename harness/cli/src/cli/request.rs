@@ -21,6 +21,13 @@ pub fn scenario(name: &str) -> Result<Arc<Scenario>, CliError> {
     for warning in source.warnings(&scenario) {
         super::output::print_labelled("warning", &warning);
     }
+    for image in world::unused_images(&scenario) {
+        let text = format!(
+            "{}: [[image]] `{image}` has no effect: no manifest has this image",
+            source.file
+        );
+        super::output::print_labelled("warning", &scenario::escape::terminal(&text));
+    }
     if !scenario.found_by.eq_ignore_ascii_case(name) {
         let text = format!("{name} does not exist; using the built-in `{}`", scenario.name);
         super::output::print_labelled("note", &text);

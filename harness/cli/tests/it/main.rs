@@ -18,6 +18,7 @@ mod rules;
 mod shop;
 mod small;
 mod stored;
+mod stories;
 mod test_command;
 mod test_findings;
 mod test_images;

@@ -27,7 +27,11 @@ fn disruption_budget_holds_a_drain() {
     );
     let drain = step("+10s", "action = 'drain'\non = 'all nodes'");
     let shop = Shop::with("budget", &(budget + &drain));
-    shop.prints("run", &[], &["all objectives met", "drain by team"]);
+    shop.prints(
+        "run",
+        &[],
+        &["all objectives met", "drain by team", "was the disruption budget web"],
+    );
     shop.prints("run", &["--set", "step.1=off"], &["alert fires"]);
 }
 
@@ -58,6 +62,78 @@ fn mistake_in_a_manifest_has_its_file_and_line() {
     let shop = Shop::with("mistake", "");
     shop.write("shop.yaml", &MANIFEST.replace("replicas: 2", "replicas: two"));
     assert_rejected(&["check", &shop.file], &["shop.yaml, line 5", "replicas"]);
+    shop.write("shop.yaml", &MANIFEST.replace("cpu: 500m", "cpu: 5MB"));
+    assert_rejected(
+        &["check", &shop.file],
+        &["line 17", "containers[0].resources.limits.cpu is \"5MB\""],
+    );
+    shop.write("shop.yaml", &MANIFEST.replace("periodSeconds: 5", "periodSeconds: 5s"));
+    assert_rejected(&["check", &shop.file], &["line 18"]);
+}
+
+#[test]
+fn port_that_a_step_brings_and_no_container_declares_is_closed() {
+    let patch = |object: &str, path: &str| {
+        let patch = format!("[{{op: add, path: {path}, value: 9090}}]");
+        step("+0s", &format!("action = 'patch'\nobject = '{object}'\npatch = '{patch}'"))
+    };
+    let steps = patch("service/web", "/spec/ports/0/targetPort")
+        + &patch("deployment/web", "/spec/template/spec/containers/0/livenessProbe/httpGet/port");
+    let shop = Shop::with("ports", &steps);
+    // The first manifest uses the port 80 without declaring it, and the new pod needs no free node.
+    let manifest =
+        MANIFEST.replace("image: web:1", "image: web:1\n          ports: [{containerPort: 81}]");
+    shop.write("shop.yaml", &manifest.replace("replicas: 2", "replicas: 1"));
+    shop.prints(
+        "run",
+        &["--set", "step.2=off"],
+        &["its pods do not listen on the targetPort 9090"],
+    );
+    shop.prints("run", &["--set", "step.1=off"], &["probe fails: port 9090: connection refused"]);
+    shop.prints("run", &["--set", "step.1=off", "--set", "step.2=off"], &["all objectives met"]);
+}
+
+#[test]
+fn check_warns_of_keys_and_references_that_cannot_act() {
+    let more = "service = [{ name = 'cart', retries = 2 }, { name = 'web', readiness-calls = ['cart'] }]\n\
+                [[rule]]\nwhen = 'true'\nfor = '2m'\naction = 'delete'\nobject = 'deploy/carts'\n";
+    let objects = "---\n{apiVersion: v1, kind: Service, metadata: {name: a}, spec: {selector: {a: b}, ports: [{port: 1}]}}\n\
+                   ---\n{apiVersion: autoscaling/v1, kind: HorizontalPodAutoscaler, metadata: {name: b},\n\
+                   spec: {maxReplicas: 3, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: c}}}\n";
+    let warnings =
+        |shop: &Shop| String::from_utf8_lossy(&anatomy(&["check", &shop.file]).stderr).into_owned();
+    let shop = Shop::with("warnings", more);
+    let manifest = MANIFEST.replace("port: 80}, period", "port: htp}, period");
+    let manifest =
+        manifest.replace("image: web:1", "image: web:1\n          ports: [{containerPort: 81}]");
+    shop.write("shop.yaml", &(manifest + objects));
+    let found = warnings(&shop);
+    let expected = [
+        "line 10: `retries` has no effect: cart calls no other service",
+        "line 10: `readiness-calls` has no effect: web has no readiness probe",
+        "line 13: `for` is never reached",
+        "line 15: `object` selects nothing: no manifest has the Deployment `carts`; did you mean `cart`?",
+        "deployment/web does not declare the port 80 of service/web",
+        "deployment/web has no port with the name `htp`",
+        "service/a selects no pod",
+        "horizontalpodautoscaler/b has no effect",
+    ];
+    assert!(expected.iter().all(|it| found.contains(it)) && found.lines().count() == 8, "{found}");
+
+    assert_eq!(warnings(&Shop::with("no-warning", "")), "");
+    let shop = Shop::with("images", "image = [{ name = 'wep', command = './none' }]");
+    assert_rejected(
+        &["check", &shop.file],
+        &["[[image]] `wep` has no effect", "cannot start `./none`"],
+    );
+}
+
+#[test]
+fn restarts_in_the_warm_up_are_shown() {
+    let services = "service = [{ name = 'web', leak-per-request = '1Mi' }]";
+    let shop = Shop::with("warm-up", services);
+    shop.write("shop.yaml", &MANIFEST.replace("cpu: 500m", "cpu: 500m, memory: 8Mi"));
+    shop.prints("run", &[], &[" in the warm-up)"]);
 }
 
 #[test]
@@ -100,7 +176,8 @@ fn real_program_of_an_image_causes_an_outage() {
          containers: [{name: a, image: kubectl, args: [delete, deployment, web]}]}}",
     );
     let shop = Shop::with("image", &format!("{image}{job}"));
-    let [first, second] = [(); 2].map(|()| shop.prints("run", &[], &["alert fires"]));
+    let [first, second] =
+        [(); 2].map(|()| shop.prints("run", &[], &["alert fires", "job deletes deployment/web"]));
     assert_eq!(first.rsplit_once("--digest").unzip().1, second.rsplit_once("--digest").unzip().1);
 }
 
@@ -116,8 +193,11 @@ fn steps_change_the_workloads_of_manifests() {
     let rule = "[[rule]]\naction = 'heal'\n\
                 when = \"objects.pods.filter(p, p.spec.containers[0].image == 'cart:1').size() == 2\"\n";
     let shop = Shop::with("steps", &(steps.collect::<String>() + rule));
-    let page =
-        shop.prints("run", &[], &["heal by rule at 12:00:2", "deletes service/web", "alert fires"]);
+    let page = shop.prints(
+        "run",
+        &[],
+        &["heal by rule at 12:00:2", "deletes service/web", "it has no Service"],
+    );
     assert!(!page.contains("by team at"), "{page}");
 }
 

@@ -34,7 +34,28 @@ fn rules_that_undo_each_other_are_stopped() {
         )
     };
     let shop = Shop::with("loop", &(rule("!", "{a: b}") + &rule("", "null")));
-    shop.prints("run", &[], &["the rule is stopped after 30 activations"]);
+    let expected =
+        ["stopped rule at 12:01:0", "is stopped after 30 activations", "and 29 more like it"];
+    let page = shop.prints("run", &[], &expected);
+    assert_eq!(page.matches("patches service/cart").count(), 2, "{page}");
+}
+
+#[test]
+fn rule_does_not_begin_while_its_until_holds() {
+    let rule = "[[rule]]\nwhen = 'true'\nevery = '10s'\nuntil = 'services.cart.pods >= 3'\naction = 'patch'\n\
+                object = 'deployment/cart'\npatch = 'spec: {replicas: $(services.cart.pods + 1)}'\n";
+    let page = Shop::with("until", rule).prints("run", &["--full-timeline"], &[]);
+    assert_eq!(page.matches("patches deployment/cart").count(), 2, "{page}");
+}
+
+#[test]
+fn placeholder_in_a_number_is_refused_with_the_way_around_it() {
+    let rule =
+        "[[rule]]\nwhen = 'true'\naction = 'scale'\nservice = 'web'\nreplicas = '$(1 + 1)'\n";
+    assert_rejected(
+        &["check", &Shop::with("number", rule).file],
+        &["line 14", "the action `patch`"],
+    );
 }
 
 #[test]
@@ -44,6 +65,8 @@ fn check_refuses_a_wrong_expression_with_its_line() {
         ("services.carts.pods == 0", "did you mean `cart`?"),
         ("journeys.visits.sucess < 0.5", "did you mean `success`?"),
         ("objects.pots.size() == 0", "`pots`"),
+        ("objects.pods.exists(p, p.status.phaze == 1)", "did you mean `phase`?"),
+        ("services.cart.memory > 100Mi", "asInteger()"),
         ("it.power", "undeclared reference to 'it'"),
     ] {
         let shop = Shop::with("wrong", &format!("[[rule]]\nwhen = '{when}'\naction = 'heal'\n"));
@@ -71,5 +94,7 @@ fn rule_follows_the_leader_of_etcd_and_restores_its_power() {
         on = "$(etcd.leader)"
     "#;
     shop.write("shop.toml", scenario);
-    assert_eq!(shop.prints("run", &[], &[]).matches("ends its power-off").count(), 2);
+    let page = shop.prints("run", &[], &[]);
+    let (_, timeline) = page.split_once("· day").expect("the act");
+    assert_eq!(timeline.matches("ends its power-off").count(), 2);
 }

@@ -13,7 +13,8 @@ use super::{opposite_level, pinned_steps, removal};
 use crate::runs::summary::Difference;
 use crate::runs::{Extent, RunQuery, RunSummary, Runs, conditioned_seeds};
 use crate::story::phrase;
-use harness_scenario::outcome::{Severity, StepOutcome, TimelineEntry};
+use harness_scenario::outcome::event_kind::Tone;
+use harness_scenario::outcome::{EventKind, Severity, StepOutcome, TimelineEntry};
 use harness_scenario::{Factor, Kind, Scenario};
 
 /// The effect of changing one factor, or of leaving out one step.
@@ -48,6 +49,9 @@ pub struct ButFor {
     pub gone: Vec<String>,
     /// Kinds of events that are only on the timeline of the counterfactual.
     pub new: Vec<String>,
+    /// The switches of the other steps and rules that act in the run, and not in the counterfactual.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omitted: Vec<String>,
     /// Whether the rare event occurs in only one of the two runs. Any change can shift its race,
     /// so the comparison then says little about the factor. A search for cut sets says more.
     #[serde(rename = "drawn_anew")]
@@ -188,7 +192,12 @@ fn compare(
             false => name_omitted_step(first, &base.steps, &row.steps),
         }
     });
+    let (here, there) = (removal::taken_steps(scenario, base), removal::taken_steps(scenario, row));
+    let omitted = here
+        .iter()
+        .filter(|it| !it.is_switched_by(name) && there.iter().all(|o| o.number != it.number));
     ButFor {
+        omitted: omitted.map(|step| step.switch()).collect(),
         factor: name.to_owned(),
         what: String::new(),
         role: Role::default(),
@@ -240,12 +249,12 @@ fn name_omitted_step(
     base: &[StepOutcome],
     other: &[StepOutcome],
 ) -> Difference {
-    let runs_in_base = |step: &StepOutcome| {
-        base.iter().any(|same| same.taken && same.act == step.act && same.index == step.index)
+    // A rule whose condition never holds has no time of its own.
+    let is_omitted = |step: &&StepOutcome| {
+        other.iter().any(|same| same.id() == step.id() && !same.taken && same.symptom.is_none())
     };
-    let omitted = other.iter().filter(|step| {
-        step.decided_at() <= first.at && !step.taken && step.symptom.is_none() && runs_in_base(step)
-    });
+    let omitted =
+        base.iter().filter(|it| it.taken && it.decided_at() <= first.at).filter(is_omitted);
     let Some(step) = omitted.min_by(|a, b| a.decided_at().total_cmp(&b.decided_at())) else {
         return first.clone();
     };
@@ -264,10 +273,17 @@ pub(super) fn rare_event_differs(
     })
 }
 
-/// Returns the kinds of events that are on only one of two timelines.
+/// Returns the kinds of events that are on only one of two timelines. Passing failures of the warm-up do not count.
 fn changed(base: &RunSummary, other: &RunSummary) -> (Vec<String>, Vec<String>) {
     let kinds = |row: &RunSummary| -> BTreeSet<String> {
-        row.timeline.iter().map(|mark| mark.kind.clone()).collect()
+        let start = row.acts.first().map_or(f64::MIN, |act| act.start);
+        let counts = |entry: &&TimelineEntry| {
+            let kind = EventKind::find(&entry.kind);
+            entry.at >= start
+                || kind
+                    .is_none_or(|it| it.is_lasting || !matches!(it.tone, Tone::Bad | Tone::Action))
+        };
+        row.timeline.iter().filter(counts).map(|entry| entry.kind.clone()).collect()
     };
     let (old, new) = (kinds(base), kinds(other));
     (old.difference(&new).cloned().collect(), new.difference(&old).cloned().collect())
@@ -284,6 +300,11 @@ pub(super) fn is_removal(scenario: &Scenario, change: &ButFor) -> bool {
     let factor = scenario.factors.iter().find(|factor| factor.name == change.factor);
     change.to == "off"
         || factor.is_none_or(|factor| opposite_level::absent_level(factor) != Some("off"))
+}
+
+/// Whether a loss is smaller than that of the run by more than noise.
+pub(super) fn is_less(lost_seconds: f64, of_run: f64) -> bool {
+    of_run - lost_seconds > NOISE_SECONDS.max(NOISE_SHARE * of_run)
 }
 
 /// Compares a change with the severity and the lost time of the run.
@@ -327,5 +348,11 @@ mod tests {
         let packet = Difference { index: 0, at: 9.0, text: "next".to_owned() };
         let named = name_omitted_step(&packet, &steps([true, true]), &steps([false, true]));
         assert_eq!((named.at, named.text.as_str()), (5.0, "cloud: pause does not run"));
+
+        // The first step is a rule that watches from the start, and acts only after the second.
+        let (mut base, mut other) = (steps([true, true]), steps([false, false]));
+        (base[0].due, base[0].waited, other[0].due) = (0.0, 8.0, 0.0);
+        let named = name_omitted_step(&packet, &base, &other);
+        assert_eq!((named.at, named.text.as_str()), (5.0, "cloud: kill does not run"));
     }
 }

@@ -5,7 +5,7 @@ use super::causes::Cause;
 use super::explain::Explanation;
 use super::outages::OutageCauses;
 use super::role::Role;
-use harness_scenario::{Scenario, Step};
+use harness_scenario::{Scenario, Step, describe_duration};
 
 impl Explanation {
     /// Returns the changes of all factors, and then those of single steps.
@@ -42,6 +42,18 @@ impl Explanation {
         change.role.is_cause()
             || self.outages.iter().any(|one| one.has_cause(&change.factor))
             || self.violated_by(change).is_some()
+    }
+
+    /// Describes each removal that makes an outage shorter or milder.
+    pub fn describe_worsening(&self, outage: &OutageCauses) -> Vec<String> {
+        let describe = |change: &ButFor| {
+            let (what, lost) =
+                (self.describe_condition(&change.factor), describe_duration(change.lost_seconds));
+            format!(
+                "Makes it longer or worse: {what}; without it the run loses {lost}, with this seed"
+            )
+        };
+        self.changes().filter(|it| outage.worsened_by.contains(&it.factor)).map(describe).collect()
     }
 
     /// Returns the first checker of whose violations a change is an established cause.

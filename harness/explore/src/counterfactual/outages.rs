@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::but_for::ButFor;
+use super::but_for::{ButFor, is_less, is_removal};
 use super::causes::Cause;
 use super::explain::{Explanation, find_causes, run_without};
 use super::removal::planned;
@@ -31,6 +31,9 @@ pub struct OutageCauses {
     pub barriers: Vec<String>,
     /// The steps and factors without which it lasts longer, with this seed.
     pub ended_by: Vec<String>,
+    /// The steps and factors that are none of its causes, and without which it loses less time, with this seed.
+    #[serde(default)]
+    pub worsened_by: Vec<String>,
 }
 
 impl OutageCauses {
@@ -59,11 +62,22 @@ pub(super) fn explain_outages(
     let explain = |number: usize| {
         let focus = Focus::of(scenario, base, number)?;
         let (mut changes, mut barriers, mut ended_by) = (Vec::new(), Vec::new(), Vec::new());
-        let decided = focus.outage.decided_at(scenario);
+        let (decided, mut worsened_by) = (focus.outage.decided_at(scenario), Vec::new());
         for change in found.changes() {
-            let period = focus.period_in(&*run_without(runs, base, &[change])?);
-            let is_longer =
-                period.as_ref().is_some_and(|it| it.end > focus.outage.end + PROLONGED_MIN);
+            let row = run_without(runs, base, &[change])?;
+            let period = focus.period_in(&row);
+            let is_longer = period.as_ref().is_some_and(|it| {
+                let outlasts = it.end > focus.outage.end && it.end as f64 >= row.ended().floor();
+                outlasts || it.end > focus.outage.end + PROLONGED_MIN
+            });
+            if is_removal(scenario, change)
+                && !change.rare_event_differs
+                && !is_later(scenario, base, &change.factor, focus.outage.end as f64)
+                && is_less(focus.lost_in(&row), focus.outage.lost_seconds)
+                && is_less(change.lost_seconds, base.lost_seconds())
+            {
+                worsened_by.push(change.factor.clone());
+            }
             if change.to == "off" && focus.outage.has_ended && is_longer {
                 ended_by.push(change.factor.clone());
             }
@@ -82,7 +96,15 @@ pub(super) fn explain_outages(
             }
         };
         causes.retain(|one| one.tested || !is_later(scenario, base, &one.conditions[0], decided));
-        Ok(OutageCauses { outage: focus.outage, causes, redundancy_searched, barriers, ended_by })
+        worsened_by.retain(|name| causes.iter().all(|cause| !cause.conditions.contains(name)));
+        Ok(OutageCauses {
+            outage: focus.outage,
+            causes,
+            redundancy_searched,
+            barriers,
+            ended_by,
+            worsened_by,
+        })
     };
     (1..=base.outages.len()).map(explain).collect()
 }

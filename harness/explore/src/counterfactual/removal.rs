@@ -28,7 +28,7 @@ pub fn planned<'s>(scenario: &'s Scenario, step: &StepOutcome) -> Option<&'s Ste
 pub fn describe_action(action: &Action) -> String {
     let mut text = action.keyword().to_owned();
     if let Action::Object(action) = action {
-        return format!("{text} {}", action.describe());
+        return format!("{text} {}", action.describe_effect());
     }
     for (key, value) in action.to_table().iter().filter(|(key, _)| *key != "action") {
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);

@@ -86,7 +86,11 @@ const BANK_OPERATIONS: &[Generator] = &[
     Generator { name: "etcd restart", draw: |_, _| Some(once(Action::EtcdRollingRestart)) },
     Generator {
         name: "etcd upgrade",
-        draw: |_, _| Some(once(Action::EtcdUpgrade { version: "3.2.9".to_owned() })),
+        draw: |_, scenario| {
+            let is_newest = scenario.version(&scenario.defaults(), "etcd") == "3.4";
+            let version = if is_newest { "3.4" } else { "3.2.9" }.to_owned();
+            Some(once(Action::EtcdUpgrade { version }))
+        },
     },
     Generator {
         name: "etcd growth",

@@ -98,10 +98,11 @@ impl<'p> LastingSearch<'p> {
     pub fn fuzz_seed(&self, seed: u64, open: Open<'_, '_>) -> Result<Search, String> {
         let drawn = self.draw(seed).injections;
         let parts = Schedule { injections: drawn.iter().flat_map(split).collect() };
-        let mut search = search_schedule(self.plan, seed, &parts, |changed| {
+        let search = search_schedule(self.plan, seed, &parts, |changed| {
             let row = self.execute(&open(changed, seed)?, seed)?;
             Ok(self.failure(&row))
         })?;
+        let mut search = super::search::with_whole_run(self.plan, search, open)?;
         if let Some(found) = &mut search.found {
             found.injections = join(&found.injections);
         }

@@ -52,7 +52,7 @@ pub struct Search {
     pub drawn: usize,
     /// The failure, if there is one.
     pub found: Option<Finding>,
-    /// The number of runs, including cached ones.
+    /// The number of runs that the search needed, including cached ones.
     pub runs: usize,
 }
 
@@ -70,6 +70,11 @@ pub struct Finding {
     /// With real programs, whether a second run was the same.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeats: Option<bool>,
+    /// The severity of the whole run with them, which can be above the target.
+    pub severity: Severity,
+    /// What users lose in that run, and where their requests fail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub loss: Option<String>,
     /// The text of the scenario with the injections.
     pub text: String,
 }
@@ -133,13 +138,30 @@ pub(super) fn execute(plan: &Plan, runs: &Runs, seed: u64) -> Result<Arc<RunSumm
 /// # Errors
 /// As [`Runs::execute`], or the scenario with the schedule is invalid.
 pub fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Search, String> {
-    if plan.scenario.has_real_programs(&plan.settings) {
-        return super::real_programs::fuzz_seed(plan, seed, open);
+    let search = match plan.scenario.has_real_programs(&plan.settings) {
+        true => super::real_programs::fuzz_seed(plan, seed, open)?,
+        false => search_schedule(plan, seed, &Schedule::draw(&plan.scenario, seed), |changed| {
+            let row = execute(plan, &open(changed, seed)?, seed)?;
+            Ok(failure(&row, plan.target))
+        })?,
+    };
+    with_whole_run(plan, search, open)
+}
+
+/// Adds what the whole run of a finding shows. Those of the search stop at the target.
+pub(super) fn with_whole_run(
+    plan: &Plan,
+    mut search: Search,
+    open: Open<'_, '_>,
+) -> Result<Search, String> {
+    if let Some(found) = &mut search.found {
+        let schedule = Schedule { injections: found.injections.clone() };
+        let changed = Arc::new(schedule.apply_to(&plan.source, &plan.scenario)?.1);
+        let query = RunQuery::new(plan.settings.clone(), search.seed, Extent::FullRun);
+        let row = open(&changed, search.seed)?.execute("fuzzing", &[query])?.remove(0);
+        (found.severity, found.loss) = (row.severity, crate::story::largest_loss(&changed, &row));
     }
-    search_schedule(plan, seed, &Schedule::draw(&plan.scenario, seed), |changed| {
-        let row = execute(plan, &open(changed, seed)?, seed)?;
-        Ok(failure(&row, plan.target))
-    })
+    Ok(search)
 }
 
 /// Runs a schedule, and shrinks it if it fails. `run` returns the failure of a changed scenario.
@@ -185,7 +207,15 @@ pub(super) fn search_schedule(
             let least = schedule.only(least);
             let (source, _) = least.apply_to(source, scenario)?;
             let (injections, text) = (least.injections, source.text);
-            Some(Finding { failure: wanted, injections, minimal, repeats: None, text })
+            Some(Finding {
+                failure: wanted,
+                injections,
+                minimal,
+                repeats: None,
+                severity: plan.target,
+                loss: None,
+                text,
+            })
         }
     };
     Ok(Search { seed, drawn: schedule.injections.len(), found, runs })

@@ -106,7 +106,10 @@ fn known_failures_are_found_and_shrunk_to_minimal_schedules() {
         let Some(found) = search.found else { continue };
         assert!(found.minimal && search.runs <= 300, "{:?}", found.kinds());
         match found.kinds()[..] {
-            ["mesh restart", "withdrawn service"] => two += 1,
+            ["mesh restart", "withdrawn service"] => {
+                assert_eq!(found.severity, Severity::Total, "the target is only partial");
+                two += 1;
+            }
             ["deploy", "etcd restart", "etcd upgrade"] => three += 1,
             ref other => panic!("unexpected failure: {other:?}"),
         }

@@ -20,7 +20,7 @@ use harness_analysis::stats::{
     sign_flip, wilson,
 };
 use harness_scenario::Settings;
-use harness_scenario::outcome::Severity;
+use harness_scenario::outcome::{Outage, OutagePeriod, Severity};
 
 /// The result of one policy.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -238,7 +238,8 @@ fn policy_result(
         median: recovery.median(),
         recovery,
         watched: times.iter().map(|seen| seen.time).fold(0.0, f64::max),
-        no_outage: rows.iter().filter(|row| row.outage.is_none()).count() as u64,
+        no_outage: rows.iter().filter(|row| row.outage.is_none() && row.outages.is_empty()).count()
+            as u64,
         total_p: pairs.p_value(),
         pairs,
         log_rank: log_rank(&times, &self::times(first)),
@@ -247,9 +248,19 @@ fn policy_result(
     }
 }
 
-/// Returns the duration of each outage; 0 without an outage.
+/// Returns the time from the first outage of each run to the end of its last; 0 without an outage.
 fn times(rows: &[Arc<RunSummary>]) -> Vec<Observation> {
-    let time = |row: &Arc<RunSummary>| match row.outage {
+    let span = |row: &RunSummary| {
+        // Journeys that begin and cease to fail within half a minute have one outage.
+        let is_within = |one: &OutagePeriod, severe: Outage| {
+            one.start >= severe.began - 30
+                && severe.ended.is_none_or(|end| one.has_ended && one.end <= end + 30)
+        };
+        let others =
+            row.outages.iter().filter(|one| !row.outage.is_some_and(|it| is_within(one, it)));
+        Outage::spanning(row.outage, &Vec::from_iter(others.cloned()))
+    };
+    let time = |row: &Arc<RunSummary>| match span(row) {
         Some(outage) => Observation { time: outage.seconds(), happened: outage.ended.is_some() },
         None => Observation { time: 0.0, happened: true },
     };

@@ -84,6 +84,14 @@ impl Focus {
         found.collect()
     }
 
+    /// Returns the lost time of the outages of a run that have its failures.
+    pub(crate) fn lost_in(&self, run: &RunSummary) -> f64 {
+        let found = self.matches(run);
+        let own =
+            run.outages.iter().filter(|it| it.journeys.iter().any(|one| found.contains(&one)));
+        own.map(|outage| outage.lost_seconds).sum()
+    }
+
     /// Returns the time of the outage in a run; none unless most of its journeys fail.
     pub fn period_in(&self, run: &RunSummary) -> Option<Range<i64>> {
         let found = self.matches(run);

@@ -9,10 +9,12 @@ use harness_scenario::outcome::{
     EventKind, Failure, FailurePlace, FailureReason, OutagePeriod, StepOutcome, TimelineEntry,
 };
 use harness_scenario::platform::Role;
-use harness_scenario::{Action, Scenario};
+use harness_scenario::{Action, Calls, ChangeAction, Scenario};
 
 /// An untested story names all earlier steps if there are at most so many.
 const STEPS_MAX: usize = 3;
+/// The number of writes of real programs in a chain.
+const WRITES_MAX: usize = 2;
 
 /// The events in a service that can fail its requests.
 const IN_A_POD: [&str; 3] = [kinds::API_FORGOTTEN, kinds::POD_OUT_OF_MEMORY, kinds::POD_OVERLOADED];
@@ -40,9 +42,27 @@ const IN_THE_CONTROL_PLANE: [&str; 5] = [
     kinds::PROCESS_CRASHED,
 ];
 
+/// Whether an entry is about something that the journeys of an outage need, or about no single service.
+pub fn concerns(
+    scenario: &Scenario,
+    calls: &Calls,
+    steps: &[StepOutcome],
+    entry: &TimelineEntry,
+    outage: &OutagePeriod,
+) -> bool {
+    let services = match entry.step.and_then(|n| steps.get(n)?.action_in(scenario)) {
+        Some(action) => calls.services_of_action(action),
+        // The controller of Endpoints reports only its first failure, whichever service that has.
+        None if entry.kind == kinds::ENDPOINTS_UPDATE_FAILED => Vec::new(),
+        None => Vec::from_iter(calls.service_of_event(entry)),
+    };
+    outage.journeys.iter().any(|journey| calls.can_reach(&services, &journey.name))
+}
+
 /// Whether an entry can lead to a later one: by their kinds, and by their services or resources.
 pub fn can_lead_to(
     scenario: &Scenario,
+    calls: &Calls,
     steps: &[StepOutcome],
     from: &TimelineEntry,
     to: &TimelineEntry,
@@ -56,6 +76,16 @@ pub fn can_lead_to(
         Some((Action::Deploy { service, .. }, _)) => to.service() == Some(service),
         // A proxy fails on a service without pods.
         Some((Action::Scale { replicas, .. }, _)) => *replicas == 0,
+        // The effects of other steps are failures of machines and of the control plane.
+        Some((
+            Action::Object(_)
+            | Action::Rollback { .. }
+            | Action::Change(ChangeAction::Surge { .. }),
+            _,
+        )) => false,
+        Some((action @ Action::Fault(_), _)) if !calls.services_of_action(action).is_empty() => {
+            false
+        }
         // A fault without a duration, such as a lost connection, ends at once and has effects later.
         Some((Action::Fault(_), step)) => {
             step.ended.is_none_or(|end| to.at <= end || end - from.at < 1.0)
@@ -66,6 +96,12 @@ pub fn can_lead_to(
         _ if to.kind == kinds::POD_PULL_FAILED => from.service() == to.service(),
         _ if to.kind == kinds::DNS_FAILED => has_role(Role::Dns),
         _ if to.kind == kinds::WEBHOOK_FAILED => has_role(Role::Webhook),
+        _ if [kinds::POD_UNHEALTHY, kinds::POD_OVERLOADED, kinds::POD_OUT_OF_MEMORY]
+            .contains(&&*to.kind) =>
+        {
+            let services = calls.service_of_event(from).zip(calls.service_of_event(to));
+            services.is_none_or(|(one, other)| calls.are_related(one, other))
+        }
         _ => true,
     }
 }
@@ -82,7 +118,12 @@ fn direct_kinds(scenario: &Scenario, failure: &Failure) -> &'static [&'static st
 }
 
 /// Returns the events that lead to the failed requests of an outage, in order of time.
-pub fn trace_back(scenario: &Scenario, run: &RunSummary, outage: &OutagePeriod) -> Vec<usize> {
+pub fn trace_back(
+    scenario: &Scenario,
+    calls: &Calls,
+    run: &RunSummary,
+    outage: &OutagePeriod,
+) -> Vec<usize> {
     let Some(failure) = &outage.failure else { return Vec::new() };
     let (timeline, decided) = (&run.timeline, outage.decided_at(scenario));
     let act =
@@ -100,8 +141,8 @@ pub fn trace_back(scenario: &Scenario, run: &RunSummary, outage: &OutagePeriod) 
     // The controller of Endpoints reports only its first failure, whichever service that has.
     let is_about = |entry: &TimelineEntry| {
         entry.kind == kinds::ENDPOINTS_UPDATE_FAILED
-            || entry
-                .service()
+            || calls
+                .service_of_event(entry)
                 .is_none_or(|service| service == failure.service || is_sidecar(service))
     };
     let first_of = |kind: &&str| {
@@ -112,20 +153,43 @@ pub fn trace_back(scenario: &Scenario, run: &RunSummary, outage: &OutagePeriod) 
     let last = direct_kinds(scenario, failure).iter().find_map(first_of);
     let earlier = |to: &usize| {
         timeline[..*to].iter().rposition(|from| {
-            is_present(from) && can_lead_to(scenario, &run.steps, from, &timeline[*to])
+            is_present(from) && can_lead_to(scenario, calls, &run.steps, from, &timeline[*to])
         })
     };
     let mut chain: Vec<usize> = std::iter::successors(last, earlier).collect();
-    chain.reverse();
+    let is_write = |n: &usize| {
+        (act..decided).contains(&timeline[*n].at)
+            && is_relevant_write(scenario, calls, &timeline[*n], outage)
+    };
+    chain.extend((0..timeline.len()).rev().filter(is_write).take(WRITES_MAX));
+    chain.sort_unstable();
     chain
 }
 
-/// Returns the entry that announces the step `n`.
-pub(super) fn announcement(run: &RunSummary, n: usize) -> Option<usize> {
-    let is_own = |entry: &TimelineEntry| {
+/// Whether a real program changes a service of an outage, or deletes something that any service may need.
+pub(super) fn is_relevant_write(
+    scenario: &Scenario,
+    calls: &Calls,
+    entry: &TimelineEntry,
+    outage: &OutagePeriod,
+) -> bool {
+    entry.kind == kinds::PROGRAM_WROTE
+        && (calls.service_of_event(entry).is_some() || entry.field("method") == Some("DELETE"))
+        && concerns(scenario, calls, &[], entry, outage)
+}
+
+/// Returns the entries that announce the step `n`. A rule has one for each action.
+pub(super) fn announcements(run: &RunSummary, n: usize) -> impl Iterator<Item = usize> {
+    let is_own = move |entry: &usize| {
+        let entry = &run.timeline[*entry];
         entry.step == Some(n) && entry.kind.strip_prefix("step.") == Some(&run.steps[n].action)
     };
-    run.timeline.iter().position(is_own)
+    (0..run.timeline.len()).filter(is_own)
+}
+
+/// Returns the first of them.
+pub(super) fn announcement(run: &RunSummary, n: usize) -> Option<usize> {
+    announcements(run, n).next()
 }
 
 /// Returns the steps that came early enough to have caused an outage.
@@ -152,17 +216,15 @@ pub(super) fn steps_before(
 
 /// Selects from the steps `before` an outage those that are nearest to its `events`: the steps that can
 /// lead to one of them, and else the last one before the first event; and the last one of the failing
-/// service.
+/// service. Steps on services that its journeys do not need count only if there is no other.
 pub(super) fn likely_steps(
     scenario: &Scenario,
+    calls: &Calls,
     run: &RunSummary,
     outage: &OutagePeriod,
     before: &[usize],
     events: &[usize],
 ) -> Vec<usize> {
-    if before.len() <= STEPS_MAX {
-        return before.to_vec();
-    }
     let timeline = &run.timeline;
     let service = |n: usize| {
         let (action, _) = timeline[n].announced_step(scenario, &run.steps)?;
@@ -173,10 +235,17 @@ pub(super) fn likely_steps(
         let is_effect = |to: &usize| {
             to > n
                 && timeline[*to].kind != kinds::ENDPOINTS_UPDATE_FAILED
-                && can_lead_to(scenario, &run.steps, &timeline[*n], &timeline[*to])
+                && can_lead_to(scenario, calls, &run.steps, &timeline[*n], &timeline[*to])
         };
         events.iter().any(is_effect)
     };
+    let is_near =
+        |n: &usize| leads(n) || concerns(scenario, calls, &run.steps, &timeline[*n], outage);
+    let near: Vec<usize> = before.iter().copied().filter(is_near).collect();
+    let before = if near.is_empty() { before } else { &near };
+    if before.len() <= STEPS_MAX {
+        return before.to_vec();
+    }
     let mut steps: Vec<usize> =
         before.iter().copied().filter(leads).rev().take(STEPS_MAX).collect();
     let first = events.first().copied().unwrap_or(usize::MAX);

@@ -5,28 +5,32 @@
 //! back through the events that can lead to them, which is no test.
 
 mod chain;
+mod end;
+mod prevention;
 mod violation;
 mod words;
 
 use serde::{Deserialize, Serialize};
 
+use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
-use crate::counterfactual::{Cause, Explanation, OutageCauses};
+use crate::counterfactual::{Cause, Explanation, OutageCauses, Role};
 use crate::runs::RunSummary;
 use crate::sweep::RunKey;
 use harness_scenario::outcome::buckets::WIDTH;
-use harness_scenario::outcome::{ActSpan, FailureReason, OutagePeriod, Severity, StepOutcome};
-use harness_scenario::{Action, Outcome, Request, Scenario, describe_duration};
+use harness_scenario::outcome::event_kind::{self as kinds, Tone};
+use harness_scenario::outcome::{
+    EventKind, FailureCount, FailureReason, OutagePeriod, Severity, StepOutcome, TimelineEntry,
+};
+use harness_scenario::{Calls, Outcome, Request, Scenario, describe_duration};
 
 #[doc(hidden)]
-pub use chain::{can_lead_to, trace_back};
+pub use chain::{can_lead_to, concerns, trace_back};
 #[doc(hidden)]
-pub use words::{latency, phrase, thousands};
+pub use words::{clause, latency, phrase, thousands};
 
-/// The number of changes that a story names for one outage.
-const CHANGES_MAX: usize = 4;
-/// The seconds before the end of an outage in which a step may have ended it.
-const RECOVERY_MAX: f64 = 120.0;
+/// The number of events during an outage that a story names.
+const EVENTS_MAX: usize = 4;
 
 /// What a sentence rests on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,17 +87,60 @@ pub fn story(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>)
     [violation::tell(scenario, run, found, outages.is_empty()), outages].concat()
 }
 
+/// Returns the steps that may have ended an outage, as indexes of those of the run.
+#[doc(hidden)]
+pub fn ending_steps(scenario: &Scenario, calls: &Calls, run: &RunSummary) -> Vec<usize> {
+    let all = run.outages.iter().chain(&run.degradation);
+    let moments =
+        all.flat_map(|outage| Part::of(scenario, calls, run, None, outage).last_moments());
+    moments.filter_map(|moment| moment.action_of).collect()
+}
+
+/// Returns the entries of the timeline that the story names as the untested chain of an outage.
+#[doc(hidden)]
+pub fn likely_chain(
+    scenario: &Scenario,
+    calls: &Calls,
+    run: &RunSummary,
+    outage: &OutagePeriod,
+) -> Vec<usize> {
+    Part::of(scenario, calls, run, None, outage).links().1
+}
+
+/// Says what users lost in the largest outage of a run, and where their requests failed.
+pub(crate) fn largest_loss(scenario: &Scenario, run: &RunSummary) -> Option<String> {
+    let (outage, calls) =
+        (run.outages.first().or(run.degradation.as_ref())?, Calls::of(scenario, &run.key.settings));
+    let part = Part::of(scenario, &calls, run, None, outage);
+    let place = outage.main_failure.as_ref().map(|it| &it.failure.service);
+    let single =
+        scenario.services.iter().find(|it| Some(&it.name) == place && it.replicas == Some(1));
+    let single = single.map(|it| format!(" The scenario gives {} only one pod.", it.name));
+    Some(format!("{}{}.{}", part.loss(), part.how(), single.unwrap_or_default()))
+}
+
 fn of_outages(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>) -> Vec<Sentence> {
-    let mut told: Vec<&OutagePeriod> = run.outages.iter().take(2).chain(&run.degradation).collect();
-    told.sort_by_key(|outage| outage.start);
-    let parts: Vec<Part> =
-        told.into_iter().map(|outage| Part::of(scenario, run, found, outage)).collect();
+    let calls = Calls::of(scenario, &run.key.settings);
+    let told = run.outages.iter().take(2).chain(&run.degradation);
+    let mut parts: Vec<Part> =
+        told.map(|outage| Part::of(scenario, &calls, run, found, outage)).collect();
+    parts.sort_by_key(|part| part.outage.start);
     let Some((first, others)) = parts.split_first() else { return Vec::new() };
-    let mut story = vec![sentence(Basis::Observed, first.loss() + &first.how()), first.chain()];
+    // The verdict and `--outage` have the same numbers.
+    let number = |part: &Part| {
+        if others.is_empty() { String::new() } else { format!(" ({})", part.subject) }
+    };
+    let (basis, chain) = first.chain();
+    let mut story = vec![
+        sentence(Basis::Observed, first.loss() + &number(first) + &first.how()),
+        sentence(basis, chain),
+    ];
     for later in others {
-        let (basis, chain) = later.links();
-        story.push(sentence(basis, format!("{} too: {chain}", later.loss())));
+        let (basis, chain) = later.chain();
+        let text = format!("{} too{}{}: {chain}", later.loss(), number(later), later.how());
+        story.push(sentence(basis, text));
     }
+    story.extend(first.meanwhile().filter(|_| others.is_empty()));
     let mut ends = ends(&parts);
     let more = match run.outages.len().saturating_sub(parts.len()) {
         0 => String::new(),
@@ -101,7 +148,7 @@ fn of_outages(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>
         count => format!(" ({count} smaller outages are left out here)"),
     };
     ends.text.insert_str(ends.text.len() - 1, &more);
-    story.extend([ends, prevention(&parts)]);
+    story.extend([ends, prevention::tell(&parts)]);
     story
 }
 
@@ -120,15 +167,6 @@ fn join(clauses: Vec<(Basis, String)>) -> Sentence {
     sentence(basis.unwrap_or(Basis::Observed), texts.join("; "))
 }
 
-/// Returns the subjects for the clauses about each outage.
-fn subjects(parts: &[Part]) -> &'static [&'static str] {
-    match parts {
-        [only] if only.run.outages.is_empty() => &["this"],
-        [_] => &["the outage"],
-        _ => &["the first outage", "the second"],
-    }
-}
-
 fn ends(parts: &[Part]) -> Sentence {
     let ends: Vec<_> = parts.iter().map(Part::end).collect();
     if let [one, other] = &ends[..]
@@ -137,40 +175,30 @@ fn ends(parts: &[Part]) -> Sentence {
         let basis = if one.0 == other.0 { one.0 } else { Basis::Untested };
         return sentence(basis, format!("each outage {}", one.1));
     }
-    let clauses = ends.into_iter().zip(subjects(parts));
-    join(clauses.map(|((basis, end), subject)| (basis, format!("{subject} {end}"))).collect())
-}
-
-fn prevention(parts: &[Part]) -> Sentence {
-    if parts.iter().all(|part| part.causes.is_none()) {
-        return sentence(
-            Basis::Untested,
-            "no run has tested what would have prevented it".to_owned(),
-        );
-    }
-    let clause = |(part, subject): (&Part, &&str)| match part.changes() {
-        changes if changes.is_empty() => {
-            (Basis::Tested, format!("no tried change prevents {subject}"))
-        }
-        changes => (Basis::Tested, format!("{subject} does not happen {}", words::either(changes))),
-    };
-    join(parts.iter().zip(subjects(parts)).map(clause).collect())
+    let clauses = ends.into_iter().zip(parts);
+    join(clauses.map(|((basis, end), part)| (basis, format!("{} {end}", part.subject))).collect())
 }
 
 /// One outage of a story.
 struct Part<'a> {
     scenario: &'a Scenario,
+    calls: &'a Calls,
     run: &'a RunSummary,
     outage: &'a OutagePeriod,
+    /// Its name in a clause.
+    subject: String,
     found: Option<&'a Explanation>,
     own: Option<&'a OutageCauses>,
     /// The established causes, if runs have searched for them.
     causes: Option<Vec<&'a Cause>>,
+    /// The removals that make it shorter or milder.
+    worsened_by: Vec<&'a ButFor>,
 }
 
 impl<'a> Part<'a> {
     fn of(
         scenario: &'a Scenario,
+        calls: &'a Calls,
         run: &'a RunSummary,
         found: Option<&'a Explanation>,
         outage: &'a OutagePeriod,
@@ -178,37 +206,70 @@ impl<'a> Part<'a> {
         let is_same = |one: &&OutageCauses| one.outage.journeys == outage.journeys;
         let own = found.and_then(|found| found.outages.iter().find(is_same));
         // Without an outage of its own, the causes are those of the severity.
-        let of_run = found.filter(|found| found.reaches && found.outages.is_empty());
+        let of_run = found
+            .filter(|it| it.reaches && it.outages.is_empty() && it.target != Severity::DataLoss);
         let all = own.map(|own| &own.causes).or(of_run.map(|found| &found.causes));
-        // A change before a rare event can prevent that by chance.
-        let is_sure = |cause: &&Cause| cause.is_established() && !cause.rare_event_differs;
-        let causes = all.map(|all| all.iter().filter(is_sure).collect());
-        Part { scenario, run, outage, found, own, causes }
+        let causes = all.map(|all| all.iter().filter(|it| prevention::is_sure(it)).collect());
+        let worsens = |it: &&ButFor| match own {
+            Some(own) => own.worsened_by.contains(&it.factor),
+            None => {
+                let is_removal = it.from != "off" && !it.rare_event_differs;
+                of_run.is_some()
+                    && is_removal
+                    && it.role == Role::Improves
+                    && it.lost_seconds < run.lost_seconds()
+            }
+        };
+        let worsened_by =
+            found.into_iter().flat_map(Explanation::changes).filter(worsens).collect();
+        let subject = match run.outages.iter().position(|one| one == outage) {
+            None => "this".to_owned(),
+            Some(_) if run.outages.len() == 1 => "the outage".to_owned(),
+            Some(n) => format!("outage {}", n + 1),
+        };
+        Part { scenario, calls, run, outage, subject, found, own, causes, worsened_by }
     }
 
     fn time(&self, at: f64) -> String {
         self.scenario.calendar.time_and_day(at)
     }
 
+    fn concerns(&self, entry: &TimelineEntry) -> bool {
+        concerns(self.scenario, self.calls, &self.run.steps, entry, self.outage)
+    }
+
+    /// Says how most requests failed, and how they did at first if that was different.
     fn how(&self) -> String {
-        self.outage.failure.as_ref().map_or(String::new(), |failure| {
+        let describe = |FailureCount { failure, latency: seconds, .. }: &FailureCount| {
             let is_slow = matches!(failure.reason, FailureReason::Late | FailureReason::TimedOut);
-            let after = format!(", after {}", latency(self.outage.latency));
-            let after = if is_slow { &after } else { "" };
-            format!("; the first of them {}{after}", failure.describe())
-        })
+            let after = is_slow.then(|| format!(", after {}", latency(*seconds)));
+            failure.describe_in(self.scenario) + &after.unwrap_or_default()
+        };
+        let Some(main) = &self.outage.main_failure else { return String::new() };
+        let count = thousands(main.requests);
+        match self.outage.first_failure.as_ref().filter(|first| first.failure != main.failure) {
+            Some(first) => format!(
+                "; in the first 10 s, {} of them {}, and in all, {count} {}",
+                thousands(first.requests),
+                describe(first),
+                describe(main)
+            ),
+            None if main.requests == self.outage.failed => format!("; they {}", describe(main)),
+            None => format!("; {count} of them {}", describe(main)),
+        }
     }
 
     fn loss(&self) -> String {
         let OutagePeriod { start, end, failed, requests, .. } = *self.outage;
         let until =
             if self.outage.has_ended { self.time(end as f64) } else { "the end".to_owned() };
+        let breaks = if self.outage.resumed.is_some() { " with breaks" } else { "" };
         let share = match failed == requests {
             true => format!("all {}", words::thousands(failed)),
             false => format!("{} of {}", words::thousands(failed), words::thousands(requests)),
         };
         format!(
-            "From {} to {until}, for {}, {share} requests of {} failed",
+            "From {} to {until}, for {}{breaks}, {share} requests of {} failed",
             self.time(start as f64),
             describe_duration((end - start) as f64),
             self.outage.describe_journeys(),
@@ -225,16 +286,12 @@ impl<'a> Part<'a> {
         planned.is_some_and(|step| names.any(|name| step.is_switched_by(name)))
     }
 
-    fn chain(&self) -> Sentence {
-        let (basis, text) = self.links();
-        sentence(basis, text)
-    }
-
-    fn links(&self) -> (Basis, String) {
-        let (scenario, run) = (self.scenario, self.run);
-        let mut events = trace_back(scenario, run, self.outage);
+    /// Returns the entries of its chain, and the number of earlier steps that an untested one leaves out.
+    fn links(&self) -> (Basis, Vec<usize>, usize) {
+        let (scenario, calls, run) = (self.scenario, self.calls, self.run);
+        let mut events = trace_back(scenario, calls, run, self.outage);
         let before = chain::steps_before(scenario, run, self.outage);
-        let (basis, steps) = match &self.causes {
+        let (basis, steps, left_out) = match &self.causes {
             Some(causes) => {
                 let names = || causes.iter().flat_map(|cause| &cause.conditions);
                 let changes = self.found.into_iter().flat_map(Explanation::changes);
@@ -242,119 +299,110 @@ impl<'a> Part<'a> {
                 let gone: Vec<&String> = changes.flat_map(|change| &change.gone).collect();
                 let is_gone = |n: &usize| gone.contains(&&run.timeline[*n].kind);
                 if events.iter().any(is_gone) {
-                    events.retain(is_gone);
+                    events.retain(|n| is_gone(n) || run.timeline[*n].kind == kinds::PROGRAM_WROTE);
                 }
                 let is_cause = |n: &usize| {
                     run.timeline[*n]
                         .step
                         .is_some_and(|step| self.is_named(&run.steps[step], names()))
                 };
+                let worsens = |n: &usize| {
+                    run.steps[*n].decided_at() < self.outage.end as f64
+                        && self
+                            .is_named(&run.steps[*n], self.worsened_by.iter().map(|it| &it.factor))
+                };
+                let worse = (0..run.steps.len())
+                    .filter(worsens)
+                    .filter_map(|n| chain::announcement(run, n));
                 let is_tested = !causes.is_empty() && events.iter().all(is_gone);
                 let basis = if is_tested { Basis::Tested } else { Basis::Untested };
-                (basis, before.iter().copied().filter(is_cause).collect())
+                (basis, before.iter().copied().filter(is_cause).chain(worse).collect(), 0)
             }
             None => {
-                (Basis::Untested, chain::likely_steps(scenario, run, self.outage, &before, &events))
+                // The repair of an earlier outage is no likely cause of this one.
+                let earlier =
+                    run.outages.iter().filter(|it| it.end + 2 * WIDTH < self.outage.start);
+                let repairs =
+                    earlier.flat_map(|it| Part::of(scenario, calls, run, None, it).last_moments());
+                let repairs = Vec::from_iter(repairs.filter_map(|moment| moment.action_of));
+                let is_other =
+                    |n: &usize| run.timeline[*n].step.is_none_or(|it| !repairs.contains(&it));
+                let others = Vec::from_iter(before.iter().copied().filter(is_other));
+                let steps =
+                    chain::likely_steps(scenario, calls, run, self.outage, &others, &events);
+                let left_out = before.len() - steps.len();
+                (Basis::Untested, steps, left_out)
             }
         };
-        let left_out = if self.causes.is_none() { before.len() - steps.len() } else { 0 };
         let mut links = [steps, events].concat();
         links.sort_unstable();
-        let mut text = words::sequence(scenario, run, &links);
-        match (links.is_empty(), left_out) {
-            (true, _) if before.is_empty() => {
-                return (Basis::Observed, "no step and no other failure precedes it".to_owned());
-            }
-            (true, _) => text = "no single earlier step is needed for it".to_owned(),
-            (false, 0) => {}
-            (false, 1) => text += "; one other step precedes it too",
-            (false, count) => text += &format!("; {count} other steps precede it too"),
-        }
-        (basis, text)
+        links.dedup();
+        (basis, links, left_out)
     }
 
-    /// Returns the predicate of a clause about its end.
-    fn end(&self) -> (Basis, String) {
-        let (scenario, run, end) = (self.scenario, self.run, self.outage.end as f64);
-        if !self.outage.has_ended {
-            return (Basis::Observed, "lasts until the run ends".to_owned());
+    fn chain(&self) -> (Basis, String) {
+        let (basis, links, left_out) = self.links();
+        let text = words::sequence(self.scenario, self.run, &links, false);
+        match left_out {
+            _ if !links.is_empty() && left_out == 0 => (basis, text),
+            1 if !links.is_empty() => (basis, text + "; one other step precedes it too"),
+            count if !links.is_empty() => {
+                (basis, format!("{text}; {count} other steps precede it too"))
+            }
+            _ if chain::steps_before(self.scenario, self.run, self.outage).is_empty() => {
+                (Basis::Observed, "no step with an effect precedes it".to_owned())
+            }
+            _ if self.causes.is_some() => {
+                (Basis::Tested, "no earlier step is shown to be a cause of it".to_owned())
+            }
+            _ => (Basis::Untested, "the run does not show what led to it".to_owned()),
         }
-        let is_at_gap = |two: &[ActSpan]| {
-            two[0].end < two[1].start && end > two[0].end - WIDTH as f64 && end <= two[1].start
-        };
-        if run.acts.windows(2).any(is_at_gap) {
-            let text = "lasts until its act ends, and is over when the next begins";
-            return (Basis::Observed, text.to_owned());
-        }
-        let decided = self.outage.decided_at(scenario).min(end);
-        let latest = end + scenario.workload.patience.as_secs_f64();
-        let is_tested = |step: &StepOutcome| {
-            self.own.is_some_and(|own| self.is_named(step, own.ended_by.iter()))
-        };
-        let candidate = |(n, step): (usize, &StepOutcome)| {
-            let entry = &run.timeline[chain::announcement(run, n)?];
-            let is_timed =
-                matches!(step.action_in(scenario)?, Action::Fault(_) | Action::Change(_))
-                    && step.decided_at() < decided
-                    && step.action_in(scenario)?.to_table().contains_key("duration");
-            let (at, text) = match step.ended {
-                Some(at) if is_timed => (at, format!("the {} is over", step.keyword())),
-                _ if step.decided_at() < decided => return None,
-                _ => (entry.at, words::step(scenario, run, entry)),
+    }
+
+    /// Tells what else happens to its services while it lasts, without a claim about causes.
+    fn meanwhile(&self) -> Option<Sentence> {
+        let (run, links) = (self.run, self.links().1);
+        let (start, end) = (self.outage.start as f64, self.outage.end as f64);
+        let repairs = Vec::from_iter(self.last_moments().into_iter().filter_map(|it| it.action_of));
+        let is_told = |n: &usize| {
+            let entry = &run.timeline[*n];
+            let is_wanted = match entry.step {
+                Some(_) if entry.kind == kinds::DRAIN_BLOCKED => true,
+                // Runs have shown which steps matter.
+                Some(_) if self.causes.is_some() => false,
+                Some(step) => {
+                    run.steps[step].result.may_matter()
+                        && chain::announcement(run, step) == Some(*n)
+                        && !repairs.contains(&step)
+                }
+                None => {
+                    EventKind::find(&entry.kind)
+                        .is_some_and(|it| it.is_link && it.tone == Tone::Bad)
+                        || entry.kind == kinds::POD_AUTOSCALED
+                        || chain::is_relevant_write(self.scenario, self.calls, entry, self.outage)
+                }
             };
-            let is_near = at > end - RECOVERY_MAX && (is_timed || self.own.is_none());
-            (at < latest && (is_tested(step) || is_near)).then_some((is_tested(step), at, text))
+            is_wanted && !links.contains(n) && self.concerns(entry)
         };
-        let steps = run.steps.iter().enumerate().filter(|(_, step)| step.result.may_matter());
-        let last =
-            steps.filter_map(candidate).max_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
-        match last {
-            Some((is_tested, at, text)) => {
-                let basis = if is_tested { Basis::Tested } else { Basis::Untested };
-                (basis, format!("ends after {text} at {}", self.time(at)))
+        let during =
+            (0..run.timeline.len()).filter(|n| (start..end).contains(&run.timeline[*n].at));
+        let mut told: Vec<usize> = Vec::new();
+        for n in during.filter(is_told) {
+            let entry = &run.timeline[n];
+            let is_same = |it: &&mut usize| {
+                (&run.timeline[**it].kind, run.timeline[**it].step) == (&entry.kind, entry.step)
+            };
+            match told.iter_mut().find(is_same) {
+                // The last change shows how far the autoscaler went.
+                Some(known) if entry.kind == kinds::POD_AUTOSCALED => *known = n,
+                Some(_) => {}
+                None => told.push(n),
             }
-            None if self.own.is_some() => {
-                (Basis::Tested, "ends without the help of any one step".to_owned())
-            }
-            None => (Basis::Observed, "ends with no step in the two minutes before".to_owned()),
         }
+        told.sort_unstable();
+        let more = if told.len() > EVENTS_MAX { "; the timeline has more" } else { "" };
+        told.truncate(EVENTS_MAX);
+        let text = words::sequence(self.scenario, run, &told, true);
+        (!told.is_empty()).then(|| sentence(Basis::Observed, format!("meanwhile, {text}{more}")))
     }
-
-    /// Describes the changes that prevent it, the settings first.
-    fn changes(&self) -> Vec<String> {
-        let Some(found) = self.found else { return Vec::new() };
-        let barriers = self.own.map_or(&[][..], |own| &own.barriers);
-        changes(
-            self.scenario,
-            self.run,
-            found,
-            self.causes.as_deref().unwrap_or_default(),
-            barriers,
-        )
-    }
-}
-
-/// Describes the removal of each cause and the addition of each barrier, the settings first.
-fn changes(
-    scenario: &Scenario,
-    run: &RunSummary,
-    found: &Explanation,
-    causes: &[&Cause],
-    barriers: &[String],
-) -> Vec<String> {
-    let describe = |name: &String| {
-        let change = found.changes().find(|change| change.factor == *name)?;
-        Some(words::change(scenario, run, change))
-    };
-    let together = |cause: &&Cause| {
-        cause.conditions.iter().filter_map(describe).collect::<Vec<_>>().join(" and ")
-    };
-    let barriers = barriers.iter().filter_map(describe);
-    let mut all: Vec<String> = causes.iter().map(together).chain(barriers).collect();
-    all.sort_by_key(|change| change.starts_with("without"));
-    if all.len() > CHANGES_MAX {
-        let more = all.split_off(CHANGES_MAX - 1).len();
-        all.push(format!("with any of {more} other changes"));
-    }
-    all
 }

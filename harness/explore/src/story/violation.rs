@@ -1,6 +1,7 @@
 //! Tells the worst violation of a run: lost data before any other.
 
-use super::{Basis, Sentence, chain, changes, sentence, words};
+use super::prevention::changes;
+use super::{Basis, Sentence, chain, sentence, words};
 use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
@@ -70,7 +71,7 @@ fn steps(scenario: &Scenario, run: &RunSummary, causes: Option<&[&Cause]>) -> Se
         count => format!("; {count} more steps follow"),
     };
     entries.truncate(STEPS_MAX);
-    let text = words::sequence(scenario, run, &entries) + &more;
+    let text = words::sequence(scenario, run, &entries, false) + &more;
     match (entries.is_empty(), is_tested) {
         (true, _) => sentence(Basis::Observed, "no step with an effect precedes it".to_owned()),
         (false, true) => sentence(Basis::Tested, text),

@@ -5,7 +5,7 @@ use crate::counterfactual::removal::planned;
 use crate::runs::RunSummary;
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{StepOutcome, TimelineEntry};
-use harness_scenario::{FaultAction, Scenario, describe_duration, known_names};
+use harness_scenario::{Action, FaultAction, Scenario, describe_duration, known_names};
 
 /// Describes an event without the error messages, addresses and counts of its log line.
 pub fn phrase(entry: &TimelineEntry) -> String {
@@ -41,28 +41,82 @@ pub fn phrase(entry: &TimelineEntry) -> String {
     }
 }
 
-/// Describes the entry of a step, with its actor unless the text is a whole sentence.
-pub(super) fn step(scenario: &Scenario, run: &RunSummary, entry: &TimelineEntry) -> String {
-    let is_rule = entry.step.is_some_and(|n| is_rule(scenario, &run.steps[n]));
-    let assumed = if is_rule { " (by a rule that the author assumes)" } else { "" };
-    match FaultAction::is_reported_by(&entry.kind) {
-        true => format!("{}{assumed}", entry.text),
-        false => format!("{} {}{assumed}", entry.actor, entry.text),
+/// Describes an entry as a clause: with its actor, unless its text is a whole sentence.
+pub fn clause(entry: &TimelineEntry) -> String {
+    let has_actor = entry.kind.starts_with("step.") && !FaultAction::is_reported_by(&entry.kind);
+    match entry.kind.as_str() {
+        // Its actor is usually a crowd.
+        "step.surge" => format!("a surge {}", entry.text),
+        kinds::PROGRAM_WROTE | kinds::DRAIN_BLOCKED | kinds::RULE_ENDED => {
+            format!("{} {}", entry.actor, phrase(entry))
+        }
+        _ if has_actor => format!("{} {}", entry.actor, entry.text),
+        _ if entry.step.is_some() => entry.text.clone(),
+        _ => phrase(entry),
     }
+}
+
+/// As [`clause`], and says if a rule acts.
+pub(super) fn step(scenario: &Scenario, run: &RunSummary, entry: &TimelineEntry) -> String {
+    if !entry.step.is_some_and(|n| is_rule(scenario, &run.steps[n])) {
+        return clause(entry);
+    }
+    let rule = match entry.actor.as_str() {
+        "rule" => "an assumed rule".to_owned(),
+        name => format!("the assumed rule {name}"),
+    };
+    match entry.kind.as_str() {
+        kinds::RULE_STOPPED => format!("anatomy stops {rule} for acting without end"),
+        kind if FaultAction::is_reported_by(kind) => format!("{} (by {rule})", entry.text),
+        _ => format!("{rule} {}", entry.text),
+    }
+}
+
+/// Says how often the entry `n` recurs: as the action of a rule, or as the first of a series.
+fn repetitions(scenario: &Scenario, run: &RunSummary, n: usize) -> Option<String> {
+    let entry = &run.timeline[n];
+    let Some(step) = entry.step else {
+        let (_, count) = entry.text.strip_suffix(')')?.rsplit_once(" (")?;
+        return count.starts_with(|c: char| c.is_ascii_digit()).then(|| format!(", with {count}"));
+    };
+    let all = Vec::from_iter(super::chain::announcements(run, step));
+    let [first, .., last] = all[..] else { return None };
+    let until = scenario.calendar.time(run.timeline[last].at);
+    (first == n).then(|| format!(", the first of {} actions until {until}", all.len()))
+}
+
+/// Returns the most pods that the autoscaler of an entry allows, unless a step can have changed that.
+fn autoscaler_limit(scenario: &Scenario, entry: &TimelineEntry) -> Option<String> {
+    let mut steps = scenario.acts.iter().flat_map(|act| &act.steps);
+    if entry.kind != kinds::POD_AUTOSCALED || steps.any(|it| matches!(it.action, Action::Object(_)))
+    {
+        return None;
+    }
+    let (service, mut objects) = (entry.service()?, scenario.manifests.objects.iter());
+    let own = objects.find(|it| it["spec"]["scaleTargetRef"]["name"] == service)?;
+    Some(format!(", of at most {}", own["spec"]["maxReplicas"].as_u64()?))
 }
 
 fn is_rule(scenario: &Scenario, step: &StepOutcome) -> bool {
     planned(scenario, step).is_some_and(|step| step.rule.is_some())
 }
 
-/// Tells entries of the timeline in their order, each with its time unless the one before has it.
-pub(super) fn sequence(scenario: &Scenario, run: &RunSummary, entries: &[usize]) -> String {
+/// Tells entries of the timeline in their order, each with its time unless the one before has it. Only with
+/// `counts_events` does it say how often an event recurs.
+pub(super) fn sequence(
+    scenario: &Scenario,
+    run: &RunSummary,
+    entries: &[usize],
+    counts_events: bool,
+) -> String {
     let (mut clauses, mut before) = (Vec::new(), String::new());
-    for entry in entries.iter().map(|n| &run.timeline[*n]) {
-        let what = match entry.kind.starts_with("step.") {
-            true => step(scenario, run, entry),
-            false => phrase(entry),
-        };
+    for n in entries.iter().copied() {
+        let entry = &run.timeline[n];
+        let mut what = step(scenario, run, entry);
+        what.extend(
+            repetitions(scenario, run, n).filter(|_| counts_events || entry.step.is_some()),
+        );
+        what.extend(autoscaler_limit(scenario, entry));
         let time = scenario.calendar.time_and_day(entry.at);
         clauses.push(if time == before {
             format!("then {what}")
@@ -86,6 +140,10 @@ pub(super) fn change(scenario: &Scenario, run: &RunSummary, change: &ButFor) -> 
         let service = service.map_or(String::new(), |name| format!(" of {name}"));
         let with = if to == "off" { "without" } else { "with" };
         let more = if steps.next().is_some() { " and those that belong to it" } else { "" };
+        if is_rule(scenario, step) {
+            let name = if step.actor == "rule" { step.keyword() } else { &step.actor };
+            return format!("{with} the rule {name}{more} ({factor}={to})");
+        }
         let n = run.steps.iter().position(|other| std::ptr::eq(other, step));
         let entry = n.and_then(|n| super::chain::announcement(run, n));
         let at = entry.map_or(step.decided_at(), |entry| run.timeline[entry].at);

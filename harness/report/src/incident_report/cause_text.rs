@@ -37,7 +37,10 @@ pub fn lines(report: &Report) -> Vec<String> {
     });
     let outages = found.distinct_outages().iter().flat_map(|one| {
         let subject = format!("The outage of {}", one.outage.describe(&report.scenario.calendar));
-        of_one(subject, "this outage", &one.causes, one.describe_limits().collect())
+        let worse = found.describe_worsening(one);
+        let mut remarks: Vec<&str> = one.describe_limits().collect();
+        remarks.extend(worse.iter().map(String::as_str));
+        of_one(subject, "this outage", &one.causes, remarks)
     });
     violations.chain(outages).chain(causes).chain(found.describe_limits()).collect()
 }

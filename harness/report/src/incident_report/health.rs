@@ -14,6 +14,7 @@ use super::axis::{Axis, Tick, round};
 use super::impact::{self, Impact};
 use super::{DRAWING_WIDTH, Report};
 use crate::terminal::duration;
+use harness_scenario::Calls;
 use harness_scenario::outcome::buckets::{Bucket, WIDTH as BUCKET};
 use harness_scenario::outcome::event_kind::{ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED};
 use harness_scenario::outcome::{Event, JourneyOutcome, pod_service};
@@ -177,22 +178,19 @@ fn journeys<'a>(report: &Report<'a>, from: f64) -> Vec<Line<'a>> {
     report.outcome.journeys.iter().map(line).collect()
 }
 
-/// Returns the services on the paths of journeys, in the order of these paths. The objective of a
+/// Returns the services that journeys need, in the order of their calls. The objective of a
 /// service is the lowest of its journeys.
 fn services<'a>(report: &Report<'a>, journeys: &[Line<'a>]) -> Vec<Line<'a>> {
     let scenario = report.scenario;
-    let paths = scenario.workload.journeys.iter().flat_map(|journey| &journey.path);
+    let calls = Calls::of(scenario, &report.outcome.settings);
+    let needed = |journey: &str| calls.hops(journey).iter().filter(|hop| !hop.is_optional);
     let mut names: Vec<&str> = Vec::new();
-    for name in paths {
-        if !names.contains(&name.as_str()) {
-            names.push(name);
-        }
+    for hop in scenario.workload.journeys.iter().flat_map(|journey| needed(&journey.name)) {
+        let known = scenario.services.iter().find(|service| service.name == hop.to);
+        names.extend(known.map(|it| it.name.as_str()).filter(|name| !names.contains(name)));
     }
     let service = |name: &'a str| {
-        let needs = |line: &&Line| {
-            let known = scenario.workload.journeys.iter().find(|j| j.name == line.name);
-            known.is_some_and(|known| known.path.iter().any(|service| service == name))
-        };
+        let needs = |line: &&Line| needed(line.name).any(|hop| hop.to == name);
         let mut sums: BTreeMap<i64, Bucket> = BTreeMap::new();
         for bucket in journeys.iter().filter(needs).flat_map(|line| &line.buckets) {
             let sum = sums.entry(bucket.start).or_default();

@@ -5,7 +5,7 @@
 //! not see the failure ("differential observability": Huang et al., "Gray failure", HotOS 2017).
 //! Durations are in seconds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -25,7 +25,15 @@ const BUDGET_PERIOD: f64 = 30.0 * 86_400.0;
 /// The impact of a run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Impact {
-    /// The time from the start of the outage to its final end.
+    /// The number of outages.
+    pub outages: usize,
+    /// The time in which at least one of them lasts.
+    pub in_outages: f64,
+    /// The time from the start of the first to the end of the last.
+    pub span: f64,
+    /// The number of journeys that have an outage, and at least `blast_radius`.
+    pub affected: usize,
+    /// The time from the start of the partial or total outage to its final end.
     pub outage: f64,
     /// The same without breaks and without the time between acts.
     pub failing: f64,
@@ -42,8 +50,8 @@ pub struct Impact {
     pub blast_radius: usize,
     /// The time from the start of the outage to the first alert.
     pub detected_after: Option<f64>,
-    /// The time from the start of the outage until all critical journeys meet their objectives
-    /// again.
+    /// The time from the start of the outage until the critical journeys and those with an outage
+    /// meet their objectives again.
     pub mitigated_after: Option<f64>,
     /// The duration of the outage without an alert; none without monitoring.
     #[serde(rename = "unseen")]
@@ -59,9 +67,13 @@ pub struct Impact {
 }
 
 impl Impact {
-    /// Returns the name of the figure `failing`.
-    pub fn outage_name(&self) -> &'static str {
-        if self.failing > 0.0 && self.total == self.failing { "Total outage" } else { "Outage" }
+    /// Returns the name of the figure `in_outages`.
+    pub fn outage_name(&self) -> String {
+        match self.outages {
+            count @ 2.. => format!("{count} outages"),
+            _ if self.total > 0.0 && self.total == self.in_outages => "Total outage".to_owned(),
+            _ => "Outage".to_owned(),
+        }
     }
 }
 
@@ -102,18 +114,19 @@ pub fn impact(report: &Report) -> Impact {
     let lost = summary::impact(outcome, f64::MIN);
     let journeys = outcome.journeys.iter().zip(&lost);
     let outages = outcome.outages();
+    let (span, all_periods) = (Outage::spanning(outage, &outages), outage_periods(report));
+    let failing = || outages.iter().flat_map(|outage| &outage.journeys);
+    let affected = BTreeSet::from_iter(failing().map(|one| one.name.as_str()));
     let journeys = journeys.map(|(journey, lost)| {
-        let failing = outages.iter().flat_map(|outage| &outage.journeys);
-        let start = failing.filter(|one| one.name == journey.name).map(|one| one.start).min();
-        // A journey that is not critical can fail a bucket before the outage of the run begins.
-        let began = outage.map(|outage| outage.began);
-        let start = start.map(|start| {
-            began.filter(|began| (start..start + MINUTE).contains(began)).unwrap_or(start)
-        });
+        let start = failing().filter(|one| one.name == journey.name).map(|one| one.start).min();
         journey_impact(scenario, &alerts, journey, start, lost.lost_seconds)
     });
     let complete = outcome.until.is_none() && outcome.stopped_at.is_none();
     Impact {
+        outages: outages.len(),
+        in_outages: all_periods.iter().map(Phase::seconds).sum(),
+        span: span.map_or(0.0, |span| span.seconds()),
+        affected: affected.len().max(blast_radius(&outcome.journeys)),
         outage: outage.map_or(0.0, |outage| outage.seconds()),
         failing: periods.iter().map(Phase::seconds).sum(),
         total: periods.iter().filter(|one| one.name == "total").map(Phase::seconds).sum(),
@@ -121,13 +134,30 @@ pub fn impact(report: &Report) -> Impact {
         failed: outcome.journeys.iter().map(|journey| Bucket::sum(&journey.buckets).failed()).sum(),
         lost: lost.iter().map(|one| one.lost_seconds).sum(),
         blast_radius: blast_radius(&outcome.journeys),
-        detected_after: outage.and_then(|outage| detected_after(report, outage.began as f64)),
-        mitigated_after: outage.and_then(|outage| mitigated(report, outage)),
-        undetected: is_monitored(scenario).then(|| undetected(&periods, &alerts)),
+        detected_after: span.and_then(|span| detected_after(report, span.began as f64)),
+        mitigated_after: span.and_then(|span| mitigated(report, span, &affected)),
+        undetected: is_monitored(scenario).then(|| undetected(&all_periods, &alerts)),
         replayed_payments: replayed_payments(report),
         data_errors: complete.then(|| outcome.violations.iter().filter(|v| v.data_loss).count()),
         journeys: journeys.collect(),
     }
+}
+
+/// Returns the periods that are partial or total, and as `outage` the other times at which one lasts.
+pub fn outage_periods(report: &Report) -> Vec<Phase> {
+    let mut periods = report.outcome.outage_periods(report.scenario);
+    let outages = report.outcome.outages();
+    let journeys = outages.iter().flat_map(|outage| &outage.journeys);
+    let starts = journeys.flat_map(|one| (one.start..one.end).step_by(WIDTH as usize));
+    let others = starts.filter(|at| periods.iter().all(|it| !(it.start..it.end).contains(at)));
+    let others = Vec::from_iter(BTreeSet::from_iter(others));
+    periods.extend(others.chunk_by(|one, next| next - one == WIDTH).map(|starts| Phase {
+        name: "outage".to_owned(),
+        start: starts[0],
+        end: starts[starts.len() - 1] + WIDTH,
+    }));
+    periods.sort_by_key(|period| period.start);
+    periods
 }
 
 /// Returns the time from `from` to the first alert that fires then or later.
@@ -217,13 +247,15 @@ fn blast_radius(journeys: &[JourneyOutcome]) -> usize {
     down.into_values().max().unwrap_or(0)
 }
 
-/// Returns the time from the start of the outage until every critical journey has met its objective
-/// for a minute; none if the run or the act ended earlier.
-fn mitigated(report: &Report, outage: Outage) -> Option<f64> {
+/// Returns the time from the start of the outage until every critical or `affected` journey has met its
+/// objective for a minute; none if the run or the act ended earlier.
+fn mitigated(report: &Report, outage: Outage, affected: &BTreeSet<&str>) -> Option<f64> {
     let Report { scenario, outcome, .. } = report;
     let ended = outage.ended.filter(|ended| !ends_with_its_act(outcome, *ended as f64))?;
     let mut over = ended;
-    for known in scenario.workload.journeys.iter().filter(|known| known.critical) {
+    for known in
+        scenario.workload.journeys.iter().filter(|it| it.critical || affected.contains(&*it.name))
+    {
         let journey = outcome.journeys.iter().find(|journey| journey.name == known.name)?;
         over = over.max(recovered_at(&journey.buckets, known.objective, ended)?);
     }
@@ -247,8 +279,7 @@ fn recovered_at(buckets: &[Bucket], objective: f64, from: i64) -> Option<i64> {
 
 /// Returns the duration of the outage without an alert.
 fn undetected(phases: &[Phase], alerts: &Alerts) -> f64 {
-    let outage = phases.iter().filter(|phase| phase.is_outage());
-    let seconds = outage.flat_map(|phase| seconds(phase.start..phase.end));
+    let seconds = phases.iter().flat_map(|phase| seconds(phase.start..phase.end));
     seconds.filter(|at| !alerts.is_any_firing(*at)).count() as f64
 }
 

@@ -51,7 +51,7 @@ fn went_well(report: &Report, impact: &Impact) -> Vec<String> {
 
 fn went_wrong(report: &Report, impact: &Impact) -> Vec<String> {
     let mut lessons = Vec::new();
-    if impact.outage > 0.0 && impact.undetected.is_some() && impact.detected_after.is_none() {
+    if impact.span > 0.0 && impact.undetected.is_some() && impact.detected_after.is_none() {
         lessons.push("No alert detected the outage.".to_owned());
     }
     if let Some(undetected) = impact.undetected.filter(|undetected| *undetected > 0.0) {

@@ -9,6 +9,7 @@ pub mod analysis_files;
 mod axis;
 mod but_for;
 mod cause_graph;
+mod cause_links;
 mod cause_text;
 mod cutsets;
 mod discovery_state;

@@ -51,7 +51,14 @@ pub fn overview(report: &Report) -> Overview {
                 vec![detection(report, impact.detected_after), escalation(report, outage)]
             }
             (None, Some(missed)) => vec![
-                detection(report, impact::detected_after(report, began)),
+                detection(
+                    report,
+                    if impact.span > 0.0 {
+                        impact.detected_after
+                    } else {
+                        impact::detected_after(report, began)
+                    },
+                ),
                 "No critical journey failed for a simulated minute.".to_owned(),
                 recovery(report, missed),
             ],
@@ -101,17 +108,17 @@ fn figures(
     missed: Option<&MissedObjectives>,
 ) -> Vec<(String, String)> {
     let (name, length, detected, mitigated) = match missed {
-        _ if impact.outage > 0.0 => {
-            (impact.outage_name(), impact.failing, impact.detected_after, impact.mitigated_after)
+        _ if impact.span > 0.0 => {
+            (impact.outage_name(), impact.in_outages, impact.detected_after, impact.mitigated_after)
         }
         Some(missed) => {
             let is_seen = !impact::ends_with_its_act(report.outcome, missed.to);
             let mitigated =
                 (is_seen && has_recovered(report, missed)).then_some(missed.to - missed.from);
             let detected = impact::detected_after(report, missed.from);
-            ("Objective missed", missed.journeys[0].1, detected, mitigated)
+            ("Objective missed".to_owned(), missed.journeys[0].1, detected, mitigated)
         }
-        None => ("Outage", 0.0, None, None),
+        None => ("Outage".to_owned(), 0.0, None, None),
     };
     let after = |after: Option<f64>, never: &str| match length > 0.0 {
         true => after.map_or(never.to_owned(), duration),
@@ -129,7 +136,7 @@ fn figures(
     };
     let failed = format!("Failed requests, {share} % of all");
     let figures = [
-        (name, duration(length)),
+        (name.as_str(), duration(length)),
         ("Time to detect", detected),
         ("Objectives met again after", after(mitigated, "not seen")),
         (failed.as_str(), thousands(impact.failed)),

@@ -34,7 +34,7 @@ pub struct Card {
     pub probabilities: Vec<(String, String)>,
     /// The settings that differ from the defaults, as `name=value`.
     pub changed: Vec<String>,
-    /// The settings that public reports do not mention, as `name=value`.
+    /// The settings that the author assumes, as `name=value`.
     pub assumptions: Vec<String>,
     /// The versions that the scenario does not name, if there are any.
     pub versions: Option<String>,
@@ -61,7 +61,7 @@ pub fn card(report: &Report) -> Card {
         severity: outcome.severity.name(),
         reasons: outcome.reasons.clone(),
         outages: crate::figures::outages(scenario, outcome),
-        failures: crate::figures::failures(outcome, FAILURES_MAX),
+        failures: crate::figures::failures(scenario, outcome, FAILURES_MAX),
         service_heads: crate::figures::SERVICE_HEADS,
         services: crate::figures::services(outcome),
         cause: cause_text::summary(report),
@@ -106,18 +106,20 @@ fn ineffective(report: &Report) -> Vec<String> {
         let (_, result) = results.iter().find(|(result, _)| *result == step.result)?;
         Some(format!("{result}: {}", step.describe(&report.scenario.calendar)))
     };
-    report.outcome.steps.iter().filter_map(describe).collect()
+    let stopped = report.outcome.stopped_rules(&report.scenario.calendar).into_iter();
+    let stopped = stopped.map(|text| format!("stopped: {text}"));
+    report.outcome.steps.iter().filter_map(describe).chain(stopped).collect()
 }
 
 fn figures(report: &Report, impact: &Impact) -> Vec<(String, String)> {
     let mut figures = Vec::new();
     let mut add = |name: &str, value: String| figures.push((name.to_owned(), value));
     // The reasons of the severity have the duration of each period.
-    add(&impact.outage_name().to_lowercase(), duration(impact.failing));
-    if impact.outage > impact.failing {
-        add("from its start to its final end, with breaks", duration(impact.outage));
+    add(&impact.outage_name().to_lowercase(), duration(impact.in_outages));
+    if impact.span > impact.in_outages {
+        add("from the first start to the last end", duration(impact.span));
     }
-    if impact.outage > 0.0 {
+    if impact.span > 0.0 {
         let after = |after: Option<f64>, never: &str| after.map_or(never.to_owned(), duration);
         if let Some(undetected) = impact.undetected {
             add("time to detect", after(impact.detected_after, "never"));
@@ -129,7 +131,7 @@ fn figures(report: &Report, impact: &Impact) -> Vec<(String, String)> {
     add("failed requests", format!("{failed} of {requests}"));
     add("lost time of all journeys", duration(impact.lost));
     let journeys = report.outcome.journeys.len();
-    add("blast radius", format!("{} of {journeys} journeys", impact.blast_radius));
+    add("blast radius", format!("{} of {journeys} journeys", impact.affected));
     if let Some(payments) = impact.replayed_payments {
         add("payments booked late", thousands(payments));
     }

@@ -200,7 +200,7 @@ pub fn timeline(report: &Report) -> Timeline {
         (width > ACTIVITY_MIN).then_some(ActivitySpan { x: mark.x, y: mark.y, width, text })
     });
     let recorded = recorded_incident::recorded_moments(report);
-    let periods = outcome.outage_periods(scenario);
+    let periods = super::impact::outage_periods(report);
     let phases = periods.iter().map(|phase| {
         let (x, end) = (axis.x(phase.start as f64), axis.x(phase.end as f64));
         Band { name: phase.name.clone(), x: round(x), width: round(end - x) }

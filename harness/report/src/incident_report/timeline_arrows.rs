@@ -11,7 +11,7 @@ use super::{Report, cause_text};
 use harness_explore::counterfactual::removal::planned;
 use harness_explore::story::can_lead_to;
 use harness_scenario::outcome::{EventKind, StepOutcome, TimelineEntry};
-use harness_scenario::{Outcome, Symptom};
+use harness_scenario::{Calls, Outcome, Symptom};
 
 /// An arrow between two timeline entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct CausalLink {
 /// Returns the arrows of a run, ordered by the later entry.
 pub fn causal_links(report: &Report) -> Vec<CausalLink> {
     let outcome = report.outcome;
-    let chain = chain_entries(outcome);
+    let (chain, calls) = (chain_entries(outcome), Calls::of(report.scenario, &outcome.settings));
     let mut links: Vec<CausalLink> = Vec::new();
     let mut add = |from: usize, to: usize, is_evidence: bool| {
         let necessary = is_necessary(report, &outcome.timeline[to]);
@@ -38,7 +38,7 @@ pub fn causal_links(report: &Report) -> Vec<CausalLink> {
         }
     };
     for (n, to) in chain.iter().enumerate() {
-        for from in chain[..n].iter().filter(|from| causes(report, **from, *to)) {
+        for from in chain[..n].iter().filter(|from| causes(report, &calls, **from, *to)) {
             add(*from, *to, false);
         }
     }
@@ -83,11 +83,11 @@ pub fn announcement(outcome: &Outcome, n: usize) -> Option<usize> {
 }
 
 /// Returns whether one link of the causal chain leads to a later one.
-fn causes(report: &Report, from: usize, to: usize) -> bool {
+fn causes(report: &Report, calls: &Calls, from: usize, to: usize) -> bool {
     let Report { scenario, outcome, .. } = report;
     let (from, to) = (&outcome.timeline[from], &outcome.timeline[to]);
     let step = from.announced_step(scenario, &outcome.steps);
-    can_lead_to(scenario, &outcome.steps, from, to)
+    can_lead_to(scenario, calls, &outcome.steps, from, to)
         && !step.is_some_and(|(_, step)| is_ruled_out(report, step))
 }
 

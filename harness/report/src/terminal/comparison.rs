@@ -41,7 +41,7 @@ pub fn comparison(found: &PolicyComparison) -> String {
     let legend = format!(
         "lost: mean impact, the failed share of all journeys integrated over time; ratio: lost \
          compared with \u{201c}{}\u{201d}; p (lost): paired permutation test, adjusted; total: \
-         seeds with a total outage; median: duration of the outage; p (duration): log-rank test, \
+         seeds with a total outage; median: from the first outage to the end of the last; p (duration): log-rank test, \
          adjusted; all intervals have 95 % confidence",
         found.against
     );

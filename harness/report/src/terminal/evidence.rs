@@ -14,7 +14,7 @@ pub(super) fn note(page: &mut String, text: &str) {
 /// Adds what the runs assume, if anything.
 pub(super) fn assumed(page: &mut String, assumptions: &[String]) {
     if !assumptions.is_empty() {
-        note(page, &format!("assumed, and not in public reports: {}", assumptions.join(", ")));
+        note(page, &format!("assumed by the author: {}", assumptions.join(", ")));
     }
 }
 

@@ -78,6 +78,7 @@ fn outages(page: &mut String, scenario: &Scenario, found: &Explanation) {
         for limit in one.describe_limits() {
             paragraph(page, "  ", 2, limit);
         }
+        found.describe_worsening(one).iter().for_each(|text| paragraph(page, "  ", 4, text));
         page.push('\n');
     }
 }

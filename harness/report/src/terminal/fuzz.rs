@@ -39,9 +39,13 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
     );
     note(&mut page, &evidence);
     // Schedules with the same kinds of injections and the same failure are one row.
-    let mut sorts: BTreeMap<(Vec<&str>, &Failure), Vec<Find>> = BTreeMap::new();
+    let mut sorts: BTreeMap<(Vec<&str>, Failure), Vec<Find>> = BTreeMap::new();
     for (one, found) in finds {
-        sorts.entry((found.kinds(), &found.failure)).or_default().push((one, found));
+        let failure = match &found.failure {
+            Failure::Severity(target) => Failure::Severity(found.severity.max(*target)),
+            other => other.clone(),
+        };
+        sorts.entry((found.kinds(), failure)).or_default().push((one, found));
     }
     let mut sorts: Vec<_> = sorts.into_iter().collect();
     sorts.sort_by_key(|((kinds, _), all)| (std::cmp::Reverse(all.len()), kinds.len()));
@@ -68,6 +72,7 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
             let first = format!("  {}  ", scenario.calendar.time(at));
             paragraph(&mut page, &first, 12, &steps(&injection.steps));
         }
+        found.loss.iter().for_each(|loss| paragraph(&mut page, "  ", 2, loss));
         if !found.minimal {
             paragraph(&mut page, "  ", 2, "(may not be minimal: the budget ran out)");
         }

@@ -35,7 +35,7 @@ pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
         paragraph(&mut page, "then      ", 10, &changes.join(", "));
     }
     if !outcome.assumptions.is_empty() {
-        let assumed = format!("{} (not in public reports)", outcome.assumptions.join(", "));
+        let assumed = format!("{} (by the author of the scenario)", outcome.assumptions.join(", "));
         paragraph(&mut page, &paint(Paint::WARN, "assumed   "), 10, &assumed);
     }
     let mut versions = scenario.assumed_versions();

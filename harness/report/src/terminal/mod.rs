@@ -92,7 +92,7 @@ fn mark_assumption(scenario: &Scenario, factor: &str) -> String {
 fn assumption_legend(page: &mut String, scenario: &Scenario) {
     if scenario.factors.iter().any(|factor| factor.assumption) {
         let dim = Paint::DIM;
-        *page += &format!("  {dim}* assumption: public reports do not mention it{dim:#}\n");
+        *page += &format!("  {dim}* an assumption of the author{dim:#}\n");
     }
 }
 

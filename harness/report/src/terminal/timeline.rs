@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::text::{Paint, duration, heading, paint, paragraph};
+use harness_explore::counterfactual::removal::planned;
 use harness_scenario::Calendar;
 use harness_scenario::outcome::event_kind::{ETCD_LEADER, Lane};
 use harness_scenario::outcome::{ActSpan, EventKind, TimelineEntry};
@@ -10,6 +11,8 @@ use harness_scenario::{Outcome, Scenario};
 
 /// Longer names of actors are cut. `kube-controller-manager on master-1` fits.
 const ACTOR_WIDTH_MAX: usize = 36;
+/// A rule with more entries of one kind in an act has one line for them.
+const RULE_ENTRIES_MAX: usize = 3;
 /// The number of reasons per entry.
 const REASONS_MAX: usize = 2;
 
@@ -27,7 +30,11 @@ pub(super) fn timeline(scenario: &Scenario, outcome: &Outcome, folds: bool) -> S
         };
         let entries: Vec<&TimelineEntry> = outcome.timeline.iter().filter(is_in_act).collect();
         if folds {
-            for group in fold(&entries) {
+            let is_rule = |n: usize| {
+                let step = outcome.steps.get(n).and_then(|step| planned(scenario, step));
+                step.is_some_and(|step| step.rule.is_some())
+            };
+            for group in fold(&entries, is_rule) {
                 has_folded |= group.len() > 1;
                 line(&mut page, calendar, &folded(calendar, &group), actor_width);
             }
@@ -52,10 +59,25 @@ fn pattern(text: &str) -> String {
 }
 
 /// Groups the entries that differ only in their machines and numbers, as long as no step lies between
-/// them. Each change of a leader, an alert or a journey keeps its line.
-fn fold<'e>(entries: &[&'e TimelineEntry]) -> Vec<Vec<&'e TimelineEntry>> {
+/// them. Each change of a leader, an alert or a journey keeps its line. The many actions of a rule are
+/// one group, whatever their items are.
+fn fold<'e>(
+    entries: &[&'e TimelineEntry],
+    is_rule: impl Fn(usize) -> bool,
+) -> Vec<Vec<&'e TimelineEntry>> {
     let (mut groups, mut open): (Vec<Vec<&TimelineEntry>>, usize) = (Vec::new(), 0);
     for entry in entries {
+        let is_repetition =
+            |other: &TimelineEntry| (other.step, &other.kind) == (entry.step, &entry.kind);
+        if entry.step.is_some_and(&is_rule)
+            && entries.iter().filter(|it| is_repetition(it)).count() > RULE_ENTRIES_MAX
+        {
+            match groups[open..].iter_mut().find(|group| is_repetition(group[0])) {
+                Some(group) => group.push(entry),
+                None => groups.push(vec![entry]),
+            }
+            continue;
+        }
         let lane = EventKind::find(&entry.kind).map(|kind| kind.lane);
         let stands_alone = entry.step.is_some()
             || matches!(lane, Some(Lane::Monitoring | Lane::Clients))
@@ -107,8 +129,19 @@ fn act_heading(page: &mut String, scenario: &Scenario, act: &ActSpan, before: Op
     heading(page, &format!("{date} · {doc}{assumed}"));
 }
 
+/// Cuts the name of a program, and keeps that of its machine.
+fn shorten(actor: &str, width: usize) -> String {
+    if actor.chars().count() <= width {
+        return actor.to_owned();
+    }
+    let machine = actor.rfind(" on ").map(|at| &actor[at..]).filter(|it| it.len() < width / 2);
+    let machine = machine.unwrap_or_default();
+    let program: String = actor.chars().take(width - machine.chars().count() - 1).collect();
+    format!("{program}…{machine}")
+}
+
 fn line(page: &mut String, calendar: &Calendar, entry: &TimelineEntry, actor_width: usize) {
-    let actor: String = entry.actor.chars().take(actor_width).collect();
+    let actor = shorten(&entry.actor, actor_width);
     let indent = 2 + 8 + 2 + actor_width + 2;
     let padding = actor_width - actor.chars().count() + 2;
     let actor = paint(Paint::ACTOR, &actor);

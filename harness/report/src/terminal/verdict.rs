@@ -7,11 +7,11 @@ use anstyle::Style;
 use super::text::{Paint, heading, paint, paragraph, thousands};
 use crate::figures;
 use harness_explore::counterfactual::removal::{is_repair, planned};
-use harness_explore::story::phrase;
+use harness_explore::story::{clause, ending_steps, phrase, summarize};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{Downtime, Severity, StepResult, TimelineEntry};
 use harness_scenario::recipe::{Change, Effect};
-use harness_scenario::{Action, FaultAction, Outcome, Scenario, escape};
+use harness_scenario::{Action, Calls, FaultAction, Outcome, Scenario, escape};
 
 /// `docs/incidents/monzo-2017.md` has the measurement.
 const SPED_UP: &str = "the number `preemption` makes this race far more likely than it is: the real \
@@ -59,7 +59,7 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
         outages.push(format!("and {more} smaller ones"));
     }
     listed(&mut page, "outages", Paint::BAD, &outages);
-    listed(&mut page, "failures", Paint::BAD, &figures::failures(outcome, LINES_MAX));
+    listed(&mut page, "failures", Paint::BAD, &figures::failures(scenario, outcome, LINES_MAX));
     let down = |period: &Downtime| format!("control plane: {}", period.describe(calendar));
     let mut down: Vec<String> = outcome.downtimes.iter().map(down).collect();
     if down.len() > LINES_MAX {
@@ -86,6 +86,7 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
         let steps = outcome.steps_with(result).map(|step| step.describe(calendar));
         listed(&mut page, name, Paint::WARN, &steps.collect::<Vec<_>>());
     }
+    listed(&mut page, "stopped", Paint::WARN, &outcome.stopped_rules(calendar));
     let violations: Vec<String> =
         outcome.violations.iter().map(|v| format!("{}: {}", v.checker, v.text)).collect();
     listed(&mut page, "violations", Paint::BAD, &violations);
@@ -113,14 +114,24 @@ fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
     }
     let (steps, events): (Vec<_>, Vec<_>) =
         outcome.causal_chain.iter().partition(|link| link.kind.starts_with("step."));
-    let onset = last_onset(scenario, outcome);
+    let (onset, run) = (last_onset(scenario, outcome), summarize(scenario, outcome));
+    let ending = ending_steps(scenario, &Calls::of(scenario, &outcome.settings), &run);
     let is_response = |link: &&TimelineEntry| {
         let step = link.step.and_then(|n| planned(scenario, outcome.steps.get(n)?));
         let undoes =
             step.is_some_and(|it| is_repair(it) || matches!(it.action, Action::Rollback { .. }));
         let is_during =
             outcome.missed_objectives(scenario).is_some_and(|missed| link.at > missed.from);
-        link.at >= onset || (undoes && is_during)
+        // A step can end one outage and begin the next.
+        let begins = run
+            .outages
+            .iter()
+            .any(|it| ((it.start - 2 * WIDTH) as f64..it.decided_at(scenario)).contains(&link.at));
+        let ends = link.step.is_some_and(|n| ending.contains(&n)) && !begins;
+        // A fault or a rule can make an outage worse at any time.
+        let can_worsen =
+            FaultAction::is_injected_by(&link.kind) || step.is_some_and(|it| it.rule.is_some());
+        ends || (link.at >= onset && !can_worsen) || (undoes && is_during)
     };
     let (later, earlier): (Vec<_>, Vec<_>) = steps.into_iter().partition(is_response);
     for (name, links) in [("candidates", earlier), ("signs", events), ("later steps", later)] {
@@ -165,26 +176,27 @@ fn describe_links(scenario: &Scenario, outcome: &Outcome, links: &[&TimelineEntr
         (&one.actor, &one.kind) == (&next.actor, &next.kind) && next.at - one.at < 1.0
     };
     let describe = |links: &[&TimelineEntry]| {
-        let texts: Vec<String> = links.iter().map(|link| describe_link(outcome, link)).collect();
-        let at = scenario.calendar.time_and_day(links[0].at);
-        format!("{at}: {}{}", actor(links[0]), texts.join(", "))
+        let describe = |(n, link): (usize, &&TimelineEntry)| {
+            let text = if n == 0 { clause(link) } else { phrase(link) };
+            text + describe_result(scenario, outcome, link)
+        };
+        let texts: Vec<String> = links.iter().enumerate().map(describe).collect();
+        format!("{}: {}", scenario.calendar.time_and_day(links[0].at), texts.join(", "))
     };
     links.chunk_by(is_same).map(describe).collect()
 }
 
-/// Returns the subject for the text of a link. That of a fault or an event is a whole sentence.
-fn actor(link: &TimelineEntry) -> String {
-    let is_step = link.kind.starts_with("step.") && !FaultAction::is_reported_by(&link.kind);
-    if is_step { format!("{} ", link.actor) } else { String::new() }
-}
-
-fn describe_link(outcome: &Outcome, link: &TimelineEntry) -> String {
-    let result = match link.step.and_then(|n| outcome.steps.get(n)).map(|step| step.result) {
-        Some(StepResult::Failed) if link.origin.is_some() => " (failed)",
-        Some(StepResult::Unfinished) if link.origin.is_some() => " (unfinished)",
-        _ => "",
+/// Returns a remark on the step of a link. The result of a rule is not that of its first action.
+fn describe_result(scenario: &Scenario, outcome: &Outcome, link: &TimelineEntry) -> &'static str {
+    let Some(step) = link.origin.as_ref().and(link.step).and_then(|n| outcome.steps.get(n)) else {
+        return "";
     };
-    format!("{}{result}", phrase(link))
+    match step.result {
+        _ if planned(scenario, step).is_some_and(|it| it.rule.is_some()) => " (assumed rule)",
+        StepResult::Failed => " (failed)",
+        StepResult::Unfinished => " (unfinished)",
+        _ => "",
+    }
 }
 
 /// Describes the changes of luck for machines on which no program ever ran.
@@ -208,7 +220,7 @@ pub fn causal_chain(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
     }
     let describe = |link: &TimelineEntry| {
         let (date, time) = (scenario.calendar.date(link.at), scenario.calendar.time(link.at));
-        format!("{date}, {time}: {}{}", actor(link), describe_link(outcome, link))
+        format!("{date}, {time}: {}{}", clause(link), describe_result(scenario, outcome, link))
     };
     outcome.causal_chain.iter().map(describe).collect()
 }

@@ -1,5 +1,6 @@
 //! The objects that a scenario installs, and the services that they are.
 
+mod ports;
 mod resources;
 mod workloads;
 
@@ -8,7 +9,10 @@ use std::path::PathBuf;
 use apimachinery::manifest;
 use serde_json::Value;
 
+pub(crate) use ports::{PROBES, port_warnings};
+pub use ports::{open_ports, probe_port};
 pub use resources::ApiResource;
+pub(crate) use workloads::selects;
 pub use workloads::{InstalledWorkload, main_container, server_containers};
 
 /// The kinds that others refer to, in the order in which they are created. All others follow.
@@ -60,7 +64,7 @@ pub struct ImageProgram {
     pub directory: PathBuf,
 }
 
-fn text<'v>(object: &'v Value, pointer: &str) -> &'v str {
+pub(crate) fn text<'v>(object: &'v Value, pointer: &str) -> &'v str {
     object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
@@ -114,6 +118,16 @@ impl Manifests {
             it.service == name || it.sidecars.iter().any(|sidecar| sidecar == name)
         };
         self.workloads.iter().filter(is_host)
+    }
+
+    /// Returns the container of the service `name`, if it exists before the first act.
+    pub(crate) fn container(&self, name: &str) -> Option<&Value> {
+        let host = self.hosts(name).next()?;
+        let template = &self.objects.iter().find(|it| host.is_defined_by(it))?["spec"]["template"];
+        match host.service == name {
+            true => Some(main_container(template, &host.name)),
+            false => server_containers(template).find(|it| it["name"] == name),
+        }
     }
 
     /// Whether the pods of the service `name` come from the manifests.

@@ -1,8 +1,10 @@
 //! The workloads of manifests as services.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
-use super::{items, text};
+use super::{items, ports, text};
 
 /// A Deployment, a StatefulSet or a DaemonSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +26,8 @@ pub struct InstalledWorkload {
     pub route: Option<String>,
     /// Whether it exists before the first act.
     pub is_installed: bool,
+    /// The ports that its first manifest uses without declaring them. Its pods are taken to listen on them.
+    pub assumed_ports: BTreeSet<u64>,
 }
 
 /// Returns the containers of a pod or a pod template that run for as long as it does.
@@ -66,18 +70,29 @@ impl InstalledWorkload {
             let mut names = names.into_iter().map(|it| it.replace('.', "-"));
             let service = names.find(|it| all.iter().all(|known| known.service != *it));
             let replicas = object["spec"]["replicas"].as_u64().unwrap_or(1) as u32;
+            let route = route(object, objects);
             all.push(InstalledWorkload {
+                assumed_ports: ports::undeclared(object, route)
+                    .into_iter()
+                    .map(|it| it.0)
+                    .collect(),
                 service: service.unwrap_or_default(),
                 kind: kind.to_owned(),
                 namespace: namespace.to_owned(),
                 name: name.to_owned(),
                 replicas: (kind != "DaemonSet").then_some(replicas),
                 sidecars: sidecars.map(|it| text(it, "/name").to_owned()).collect(),
-                route: route(object, objects),
+                route: route.map(|it| format!("{namespace}/{}", text(it, "/metadata/name"))),
                 is_installed: n < installed,
             });
         }
         all
+    }
+
+    /// Whether an object is a version of this workload.
+    pub(crate) fn is_defined_by(&self, object: &Value) -> bool {
+        let fields = ["/kind", "/metadata/namespace", "/metadata/name"].map(|it| text(object, it));
+        fields == [&self.kind, &self.namespace, &self.name]
     }
 
     /// Returns the path of the object in the API.
@@ -87,21 +102,21 @@ impl InstalledWorkload {
     }
 }
 
+/// Whether a Service selects pods with these labels.
+pub(crate) fn selects(service: &Value, labels: &Value) -> bool {
+    let selector = service["spec"]["selector"].as_object();
+    selector.is_some_and(|all| !all.is_empty() && all.iter().all(|(key, to)| labels[key] == *to))
+}
+
 /// Returns the Service with the name of a workload, or else one that selects its pods, a headless one last.
-fn route(workload: &Value, objects: &[Value]) -> Option<String> {
+pub(super) fn route<'v>(workload: &Value, objects: &'v [Value]) -> Option<&'v Value> {
     let (metadata, labels) =
         (&workload["metadata"], &workload["spec"]["template"]["metadata"]["labels"]);
-    let selects = |service: &Value| {
-        let selector = service["spec"]["selector"].as_object();
-        selector
-            .is_some_and(|all| !all.is_empty() && all.iter().all(|(key, to)| labels[key] == *to))
-    };
     let has_name = |service: &Value| service["metadata"]["name"] == metadata["name"];
     let services = objects.iter().filter(|it| {
         (it["apiVersion"] == "v1" && it["kind"] == "Service")
             && it["metadata"]["namespace"] == metadata["namespace"]
-            && (has_name(it) || selects(it))
+            && (has_name(it) || selects(it, labels))
     });
-    let service = services.min_by_key(|it| (!has_name(it), it["spec"]["clusterIP"] == "None"))?;
-    Some(format!("{}/{}", text(metadata, "/namespace"), text(service, "/metadata/name")))
+    services.min_by_key(|it| (!has_name(it), it["spec"]["clusterIP"] == "None"))
 }

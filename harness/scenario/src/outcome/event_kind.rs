@@ -198,6 +198,9 @@ event_kinds! {
     POD_AUTOSCALED           "pod.autoscaled"              Always     Nodes        Neutral;
     PROGRAM_EXITED           "program.exited"              Series     Nodes        Bad .link();
     PROGRAM_WARNING          "program.warning"             Always     Other        Neutral;
+    PROGRAM_WROTE            "program.wrote"               Series     Operators    Action;
+    DRAIN_BLOCKED            "drain.blocked"               Always     Operators    Neutral;
+    RULE_STOPPED             "rule.stopped"                Always     Operators    Neutral;
     RULE_ENDED               "rule.ended"                  Always     Operators    Good;
     STEP_NO_EFFECT           "step.no-effect"              Always     Operators    Neutral;
     STEP_DELETE_SERVICES     "step.delete-empty-services"  Always     Operators    Action .link();
@@ -217,7 +220,7 @@ event_kinds! {
     STEP_REPLACE_MEMBERS     "step.replace-silent-members" Always     Operators    Action .link();
 }
 
-/// The row of all other steps. Those in the causal chain inject faults.
+/// The row of all other steps. Not each of them can have these effects.
 const STEP: EventKind = EventKind::new("step.", Repetition::Always, Lane::Operators, Tone::Action)
     .causes(&[NODE_LOST, PROCESS_CRASHED, APISERVER_TIMEOUT, LEADER_LOST]);
 

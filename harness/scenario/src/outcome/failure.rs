@@ -5,6 +5,8 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Scenario;
+
 /// How a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -60,8 +62,18 @@ impl Failure {
 
     /// Describes what became of the requests: `timed out at ledger`.
     pub fn describe(&self) -> String {
+        self.describe_with(true)
+    }
+
+    /// As [`Failure::describe`], without a proxy if the pods of `scenario` call each other directly.
+    pub fn describe_in(&self, scenario: &Scenario) -> String {
+        self.describe_with(!scenario.manifests.is_given)
+    }
+
+    fn describe_with(&self, has_mesh: bool) -> String {
         let service = &self.service;
         let place = match self.place {
+            FailurePlace::Proxy if !has_mesh => format!("on the way to {service}"),
             FailurePlace::Service => format!("at {service}"),
             FailurePlace::Proxy => format!("between the proxy and {service}"),
             FailurePlace::LoadBalancer => format!("between the load balancer and {service}"),
@@ -70,6 +82,9 @@ impl Failure {
             (FailureReason::Late, _) => format!("were late, with most of their time spent {place}"),
             (FailureReason::TimedOut, _) => format!("timed out {place}"),
             (FailureReason::Refused, _) => format!("were refused {place}"),
+            (FailureReason::NoRoute, FailurePlace::Proxy) if !has_mesh => {
+                format!("found no route to {service}")
+            }
             (FailureReason::NoRoute, FailurePlace::Proxy) => {
                 format!("found no route from the proxy to {service}")
             }
@@ -99,6 +114,19 @@ pub struct FailureSeries {
     pub latency: f64,
     /// The start of each bucket in which such requests began, and their number.
     pub buckets: Vec<(i64, u64)>,
+}
+
+/// The requests of an outage that failed in one way.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FailureCount {
+    /// The reason and the place.
+    #[serde(flatten)]
+    pub failure: Failure,
+    /// The number of requests.
+    pub requests: u64,
+    /// The median time until such a request ended, in seconds.
+    pub latency: f64,
 }
 
 /// The requests of several journeys that failed in the same way within a period.

@@ -35,7 +35,7 @@ pub use event::{
 };
 pub use event_kind::EventKind;
 pub use failure::{
-    Failure, FailurePlace, FailureReason, FailureSeries, FailureTotal, failure_totals,
+    Failure, FailureCount, FailurePlace, FailureReason, FailureSeries, FailureTotal, failure_totals,
 };
 pub use journeys::{JourneyOutcome, MissedObjectives};
 pub use outages::{FailingJourney, OutagePeriod};
@@ -276,6 +276,14 @@ impl Outcome {
     /// Returns the steps with a result.
     pub fn steps_with(&self, result: StepResult) -> impl Iterator<Item = &StepOutcome> {
         self.steps.iter().filter(move |step| step.result == result)
+    }
+
+    /// Describes the rules that were stopped because they would act without end.
+    pub fn stopped_rules(&self, calendar: &crate::Calendar) -> Vec<String> {
+        let stops = self.timeline.iter().filter(|it| it.kind == event_kind::RULE_STOPPED);
+        stops
+            .map(|it| format!("{} at {}: {}", it.actor, calendar.time_and_day(it.at), it.text))
+            .collect()
     }
 
     /// Returns the pools that had lost their quota at the end of an act.

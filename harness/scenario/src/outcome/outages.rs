@@ -2,13 +2,15 @@
 //!
 //! The severity is that of the worst minute, so it says nothing about a longer failure of one journey.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::buckets::{Bucket, MINUTE, Table, WIDTH};
-use super::failure::{Failure, FailurePlace, FailureReason, failure_totals};
+use super::failure::{Failure, FailureCount, FailurePlace, FailureReason, failure_totals};
 use super::periods::Mark;
 use super::severity::below_half;
-use super::{JourneyOutcome, Outcome, StepOutcome};
+use super::{JourneyOutcome, Outage, Outcome, StepOutcome};
 use crate::{Calendar, Scenario};
 
 /// The seconds within which two journeys begin or cease to fail together.
@@ -48,6 +50,33 @@ pub struct OutagePeriod {
     pub failure: Option<Failure>,
     /// The median time until such a request ended, in seconds.
     pub latency: f64,
+    /// The most frequent failure in its first ten seconds. Earlier releases did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_failure: Option<FailureCount>,
+    /// The most frequent one in all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub main_failure: Option<FailureCount>,
+    /// The start of the failures that last until its end, if a bucket without any comes before them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resumed: Option<i64>,
+}
+
+impl Outage {
+    /// Returns the time from the beginning of the first outage to the end of the last. `severe` is that of
+    /// [`Outcome::outage`], which leaves out the journeys that are not critical.
+    #[doc(hidden)]
+    pub fn spanning(severe: Option<Outage>, all: &[OutagePeriod]) -> Option<Outage> {
+        let each = all.iter().map(|one| Outage {
+            began: one.start,
+            ended: one.has_ended.then_some(one.end),
+            watched_until: one.end,
+        });
+        each.chain(severe).reduce(|one, other| Outage {
+            began: one.began.min(other.began),
+            ended: one.ended.zip(other.ended).map(|(one, other)| one.max(other)),
+            watched_until: one.watched_until.max(other.watched_until),
+        })
+    }
 }
 
 impl OutagePeriod {
@@ -134,6 +163,19 @@ impl Outcome {
         Some(self.outage_of(journeys.collect()))
     }
 
+    /// Returns the most frequent failure of journeys while they fail, before `until`.
+    fn most_frequent(&self, journeys: &[FailingJourney], until: i64) -> Option<FailureCount> {
+        let mut all: BTreeMap<&Failure, (u64, f64)> = BTreeMap::new();
+        for one in journeys {
+            let own = self.failures.iter().filter(|series| series.journey == one.name);
+            for total in failure_totals(own, &(one.start..one.end.min(until))) {
+                all.entry(total.failure).or_insert((0, total.latency)).0 += total.requests;
+            }
+        }
+        let (failure, (requests, latency)) = all.into_iter().max_by_key(|(_, sum)| sum.0)?;
+        Some(FailureCount { failure: failure.clone(), requests, latency })
+    }
+
     fn outage_of(&self, journeys: Vec<FailingJourney>) -> OutagePeriod {
         let buckets = |failing: &FailingJourney| {
             let is_own = |journey: &&JourneyOutcome| journey.name == failing.name;
@@ -150,8 +192,14 @@ impl Outcome {
         });
         let main = first_minutes.min_by_key(|total| std::cmp::Reverse(total.requests));
         let sum = Bucket::sum(during.clone());
+        let start = journeys.iter().map(|one| one.start).min().unwrap_or_default();
+        let mut failed: BTreeMap<i64, u64> = BTreeMap::new();
+        during.clone().for_each(|one| *failed.entry(one.start).or_default() += one.failed());
         OutagePeriod {
-            start: journeys.iter().map(|one| one.start).min().unwrap_or_default(),
+            start,
+            first_failure: self.most_frequent(&journeys, start + WIDTH),
+            main_failure: self.most_frequent(&journeys, i64::MAX),
+            resumed: failed.iter().rfind(|(_, count)| **count == 0).map(|(at, _)| at + WIDTH),
             end: journeys.iter().map(|one| one.end).max().unwrap_or_default(),
             has_ended: journeys.iter().all(is_over),
             requests: sum.requests,
@@ -202,6 +250,18 @@ mod tests {
             |journey: &str, at| (journey == "pay" && at >= 10) || (journey == "feed" && at >= 60);
         assert_eq!(outages(&[10.0], fails), ["pay and feed from 14:10:10 to the end"]);
         assert_eq!(outages(&[10.0, 60.0], fails).len(), 2);
+    }
+
+    #[test]
+    fn span_lasts_while_a_journey_fails_that_is_not_critical() {
+        let mut request = fixtures::request();
+        Arc::make_mut(&mut request.scenario).workload.journeys = fixtures::journeys();
+        let fails =
+            |journey: &str, at| (journey == "pay" && at < 90) || (journey == "feed" && at >= 200);
+        let samples = fixtures::history(0..300, |journey, at| !fails(journey, at));
+        let outcome = Outcome::of(&request, RunRecord { samples, ..RunRecord::default() });
+        let span = Outage::spanning(outcome.outage(), &outcome.outages()).expect("outages");
+        assert_eq!((span.began, span.ended, span.seconds()), (0, None, 300.0));
     }
 
     #[test]

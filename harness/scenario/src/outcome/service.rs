@@ -11,6 +11,9 @@ pub struct ServiceOutcome {
     pub total: ServiceFigures,
     /// The figures of each ten seconds with a request or a restart.
     pub buckets: Vec<ServiceFigures>,
+    /// The containers that started again before the first act.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub warm_up_restarts: u64,
 }
 
 /// The requests that reached the pods of a service within a time, and the state of these pods.

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use apimachinery::selector::Label;
 use apimachinery::{Resource, decode, manifest, prepare, validate};
-use serde_json::Value;
+use serde_json::{Value, json};
 use toml::Spanned;
 
 use super::arguments::Arguments;
@@ -114,16 +114,55 @@ fn built_in(resource: &ApiResource) -> Option<&'static Resource> {
 /// Gives a value the types of a resource. An error has the path of a field and a message.
 fn conform(resource: &Resource, value: &mut Value) -> Result<(), (String, String)> {
     let mut faults = Vec::new();
-    decode::conform(&resource.schema, &resource.ty, value, &mut faults).map_err(|why| {
-        // The message of Go's decoder has the path after the name of a struct.
-        let named = why.split_once("struct field ").and_then(|(_, rest)| rest.split(' ').next());
-        let path = named.and_then(|it| it.split_once('.')).map_or("", |(_, path)| path);
-        (path.to_owned(), why)
-    })?;
+    let written = value.clone();
+    if let Err(why) = decode::conform(&resource.schema, &resource.ty, value, &mut faults) {
+        return Err(locate(resource, written).unwrap_or((String::new(), why)));
+    }
     // The directives of a strategic merge patch begin with `$`.
     match faults.into_iter().find(|fault| !fault.contains('$')) {
         Some(fault) => Err((fault.split('"').nth(1).unwrap_or_default().to_owned(), fault)),
         None => Ok(()),
+    }
+}
+
+/// Finds the value that the decoder refuses, whose message has no index and often no field. Each round keeps only
+/// one field or item of the last one.
+fn locate(resource: &Resource, mut object: Value) -> Option<(String, String)> {
+    let error_with = |object: &Value, pointer: &str, part: &Value| {
+        let mut copy = object.clone();
+        copy.pointer_mut(pointer)?.clone_from(part);
+        decode::conform(&resource.schema, &resource.ty, &mut copy, &mut Vec::new()).err()
+    };
+    let (mut pointer, mut path) = (String::new(), String::new());
+    loop {
+        let value = object.pointer(&pointer)?.clone();
+        let (empty, parts): (_, Vec<_>) = match &value {
+            Value::Object(fields) => {
+                let alone = |(name, inner): (&String, &Value)| {
+                    let escaped = name.replace('~', "~0").replace('/', "~1");
+                    (escaped, format!(".{name}"), json!({ name: inner }))
+                };
+                (json!({}), fields.iter().map(alone).collect())
+            }
+            Value::Array(items) => {
+                let alone = |(n, item)| ("0".to_owned(), format!("[{n}]"), json!([item]));
+                (json!([]), items.iter().enumerate().map(alone).collect())
+            }
+            _ => (value.clone(), Vec::new()),
+        };
+        if let Some(why) = error_with(&object, &pointer, &empty) {
+            let path = path.trim_start_matches('.');
+            let shown = if value == empty { format!(" is {value}") } else { String::new() };
+            let why = match why.contains("quantities must match") {
+                true => "expected a quantity such as 500m, 300Mi or 300M".to_owned(),
+                false => why,
+            };
+            return Some((path.to_owned(), format!("{path}{shown}: {why}")));
+        }
+        let (token, step, part) =
+            parts.into_iter().find(|(.., part)| error_with(&object, &pointer, part).is_some())?;
+        *object.pointer_mut(&pointer)? = part;
+        (pointer, path) = (format!("{pointer}/{token}"), path + &step);
     }
 }
 

@@ -20,6 +20,7 @@ mod limits;
 mod manifests;
 mod number;
 mod object_names;
+mod object_warnings;
 mod parameters;
 mod parse;
 mod platform;

@@ -79,6 +79,11 @@ impl Parameters {
             DeValue::String(text) if is_open => text,
             _ => return Ok(()),
         };
+        if ["rule", "set"].contains(&table) && crate::placeholder::is_in(text) {
+            let help = "use the action `patch` with \"spec: {replicas: $(…)}\"";
+            let help = (key == "replicas").then(|| help.to_owned());
+            return Err(Problem { span, message: format!("`{key}` cannot have `$(…)`"), help });
+        }
         let Some((before, rest)) = text.split_once('{') else { return Ok(()) };
         let (name, after) =
             rest.split_once('}').ok_or_else(|| problem(span.clone(), "missing `}`"))?;

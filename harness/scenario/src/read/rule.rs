@@ -15,7 +15,7 @@ use super::inventory::Inventory;
 use super::values::{duration, within};
 use crate::error::{Problem, not_among, problem};
 use crate::rule::RULE_VARIABLES;
-use crate::{Action, FaultAction, Rule, SystemKind, placeholder};
+use crate::{Action, FaultAction, Rule, SystemKind, placeholder, suggest};
 
 /// Gives each rule the keys that only a step must have.
 pub(super) fn add_defaults(root: &mut DeTable<'_>) {
@@ -197,10 +197,14 @@ impl<'i> Checker<'i> {
         let expression = Expression::compile(text, &names).map_err(|why| {
             let first =
                 why.lines().next().unwrap_or_default().trim_start_matches("ERROR: <input>:");
-            (
-                format!("invalid expression: {first}"),
-                Some(format!("variables: {}", names.join(", "))),
-            )
+            let help = match text.contains(".memory") {
+                true => {
+                    "`memory` is a number of bytes: compare it with quantity('100Mi').asInteger()"
+                        .to_owned()
+                }
+                false => format!("variables: {}", names.join(", ")),
+            };
+            (format!("invalid expression: {first}"), Some(help))
         })?;
         let chains = chains(text);
         for chain in &chains {
@@ -272,12 +276,24 @@ impl<'i> Checker<'i> {
         let is_open = |name: &String| {
             let is_map =
                 |ty: &Type| matches!(ty, Type::Map(_) | Type::Any | Type::Object | Type::Deduced);
-            name.is_empty() || of_objects.iter().any(|it| it.name == *name && is_map(&it.ty))
+            // A few kinds have a free `spec` or `status`, which would hide most mistakes.
+            !["spec", "status"].contains(&name.as_str())
+                && (name.is_empty()
+                    || of_objects.iter().any(|it| it.name == *name && is_map(&it.ty)))
         };
         let skipped = usize::from(["objects", "journeys", "services"].contains(&chain[0].as_str()));
         let pairs = chain.windows(2).skip(skipped).take_while(|pair| !is_open(&pair[0]));
         match pairs.map(|pair| &pair[1]).find(|name| !known.contains(name)) {
-            Some(name) => Err(unknown("the field", name, known)),
+            Some(name) if self.resources.is_empty() => Err(unknown("the field", name, known)),
+            // The fields of all kinds are too many for a list.
+            Some(name) => {
+                let nearest =
+                    suggest::nearest(name, &Vec::from_iter(known.iter().map(|it| it.as_str())));
+                Err((
+                    format!("the field `{name}` is unknown"),
+                    nearest.map(|it| format!("did you mean `{it}`?")),
+                ))
+            }
             None => Ok(()),
         }
     }

@@ -7,8 +7,10 @@ use std::ops::Range;
 
 use super::document::Document;
 use super::file::{File, WrittenKeys};
+use super::{object_warnings, rule};
+use crate::manifests::PROBES;
 use crate::platform::{Profile, Role, Schema};
-use crate::{Scenario, Source, escape, text_file};
+use crate::{Action, Scenario, Source, escape, placeholder, text_file};
 
 /// The keys for calls to the next service.
 const OF_CALLS: [&str; 9] = [
@@ -32,27 +34,29 @@ const OF_REQUESTS: [&str; 7] = [
     "max-requests",
     "cancels",
 ];
+const CALLS: [&str; 4] = ["calls", "optional-calls", "readiness-calls", "liveness-calls"];
 const MEMORY: [&str; 3] = ["memory", "memory-per-request", "leak-per-request"];
 
 /// The position of a key, and what is wrong with it.
 type Warning = (Range<usize>, String);
 
 impl Source {
-    /// Returns a sentence with the file and the line for each key that cannot act. `scenario` is the
-    /// result of [`Source::parse`].
+    /// Returns a sentence with the file and the line for each key that cannot act, and one for each
+    /// reference in a manifest that leads nowhere. `scenario` is the result of [`Source::parse`].
     pub fn warnings(&self, scenario: &Scenario) -> Vec<String> {
         let text = text_file::normalize(&self.text);
         let Ok(document) = Document::parse(&text) else { return Vec::new() };
         let parameters = document.parameters(None);
         let read = document.filled(&parameters).and_then(|filled| filled.read::<File>());
-        let (Ok(file), Ok(keys)) = (read, document.read::<toml::Table>()) else {
-            return Vec::new();
-        };
+        let Ok(mut file) = read else { return Vec::new() };
+        let _ = rule::append_to_steps(&mut file);
         let mut all = journeys(&file, scenario);
         all.extend(control_plane(&file));
-        // The pods and the calls of manifests are not known here.
-        if !keys.contains_key("manifests") {
-            all.extend(services(&file, scenario));
+        all.extend(services(&file, scenario));
+        all.extend(rules(&file, scenario, &text));
+        all.extend(object_warnings::of_steps(&file, scenario));
+        // The requests of the pods of manifests are not known here.
+        if !scenario.manifests.is_given {
             all.extend(nodes(&file, scenario));
         }
         all.sort_by_key(|(span, _)| span.start);
@@ -60,7 +64,9 @@ impl Source {
             let line = text[..span.start].matches('\n').count() + 1;
             escape::terminal(&format!("{}, line {line}: {why}", self.file))
         };
-        all.into_iter().map(describe).collect()
+        let of_objects = object_warnings::of_manifests(scenario).into_iter();
+        let of_objects = of_objects.map(|why| escape::terminal(&format!("{}: {why}", self.file)));
+        all.into_iter().map(describe).chain(of_objects).collect()
     }
 }
 
@@ -91,13 +97,29 @@ fn check<'f>(
 fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
     let mut warnings = Vec::new();
     let paths = || scenario.workload.journeys.iter().map(|journey| &journey.path[..]);
-    let has_calls = file.service.iter().any(|service| service.keys.contains_key("calls"));
+    let configured = file.step.iter().filter(|step| step.set.is_some());
+    if configured
+        .clone()
+        .any(|it| it.service.as_ref().is_some_and(|it| placeholder::is_in(it.get_ref())))
+    {
+        // A rule can give its keys to any service.
+        return warnings;
+    }
+    let sets = configured.filter_map(|step| Some(step.set.as_ref()?.get_ref()));
+    let written = sets.chain(file.service.iter().map(|service| &service.keys));
+    let has_calls = CALLS.iter().any(|key| {
+        written.clone().any(|keys| keys.contains_key(*key))
+            || scenario.platform.services.values().any(|keys| keys.contains_key(*key))
+    });
     for name in scenario.services.iter().map(|service| &service.name) {
         let own = file.service.iter().filter(|service| service.name.get_ref() == name);
         let tables = own.map(|service| &service.keys).chain(changes(file, "configure", name));
-        let calls = has_calls
-            || paths().any(|path| path.split_last().is_some_and(|(_, most)| most.contains(name)));
+        let has_next =
+            paths().any(|path| path.split_last().is_some_and(|(_, most)| most.contains(name)));
+        // Probes are requests too, and a manifest can have a CPU limit.
+        let has_manifest = scenario.manifests.has_service(name);
         let is_called = has_calls
+            || has_manifest
             || paths().any(|path| path.contains(name))
             || matches!(scenario.platform.profile(name).role, Role::Dns | Role::Webhook);
         // An included file can have further keys.
@@ -105,7 +127,18 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
         warnings.extend(check(tables, |key, has| {
             let has = |key: &str| has(key) || included.is_some_and(|keys| keys.contains_key(key));
             Some(match key {
-                _ if OF_CALLS.contains(&key) && !calls => {
+                "readiness-calls" if !has_probe(scenario, name, &PROBES[..1]) => {
+                    format!(
+                        "has no effect: {name} has no readiness probe by HTTP, gRPC or a command"
+                    )
+                }
+                "liveness-calls" if !has_probe(scenario, name, &PROBES[1..]) => {
+                    format!(
+                        "has no effect: {name} has no liveness probe by HTTP, gRPC or a command"
+                    )
+                }
+                "cancels" if has_manifest => return None,
+                _ if OF_CALLS.contains(&key) && !has_next && !CALLS.iter().any(|key| has(key)) => {
                     format!("has no effect: {name} calls no other service")
                 }
                 _ if OF_REQUESTS.contains(&key) && !is_called => {
@@ -133,6 +166,35 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
                 _ => return None,
             })
         }));
+    }
+    warnings
+}
+
+/// Whether a service can have one of these probes, and its program answers it. The kernel answers one by TCP.
+fn has_probe(scenario: &Scenario, service: &str, probes: &[&str]) -> bool {
+    let mut steps = scenario.acts.iter().flat_map(|act| &act.steps);
+    let is_added = steps.any(|step| {
+        matches!(step.action, Action::Object(_))
+            && step.action.to_table().to_string().contains("Probe")
+    });
+    let is_answered = |probe: &serde_json::Value| probe.is_object() && probe["tcpSocket"].is_null();
+    let container = scenario.manifests.container(service);
+    is_added || container.is_none_or(|it| probes.iter().any(|name| is_answered(&it[name])))
+}
+
+/// Finds the rules whose `for` outlasts the scenario. `text` is that of the file.
+fn rules(file: &File, scenario: &Scenario, text: &str) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for (n, act) in scenario.acts.iter().enumerate() {
+        let rest: std::time::Duration =
+            scenario.acts[n..].iter().map(|it| it.lasts_at_most()).sum();
+        for step in &act.steps {
+            let is_too_long = step.rule.as_ref().is_some_and(|rule| step.at + rule.delay > rest);
+            let written = file.step.get(step.number - 1).and_then(|it| it.delay.as_ref());
+            let written = written.filter(|it| is_too_long && !text[it.span()].contains('{'));
+            let why = "`for` is never reached: the scenario ends earlier";
+            warnings.extend(written.map(|it| (it.span(), why.to_owned())));
+        }
     }
     warnings
 }

@@ -206,10 +206,10 @@ impl Pod {
         let (trace, env) = (Trace(&request.id), &self.container.env);
         let from = tokio::time::Instant::now();
         trace.heads_for(Some(env), FailurePlace::Proxy, next);
-        let Some(to) = self.container.route(next, self.config.proxy) else {
-            routes::explain(trace, None);
-            return Err((StatusCode::BAD_GATEWAY, format!("{next} has no ready pod")));
-        };
+        let to = self.container.route(next, self.config.proxy).map_err(|(reason, detail)| {
+            trace.fails(reason, &detail);
+            (StatusCode::BAD_GATEWAY, format!("{next} cannot be reached: {detail}"))
+        })?;
         let outgoing = OutgoingRequest {
             method: Method::POST,
             to,
@@ -229,7 +229,7 @@ impl Pod {
         let reuses = self.container.profile.has_keepalive;
         let answer = self.client.send_after(look_up, reuses, outgoing).await;
         if self.container.routes.is_some() {
-            routes::explain(trace, Some(&answer));
+            routes::explain(trace, &answer);
         }
         trace.called(from, &answer);
         match answer {

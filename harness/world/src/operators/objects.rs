@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use apimachinery::manifest;
+use apimachinery::selector::Selector as Labels;
 use futures_util::future::try_join_all;
 use harness_containers::Selector;
 use harness_scenario::manifests::{Manifests, server_containers};
+use harness_scenario::outcome::event_kind::DRAIN_BLOCKED;
 use harness_scenario::{Action, ObjectAction, Selection, describe_object};
 use mini_apiserver::rest_client::Error;
 use mini_apiserver::rest_client::accessors::{self, items, text};
@@ -38,7 +40,10 @@ impl BankOperator {
             ObjectAction::Patch(..) => "patches",
             ObjectAction::Delete(_) | ObjectAction::Withdraw(_) => "deletes",
         };
-        tracing::info!(kind = format!("step.{keyword}"), because, "{verb} {}", action.describe());
+        // The digest covers this text, so a cluster without manifests keeps the one that it had.
+        let what =
+            if self.manifests().is_given { action.describe_effect() } else { action.describe() };
+        tracing::info!(kind = format!("step.{keyword}"), because, "{verb} {what}");
         let mut written = Vec::new();
         match action {
             ObjectAction::Apply(text) => {
@@ -80,8 +85,11 @@ impl BankOperator {
         keyword: &str,
         mut written: Vec<Written>,
     ) -> Result<(), String> {
-        let why =
-            if written.is_empty() { "no such object exists" } else { "its objects are so already" };
+        let why = match written.is_empty() {
+            true => "no such object exists",
+            false if self.manifests().is_given => "its objects already have these values",
+            false => "its objects are so already",
+        };
         written.retain(|(has_changed, _)| *has_changed);
         if written.is_empty() {
             log_no_effect(keyword, why);
@@ -231,6 +239,19 @@ impl BankOperator {
         Ok(())
     }
 
+    /// Returns the name of the disruption budget that covers a pod.
+    async fn budget_of(&self, pod: &Value) -> Option<String> {
+        let path = format!(
+            "/apis/policy/v1/namespaces/{}/poddisruptionbudgets",
+            accessors::namespace(pod)
+        );
+        let list = self.api.list(&path).await.ok()?;
+        let covers = |it: &&Value| {
+            Labels::of_labels(&it["spec"]["selector"]).matches_labels(&pod["metadata"]["labels"])
+        };
+        items(&list, "/items").iter().find(covers).map(|it| accessors::name(it).to_owned())
+    }
+
     /// Evicts the pods of a node as `kubectl drain` does, within their disruption budgets. Returns whether there were any.
     pub(super) async fn evict_within_budgets(&self, node: &str) -> Result<bool, String> {
         let path = pods_on(node);
@@ -245,6 +266,7 @@ impl BankOperator {
                 json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata });
             let name = accessors::key(pod);
             async move {
+                let is_logged = OnceLock::new();
                 retry(RETRY_LIMIT, || async {
                     let found = self.find(&path).await.map_err(|error| error.to_string())?;
                     let Some(pod) = found.filter(|pod| accessors::uid(pod) == uid) else {
@@ -252,6 +274,15 @@ impl BankOperator {
                     };
                     if !accessors::is_terminating(&pod) {
                         let evicted = self.api.create(&format!("{path}/eviction"), &eviction).await;
+                        let is_blocked = evicted.as_ref().is_err_and(|it| it.code() == Some(429));
+                        if is_blocked
+                            && is_logged.get().is_none()
+                            && let Some(budget) = self.budget_of(&pod).await
+                        {
+                            is_logged.get_or_init(|| ());
+                            let text = format!("waits to evict {name}: the disruption budget {budget} does not allow it");
+                            tracing::info!(kind = DRAIN_BLOCKED, budget, "{text}");
+                        }
                         evicted
                             .map_err(|error| format!("cannot evict {name}: {}", error.message()))?;
                     }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::memory::{Account, NodeMemory};
 use super::modelled::Sidecars;
-use super::routes::Routes;
+use super::routes::{Routes, Unrouted};
 use crate::telemetry::{PodRecord, Visit};
 
 /// `cpu.cfs_period_us`: a container can use the quota of one period at once.
@@ -182,8 +182,11 @@ impl Container {
     }
 
     /// Returns the address for a call of a service: the proxy of the mesh, or else a ready pod.
-    pub fn route(&self, service: &str, proxy: SocketAddr) -> Option<SocketAddr> {
-        self.routes.as_ref().map_or(Some(proxy), |it| it.pick(service, &mut self.choices.lock()))
+    ///
+    /// # Errors
+    /// As [`Routes::pick`].
+    pub fn route(&self, service: &str, proxy: SocketAddr) -> Result<SocketAddr, Unrouted> {
+        self.routes.as_ref().map_or(Ok(proxy), |it| it.pick(service, &mut self.choices.lock()))
     }
 
     async fn use_cpu(&self, cpu: Duration) {

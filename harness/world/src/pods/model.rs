@@ -12,7 +12,7 @@ use harness_containers::Selector;
 use harness_env::Lock;
 use harness_env::host::BoxFuture;
 use harness_scenario::Scenario;
-use harness_scenario::manifests::main_container;
+use harness_scenario::manifests::{main_container, open_ports};
 use harness_scenario::outcome::event_kind::POD_PULL_FAILED;
 use harness_scenario::platform::{Keys, Profile, Schema};
 use harness_sim::World;
@@ -129,6 +129,14 @@ impl NodeModel {
             .routes
             .as_ref()
             .map_or(Some(crate::topology::port::SERVICE), |it| it.port_at(&service, ip));
+        let mut ports = open_ports(&pod, &container);
+        if let Some(ports) = &mut ports {
+            let hosts = self.images.scenario.manifests.hosts(&service);
+            ports.extend(hosts.flat_map(|it| &it.assumed_ports));
+        }
+        if let Some(routes) = spec.routes.as_ref().filter(|_| is_main) {
+            routes.set_ports(&service, ip, ports.clone());
+        }
         let program = port.filter(|_| is_main).map(|port| {
             spec.sidecars = sidecars.clone();
             self.images.role(&self.worker, &service, port, accessors::namespace(&pod))
@@ -138,7 +146,8 @@ impl NodeModel {
             false => format!("{}/{name}", accessors::name(&pod)),
         };
         let config = self.images.service_config(&self.worker, &service, 0);
-        let run = Run::start(self.world, (&host.name, &process, address), spec, config, program);
+        let run =
+            Run::start(self.world, (&host.name, &process, address), spec, config, program, ports);
         run.process().keepalive(self.images.apiserver, KEEPALIVE);
         if !is_main && has_keys {
             sidecars.add(name, &run);

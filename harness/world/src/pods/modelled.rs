@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use harness_env::Lock;
 use harness_env::host::BoxFuture;
+use harness_scenario::manifests::probe_port;
 use harness_sim::{Exit, Process, World};
 use mini_apiserver::kubelet::engine::{Execution, Instance, Log};
 use mini_apiserver::rest_client::accessors::items;
@@ -15,6 +16,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
 use super::container::{self, Container, OUT_OF_MEMORY, Spec};
+use super::routes::Ports;
 use crate::bank::service::{Prober, ServiceConfig};
 use crate::images::RoleProgram;
 
@@ -46,6 +48,7 @@ pub struct Run {
     pub address: IpAddr,
     world: World,
     process: Process,
+    ports: Ports,
     jobs: mpsc::UnboundedSender<(Job, Reply)>,
     signal: watch::Sender<Option<Signal>>,
     /// It is set when the container begins to serve.
@@ -86,6 +89,7 @@ impl Run {
         spec: Spec,
         config: ServiceConfig,
         program: Option<RoleProgram>,
+        ports: Ports,
     ) -> Arc<Self> {
         let ((jobs, inbox), (signal, signals)) = (mpsc::unbounded_channel(), watch::channel(None));
         let container = Arc::new(OnceLock::new());
@@ -110,7 +114,7 @@ impl Run {
             }
         });
         let measured = Lock::new((Instant::now(), Duration::ZERO));
-        Arc::new(Run { address, world, process, jobs, signal, container, measured })
+        Arc::new(Run { address, world, process, ports, jobs, signal, container, measured })
     }
 
     pub fn process(&self) -> &Process {
@@ -204,6 +208,8 @@ impl Instance for Run {
     }
 
     fn answer(&self, name: &str, action: &Value) -> Option<BoxFuture<'static, Result<(), String>>> {
+        let is_closed = |port: &u64| self.ports.as_ref().is_some_and(|open| !open.contains(port));
+        let closed = probe_port(action).as_u64().filter(is_closed);
         Some(match name {
             "postStart" | "preStop" => {
                 let time = hook_time(action);
@@ -212,6 +218,9 @@ impl Instance for Run {
                     Ok(())
                 })
             }
+            _ if closed.is_some() => Box::pin(std::future::ready(
+                closed.map_or(Ok(()), |it| Err(format!("port {it}: {REFUSED}"))),
+            )),
             // The kernel accepts the connection, however busy the program is.
             _ if action["tcpSocket"].is_object() => {
                 Box::pin(std::future::ready(self.serving().map(drop).ok_or(REFUSED.to_owned())))

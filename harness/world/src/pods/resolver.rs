@@ -60,7 +60,7 @@ impl Resolver {
         let host = self.container.routes.as_ref().and_then(|routes| routes.host_name(name));
         let path = &format!("/{}/{}", host.as_deref().unwrap_or(name), profile.dns_lookups);
         for _ in 0..ATTEMPTS {
-            let to = self.container.route(dns, self.proxy).ok_or("no DNS server is ready")?;
+            let to = self.container.route(dns, self.proxy).map_err(|_| "no DNS server is ready")?;
             let (method, body, within) = (Method::GET, Bytes::new(), profile.dns_timeout);
             let query = OutgoingRequest { method, to, host: dns, path, body, within };
             why = match self.client.send(query).await.map(|answer| answer.status) {

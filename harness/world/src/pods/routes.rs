@@ -3,7 +3,7 @@
 //! Each worker has a table of ready endpoints, which its kube-proxy follows through the API. As with iptables, the
 //! table routes while kube-proxy is down, and goes stale. A pod connects to the chosen pod directly.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,10 +31,17 @@ pub const KUBE_PROXY: &str = "kube-proxy";
 /// The interval at which a node port looks for the first table.
 const POLL: Duration = Duration::from_secs(1);
 
+/// The ports on which a pod listens; none for any.
+pub type Ports = Option<BTreeSet<u64>>;
+/// The reason for which a call reaches no pod, and its detail.
+pub type Unrouted = (FailureReason, String);
+
 /// What all workers know.
 pub struct Directory {
     /// The key of the Service of each service, and its port at the address of a node.
     services: BTreeMap<String, (String, u16)>,
+    /// The ports of the last pod of each service at each address.
+    ports: Lock<BTreeMap<(IpAddr, String), Ports>>,
     nodes: Vec<IpAddr>,
     api: SocketAddr,
 }
@@ -51,6 +58,7 @@ impl Directory {
             services: names.zip(port::HOST_NETWORK..).map(entry).collect(),
             nodes: topology.workers.iter().map(|worker| worker.host.ip).collect(),
             api: topology.api(),
+            ports: Lock::default(),
         })
     }
 }
@@ -82,14 +90,39 @@ impl Routes {
         }
     }
 
+    /// Notes the ports of a pod that starts.
+    pub fn set_ports(&self, service: &str, ip: IpAddr, ports: Ports) {
+        self.directory.ports.lock().insert((ip, service.to_owned()), ports);
+    }
+
     /// Draws a ready pod of a service.
-    pub fn pick(&self, service: &str, rng: &mut Rng) -> Option<SocketAddr> {
-        let (key, _) = self.directory.services.get(service)?;
-        let endpoints = self.table.lock().as_ref()?.1.get(key)?;
+    ///
+    /// # Errors
+    /// There is none, or it listens on no port of the Service.
+    pub fn pick(&self, service: &str, rng: &mut Rng) -> Result<SocketAddr, Unrouted> {
+        let no_route = |why: &str| (FailureReason::NoRoute, why.to_owned());
+        let table = self.table.lock().as_ref().map(|(_, table)| table.clone());
+        let table = table.ok_or_else(|| no_route("kube-proxy has no routes yet"))?;
+        let endpoints = self.directory.services.get(service).and_then(|(key, _)| table.get(key));
+        let endpoints = endpoints.ok_or_else(|| no_route("it has no Service or no Endpoints"))?;
         let subsets = items(&endpoints, "/subsets").iter();
-        let ready: Vec<_> = subsets.flat_map(|subset| items(subset, "/addresses")).collect();
-        let ip = text(rng.pick(&ready)?, "/ip").parse().ok()?;
-        Some(SocketAddr::new(ip, self.port_at(service, ip)?))
+        let ready: Vec<_> = subsets
+            .flat_map(|subset| items(subset, "/addresses").iter().map(move |it| (it, subset)))
+            .collect();
+        let chosen = rng.pick(&ready).and_then(|(address, subset)| {
+            let ip = text(address, "/ip").parse().ok()?;
+            Some((SocketAddr::new(ip, self.port_at(service, ip)?), items(subset, "/ports")))
+        });
+        let (to, targets) = chosen.ok_or_else(|| no_route("its Service has no ready pod"))?;
+        let mut targets = targets.iter().filter_map(|it| it["port"].as_u64());
+        let ports = self.directory.ports.lock();
+        match (targets.clone().next(), ports.get(&(to.ip(), service.to_owned()))) {
+            (Some(first), Some(Some(open))) if !targets.any(|port| open.contains(&port)) => Err((
+                FailureReason::Refused,
+                format!("its pods do not listen on the targetPort {first}"),
+            )),
+            _ => Ok(to),
+        }
     }
 
     fn is_of_boot(&self, boot: u64) -> bool {
@@ -140,14 +173,10 @@ impl Routes {
     }
 }
 
-/// Notes why a call without a proxy has failed. `result` is none if its service had no ready pod.
-pub fn explain(trace: Trace<'_>, result: Option<&Result<Answer, RequestError>>) {
-    match result {
-        None => trace.fails(FailureReason::NoRoute, "its Service has no ready pod"),
-        Some(Err(RequestError::Connect(..))) => {
-            trace.fails(FailureReason::Refused, "the connection to the pod fails");
-        }
-        Some(_) => {}
+/// Notes why a call without a proxy has failed, if no service can.
+pub fn explain(trace: Trace<'_>, result: &Result<Answer, RequestError>) {
+    if let Err(RequestError::Connect(..)) = result {
+        trace.fails(FailureReason::Refused, "the connection to the pod fails");
     }
 }
 
@@ -170,8 +199,8 @@ impl NodePort {
         };
         let (pending, began, trace) =
             (self.metrics.begin(&journey.name), Instant::now(), Trace(&request.id));
-        let Some(to) = self.routes.pick(&self.service, &mut self.rng.lock()) else {
-            explain(trace, None);
+        let picked = self.routes.pick(&self.service, &mut self.rng.lock());
+        let Ok(to) = picked.inspect_err(|(reason, detail)| trace.fails(*reason, detail)) else {
             return Answer::text(StatusCode::SERVICE_UNAVAILABLE, "no ready pod");
         };
         // The client gives up first.
@@ -179,7 +208,7 @@ impl NodePort {
         let outgoing =
             OutgoingRequest { method: Method::POST, to, host, path, body: incoming.body, within };
         let result = self.client.send(outgoing).await;
-        explain(trace, Some(&result));
+        explain(trace, &result);
         trace.called(began, &result);
         let answer =
             result.unwrap_or_else(|why| Answer::text(StatusCode::BAD_GATEWAY, why.to_string()));

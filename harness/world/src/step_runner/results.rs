@@ -1,6 +1,6 @@
-//! Corrects the results of steps that one event does not decide: rules, and failing pulls.
+//! Corrects the results of steps that one event does not decide: rules, failing pulls and blocked drains.
 
-use harness_scenario::outcome::event_kind::{POD_PULL_FAILED, STEP_NO_EFFECT};
+use harness_scenario::outcome::event_kind::{DRAIN_BLOCKED, POD_PULL_FAILED, STEP_NO_EFFECT};
 use harness_scenario::outcome::{StepOutcome, StepResult};
 use harness_scenario::{Action, FaultAction, Scenario};
 use harness_sim::Event;
@@ -30,6 +30,13 @@ pub(crate) fn correct_results(steps: &mut [StepOutcome], events: &[Event], scena
                 step.result = StepResult::NoEffect;
             }
             (Action::Fault(_), _) => {}
+            (_, StepResult::Unfinished) => {
+                let mut own = events.iter().filter(|it| it.process_id == step.process_id);
+                let blocked = own.rfind(|it| it.kind == DRAIN_BLOCKED);
+                if let Some(budget) = blocked.and_then(|it| it.fields.get("budget")) {
+                    step.why += &format!("; its last obstacle was the disruption budget {budget}");
+                }
+            }
             (_, StepResult::NoEffect)
                 if planned.rule.is_some()
                     && count(&format!("step.{}", step.action)) > count(STEP_NO_EFFECT) =>

@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use harness_env::Env;
-use harness_scenario::outcome::event_kind::RULE_ENDED;
+use harness_scenario::outcome::event_kind::{RULE_ENDED, RULE_STOPPED};
 use harness_scenario::outcome::{Evidence, StepOutcome};
 use harness_scenario::{Action, FaultAction, RULE_VARIABLES, Rule, Step, StepTrigger};
 use serde_json::Value;
@@ -70,17 +70,14 @@ struct Watcher<'r, D> {
 }
 
 impl StepRunner {
-    /// Follows a rule until the scenario ends. `number` is that of its outcome.
-    ///
-    /// # Errors
-    /// The rule is stopped, because it would act without end.
+    /// Follows a rule until the scenario ends, or until it would act without end. `number` is that of its outcome.
     pub(super) async fn follow_rule<D: Operator>(
         &self,
         env: &Env,
         due: &ScheduledStep,
         operator: &D,
         number: usize,
-    ) -> Result<(), String> {
+    ) {
         let rule = due.step.rule.as_ref().expect("the step is a rule");
         let subject = (rule, &*due.scenario);
         let mut watcher = Watcher {
@@ -111,9 +108,15 @@ impl StepRunner {
                 }
             };
             self.log.replace(number, watcher.outcome.clone());
-            result?;
+            if let Err(why) = result {
+                tracing::info!(kind = RULE_STOPPED, "{why}");
+                break;
+            }
         }
-        Ok(())
+        while let Some(result) = watcher.actions.next().await {
+            watcher.record_end(result);
+            self.log.replace(number, watcher.outcome.clone());
+        }
     }
 }
 
@@ -201,13 +204,9 @@ impl<'r, D: Operator> Watcher<'r, D> {
         let (rule, now) = (self.rule, Instant::now());
         let has_actions = rule.times.is_none_or(|times| memory.actions < times);
         if let Some(activation) = &memory.activation {
-            let is_over = match &rule.until {
+            let is_over = match rule.until {
                 None => !item.holds,
-                Some(until) => {
-                    self.variables().set("it", &item.value);
-                    self.variables().set("was", &activation.was);
-                    self.evaluate(until) == Ok(true.into())
-                }
+                Some(_) => self.is_until_met(item, &activation.was),
             };
             if is_over {
                 self.end_activation(memory, rule.until.as_deref().unwrap_or_default());
@@ -216,7 +215,11 @@ impl<'r, D: Operator> Watcher<'r, D> {
             }
             return Ok(());
         }
-        memory.holds_since = item.holds.then(|| memory.holds_since.unwrap_or(now));
+        let is_blocked = item.holds && self.is_until_met(item, &item.value);
+        if is_blocked && self.outcome.seen.is_empty() {
+            "its condition held, but `until` held too".clone_into(&mut self.outcome.why);
+        }
+        memory.holds_since = (item.holds && !is_blocked).then(|| memory.holds_since.unwrap_or(now));
         let is_due = match self.due.decision {
             StepTrigger::Always => self.looks == 1 && (item.holds || rule.for_each.is_none()),
             _ => memory.holds_since.is_some_and(|since| now - since >= rule.delay),
@@ -231,7 +234,7 @@ impl<'r, D: Operator> Watcher<'r, D> {
             || self.activations > ACTIVATIONS_MAX
         {
             return Err(format!(
-                "the rule is stopped after {} activations, because rules seem to trigger each other without end; \
+                "the rule is stopped after {} activations, because it seems to act without end; \
                  if that is meant, give it `times`",
                 self.activations - 1
             ));
@@ -240,6 +243,13 @@ impl<'r, D: Operator> Watcher<'r, D> {
         memory.activation = Some(Activation { was: item.value.clone(), next: None, faults });
         self.act(item, memory);
         Ok(())
+    }
+
+    fn is_until_met(&mut self, item: &Item, was: &Value) -> bool {
+        let Some(until) = &self.rule.until else { return false };
+        self.variables().set("it", &item.value);
+        self.variables().set("was", was);
+        self.evaluate(until) == Ok(true.into())
     }
 
     fn end_activation(&self, memory: &mut Memory, why: &str) {
@@ -309,7 +319,9 @@ impl<'r, D: Operator> Watcher<'r, D> {
         self.outcome.ended = self.actions.is_empty().then(|| self.runner.now());
         if let (Err(why), None) = (result, &self.outcome.error) {
             log_failure(self.due.step.action.keyword(), &self.due.step.actor, &why);
-            self.outcome.error = Some(why);
+            // The outcome has the time of the first action.
+            let time = self.runner.calendar.time(self.runner.now());
+            self.outcome.error = Some(format!("an action of the rule fails at {time}: {why}"));
         }
     }
 }

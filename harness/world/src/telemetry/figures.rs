@@ -256,7 +256,11 @@ impl Figures {
                 ..sum(requests.values().flatten().copied())
             };
             let buckets = requests.iter().map(figures).collect();
-            Some(ServiceOutcome { name: (*name).to_owned(), total, buckets })
+            let start = acts.first().map_or(f64::MIN, |act| act.start);
+            let own = self.containers.iter().filter(|life| *life.service == **name);
+            let warm_up_restarts =
+                own.filter(|it| it.is_restart && it.started < start).count() as u64;
+            Some(ServiceOutcome { name: (*name).to_owned(), total, buckets, warm_up_restarts })
         };
         restarts.iter().filter_map(service).collect()
     }

@@ -30,9 +30,10 @@ pub(super) fn summarize(
     kept.map(|(_, entry)| entry).collect()
 }
 
-/// Returns the service that an entry is about; empty for none.
-pub(super) fn service(entry: &TimelineEntry) -> &str {
-    entry.field("service").or_else(|| pod_service(entry.field("pod")?)).unwrap_or_default()
+/// Returns what the entries of one series share: a write of a program, or else their service, if any.
+pub(super) fn topic(entry: &TimelineEntry) -> &str {
+    let named = entry.field("write").or(entry.field("service"));
+    named.or_else(|| pod_service(entry.field("pod")?)).unwrap_or_default()
 }
 
 /// Returns the starts of an apiserver between two of its failures.
@@ -52,7 +53,7 @@ fn repeated_failures(entries: &mut [TimelineEntry], calendar: &Calendar) -> Vec<
         if let Some(kind) =
             EventKind::find(&entry.kind).filter(|it| it.repetition == Repetition::Series)
         {
-            all.entry((kind.name, service(entry).to_owned())).or_default().push((n, entry.at));
+            all.entry((kind.name, topic(entry).to_owned())).or_default().push((n, entry.at));
         }
     }
     let mut left_out = Vec::new();

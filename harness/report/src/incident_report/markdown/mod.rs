@@ -12,6 +12,7 @@ use markup::{heading, section, table};
 
 use super::{Report, health, impact, lessons_learned, overview, recorded_incident, summary_card};
 use crate::terminal::duration;
+use harness_explore::story::clause;
 use harness_explore::sweep::RecoveryMap;
 use harness_scenario::FaultAction;
 use harness_scenario::outcome::TimelineEntry;
@@ -133,7 +134,7 @@ fn add_impact(page: &mut String, report: &Report, card: &summary_card::Card) {
 }
 
 fn describe_action(report: &Report, entry: &TimelineEntry) -> String {
-    let action = format!("{}: {} {}", clock(report, entry.at), entry.actor, entry.text);
+    let action = format!("{}: {}", clock(report, entry.at), clause(entry));
     let evidence: Vec<&str> = entry.because.iter().take(EVIDENCE_MAX).map(String::as_str).collect();
     match &evidence[..] {
         [] => action,

@@ -125,9 +125,11 @@ fn describe_alert(report: &Report, journey: &JourneyOutcome, firing: Range<f64>)
 /// next one, or until the end of the act.
 fn evidence(report: &Report, clock: &ReplayClock) -> Vec<Fact> {
     let Report { scenario, outcome, .. } = report;
-    // The evidence of failing journeys is their alerts, which the list already contains.
+    // The evidence of failing journeys is their alerts, which the list already contains. That of
+    // a rule, which has no symptom, is not seen by the staff.
     let has_evidence = |step: &&StepOutcome| {
-        !step.seen.is_empty() && step.symptom.as_deref() != Some(Symptom::JourneysFailing.name())
+        !step.seen.is_empty()
+            && step.symptom.as_ref().is_some_and(|it| it != Symptom::JourneysFailing.name())
     };
     let steps: Vec<&StepOutcome> = outcome.steps.iter().filter(has_evidence).collect();
     let mut facts = Vec::new();

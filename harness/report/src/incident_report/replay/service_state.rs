@@ -1,4 +1,4 @@
-//! The times at which a service fails although its pods run.
+//! The times at which a service fails, or cannot be reached, although its pods run.
 
 use std::collections::BTreeMap;
 
@@ -13,19 +13,47 @@ use harness_scenario::platform::Role;
 const DEGRADED: f64 = 0.05;
 const DOWN: f64 = 0.5;
 
-/// Returns the states of a service: those of its `pods`, unless requests fail in the service itself.
+/// Returns the states of a service: those of its `pods`, unless requests fail in it or on the way to it.
 pub fn with_failures(report: &Report, clock: &ReplayClock, service: &str, pods: &Track) -> Track {
-    let failures = failures(report, clock, service);
-    let mut times: Vec<f64> = pods.0.iter().chain(&failures.0).map(|state| state.0).collect();
+    let (failures, lost) = (failures(report, clock, service), unreached(report, clock, service));
+    let mut times: Vec<f64> =
+        pods.0.iter().chain(&failures.0).chain(&lost.0).map(|state| state.0).collect();
     times.sort_by(f64::total_cmp);
     let mut track = Track::absent();
     for at in times {
-        let (own, failure) = (pods.at(at), failures.at(at));
+        let own = pods.at(at);
         let has_pods = own.is_none_or(|state| state.1 != Health::Down);
-        let failure = failure.filter(|state| state.1 != Health::Absent && has_pods);
+        let mut all = failures.at(at).into_iter().chain(lost.at(at));
+        let failure = all.find(|state| state.1 != Health::Absent && has_pods);
         if let Some((_, health, text)) = failure.or(own) {
             track.push(at, *health, text);
         }
+    }
+    track
+}
+
+/// Returns the times at which requests do not arrive at a service.
+fn unreached(report: &Report, clock: &ReplayClock, service: &str) -> Track {
+    let mut lost: BTreeMap<i64, u64> = BTreeMap::new();
+    for FailureSeries { failure, buckets, .. } in &report.outcome.failures {
+        if failure.place != FailurePlace::Service
+            && failure.service == service
+            && failure.reason != FailureReason::Late
+        {
+            buckets.iter().for_each(|(start, count)| *lost.entry(*start).or_default() += count);
+        }
+    }
+    let own = report.outcome.services.iter().find(|one| one.name == service);
+    let mut track = Track::absent();
+    for (start, count) in lost {
+        let arrived = own.and_then(|it| it.buckets.iter().find(|it| it.start == start));
+        let health = match count as f64 / (count + arrived.map_or(0, |it| it.requests)) as f64 {
+            DOWN.. => Health::Down,
+            DEGRADED.. => Health::Degraded,
+            _ => continue,
+        };
+        track.push(clock.second(start as f64), health, "not reached");
+        track.push(clock.second((start + WIDTH) as f64), Health::Absent, "");
     }
     track
 }

@@ -13,7 +13,7 @@ use super::{Area, BOX_HEIGHT, Part, Report};
 use harness_scenario::outcome::ComponentState;
 use harness_scenario::outcome::buckets::Bucket;
 use harness_scenario::platform::Role;
-use harness_scenario::{Action, Journey};
+use harness_scenario::{Action, Calls, Journey};
 
 const TOP: f64 = 34.0;
 const ROW: f64 = 48.0;
@@ -40,7 +40,8 @@ struct Place<'a> {
 /// Returns the journeys, services and paths.
 pub fn services(report: &Report, clock: &ReplayClock, cluster: &Cluster) -> Services {
     let journeys = rows(&report.scenario.workload.journeys);
-    let places = places(report, &journeys);
+    let calls = Calls::of(report.scenario, &report.outcome.settings);
+    let places = places(report, &calls, &journeys);
     let columns = places.iter().map(|place| place.column + 1).max().unwrap_or(0);
     let rows = places.iter().map(|place| place.row + 1.0).fold(journeys.len() as f64, f64::max);
     let right = cluster.frame.x - if columns > 0 { MARGIN } else { 0.0 };
@@ -80,12 +81,13 @@ pub fn services(report: &Report, clock: &ReplayClock, cluster: &Cluster) -> Serv
     }
     let mut hops: BTreeMap<(usize, Option<&str>, &str), Vec<&Journey>> = BTreeMap::new();
     for (row, journey) in journeys.iter().enumerate() {
-        let before =
-            std::iter::once(None).chain(journey.path.iter().map(|name| Some(name.as_str())));
-        for (from, to) in before.zip(&journey.path) {
+        for hop in calls.hops(&journey.name) {
             // Each journey has its own line to its first service.
-            let row = if from.is_none() { row } else { 0 };
-            hops.entry((row, from, to)).or_default().push(journey);
+            let row = if hop.from.is_none() { row } else { 0 };
+            let users = hops.entry((row, hop.from.as_deref(), &hop.to)).or_default();
+            if users.last().is_none_or(|last| last.name != journey.name) {
+                users.push(journey);
+            }
         }
     }
     let find = |name: &str| places.iter().find(|place| place.name == name).map(area);
@@ -109,7 +111,8 @@ pub fn services(report: &Report, clock: &ReplayClock, cluster: &Cluster) -> Serv
 
 /// Returns whether the drawing has a service.
 pub fn has_services(report: &Report) -> bool {
-    !places(report, &rows(&report.scenario.workload.journeys)).is_empty()
+    let calls = Calls::of(report.scenario, &report.outcome.settings);
+    !places(report, &calls, &rows(&report.scenario.workload.journeys)).is_empty()
 }
 
 /// Returns the journeys, with those next to each other that begin at the same service.
@@ -124,12 +127,17 @@ fn rows(journeys: &[Journey]) -> Vec<&Journey> {
 
 /// Returns the place of each service on a path, and of those that a step names, that had
 /// requests or that others depend on.
-fn places<'a>(report: &Report<'a>, journeys: &[&'a Journey]) -> Vec<Place<'a>> {
+fn places<'a>(report: &Report<'a>, calls: &'a Calls, journeys: &[&'a Journey]) -> Vec<Place<'a>> {
     let mut columns: BTreeMap<&str, usize> = BTreeMap::new();
     for journey in journeys {
-        for (n, service) in journey.path.iter().enumerate() {
-            let column = columns.entry(service).or_default();
-            *column = (*column).max(n);
+        let mut depths: BTreeMap<&str, usize> = BTreeMap::new();
+        for hop in calls.hops(&journey.name) {
+            let after =
+                hop.from.as_deref().and_then(|from| depths.get(from)).map_or(0, |it| it + 1);
+            let depth = depths.entry(&hop.to).or_default();
+            *depth = after.max(*depth);
+            let column = columns.entry(&hop.to).or_default();
+            *column = after.max(*column);
         }
     }
     let last = columns.values().copied().max().unwrap_or(0);
@@ -150,7 +158,7 @@ fn places<'a>(report: &Report<'a>, journeys: &[&'a Journey]) -> Vec<Place<'a>> {
     for column in 0..=last {
         let inside = columns.iter().filter(|(_, other)| **other == column).map(|(name, _)| *name);
         let mut wanted: Vec<(f64, &str)> =
-            inside.map(|name| (wanted_row(name, journeys), name)).collect();
+            inside.map(|name| (wanted_row(name, calls, journeys), name)).collect();
         wanted.sort_by(|one, other| one.0.total_cmp(&other.0).then(one.1.cmp(other.1)));
         let mut free = 0.0;
         let count = wanted.len();
@@ -165,8 +173,10 @@ fn places<'a>(report: &Report<'a>, journeys: &[&'a Journey]) -> Vec<Place<'a>> {
 }
 
 /// Returns the mean row of the journeys that need a service; the last row for other services.
-fn wanted_row(service: &str, journeys: &[&Journey]) -> f64 {
-    let needs = |(_, journey): &(usize, &&Journey)| journey.path.iter().any(|name| name == service);
+fn wanted_row(service: &str, calls: &Calls, journeys: &[&Journey]) -> f64 {
+    let needs = |(_, journey): &(usize, &&Journey)| {
+        calls.hops(&journey.name).iter().any(|hop| hop.to == service)
+    };
     let rows: Vec<f64> =
         journeys.iter().enumerate().filter(needs).map(|(row, _)| row as f64).collect();
     match rows.len() {

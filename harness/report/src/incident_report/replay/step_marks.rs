@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use super::super::impact::outage_periods;
 use super::Report;
 use super::clock::ReplayClock;
 use super::track::{Health, Track};
@@ -145,24 +146,25 @@ fn random_faults(scenario: &Scenario, outcome: &Outcome) -> Vec<Occurrence> {
     random.map(occurrence).collect()
 }
 
-/// Returns the partial and total phases.
+/// Returns the periods of outages.
 pub fn phase_bands(report: &Report, clock: &ReplayClock) -> Vec<Band> {
     let band = |phase: &Phase| {
         let (from, to) = (clock.percent(phase.start as f64), clock.percent(phase.end as f64));
         Band { name: phase.name.clone(), percent: from, width: to - from }
     };
-    report.outcome.outage_periods(report.scenario).iter().map(band).collect()
+    outage_periods(report).iter().map(band).collect()
 }
 
 /// Returns the phase at each time.
 pub fn phase_track(report: &Report, clock: &ReplayClock) -> Track {
     let mut track = Track::default();
     track.push(0.0, Health::Ok, "no outage");
-    let periods = report.outcome.outage_periods(report.scenario);
+    let periods = outage_periods(report);
     for (n, period) in periods.iter().enumerate() {
         let (health, text) = match period.name.as_str() {
             "total" => (Health::Down, "total outage"),
-            _ => (Health::Degraded, "partial outage"),
+            "partial" => (Health::Degraded, "partial outage"),
+            _ => (Health::Degraded, "outage"),
         };
         track.push(clock.second(period.start as f64), health, text);
         let end = clock.second(period.end as f64);

@@ -175,19 +175,18 @@ fn with_outage<T>(test: impl FnOnce(&Report) -> T) -> T {
 }
 
 #[test]
-fn graph_without_an_explanation_leads_from_each_candidate_to_the_outage() {
+fn graph_without_an_explanation_leads_to_each_outage_only_from_earlier_entries() {
     let graph = with_outage(cause_graph::causes).expect("the outage has causes");
     assert_eq!((graph.tested, graph.title), (false, "Untested candidates"));
-    // The events with a causal link, the other step of the chain, and the outage.
-    assert_eq!(graph.nodes.len(), 11 + 1 + 1);
-    // The causal links, and the five events without a further effect.
-    assert_eq!(graph.edges.len(), 9 + 5);
-    let (outage, others) = graph.nodes.split_last().expect("nodes");
-    assert_eq!(
-        (outage.class, outage.text.as_str()),
-        ("outage", "14:10–15:31 Outage of 1 h 21 min")
-    );
-    assert!(others.iter().all(|node| node.x + node.width < outage.x));
+    let (others, outages) = graph.nodes.split_at(graph.nodes.len() - 2);
+    assert_eq!(outages[0].text, "14:10–15:31 Outage of 1 h 21 min for current-payment");
+    assert!(outages[1].text.starts_with("15:13–15:31 Outage of 17 min 50 s for app-feed"));
+    for (outage, begins) in outages.iter().zip(["14:10", "15:13"]) {
+        let mut before = outage.after.iter().map(|n| &others[n - 1]).peekable();
+        assert!(before.peek().is_some(), "{}", outage.text);
+        assert!(before.all(|it| &it.time[it.time.len() - 5..] <= begins && it.x < outage.x));
+    }
+    assert!(others.iter().all(|node| !node.text.contains("deletes")), "the repair is no cause");
     for (n, one) in graph.nodes.iter().enumerate() {
         let overlaps = |other: &&cause_graph::Node| {
             one.x == other.x && one.y < other.y + other.height && other.y < one.y + one.height

@@ -1,0 +1,96 @@
+//! The story, the verdict and the graph of causes say only what a run shows.
+
+use super::claims::scenario;
+use super::shop::{Shop, prints, step};
+use super::small::Folder;
+
+/// Returns the report of a scenario without its data, with a single space between words.
+fn report(file: &str, path: &str, options: &[&str]) -> String {
+    prints(&[&["report", "--run", file, "-o", path], options].concat(), &[]);
+    let html = std::fs::read_to_string(path).expect("a page");
+    Vec::from_iter(html.split("<script").next().expect("the page").split_whitespace()).join(" ")
+}
+
+/// Returns the nodes of the graph of causes, each with the numbers of those that lead to it.
+fn graph(report: &str) -> Vec<String> {
+    let (_, section) = report.split_once("<section id=\"causes\">").expect("the section");
+    let items = section.split("</ol>").next().expect("the list").split("<li ").skip(1);
+    let text =
+        |item: &str| item.split('<').filter_map(|part| Some(part.split_once('>')?.1)).collect();
+    items.map(text).map(|text: String| text.replace("&#x2f;", "/")).collect()
+}
+
+#[test]
+fn each_outage_has_its_own_candidate_end_and_node() {
+    let file = scenario("later-outage");
+    let expected = [
+        "of pay failed (outage 2)",
+        "of find failed too (outage 1)",
+        "after 2 s: at 12:02:00 the pods of find are paused for 90 s; 2 other steps precede it",
+        "Outage 2 ends after ops scales bank to 1 at 12:01:20",
+        "outage 1 ends after the pause is over at 12:03:30",
+        "candidates 12:00:10: ops scales bank to 0 12:02:00: the pods of find are paused",
+        "later steps 12:01:20: ops scales bank to 1",
+    ];
+    prints(&["run", &file], &expected);
+
+    let page = report(&file, &Folder::new("later-outage").path("report.html"), &[]);
+    let expected = [
+        "1. 12:00 ops scales bank to 0",
+        "2. 12:02 the pods of find are paused for 90 s",
+        "3. 12:00–12:01 Outage of 1 min 10 s for pay ← 1",
+        "4. 12:02–12:03 Outage of 1 min 30 s for find ← 2",
+    ];
+    assert_eq!(graph(&page), expected);
+    for text in [
+        "<dt>2 outages</dt><dd>2 min 40 s</dd>",
+        "<dd>2 of 2 journeys</dd>",
+        "<span class=\"outage\" style=\"left: 50",
+        "id=\"path-pay-bank\"",
+        "<strong>bank</strong> <small>service</small>",
+    ] {
+        assert!(page.contains(text), "`{text}` is missing in {page}");
+    }
+}
+
+#[test]
+fn rule_that_prolongs_an_outage_is_in_the_story_and_follows_its_trigger() {
+    let pause = step("+10s", "action = 'pause'\non = 'service cart'\nduration = '25s'");
+    let rule = "[[rule]]\nname = 'bot'\nwhen = 'journeys.visits.success < 0.2'\nfor = '8s'\ntimes = 1\n\
+                action = 'patch'\nobject = 'service/cart'\npatch = 'spec: {selector: {app: none}}'\n";
+    let shop = Shop::with(
+        "prolongs",
+        &format!("service = [{{ name = 'web', calls = ['cart'] }}]\n{pause}{rule}"),
+    );
+    let path = |name: &str| shop.folder.join(name).to_string_lossy().into_owned();
+    let expected = [
+        "of them timed out on the way to cart, after 3 s, and in all,",
+        "tested At 12:00:10 the pods of cart are paused for 25 s; at 12:00:",
+        "the assumed rule bot patches service/cart to set spec.selector.app = none.",
+        "without the rule bot (step.2=off)",
+        "Makes it longer or worse: step.2",
+        "12:00:10 team: pause does not run",
+    ];
+    shop.prints("explain", &["--cache", &path("cache")], &expected);
+
+    let page = report(&shop.file, &path("report.html"), &["--explanation", &path("cache")]);
+    let expected = [
+        "1. 12:00 the pods of cart are paused for 25 s",
+        "2. 12:00, assumed rule bot patches service/cart to set spec.selector.app = none ← 1",
+        "3. 12:00–12:01 Outage of 1 min 20 s for visits ← 1",
+        "4. 12:00–12:01 Longer or worse outage for visits ← 2",
+    ];
+    assert_eq!(graph(&page), expected);
+    assert!(page.contains("id=\"service-cart\" data-state=\"down\""), "{page}");
+}
+
+#[test]
+fn fault_that_recurs_is_not_named_as_the_end_of_its_failures() {
+    let rule = "[[rule]]\nname = 'reaper'\nwhen = 'true'\nevery = '20s'\ntimes = 3\n\
+                action = 'delete'\nobject = 'pods'\nselector = 'app=cart'\n";
+    let services =
+        "service = [{ name = 'web', calls = ['cart'] }, { name = 'cart', start-time = '4s' }]\n";
+    let expected =
+        ["the first of 3 actions until 12:00:40", "ends for a reason that the run does not show"];
+    Shop::with("recurs", &format!("{services}{rule}")).prints("run", &[], &expected);
+}

@@ -1,0 +1,97 @@
+//! Tells what would have prevented the outages of a run, and what made them worse.
+
+use super::{Basis, Part, Sentence, sentence, words};
+use crate::counterfactual::but_for::ButFor;
+use crate::counterfactual::{Cause, Explanation};
+use crate::runs::RunSummary;
+use harness_scenario::outcome::Severity;
+use harness_scenario::{Scenario, describe_duration};
+
+/// The number of changes that one clause names.
+const CHANGES_MAX: usize = 4;
+
+pub(super) fn tell(parts: &[Part]) -> Sentence {
+    let found = parts[0].found.filter(|_| parts.iter().any(|part| part.causes.is_some()));
+    let Some(found) = found else {
+        return sentence(
+            Basis::Untested,
+            "no run has tested what would have prevented it".to_owned(),
+        );
+    };
+    let (scenario, run) = (parts[0].scenario, parts[0].run);
+    let clause = |part: &Part| {
+        let barriers = part.own.map_or(&[][..], |own| &own.barriers);
+        let (causes, subject) = (part.causes.as_deref().unwrap_or_default(), &part.subject);
+        match changes(scenario, run, found, causes, barriers) {
+            all if all.is_empty() => format!("no tried change is shown to prevent {subject}"),
+            all => format!("{subject} does not happen {}", words::either(all)),
+        }
+    };
+    let mut clauses: Vec<String> = parts.iter().map(clause).collect();
+
+    let causes = parts.iter().flat_map(|part| part.causes.iter().flatten());
+    let mut told: Vec<&String> = causes.flat_map(|cause| &cause.conditions).collect();
+    let mut worse: Vec<&ButFor> = Vec::new();
+    for change in parts.iter().flat_map(|part| &part.worsened_by) {
+        if !told.contains(&&change.factor) {
+            told.push(&change.factor);
+            worse.push(change);
+        }
+    }
+    worse.sort_by(|one, other| one.lost_seconds.total_cmp(&other.lost_seconds));
+    if !worse.is_empty() {
+        let loss = |it: &&ButFor| {
+            format!("{} {}", describe_duration(it.lost_seconds), words::change(scenario, run, it))
+        };
+        let losses = shorten(worse.iter().map(loss).collect(), "other values with");
+        let lost = describe_duration(run.lost_seconds());
+        clauses.push(format!(
+            "the lost time of the run falls from {lost} to {}",
+            words::either(losses)
+        ));
+    }
+
+    let is_untold =
+        |cause: &&Cause| is_sure(cause) && cause.conditions.iter().any(|it| !told.contains(&it));
+    let others: Vec<&Cause> = found.causes.iter().filter(is_untold).collect();
+    if !others.is_empty() && found.target != Severity::DataLoss {
+        let all = words::either(changes(scenario, run, found, &others, &[]));
+        clauses.push(format!("the run does not become {} {all}", found.target.name()));
+    }
+    sentence(Basis::Tested, clauses.join("; "))
+}
+
+/// Whether the story may name a cause. A change before a rare event can prevent that by chance.
+pub(super) fn is_sure(cause: &Cause) -> bool {
+    cause.is_established() && !cause.rare_event_differs
+}
+
+/// Describes the removal of each cause and the addition of each barrier, the settings first.
+pub(super) fn changes(
+    scenario: &Scenario,
+    run: &RunSummary,
+    found: &Explanation,
+    causes: &[&Cause],
+    barriers: &[String],
+) -> Vec<String> {
+    let describe = |name: &String| {
+        let change = found.changes().find(|change| change.factor == *name)?;
+        Some(words::change(scenario, run, change))
+    };
+    let together = |cause: &&Cause| {
+        cause.conditions.iter().filter_map(describe).collect::<Vec<_>>().join(" and ")
+    };
+    let barriers = barriers.iter().filter_map(describe);
+    let mut all: Vec<String> = causes.iter().map(together).chain(barriers).collect();
+    all.sort_by_key(|change| change.starts_with("without"));
+    shorten(all, "with any of")
+}
+
+/// Replaces the end of a long list by its number, after the words `before`.
+fn shorten(mut all: Vec<String>, before: &str) -> Vec<String> {
+    if all.len() > CHANGES_MAX {
+        let more = all.split_off(CHANGES_MAX - 1).len();
+        all.push(format!("{before} {more} other changes"));
+    }
+    all
+}

@@ -1,0 +1,104 @@
+//! Finds the references of manifests and steps that lead to no object.
+//!
+//! A real program can create any object, so a scenario with one gets only the warnings about ports.
+
+use std::ops::Range;
+
+use serde_json::Value;
+
+use super::file::File;
+use crate::manifests::{port_warnings, selects, text};
+use crate::{Action, ObjectAction, Scenario, describe_object, placeholder, suggest};
+
+/// The kinds whose objects no controller of the cluster creates in the namespaces of manifests.
+const ONLY_APPLIED: [&str; 6] = [
+    "Deployment",
+    "StatefulSet",
+    "DaemonSet",
+    "Service",
+    "HorizontalPodAutoscaler",
+    "PodDisruptionBudget",
+];
+
+/// Returns the installed objects, and behind them those that steps apply.
+fn all_objects(scenario: &Scenario) -> Vec<Value> {
+    let mut all = scenario.manifests.objects.clone();
+    for step in scenario.acts.iter().flat_map(|act| &act.steps) {
+        if let Action::Object(ObjectAction::Apply(text)) = &step.action {
+            all.extend(scenario.manifests.objects_of(text));
+        }
+    }
+    all
+}
+
+/// Whether an object can exist: a manifest has it, or it belongs to a service without one.
+fn exists(scenario: &Scenario, objects: &[Value], kind: &str, name: &str) -> bool {
+    objects.iter().any(|it| it["kind"] == kind && text(it, "/metadata/name") == name)
+        || (scenario.service_names().contains(name) && !scenario.manifests.has_service(name))
+        || (kind, name) == ("Service", "kubernetes")
+}
+
+/// Returns a sentence on each reference within the manifests that leads nowhere.
+pub(super) fn of_manifests(scenario: &Scenario) -> Vec<String> {
+    let (manifests, objects) = (&scenario.manifests, all_objects(scenario));
+    let first =
+        manifests.workloads.iter().filter_map(|it| objects.iter().find(|o| it.is_defined_by(o)));
+    let mut all = Vec::from_iter(first.flat_map(|workload| port_warnings(workload, &objects)));
+    let has_pods = |service: &Value| {
+        let places = ["/spec/template", "/spec/jobTemplate/spec/template"];
+        let mut near = objects
+            .iter()
+            .filter(|it| it["metadata"]["namespace"] == service["metadata"]["namespace"]);
+        let pod = |it: &Value| {
+            let template = places.iter().find_map(|place| it.pointer(place));
+            template
+                .or((it["kind"] == "Pod").then_some(it))
+                .is_some_and(|it| selects(service, &it["metadata"]["labels"]))
+        };
+        near.any(pod)
+    };
+    for object in
+        manifests.objects.iter().filter(|_| manifests.is_given && manifests.images.is_empty())
+    {
+        let [kind, target] =
+            ["kind", "name"].map(|it| text(&object["spec"]["scaleTargetRef"], &format!("/{it}")));
+        let has_selector = object["spec"]["selector"].as_object().is_some_and(|it| !it.is_empty());
+        let why = match text(object, "/kind") {
+            "Service" if has_selector && !has_pods(object) => {
+                "selects no pod of the manifests".to_owned()
+            }
+            "HorizontalPodAutoscaler" if !exists(scenario, &objects, kind, target) => {
+                format!("has no effect: no manifest has its {kind} `{target}`")
+            }
+            _ => continue,
+        };
+        all.push(format!("{} {why}", describe_object(object)));
+    }
+    all
+}
+
+/// Returns the position of each `object` of a step that no manifest has, with a sentence.
+pub(super) fn of_steps(file: &File, scenario: &Scenario) -> Vec<(Range<usize>, String)> {
+    let manifests = &scenario.manifests;
+    if !manifests.is_given || !manifests.images.is_empty() {
+        return Vec::new();
+    }
+    let objects = all_objects(scenario);
+    let missing = |written: &toml::Spanned<String>| {
+        let (word, name) =
+            written.get_ref().split_once('/').filter(|it| !placeholder::is_in(it.1))?;
+        let kind = manifests.resource(word)?.kind;
+        if !ONLY_APPLIED.contains(&kind.as_str()) || exists(scenario, &objects, &kind, name) {
+            return None;
+        }
+        let known =
+            objects.iter().filter(|it| it["kind"] == kind).map(|it| text(it, "/metadata/name"));
+        let nearest = suggest::nearest(name, &Vec::from_iter(known));
+        let help = nearest.map_or(String::new(), |it| format!("; did you mean `{it}`?"));
+        Some((
+            written.span(),
+            format!("`object` selects nothing: no manifest has the {kind} `{name}`{help}"),
+        ))
+    };
+    file.step.iter().filter_map(|step| missing(step.object.as_ref()?)).collect()
+}
