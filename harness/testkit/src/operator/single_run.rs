@@ -134,7 +134,7 @@ async fn direct(
     let result = tokio::select! {
         biased;
         why = stage.host.drive(&stage.replicas) => Err(Violation::new(HOST, why, Vec::new())),
-        violation = guard(&find_end) => Err(violation),
+        violation = guard(find_end) => Err(violation),
         result = course => match (find_end(), certain()) {
             (Some(violation), _) => Err(violation),
             (None, Some(violation)) => Err(result.err().into_iter().fold(violation, Violation::and)),
