@@ -115,6 +115,107 @@ fn keys_of_services_agree_with_their_calculation() {
 }
 
 #[test]
+fn keys_of_calls_agree_with_their_calculation() {
+    let services = [
+        ("timeout", 1.0, "replicas = 1, calls = ['slow'], timeout = '300ms', retries = 2"),
+        ("retries", 5.0, "replicas = 1, calls = ['flaky'], retries = 2"),
+        ("backoff", 2.0, "replicas = 1, calls = ['broken'], retries = 2, retry-backoff = '400ms'"),
+        ("budget", 5.0, "replicas = 1, calls = ['counted'], retries = 3, retry-budget = '10%'"),
+        ("optional", 1.0, "replicas = 1, optional-calls = ['broken', 'steady']"),
+        ("slow", 0.0, "replicas = 1, delay = '9s'"),
+        ("flaky", 0.0, "replicas = 1, errors = '50%'"),
+        ("broken", 0.0, "replicas = 1, errors = '100%'"),
+        ("counted", 0.0, "replicas = 1, errors = '100%'"),
+        ("steady", 0.0, "replicas = 1, delay = '200ms'"),
+    ];
+    let run = run(("", ""), &services, 1, &[]);
+    let of = |name| figures(&run, name);
+    let failed = |name| of(name).failed as f64 / of(name).requests as f64;
+    let calls = |from, to| of(to).requests as f64 / of(from).requests as f64;
+    assert_near(of("timeout").latency_p50, 3.0 * 0.3, 0.02);
+    assert_near(calls("timeout", "slow"), 3.0, 0.1);
+    assert_near(failed("retries"), 0.5_f64.powi(3), 0.05);
+    assert_near(calls("retries", "flaky"), 1.0 + 0.5 + 0.25, 0.15);
+    // Two uniform waits, of up to 400 and 800 ms.
+    assert_near(of("backoff").latency_p50, 0.2 + 0.4, 0.08);
+    // The warm-up has spent the saved retries.
+    assert_near(calls("budget", "counted"), 1.1, 0.02);
+    assert_near(failed("optional"), 0.0, 0.0);
+    assert_near(of("optional").latency_p50, 0.2, 0.02);
+}
+
+#[test]
+fn keys_of_dns_agree_with_their_calculation() {
+    let services = [
+        ("lookups", 1.0, "replicas = 1, calls = ['leaf'], dns-lookups = 5"),
+        ("cache", 1.0, "replicas = 1, calls = ['leaf'], dns-lookups = 5, dns-cache = '1h'"),
+        ("reuse", 1.0, "replicas = 1, calls = ['leaf'], dns-lookups = 5, keepalive = true"),
+        ("waits", 1.0, "replicas = 1, calls = ['leaf'], dns-timeout = '700ms'"),
+        ("leaf", 0.0, "replicas = 1"),
+        ("dns", 0.0, "role = 'dns', replicas = 1, cpu-per-request = '10ms'"),
+    ];
+    let run = run(
+        ("", "dns-lookups = 0"),
+        &services,
+        1,
+        &[(45, "pause", "on = 'service dns', duration = '1m'")],
+    );
+    assert_near(figures(&run, "lookups").latency_p50, 5.0 * 0.01, 0.01);
+    for name in ["cache", "reuse"] {
+        assert_near(figures(&run, name).latency_p50, 0.0, 0.01);
+    }
+    let unresolved =
+        run.outcome.failures.iter().find(|it| it.journey == "waits").expect("failures");
+    assert_near(unresolved.latency, 2.0 * 0.7, 0.03);
+}
+
+#[test]
+fn times_of_leaks_surges_repairs_and_the_grace_agree_with_their_keys() {
+    let services = [
+        (
+            "leaks",
+            0.001,
+            "replicas = 1, memory = '20Mi', leak-per-request = '1Mi', memory-limit = '120Mi'",
+        ),
+        ("grace", 5.0, "replicas = 1, api-grace = '20s'"),
+    ];
+    let steps = [
+        (0, "surge", "journey = 'leaks', rate = 10, duration = '15s'"),
+        (20, "pause", "on = 'apiservers', duration = '30s'"),
+    ];
+    let first = |run: &Run, kind| f64::from(*run.times(kind).first().expect(kind));
+    let pods = run(("", ""), &services, 1, &steps);
+    // 100 requests at ten a second.
+    assert_near(first(&pods, "pod.out-of-memory"), 10.0, 3.0);
+    // A pod asks every 4 s, so its last answer is up to that much older than the pause.
+    assert_near(first(&pods, "service.api-lost"), 20.0 + 20.0 - 2.0, 2.0);
+
+    let nodes = "nodes = { repair-after = '60s', boot-time = '30s' }";
+    let nodes =
+        run((nodes, ""), &[("back", 0.2, "replicas = 1")], 3, &[(0, "power-off", "on = 'node-1'")]);
+    // Heartbeats and the scans of the repair are each 10 s apart.
+    let recreated = first(&nodes, "node.recreated");
+    assert_near(recreated, 60.0, 20.0);
+    let mut changes = nodes.outcome.state_changes.iter();
+    let boot = changes.rfind(|it| (&*it.machine, &*it.process) == ("node-1", "kubelet"));
+    assert_near(boot.expect("a kubelet").at - recreated, 30.0, 1.0);
+}
+
+#[test]
+fn list_takes_the_cpu_time_of_its_objects() {
+    let system = "cluster = { zones = ['a'], namespace = 'default', etcd-members = 1, apiservers = 1 }
+        control-plane = { cpu-per-request = '5ms', cpu-per-object = '20ms' }
+        number = [{ name = 'services', default = 1, min = 1, max = 1 }, { name = 'workers', default = 2, min = 2, max = 2 }]
+        service = [{ name = 'back', replicas = 3 }]
+        workload.patience = '5s'
+        workload.journey = [{ name = 'list', entry = 'api-list', rate = 0.5, objective = 0.9, latency = '1ms' }]";
+    let run = small_scenarios::run(system, 1, &[]);
+    // Three pods and two proxies. Every answer is late, so the failures have its latency.
+    let network = run.outcome.failures[0].latency - (0.005 + 5.0 * 0.02);
+    assert!((0.0..0.01).contains(&network), "{network}");
+}
+
+#[test]
 fn rollout_ends_when_its_pods_serve_or_is_unfinished() {
     let services = [
         ("slow", 1.0, "replicas = 1"),
