@@ -35,11 +35,11 @@ impl Part<'_> {
             return (Basis::Observed, text.to_owned());
         }
         let moments = self.last_moments();
-        let Some((first, last)) = moments.first().zip(moments.last()) else {
+        let Some(first) = moments.first() else {
             return (Basis::Untested, "ends for a reason that the run does not show".to_owned());
         };
         // Requests count when they begin, so those before a repair can succeed.
-        let relation = if last.at < end + 1.0 { "after" } else { "at about the time when" };
+        let relation = if first.at < end + 1.0 { "after" } else { "at about the time when" };
         let texts = moments.iter().map(|it| format!("{} at {}", it.text, self.time(it.at)));
         let basis = if first.is_tested { Basis::Tested } else { Basis::Untested };
         (basis, format!("ends {relation} {}", Vec::from_iter(texts).join(", and ")))
