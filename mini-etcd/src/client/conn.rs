@@ -36,6 +36,7 @@ pub(super) struct Conn {
     balancer: Balancer,
     addr_conns: BTreeMap<SocketAddr, Arc<AddrConn>>,
     calls: AtomicU64,
+    lease_streams: AtomicU64,
     /// The number of endpoints that are not dialled again.
     abandoned: AtomicUsize,
 }
@@ -48,6 +49,7 @@ impl Conn {
             dialler,
             addr_conns: addr_conns.collect(),
             calls: AtomicU64::new(0),
+            lease_streams: AtomicU64::new(0),
             abandoned: AtomicUsize::new(0),
         }
     }
@@ -115,7 +117,15 @@ impl Conn {
     pub async fn open(&self, kind: StreamKind) -> Result<Opened, Status> {
         loop {
             let transport = self.transport(WaitForReady::Wait).await?;
-            match transport.open(kind, &mut self.next_points()).await {
+            let mut points = match kind {
+                // With its own numbers, this stream does not change the scheduling of the calls.
+                StreamKind::Lease => {
+                    let stream = self.lease_streams.fetch_add(1, Ordering::Relaxed);
+                    self.dialler.points(&format!("lease stream {stream}"))
+                }
+                _ => self.next_points(),
+            };
+            match transport.open(kind, &mut points).await {
                 Ok(opened) => return Ok(opened),
                 Err(Failure::Status(status)) => return Err(status),
                 Err(Failure::Lost | Failure::Draining) => tokio::time::sleep(RETRY_PAUSE).await,
