@@ -2,7 +2,8 @@
 //!
 //! Follows client-go `util/workqueue`. A key is in the queue at most once. A key that is added
 //! while a worker processes it is processed again afterwards, never by two workers at once. A
-//! failed key returns after 5 ms, doubled with each failure of that key.
+//! failed key returns after 5 ms, doubled with each failure of that key. Some controllers have
+//! other delays.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
@@ -21,10 +22,18 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1000);
 const DELAY_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// A queue of keys.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Queue {
     state: Mutex<State>,
     changed: Notify,
+    /// The first and the longest delay of a failed key.
+    backoff: (Duration, Duration),
+}
+
+impl Default for Queue {
+    fn default() -> Self {
+        Queue::with_backoff(BACKOFF, BACKOFF_MAX)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -39,6 +48,12 @@ struct State {
 }
 
 impl Queue {
+    /// Returns a queue whose failed keys return after `first`, doubled up to `longest`.
+    #[doc(hidden)]
+    pub fn with_backoff(first: Duration, longest: Duration) -> Self {
+        Queue { state: Mutex::default(), changed: Notify::new(), backoff: (first, longest) }
+    }
+
     /// Adds a key.
     pub fn add(&self, key: &str) {
         self.lock().add(key);
@@ -69,7 +84,8 @@ impl Queue {
             let mut state = self.lock();
             let failures = state.failures.entry(key.to_string()).or_default();
             *failures += 1;
-            backoff(*failures - 1)
+            let (first, longest) = self.backoff;
+            first.saturating_mul(1 << (*failures - 1).min(20)).min(longest)
         };
         self.add_after(key, delay);
     }
@@ -159,10 +175,6 @@ impl State {
     }
 }
 
-fn backoff(failures: u32) -> Duration {
-    BACKOFF.saturating_mul(1 << failures.min(20)).min(BACKOFF_MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
@@ -225,6 +237,19 @@ mod tests {
         let last = tries[15].as_secs();
         assert!((160..170).contains(&last), "5 ms doubled 15 times is about 164 s, not {last} s");
         assert_eq!(queue.failures("a"), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn backoff_of_a_controller_doubles_up_to_its_longest_delay() {
+        let queue = Queue::with_backoff(Duration::from_secs(1), Duration::from_secs(60));
+        queue.add("a");
+        let (begun, mut tries) = (Instant::now(), Vec::new());
+        for _ in 0..9 {
+            let key = queue.next().await;
+            tries.push(begun.elapsed().as_secs());
+            queue.finish(&key, &Err::<(), ()>(()), u32::MAX);
+        }
+        assert_eq!(tries, [0, 1, 3, 7, 15, 31, 63, 123, 183]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -24,6 +24,9 @@ const WORKERS: usize = 10;
 const FINALIZER: &str = "kubernetes";
 /// The pause before the next attempt to delete the content of a namespace, if no change wakes it.
 const RECHECK: Duration = Duration::from_secs(8);
+/// The first and the longest delay after a failure (`nsControllerRateLimiter`).
+const RETRY: Duration = Duration::from_millis(5);
+const RETRY_MAX: Duration = Duration::from_secs(60);
 
 struct Controller {
     env: Env,
@@ -47,7 +50,7 @@ pub fn start(
         env: env.clone(),
         client: client.clone(),
         inventory: inventory.clone(),
-        queue: Queue::default(),
+        queue: Queue::with_backoff(RETRY, RETRY_MAX),
         waiting: Lock::default(),
         throttle: Throttle::default(),
     });

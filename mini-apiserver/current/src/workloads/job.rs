@@ -34,12 +34,15 @@ const WORKERS: usize = 5;
 /// How long the controller collects changes of pods and status before it processes them
 /// (`SyncJobBatchPeriod`).
 const BATCH: Duration = Duration::from_secs(1);
+/// The first and the longest delay after a failed request (`DefaultJobApiBackOff`, `MaxJobApiBackOff`).
+const RETRY: Duration = Duration::from_secs(1);
+const RETRY_MAX: Duration = Duration::from_secs(60);
 /// The value of `managedBy` that means this controller.
 const MANAGER: &str = "kubernetes.io/job-controller";
 
 /// Starts the controller.
 pub(super) fn start(context: &Arc<Context>) {
-    let queue = Arc::new(Queue::default());
+    let queue = Arc::new(Queue::with_backoff(RETRY, RETRY_MAX));
     context.jobs.subscribe({
         let queue = queue.clone();
         move |change| {
