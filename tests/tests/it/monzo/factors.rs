@@ -18,6 +18,16 @@ fn bank_of_500_services_loses_both_quotas_with_the_documented_luck() {
 }
 
 #[test]
+fn dead_watch_of_endpoints_has_no_symptom_before_the_deploy() {
+    let outcome = shared_run(short_incident(), &[], 123);
+    let losses = outcome.timeline.iter().filter(|entry| entry.kind == "etcd-client.quota.lost");
+    let losses: Vec<_> = losses.map(|it| (it.field("client"), it.field("holder"))).collect();
+    assert_eq!(losses, [(Some("endpoints"), Some("lease"))]);
+    assert!(start_of(outcome, "partial").is_some_and(|at| (0..=10).contains(&at)));
+    assert!(start_of(outcome, "total").is_some_and(|at| at > MESH_RESTART));
+}
+
+#[test]
 fn no_quota_is_lost_without_a_restart_of_etcd_members() {
     let outcome = counterfactual(&["etcd-restart=off"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
