@@ -3,6 +3,8 @@
 //! The first try is the run as it is. The others have the luck 1, 2, … from the first step of the event's act
 //! on, so they share everything before it. A try only draws other random numbers: it forces nothing.
 
+use std::time::Duration;
+
 use super::conditioned_seeds::occurred;
 use super::executor::Runs;
 use super::query::{Extent, RunQuery};
@@ -24,7 +26,8 @@ pub struct FoundLuck {
 fn instant(scenario: &Scenario, event: &RareEvent, settings: &Settings) -> Option<WallTime> {
     let act = scenario.act(&event.act)?;
     let first = act.steps.iter().map(|step| scenario.step_time(act, step, settings)).min();
-    Some(act.starts.plus(first.unwrap_or_default()))
+    // A whole second keeps the recipe a time of day.
+    Some(act.starts.plus(Duration::from_secs(first.unwrap_or_default().as_secs())))
 }
 
 /// Returns for each pair of settings and seed the first of `tries_max` tries with the rare event.
