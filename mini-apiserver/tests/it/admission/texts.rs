@@ -202,6 +202,11 @@ pub fn pod_security(client: &mut Client, _: &Hook) {
     let spec = json!({ "hostNetwork": true, "containers": [{ "name": "a", "image": "a" }] });
     let pod = json!({ "metadata": { "name": "host" }, "spec": spec });
     until(|| client.send("POST", &format!("{path}/pods"), &pod), |answer| answer.status == 201);
+    // kube-apiserver finds the pods of a namespace in a cache.
+    until(
+        || client.send("PATCH", &format!("{path}?dryRun=All"), &labelled("enforce", "baseline")),
+        |answer| !warnings(answer).is_empty(),
+    );
     let found = warnings(&client.send("PATCH", path, &labelled("enforce", "baseline")));
     assert!(
         found.contains(r#"violate the new PodSecurity enforce level \"baseline:v1.30\""#),
