@@ -95,7 +95,7 @@ impl<'a> Runs<'a> {
 
     /// Executes an analysis for which a run reaches any severity if, and only if, it has one outage.
     pub fn with_focus<T>(&self, focus: &Focus, analyse: impl FnOnce() -> T) -> T {
-        self.with_subject(Subject::Outage(focus.clone()), analyse)
+        self.with_subject(Subject::Outage(Box::new(focus.clone())), analyse)
     }
 
     /// As [`Runs::with_focus`], for any subject.

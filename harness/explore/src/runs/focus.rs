@@ -14,7 +14,7 @@ use harness_scenario::outcome::{FailingJourney, OutagePeriod};
 /// What an analysis studies in place of a severity.
 #[derive(Clone, Debug)]
 pub(crate) enum Subject {
-    Outage(Focus),
+    Outage(Box<Focus>),
     /// Any violation that the checker with this name finds.
     Violation(String),
 }

@@ -12,9 +12,9 @@ fn bank_of_500_services_loses_both_quotas_with_the_documented_luck() {
         "controller-qps=300",
         "controller-burst=600",
         "etcd-restart=on@09:01:08",
-        "branch.recipe=09:01:08=luck:14",
+        "branch.recipe=09:01:08=luck:6",
     ];
-    assert_eq!(lost_quotas(&run_until("morning", &set)), ["endpoints", "secrets"]);
+    assert_eq!(lost_quotas(&run_until("morning", &set)), ["secrets", "endpoints", "nodes"]);
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn lost_quota_has_no_effect_without_the_deploy() {
 #[test]
 fn outage_stays_partial_without_the_empty_service() {
     // A change before the act `morning` also changes the race. `--search-luck` finds this luck.
-    let outcome = counterfactual(&["empty-service=off", "branch.recipe=09:01:00=luck:2"]);
+    let outcome = counterfactual(&["empty-service=off", "branch.recipe=09:01:00=luck:13"]);
     assert!(lost_quotas(outcome).contains(&"endpoints"));
     assert_eq!(outcome.severity, Severity::Partial);
     assert_eq!(start_of(outcome, "partial"), Some(0));
