@@ -15,11 +15,50 @@ use harness_report::export::Period;
 use harness_scenario::outcome::Severity;
 
 const FIRST_STEPS: &str = "\
-A scenario is a file that describes a cluster and the steps of an incident. Its factors are
-conditions that can differ between runs, and the levels of a factor are its possible values.
+A scenario is a file that describes a cluster and an incident, as steps in one or more time \
+windows (acts). Its factors are conditions that can differ between runs, and the levels of a \
+factor are its possible values. The seed decides all random numbers of a run.
 
-To begin, run `anatomy new mine` and then `anatomy run mine.toml`. The manual is docs/README.md in
-the repository.";
+To begin, run `anatomy new mine` and then `anatomy run mine.toml`, or read `anatomy test --help` \
+to test an operator. The manual is docs/README.md in the repository.";
+
+const TEST_NOTES: &str = "\
+The first runs have no faults, and give the expected end state of the cluster. Each further run \
+injects a schedule of faults at the operator's requests, and has to reach the same state. A \
+finding is a failed check, with the fewest faults that cause it. The exit status is 0 if the test \
+passes, 1 for a new finding or lost workers, and 2 for wrong usage or a program that cannot run \
+in virtual time.
+
+Example:
+  anatomy test --install config/crd --apply sample.yaml -- ./bin/manager
+
+See docs/testing-executables.md, and docs/operator-faults.md for the faults and the checks.";
+
+const RUN_NOTES: &str = "\
+The output ends with a verdict, which grades the run with a severity: ok, degraded, partial, \
+total or data-loss. The exit status is 0 however severe the outage is, and 1 if the run violates \
+an invariant.
+
+See docs/verdict.md for the output, and docs/what-if.md for --then and --search-luck.";
+
+const EXPLAIN_NOTES: &str = "\
+The command repeats the run without each step, and with each factor at another level. It then \
+tests the changes that prevent the outage with other seeds, to rule out chance.
+
+See docs/analyses.md, and docs/what-if.md for --then and --sealed.";
+
+const CUTSETS_NOTES: &str = "\
+The command runs combinations of levels (cells) with several seeds each. A minimal cut set is a \
+set of conditions that together cause the outage, and of which none can be left out. A fix is a \
+set of changes that breaks every cut set. See docs/analyses.md.";
+
+const ANSWER_NOTES: &str = "\
+This command lets another job system execute runs. Only the key `scenario` is required:
+
+  echo '{\"scenario\": \"quiet-etcd\", \"seed\": 1, \"set\": [\"etcd=3.4\"]}' | anatomy answer
+
+The exit status is 0 for a complete outcome, and 2 if the input is wrong or the run panics. After \
+any other status, retry the run. See docs/many-machines.md.";
 
 /// Simulates a Kubernetes cluster to test operators under faults and to explain outages.
 #[derive(Parser)]
@@ -31,44 +70,49 @@ pub struct Cli {
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Test an unchanged operator, in any language, under fault schedules in virtual time
+    /// Test an unchanged Kubernetes operator, in any language, under injected faults
+    #[command(after_help = TEST_NOTES)]
     Test(Box<TestArgs>),
-    /// List the scenarios with their factors and levels
+    /// List the built-in scenarios with their acts, factors and levels
     List(ListArgs),
     /// Write a scenario file to start from
     New(NewArgs),
     /// Check a scenario file and its settings without running it
     Check(CheckArgs),
     /// Run a scenario and print what happened (the default command)
+    #[command(after_help = RUN_NOTES)]
     Run(RunArgs),
-    /// Repeat a run and check its digest; if it differs, print the first different event
+    /// Repeat an earlier run and check that it is the same; if not, print the first different event
     Replay(ReplayArgs),
     /// Run a scenario with many seeds and write one line of JSON for each run
     Sweep(SweepArgs),
-    /// Check determinism: run each seed in two processes and compare the runs
+    /// Check that runs are deterministic: run each seed in two processes and compare the runs
     Verify(VerifyArgs),
     /// Find the single changes that would have prevented the outage of one run
+    #[command(after_help = EXPLAIN_NOTES)]
     Explain(ExplainArgs),
     /// Find the minimal sets of conditions that cause the outage, and the fixes that prevent it
+    #[command(after_help = CUTSETS_NOTES)]
     #[command(alias = "lattice", mut_arg("cache", |arg| arg.alias("out")))]
     Cutsets(CutsetsArgs),
     /// Compare responses of the on-call staff (policies) over the same seeds
     #[command(alias = "league", mut_arg("cache", |arg| arg.alias("out")))]
     Compare(CompareArgs),
-    /// Run a small set of settings that contains every pair or triple of levels
+    /// Run a scenario with a small set of settings that contains every pair or triple of levels
     #[command(mut_arg("cache", |arg| arg.alias("runs")))]
     Cover(CoverArgs),
-    /// Inject random faults into a healthy scenario and shrink each failure to a minimal schedule
+    /// Inject random faults into a healthy scenario, and shrink each failure to the faults it needs
     #[command(alias = "hunt", mut_arg("cache", |arg| arg.alias("out")))]
     Fuzz(FuzzArgs),
     /// Run a scenario and write a report as one self-contained HTML file
     Report(ReportArgs),
-    /// Run a scenario and write it in the format of another tool
+    /// Run a scenario and write the run in the format of another tool
     #[command(subcommand)]
     Export(ExportCommand),
     /// Join result files of `sweep` or `cover`; fail if they disagree about a run
     Merge(MergeArgs),
     /// Read the settings of one run as JSON from standard input, and print its outcome as JSON
+    #[command(after_help = ANSWER_NOTES)]
     Answer,
     /// Execute runs with a common beginning for an analysis
     #[command(hide = true)]
@@ -81,16 +125,18 @@ pub enum Command {
 /// Options of commands that execute one configuration.
 #[derive(Args, Clone, Default)]
 pub struct RunOptions {
-    /// Set the level of a factor or the value of a number; see `anatomy list`. `step.3=off` leaves
-    /// out the third step of the file
+    /// Set the level of a factor or the value of a number; `anatomy list SCENARIO` shows both.
+    /// `FACTOR=LEVEL@14:40` also moves the factor's steps to that time, and `step.3=off` leaves out
+    /// the third step of the file. Can be repeated
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
-    /// Change the run from a time on. `14:26=luck:3` switches to other random numbers, and
-    /// `14:26=luck:3@network` does so only for the network. `14:37=FACTOR:LEVEL` changes a level, and
-    /// `14:37=FACTOR:now` runs the factor's steps at that time. Can be repeated
+    /// Change the run from a given time on. `14:26=luck:3` switches to other random numbers (luck;
+    /// each number gives different ones), and `14:26=luck:3@network` switches only those of the
+    /// network. `14:37=FACTOR:LEVEL` changes a level, and `14:37=FACTOR:now` runs the factor's
+    /// steps at that time. Can be repeated; the list of changes is called the recipe of the run
     #[arg(long, value_name = "TIME=CHANGE")]
     pub then: Vec<String>,
-    /// Stop after this act
+    /// Stop after this act, which is one of the scenario's time windows
     #[arg(long, value_name = "ACT")]
     pub until: Option<String>,
 }
@@ -104,7 +150,7 @@ pub struct WorkerArgs {
     /// Start each worker process through this command, such as `srun -n1`, to use other machines
     #[arg(long, value_name = "CMD...")]
     pub through: Option<String>,
-    /// Restart a run that takes longer than this; the command fails after three attempts
+    /// Restart a run that takes more real time than this; the command fails after three attempts
     #[arg(long, value_name = "DURATION", default_value = "1h",
           value_parser = value_parsers::timeout)]
     pub timeout: Duration,
@@ -119,7 +165,7 @@ impl WorkerArgs {
 
 #[derive(Args)]
 pub struct ListArgs {
-    /// The name of a built-in scenario, or the path of a file [default: all built-in scenarios]
+    /// Show only this scenario: the name of a built-in one, or the path of a file
     pub scenario: Option<String>,
 }
 
@@ -127,10 +173,11 @@ pub struct ListArgs {
 pub struct NewArgs {
     /// The name of the scenario. The command writes NAME.toml, which must not exist yet
     pub name: String,
-    /// A built-in scenario or a file to copy [default: a small example]
+    /// Copy this built-in scenario or file [default: a small example]
     #[arg(long, value_name = "SCENARIO")]
     pub from: Option<String>,
-    /// A file or a folder with Kubernetes manifests, such as the output of `helm template`, to write a scenario for
+    /// Write a scenario for the Kubernetes manifests in this file or folder, such as the output of
+    /// `helm template`
     #[arg(long, value_name = "PATH", conflicts_with = "from")]
     pub from_manifests: Option<PathBuf>,
 }
@@ -153,16 +200,16 @@ pub struct RunArgs {
     pub seed: Option<u64>,
     #[command(flatten)]
     pub options: RunOptions,
-    /// Write the outcome as JSON; `-` writes it to standard output instead of the timeline
+    /// Write the outcome as JSON to this file; `-` prints the JSON in place of the usual output
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
-    /// Write every event, one line of JSON each
+    /// Write every event of the run to this file, as one line of JSON each
     #[arg(long, value_name = "FILE")]
     pub events: Option<PathBuf>,
     /// Write a report to a temporary file and open it in the browser
     #[arg(long)]
     pub open: bool,
-    /// Print only the verdict
+    /// Print only the verdict: the severity, the outages and their possible causes
     #[arg(long, short)]
     pub quiet: bool,
     /// Print every entry of the timeline; by default, similar ones are folded into one line
@@ -173,8 +220,9 @@ pub struct RunArgs {
     #[arg(long, value_name = "JOURNEY[@PERIOD]", conflicts_with_all = ["quiet", "json"],
           value_parser = value_parsers::journey_period)]
     pub success_ratio: Option<(String, Period)>,
-    /// Try other random numbers until the scenario's rare event occurs, and show that run. TRIES
-    /// limits the search [default: 100]
+    /// Try other random numbers (luck) until the scenario's rare event occurs, and show that run.
+    /// The rare event is a chance event that the outage needs, such as a lost race. The search
+    /// fails after TRIES tries [default: 100]
     #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
           default_missing_value = "100", value_parser = value_parsers::tries)]
     pub search_luck: Option<usize>,
@@ -190,16 +238,18 @@ pub struct VerifyArgs {
     /// The name of a built-in scenario, or the path of a file
     #[arg(default_value = "monzo-2017")]
     pub scenario: String,
-    /// The first N seeds, or the seeds from A up to, but not including, B
+    /// The seeds to check: the first N, or those from A up to, but not including, B. Required,
+    /// except with --random and with --against, whose default is 0..5
     #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B", required_unless_present_any = ["random", "against"],
           value_parser = value_parsers::count_or_range)]
     pub seeds: Option<Range<u64>>,
-    /// Test anatomy itself: generate N random scenarios, or those with the numbers from A up to B,
-    /// and check the laws that must hold for every run
+    /// Test anatomy itself: generate the first N random scenarios, or those with the numbers from A
+    /// up to B, and check the laws that must hold for every run
     #[arg(long, value_name = "N|A..B", conflicts_with_all = ["scenario", "set", "then", "until"],
           value_parser = value_parsers::count_or_range)]
     pub random: Option<Range<u64>>,
-    /// Compare the simulated etcd with a real one: run each seed on both, and show what clients saw
+    /// Compare the simulated etcd with the real one at PATH: run each seed on both, and show what
+    /// the clients saw
     #[arg(long, value_name = "etcd=PATH", conflicts_with = "random")]
     pub against: Option<String>,
     /// The folder in which random scenarios that break a law are saved
@@ -218,7 +268,8 @@ pub struct ReplayArgs {
     /// The seed of the run
     #[arg(long, value_name = "N", value_parser = value_parsers::seed)]
     pub seed: u64,
-    /// The digest of the run: 32 hexadecimal digits, or at least the first 8
+    /// The digest (hash) that the run printed: 32 hexadecimal digits, or at least the first 8. It
+    /// is valid only for the build that printed it
     #[arg(long, value_name = "DIGEST", value_parser = value_parsers::digest)]
     pub digest: String,
     #[command(flatten)]
@@ -232,20 +283,21 @@ pub struct SweepArgs {
     /// The seeds from A up to, but not including, B
     #[arg(long, env = "ANATOMY_SEEDS", value_name = "A..B", value_parser = value_parsers::range)]
     pub seeds: Range<u64>,
-    /// Run every seed with each of these values of a number, and print a map that shows where the
-    /// system recovers. `workers=3..9:2` includes 9, and `workers=3,4,8` is a list. Can be repeated
-    /// for up to 10,000 combinations
+    /// Run every seed with each of these values of one of the scenario's numbers, and print a map
+    /// that shows where the system recovers. `workers=3..9:2` means 3, 5, 7 and 9, and
+    /// `workers=3,4,8` is a list. Can be repeated, for up to 10,000 combinations
     #[arg(long, value_name = "NAME=FROM..TO:STEP")]
     pub range: Vec<String>,
-    /// Run only part I of N, counted from 0; `anatomy merge` joins the files of the parts
+    /// Divide the runs into N parts and execute only part I, counted from 0; `anatomy merge` joins
+    /// the files of the parts
     #[arg(long, value_name = "I/N", value_parser = value_parsers::shard)]
     pub shard: Option<Shard>,
     #[command(flatten)]
     pub workers: WorkerArgs,
     #[command(flatten)]
     pub options: RunOptions,
-    /// The file for the results. Runs that it already contains are skipped, so an interrupted sweep
-    /// continues
+    /// The file for the results. Runs that it already contains are skipped, so you can continue an
+    /// interrupted sweep
     #[arg(long, value_name = "FILE.jsonl")]
     pub out: PathBuf,
 }
@@ -273,29 +325,34 @@ pub struct ExplainArgs {
     /// Random seed [default: the scenario's]
     #[arg(long, env = "ANATOMY_SEED", value_name = "N", value_parser = value_parsers::seed)]
     pub seed: Option<u64>,
-    /// Set the level of a factor, with a time if needed (`forced@14:40`), or the value of a number
+    /// Set the level of a factor or the value of a number; `anatomy list SCENARIO` shows both.
+    /// `FACTOR=LEVEL@14:40` also moves the factor's steps to that time. Can be repeated
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
-    /// Switch to other random numbers from a time on, as in `14:26=luck:3`. Can be repeated
+    /// Explain the run that switches to other random numbers (luck) at this time, as in
+    /// `14:26=luck:3`. Can be repeated
     #[arg(long, value_name = "TIME=luck:N")]
     pub then: Vec<String>,
     /// The severity to explain: degraded, partial, total or data-loss [default: that of the run]
     #[arg(long, value_name = "SEVERITY", value_parser = value_parsers::target)]
     pub target: Option<Severity>,
-    /// Repeat the runs with and without each factor for this many seeds, to count how often it is
-    /// necessary and sufficient; 0 skips this
+    /// Also run this many seeds with and without each factor, to count how often the factor is
+    /// necessary for the outage and how often it is sufficient
     #[arg(long, alias = "pairs", default_value_t = 0, value_name = "N")]
     pub necessity_seeds: usize,
-    /// Find the time window in which each step causes or prevents the outage (many runs)
+    /// Also move each step that has a factor to other times, to find the times at which it leads to
+    /// the outage (needs many runs)
     #[arg(long, alias = "timing")]
     pub time_windows: bool,
-    /// Find when the outage became unavoidable, whose random numbers decided it, and until when each
-    /// action would have helped. Each conclusion rests on FUTURES continuations of the run with other
-    /// random numbers (many runs) [default: 10]
+    /// Also find when the outage was sealed (became unavoidable), whose random numbers decided it,
+    /// and until when each action would have helped (needs many runs). A future is a continuation
+    /// of the run with other random numbers, and each conclusion rests on FUTURES of them [default:
+    /// 10]
     #[arg(long, value_name = "FUTURES", num_args = 0..=1, require_equals = true,
           default_missing_value = "10", value_parser = value_parsers::tries)]
     pub sealed: Option<usize>,
-    /// With --sealed: study the outage with this number in the verdict, in place of a severity
+    /// With --sealed: study one outage in place of a severity. N is its number in the verdict of
+    /// `anatomy run` with the same seed and settings
     #[arg(long, value_name = "N", requires = "sealed", conflicts_with = "target")]
     pub outage: Option<usize>,
     #[command(flatten)]
@@ -307,30 +364,33 @@ pub struct CutsetsArgs {
     /// The name of a built-in scenario, or the path of a file
     #[arg(default_value = "monzo-2017")]
     pub scenario: String,
-    /// The severity whose causes are searched: degraded, partial, total or data-loss
+    /// The severity that counts as a failure: degraded, partial, total or data-loss
     #[arg(long, value_name = "SEVERITY", default_value = "total",
           value_parser = value_parsers::target)]
     pub target: Severity,
-    /// Search the causes of one outage, in place of a severity. N is its number in the verdict of
+    /// Find the causes of one outage in place of a severity. N is its number in the verdict of
     /// `anatomy run` with the same settings
     #[arg(long, value_name = "N", conflicts_with = "target")]
     pub outage: Option<usize>,
-    /// The factors to vary; `step.N` names a step [default: all factors with two levels, or all
-    /// steps if there is no such factor]
+    /// The factors to vary; `step.3` names the third step of the file [default: all factors with
+    /// two or more levels, or all steps if there is no such factor]
     #[arg(long, value_name = "A,B,..", value_delimiter = ',')]
     pub factors: Option<Vec<String>>,
-    /// Factors of the kind `human` whose steps run even without their symptom in a second search,
-    /// which shows what makes them harmful [default: those in the cut sets of the first search]
+    /// A second search runs the steps of these factors even if the staff see no symptom, to show
+    /// what makes the steps themselves harmful [default: the factors of the kind `human` in the cut
+    /// sets of the first search]
     #[arg(long, alias = "force", value_name = "A,B,..", value_delimiter = ',')]
     pub force_steps: Option<Vec<String>>,
-    /// Set the level of a factor or the value of a number for all runs
+    /// Set the level of a factor or the value of a number; `anatomy list SCENARIO` shows both. For
+    /// a factor that the search varies, this is its level in the cells that contain it. Can be
+    /// repeated
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
     /// Count a combination as failing even if only one seed in five fails; this needs about nine
     /// times as many runs
     #[arg(long)]
     pub strict: bool,
-    /// Maximum number of combinations that each search evaluates
+    /// The maximum number of combinations that each search evaluates
     #[arg(long, default_value_t = 200, value_name = "N")]
     pub budget: usize,
     /// How thoroughly to search for factors that prevent the outage (barriers): minimal,
@@ -338,18 +398,20 @@ pub struct CutsetsArgs {
     #[arg(long, alias = "scrutiny", value_name = "HOW", default_value = "cut-sets",
           value_parser = value_parsers::barrier_search)]
     pub barrier_search: BarrierSearch,
-    /// Number of new seeds that confirm each result
+    /// The minimum number of new seeds that confirm each result; more seeds narrow the printed
+    /// bounds
     #[arg(long, alias = "fresh", default_value_t = 2, value_name = "N")]
     pub confirm_seeds: usize,
     /// The cost of changing a factor, by which the proposed fixes are ranked: a whole number, or
-    /// `never` if it cannot be changed. Can be repeated [default: 1]
+    /// `never` if the factor cannot be changed. Can be repeated [default: 1]
     #[arg(long, value_name = "FACTOR=N")]
     pub cost: Vec<String>,
-    /// Find the time window in which each step of a cut set has its effect (many runs)
+    /// For each cut set, also find the times at which the steps lead to the outage (needs many
+    /// runs)
     #[arg(long, alias = "timing")]
     pub time_windows: bool,
-    /// For each seed, try other random numbers until the scenario's rare event occurs. TRIES limits
-    /// the search [default: 10]
+    /// For each seed, try other random numbers (luck) until the scenario's rare event occurs, which
+    /// is a chance event that the outage needs. A seed is skipped after TRIES tries [default: 10]
     #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
           default_missing_value = "10", value_parser = value_parsers::tries)]
     pub search_luck: Option<usize>,
@@ -366,18 +428,19 @@ pub struct CompareArgs {
     /// The first policy is the reference for the others
     #[arg(long, value_name = "PATH")]
     pub policies: Option<PathBuf>,
-    /// The range of seeds; those for which the scenario's rare event does not occur are skipped
+    /// The seeds from A up to, but not including, B. If the scenario has a rare event, the seeds
+    /// for which it does not occur are skipped
     #[arg(long, value_name = "A..B", default_value = "0..40", value_parser = value_parsers::range)]
     pub seeds: Range<u64>,
-    /// Also run each step of the staff wrongly (left out, on the wrong target, at the wrong time,
-    /// too short or too long), with this many seeds
+    /// Also try mistakes in each step of the staff (left out, on the wrong target, at the wrong
+    /// time, too short or too long), each with this many seeds
     #[arg(long, default_value_t = 0, value_name = "N")]
     pub variants: usize,
-    /// Set the level of a factor or the value of a number for all policies
+    /// Set the level of a factor or the value of a number for all policies. Can be repeated
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
-    /// For each seed, try other random numbers until the scenario's rare event occurs. TRIES limits
-    /// the search [default: 10]
+    /// For each seed, try other random numbers (luck) until the scenario's rare event occurs, which
+    /// is a chance event that the outage needs. A seed is skipped after TRIES tries [default: 10]
     #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
           default_missing_value = "10", value_parser = value_parsers::tries)]
     pub search_luck: Option<usize>,
@@ -394,14 +457,15 @@ pub struct CoverArgs {
     #[arg(short = 't', long, value_name = "2|3", default_value_t = 2,
           value_parser = clap::value_parser!(u8).range(2..=3))]
     pub strength: u8,
-    /// Levels that must not occur together, in addition to the scenario's constraints. Can be
-    /// repeated
+    /// Levels that must not occur together, in addition to the scenario's constraints, as in
+    /// `linkerd=1.0.0,kubernetes=1.5`. Can be repeated
     #[arg(long, value_name = "FACTOR=LEVEL,..")]
     pub forbid: Vec<String>,
-    /// Random seed of every row [default: the scenario's]
+    /// Random seed of every run [default: the scenario's]
     #[arg(long, env = "ANATOMY_SEED", value_name = "N", value_parser = value_parsers::seed)]
     pub seed: Option<u64>,
-    /// Run only part I of N, counted from 0; `anatomy merge` joins the files of the parts
+    /// Divide the runs into N parts and execute only part I, counted from 0; `anatomy merge` joins
+    /// the files of the parts
     #[arg(long, value_name = "I/N", value_parser = value_parsers::shard)]
     pub shard: Option<Shard>,
     /// The file for the results, with one line of JSON for each run
@@ -416,7 +480,8 @@ pub struct FuzzArgs {
     /// The name of a built-in scenario, or the path of a file; it must be healthy without faults
     #[arg(default_value = "ordinary-day")]
     pub scenario: String,
-    /// The range of seeds. Each seed generates one schedule of faults, and is also the seed of its runs
+    /// The seeds from A up to, but not including, B. Each seed generates one schedule of faults,
+    /// and is also the seed of that schedule's runs
     #[arg(long, env = "ANATOMY_SEEDS", value_name = "A..B", default_value = "0..50",
           value_parser = value_parsers::range)]
     pub seeds: Range<u64>,
@@ -425,18 +490,21 @@ pub struct FuzzArgs {
     #[arg(long, value_name = "SEVERITY", default_value = "partial",
           value_parser = value_parsers::target)]
     pub target: Severity,
-    /// Set the level of a factor or the value of a number; see `anatomy list`
+    /// Set the level of a factor or the value of a number; `anatomy list SCENARIO` shows both. Can
+    /// be repeated
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
-    /// Maximum number of runs for shrinking one schedule
+    /// The maximum number of runs for shrinking one failing schedule
     #[arg(long, value_name = "N", default_value_t = 60)]
     pub budget: usize,
-    /// Inject no faults, and estimate the probability that the scenario fails by itself. The search
-    /// branches off from the runs that come closest to a failure
+    /// Inject no faults, and estimate the probability that the scenario fails by chance alone. The
+    /// search continues the runs that come closest to a failure with other random numbers. Needs at
+    /// least 20 seeds
     #[arg(long, conflicts_with = "budget")]
     pub odds: bool,
-    /// Inject only faults that end, and report only failures that still last this long after the
-    /// last fault [default: 40 % of the main act, at least 2m]
+    /// Inject only faults that end, and report only failures that are still there at the end of the
+    /// run. All faults end at least DURATION before the end of the main act [default: 40 % of that
+    /// act, at least 2m]
     #[arg(long, value_name = "DURATION", require_equals = true, conflicts_with = "odds",
           value_parser = value_parsers::timeout)]
     pub lasting: Option<Option<Duration>>,
@@ -454,7 +522,7 @@ pub struct ReportArgs {
     pub seed: Option<u64>,
     #[command(flatten)]
     pub options: RunOptions,
-    /// The file for the report [default with --open: a file in the folder for temporary files]
+    /// The file for the report; with --open, the default is a temporary file
     #[arg(long, short, value_name = "FILE.html", required_unless_present = "open")]
     pub out: Option<PathBuf>,
     /// Open the report in the browser
@@ -475,7 +543,7 @@ pub struct ReportArgs {
     /// Also write a picture of the cluster in the middle of the outage
     #[arg(long, value_name = "FILE.svg")]
     pub picture: Option<PathBuf>,
-    /// Also write the post-mortem as Markdown
+    /// Also write a post-mortem in Markdown
     #[arg(long, value_name = "FILE.md")]
     pub markdown: Option<PathBuf>,
     /// Write a summary of the run and its files as JSON to standard output
@@ -487,9 +555,9 @@ pub struct ReportArgs {
 pub enum ExportCommand {
     /// Write a trace for Perfetto (FILE.pftrace) or Chrome's trace viewer (FILE.json)
     Trace(ExportArgs),
-    /// Write a journal of Chaos Toolkit (FILE.json)
+    /// Write the run as a journal of Chaos Toolkit (FILE.json)
     Ctk(ExportArgs),
-    /// Write an experiment of Chaos Toolkit, for `chaos run` (FILE.json)
+    /// Write the scenario as an experiment for Chaos Toolkit's `chaos run` (FILE.json)
     CtkExperiment(ExportArgs),
 }
 
@@ -516,7 +584,7 @@ pub struct MergeArgs {
     /// Result files of `sweep` or `cover`
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// The file for the joined results, which has each run once
+    /// The file for the joined results, in which each run appears once
     #[arg(long, short, value_name = "FILE.jsonl")]
     pub out: PathBuf,
 }

@@ -20,8 +20,8 @@ pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
 }
 
 fn with_option(command: clap::Command) -> clap::Command {
-    let help = "Run a real program: `etcd=PATH` in place of the simulated members, or PATH wherever \
-                a command of the scenario says NAME. Can be repeated";
+    let help = "Run the real program at PATH wherever a command of the scenario says NAME. \
+                `etcd=PATH` replaces the simulated members by a real etcd. Can be repeated";
     let option = Arg::new(OPTION).long(OPTION).value_name("NAME=PATH").action(ArgAction::Append);
     let order = command.get_arguments().find(|it| it.get_id() == "set").map(Arg::get_display_order);
     match order.filter(|_| command.get_name() != "test") {

@@ -15,62 +15,75 @@ const EXECUTION: &str = "Execution and results";
 
 #[derive(Args)]
 pub struct TestArgs {
-    /// The operator and its arguments. It finds the cluster through KUBECONFIG
+    /// The operator's program and its arguments, unless you use --image. The operator finds the
+    /// cluster through KUBECONFIG
     #[arg(last = true, value_name = "COMMAND")]
     pub command: Vec<String>,
-    /// What runs for an image, in place of COMMAND: a program, a folder or an archive. The installed
-    /// workloads are then created. NAME is the last part of the image's path; default: their only image
+    /// Run the operator in the pod of its own Deployment, or another real program in the pods of an
+    /// image. COMMAND is a program, a folder with a root file system, or an image archive. NAME is
+    /// the last part of the image's path; leave it out if the installed manifests have only one
+    /// image that no other --image names. Can be repeated
     #[arg(long, value_name = "[NAME=]COMMAND", value_parser = Image::parse)]
     image: Vec<Image>,
-    /// A file with the settings, to which these options add [default: anatomy.toml, if it exists]
+    /// A file with the settings of the test. Options add to its lists and replace its other values
+    /// [default: anatomy.toml, if it exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
 
-    /// Manifests to apply before the program starts: a file, a folder, or `-` for standard input
+    /// Manifests to apply before the operator starts, such as CRDs and roles: a file, a folder, or
+    /// `-` for standard input. Can be repeated
     #[arg(long, value_name = "PATH", help_heading = TEST)]
     install: Vec<PathBuf>,
     #[command(flatten)]
     workload: Workload,
-    /// A condition in CEL that the end state has to meet: `objects.configmaps.size() > 1`
+    /// A condition in CEL that the end state has to meet, such as `objects.configmaps.size() > 1`.
+    /// Can be repeated
     #[arg(long, value_name = "EXPRESSION", help_heading = TEST)]
     check: Vec<String>,
-    /// A condition in CEL that has to hold after every write
+    /// A condition in CEL that has to be true after every write. Can be repeated
     #[arg(long, value_name = "EXPRESSION", help_heading = TEST)]
     always: Vec<String>,
-    /// Objects or fields to hide from the general checks: `secrets/default/db-*`, `.status.lastSync`
+    /// Objects or fields to hide from the general checks, such as `secrets/default/db-*` or
+    /// `.status.lastSync`. Can be repeated
     #[arg(long, value_name = "PATTERN", help_heading = TEST)]
     ignore: Vec<String>,
-    /// A general check to switch off
+    /// Switch off these general checks, such as `deletions` or `permissions`
     #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = TEST)]
     skip_check: Vec<String>,
-    /// The largest number of schedules [default: 500]
+    /// The maximum number of schedules to try; a schedule is the faults of one run [default: 500]
     #[arg(long, env = "ANATOMY_SCHEDULES", value_name = "N", help_heading = TEST)]
     schedules: Option<usize>,
-    /// Begin no further schedule after this much real time; --schedules then has no default
+    /// Begin no further schedule after this much real time. Without --schedules, this is the only
+    /// limit
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout, help_heading = TEST)]
     max_time: Option<Duration>,
-    /// Inject only these kinds of faults [default: all except dropped-connections and changed-child]
+    /// Inject only these kinds of faults, such as `kill,lost-answer` [default: all except
+    /// dropped-connections and changed-child]
     #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = TEST)]
     faults: Option<Vec<String>>,
-    /// Inject these kinds of faults too
+    /// Inject these kinds of faults in addition to the default ones
     #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = TEST)]
     with_faults: Vec<String>,
     /// Do not inject these kinds of faults
     #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = TEST)]
     without_faults: Vec<String>,
-    /// Number of replicas that run at the same time [default: 1]
+    /// Number of replicas of the operator that run at the same time; not with --image [default: 1]
     #[arg(long, value_name = "N", help_heading = TEST)]
     replicas: Option<u8>,
-    /// Number of nodes; without any, pods stay pending [default: 0, and 3 with --image]
+    /// Number of nodes in the cluster; without nodes, pods stay pending [default: 0, or 3 with
+    /// --image]
     #[arg(long, value_name = "N", help_heading = TEST)]
     nodes: Option<u8>,
-    /// Leave out the controllers of the cluster, for a program that replaces them
+    /// Leave out the cluster's own controllers, to test a program that replaces
+    /// kube-controller-manager; not with --image
     #[arg(long, help_heading = TEST)]
     without_controllers: bool,
-    /// The virtual time that the program has to reach the end state [default: 15m]
+    /// The virtual time in which the cluster has to reach its end state after the last fault
+    /// [default: 15m]
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout, help_heading = TEST)]
     timeout: Option<Duration>,
-    /// The day or the time at which each run begins [default: 2017-01-01, and 2026-01-05 with --image]
+    /// The simulated date at which each run begins, such as `2026-03-01` or `2026-03-01T12:00:00Z`
+    /// [default: 2017-01-01, or 2026-01-05 with --image]
     #[arg(long, value_name = "DATE", value_parser = Date::parse, help_heading = TEST)]
     date: Option<Date>,
     /// Random seed [default: 1]
@@ -78,74 +91,86 @@ pub struct TestArgs {
           help_heading = TEST)]
     seed: Option<u64>,
 
-    /// An environment variable for the program and its stand-ins
+    /// Set an environment variable for every program of the test, including stand-ins. Can be
+    /// repeated
     #[arg(long, value_name = "NAME=VALUE", help_heading = PROGRAM)]
     env: Vec<String>,
-    /// The program's service account, if the manifests have several
+    /// The operator's service account, if the manifests bind roles to several; not with --image
     #[arg(long, value_name = "NAMESPACE/NAME", help_heading = PROGRAM)]
     service_account: Option<String>,
-    /// The port on which the program serves its webhooks [default: 9443]
+    /// The port on which the operator serves its webhooks; not with --image [default: 9443]
     #[arg(long, value_name = "PORT", help_heading = PROGRAM)]
     webhook_port: Option<u16>,
-    /// A shell command that serves HTTP in place of an outside system, at 127.0.0.1:PORT. With a
-    /// path, `GET` of it returns JSON for the end state
+    /// A shell command that serves HTTP on PORT in place of an outside system, such as the API of a
+    /// cloud. The operator reaches it at 127.0.0.1:PORT, or with --image at NAME:PORT. If you give
+    /// a PATH, the JSON that `GET` returns for it is part of the end state. Can be repeated
     #[arg(long, value_name = "NAME:PORT[/PATH]=COMMAND", value_parser = stand_in,
           help_heading = PROGRAM)]
     stand_in: Vec<StandIn>,
-    /// The CPU time that the program may use without waiting [default: 30s]
+    /// End the test with an error if a program computes for this much CPU time without waiting
+    /// [default: 30s]
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout,
           help_heading = PROGRAM)]
     busy_limit: Option<Duration>,
-    /// Run the program in the network of this machine, one run at a time
+    /// Do not isolate the operator with Linux namespaces: it shares the network of this machine,
+    /// and only one run executes at a time; not with --image
     #[arg(long, help_heading = PROGRAM)]
     without_namespaces: bool,
 
-    /// Use the whole budget, and group the failing runs into findings
+    /// Do not stop at the first finding: try all schedules, and group the failing runs into
+    /// findings
     #[arg(long, help_heading = FINDINGS)]
     keep_going: bool,
-    /// Keep going, and add the new findings to anatomy.accepted.toml instead of failing. With --replay,
-    /// add only the finding of that schedule
+    /// Like --keep-going, but add the new findings to anatomy.accepted.toml and pass. Later tests
+    /// fail only for other findings. With --replay, add only the finding of that schedule
     #[arg(long, help_heading = FINDINGS)]
     pub accept: bool,
-    /// The name of the test in that file and in results [default: its workload]
+    /// The name of the test in anatomy.accepted.toml and in results [default: a description of its
+    /// workload]
     #[arg(long, value_name = "NAME", help_heading = FINDINGS)]
     name: Option<String>,
     /// Print the objects at the end of the run without faults, or of the replayed run
     #[arg(long, help_heading = FINDINGS)]
     pub show_state: bool,
-    /// List the unused permissions, the requests without a fault, and what is not compared
+    /// List the unused permissions, the requests that got no fault, the objects and fields that are
+    /// not compared, and the accepted findings
     #[arg(long, help_heading = FINDINGS)]
     pub verbose: bool,
 
-    /// Execute only this schedule, and print all requests and the whole log
+    /// Execute only this schedule, such as `kill@PATCH configmaps/default/child`, and print all
+    /// requests and the whole log
     #[arg(long, value_name = "SCHEDULE", conflicts_with = "shard", help_heading = EXECUTION)]
     replay: Option<String>,
-    /// Keep the runs without faults and the passed schedules in this folder, and go on from there
+    /// Store the runs without faults and the passed schedules in this folder, so that a later test
+    /// continues where this one stopped
     #[arg(long, value_name = "DIR", help_heading = EXECUTION)]
     cache: Option<PathBuf>,
     /// Number of parallel runs [default: one for each core]
     #[arg(long, env = "ANATOMY_JOBS", value_name = "N", value_parser = value_parsers::jobs,
           help_heading = EXECUTION)]
     jobs: Option<usize>,
-    /// Execute only part I of N of the schedules; I counts from 0
+    /// Divide the schedules into N parts and execute only part I, counted from 0
     #[arg(long, value_name = "I/N", value_parser = value_parsers::shard, help_heading = EXECUTION)]
     pub shard: Option<Shard>,
-    /// A command that starts each worker, for example on another machine: `srun --exact -n1`
+    /// Start each worker process through this command, such as `srun --exact -n1`, to use other
+    /// machines
     #[arg(long, value_name = "CMD...", help_heading = EXECUTION)]
     through: Option<String>,
-    /// Start a worker again if it takes longer than this, three times at most [default: 1h]
+    /// Restart a worker that takes more real time than this; the test fails after three attempts
+    /// [default: 1h]
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout,
           help_heading = EXECUTION)]
     worker_timeout: Option<Duration>,
-    /// Write the result as JSON; without a file, to standard output instead of the report
+    /// Write the result as JSON to this file; without a file, print it in place of the report
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-",
           help_heading = EXECUTION)]
     pub json: Option<PathBuf>,
-    /// Write the result as JUnit XML; without a file, to standard output instead of the report
+    /// Write the result as JUnit XML to this file; without a file, print it in place of the report
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-",
           help_heading = EXECUTION)]
     pub junit: Option<PathBuf>,
-    /// Write all findings as one page, each with the timelines of both runs
+    /// Write all findings as one HTML page, each with the timelines of its run and of the run
+    /// without faults
     #[arg(long, value_name = "FILE", help_heading = EXECUTION)]
     pub html: Option<PathBuf>,
 }
@@ -205,11 +230,12 @@ impl Args for Workload {
         command
             .arg(step(
                 "apply",
-                "A step of the workload: apply these manifests when the cluster is at rest",
+                "Apply these manifests as a user would, once the cluster has stopped changing. \
+                 Each --apply and --delete is one step of the workload, in the given order",
             ))
             .arg(step(
                 "delete",
-                "A step of the workload: delete these objects when the cluster is at rest",
+                "Delete the objects of these manifests, once the cluster has stopped changing",
             ))
     }
 
