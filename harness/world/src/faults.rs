@@ -177,7 +177,8 @@ impl FaultInjector {
             FaultAction::PullError(target, image, duration) => {
                 let machines = on(target);
                 let images = if image == "*" { "any image" } else { image };
-                log(format!("{} cannot pull {images}", text::describe_side(&machines)));
+                let side = text::describe_side(&machines);
+                log(format!("{} cannot pull {images}", side.trim_matches(['(', ')'])));
                 let number = self.registry.begin_fault(machines, image);
                 self.hold(Injection::Pulls(number), *duration).await;
             }

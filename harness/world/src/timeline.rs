@@ -57,22 +57,23 @@ pub struct Timeline {
     keeps_series: bool,
     /// The number of evicted pods without a replacement, by owner.
     evicted: BTreeMap<String, usize>,
-    /// The nodes of the replaced pods since the last entry about them.
-    replaced_on: Vec<String>,
+    /// The replacements since the last entry about them, and the node of each.
+    replacements: (Vec<String>, Vec<String>),
 }
 
 impl Timeline {
-    /// Counts a started pod. Returns the nodes of all replaced pods if this one replaces the last
+    /// Counts a started pod. Returns all replacements and their nodes if this one replaces the last
     /// evicted pod.
-    fn replaced_pods(&mut self, event: &Event) -> Option<Vec<String>> {
+    fn replaced_pods(&mut self, event: &Event) -> Option<(Vec<String>, Vec<String>)> {
         let owner = subject(event);
         let count = self.evicted.get_mut(&owner)?;
         *count -= 1;
         if *count == 0 {
             self.evicted.remove(&owner);
         }
-        self.replaced_on.push(event.machine.clone());
-        self.evicted.is_empty().then(|| std::mem::take(&mut self.replaced_on))
+        self.replacements.0.extend(event.fields.get("pod").cloned());
+        self.replacements.1.push(event.machine.clone());
+        self.evicted.is_empty().then(|| std::mem::take(&mut self.replacements))
     }
 
     /// Returns the entry for an event, if the event belongs on the timeline. `steps` are those that
@@ -101,7 +102,9 @@ impl Timeline {
         };
         let mut entry = entry(event, steps, calendar);
         if event.kind == kinds::POD_STARTED {
-            entry.text = describe_replaced(self.replaced_pods(event)?);
+            let (pods, nodes) = self.replaced_pods(event)?;
+            entry.text = describe_replaced(nodes);
+            entry.fields.insert("replacements".to_owned(), pods.join(" "));
         }
         if let Some(times) = entry.step.and_then(|step| steps[step].times) {
             // A repeated fault has one entry.

@@ -1,5 +1,6 @@
 //! The scenario files in the second part of `docs/explaining-outages.md` and in `docs/scenarios.md`.
 
+use harness_explore::story::{story, summarize};
 use harness_report::incident_report::Report;
 use harness_report::terminal;
 use harness_scenario::Scenario;
@@ -44,7 +45,11 @@ fn every_toml_block_of_the_guide_is_valid() {
 #[test]
 fn first_run_of_the_tutorial_has_the_verdict_that_it_shows() {
     let scenario = Scenario::parse("mine", "mine.toml", blocks()[0]).expect("a valid file");
-    let page = terminal::render_verdict(&scenario, &run(scenario.clone(), &[], scenario.seed));
+    let outcome = run(scenario.clone(), &[], scenario.seed);
+    // The last of these pods belongs to a service that the failing journeys do not need.
+    let end = &story(&scenario, &summarize(&scenario, &outcome), None)[2].text;
+    assert!(end.contains("all 15 deleted pods are replaced"), "{end}");
+    let page = terminal::render_verdict(&scenario, &outcome);
     let page = anstream::adapter::strip_str(&page).to_string();
     let shown = guide().find(|block| block.language == "text");
     assert!(manual::shows(&format!("…{}", shown.expect("a verdict").text), &page), "{page}");
@@ -66,8 +71,7 @@ fn generator_of_the_tutorial_shortens_its_outage() {
 
 #[test]
 fn repeated_fault_is_one_candidate_and_does_not_end_the_outage() {
-    let head =
-        blocks()[0].split("[[step]]").next().expect("a head").replace("14:20:00", "14:06:00");
+    let head = blocks()[0].split("[[step]]").next().expect("a head").replace("14:20", "14:06");
     let steps = r#"
         [[step]]
         act = "afternoon"

@@ -26,7 +26,7 @@ fn each_outage_has_its_own_candidate_end_and_node() {
     let expected = [
         "of pay failed (outage 2)",
         "of find failed too (outage 1)",
-        "after 2 s: at 12:02:00 the pods of find are paused for 90 s; 2 other steps precede it",
+        "after 2 s. not tested At 12:02:00 the pods of find are paused for 90 s; 2 other steps precede it",
         "Outage 2 ends after ops scales bank to 1 at 12:01:20",
         "outage 1 ends after the pause is over at 12:03:30",
         "candidates 12:00:10: ops scales bank to 0 12:02:00: the pods of find are paused",
@@ -64,7 +64,8 @@ fn rule_that_prolongs_an_outage_is_in_the_story_and_follows_its_trigger() {
     );
     let path = |name: &str| shop.folder.join(name).to_string_lossy().into_owned();
     let expected = [
-        "of them timed out on the way to cart, after 3 s, and in all,",
+        ", but in the first 10 s,",
+        "timed out on the way to cart, after 3 s.",
         "tested At 12:00:10 the pods of cart are paused for 25 s; at 12:00:",
         "the assumed rule bot patches service/cart to set spec.selector.app = none.",
         "without the rule bot (step.2=off)",
@@ -93,4 +94,23 @@ fn fault_that_recurs_is_not_named_as_the_end_of_its_failures() {
     let expected =
         ["the first of 3 actions until 12:00:40", "ends for a reason that the run does not show"];
     Shop::with("recurs", &format!("{services}{rule}")).prints("run", &[], &expected);
+}
+
+#[test]
+fn outage_that_outlasts_a_pull_error_by_the_back_off_ends_after_it() {
+    let fault = step("+5s", "action = 'pull-error'\nduration = '80s'");
+    let patch = "spec: {strategy: {type: Recreate, rollingUpdate: null}, \
+                 template: {spec: {containers: [{name: cart, image: \"cart:2\"}]}}}";
+    let deploy =
+        step("+10s", &format!("action = 'patch'\nobject = 'deployment/cart'\npatch = '{patch}'"));
+    let services = "service = [{ name = 'web', calls = ['cart'] }]\n";
+    let shop = Shop::with("back-off", &format!("{services}{fault}{deploy}"));
+    let text = std::fs::read_to_string(&shop.file).expect("the scenario");
+    shop.write("shop.toml", &text.replace("+90s", "+200s"));
+    let expected = [
+        "to 12:02:40",
+        "At 12:00:05 node-1, node-2 cannot pull any image",
+        "The outage ends after the pull error is over at 12:01:25.",
+    ];
+    shop.prints("run", &[], &expected);
 }

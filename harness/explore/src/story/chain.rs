@@ -54,7 +54,10 @@ pub fn concerns(
         Some(action) => calls.services_of_action(action),
         // The controller of Endpoints reports only its first failure, whichever service that has.
         None if entry.kind == kinds::ENDPOINTS_UPDATE_FAILED => Vec::new(),
-        None => Vec::from_iter(calls.service_of_event(entry)),
+        None => match entry.field("replacements") {
+            Some(pods) => pods.split(' ').filter_map(|pod| calls.service_of_pod(pod)).collect(),
+            None => Vec::from_iter(calls.service_of_event(entry)),
+        },
     };
     outage.journeys.iter().any(|journey| calls.can_reach(&services, &journey.name))
 }

@@ -4,10 +4,12 @@ use super::{Basis, Part, chain, words};
 use crate::counterfactual::removal::{is_repair, planned};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{ActSpan, TimelineEntry, event_kind as kinds};
-use harness_scenario::{Action, ChangeAction};
+use harness_scenario::{Action, ChangeAction, FaultAction};
 
 /// The seconds before the end of an outage in which a step must have acted, unless runs have tested it.
 const RECOVERY_MAX: f64 = 60.0;
+/// The longest time in seconds that the kubelet waits before it pulls an image again.
+const PULL_BACKOFF_MAX: f64 = 300.0;
 /// The seconds within which the end of a rule counts as the answer to a step.
 const ANSWER_MAX: f64 = 10.0;
 
@@ -54,14 +56,14 @@ impl Part<'_> {
         let step = steps.flat_map(|n| [self.expiry(n), self.action(n)]).flatten();
         let step = step.max_by(|a, b| a.is_tested.cmp(&b.is_tested).then(a.at.total_cmp(&b.at)));
         let rule =
-            self.last_entry(|it| [kinds::RULE_ENDED, kinds::RULE_STOPPED].contains(&&*it.kind));
+            self.nearest_entry(|it| [kinds::RULE_ENDED, kinds::RULE_STOPPED].contains(&&*it.kind));
         match (step, rule) {
             (Some(step), Some(rule)) if (step.at..step.at + ANSWER_MAX).contains(&rule.at) => {
                 vec![step, rule]
             }
             (Some(step), Some(rule)) if !step.is_tested && rule.at > step.at => vec![rule],
             (Some(one), _) | (_, Some(one)) => vec![one],
-            (None, None) => Vec::from_iter(self.last_entry(|it| {
+            (None, None) => Vec::from_iter(self.nearest_entry(|it| {
                 let is_write = chain::is_relevant_write(self.scenario, self.calls, it, self.outage);
                 [kinds::POD_STARTED, kinds::NODE_ADDED].contains(&&*it.kind)
                     || (is_write && it.at >= self.earliest())
@@ -87,13 +89,21 @@ impl Part<'_> {
     }
 
     fn is_near(&self, at: f64) -> bool {
-        at > self.since().max(self.outage.end as f64 - RECOVERY_MAX) && at < self.latest()
+        self.is_within(at, RECOVERY_MAX)
     }
 
-    fn last_entry(&self, is_wanted: impl Fn(&TimelineEntry) -> bool) -> Option<Moment> {
-        let mut entries = self.run.timeline.iter();
-        let entry =
-            entries.rfind(|it| is_wanted(it) && self.is_near(it.at) && self.concerns(it))?;
+    /// Whether a time lies in its last seconds.
+    fn is_within(&self, at: f64, seconds: f64) -> bool {
+        at > self.since().max(self.outage.end as f64 - seconds) && at < self.latest()
+    }
+
+    /// Returns the wanted entry that is nearest to its end.
+    fn nearest_entry(&self, is_wanted: impl Fn(&TimelineEntry) -> bool) -> Option<Moment> {
+        let distance = |it: &TimelineEntry| (it.at - self.outage.end as f64).abs();
+        let entries = self.run.timeline.iter().rev();
+        let entry = entries
+            .filter(|it| is_wanted(it) && self.is_near(it.at) && self.concerns(it))
+            .min_by(|a, b| distance(a).total_cmp(&distance(b)))?;
         let text = words::step(self.scenario, self.run, entry);
         Some(Moment { at: entry.at, text, action_of: None, is_tested: false })
     }
@@ -101,8 +111,13 @@ impl Part<'_> {
     /// Returns the end of the step `n`, if it has a duration.
     fn expiry(&self, n: usize) -> Option<Moment> {
         let (step, entry) = (&self.run.steps[n], chain::announcement(self.run, n)?);
-        let at = step.ended.filter(|at| self.is_near(*at) && step.error.is_none())?;
-        let is_timed = step.action_in(self.scenario)?.to_table().contains_key("duration");
+        let action = step.action_in(self.scenario)?;
+        let recovery = match action {
+            Action::Fault(FaultAction::PullError(..)) => RECOVERY_MAX + PULL_BACKOFF_MAX,
+            _ => RECOVERY_MAX,
+        };
+        let at = step.ended.filter(|at| self.is_within(*at, recovery) && step.error.is_none())?;
+        let is_timed = action.to_table().contains_key("duration");
         let text = format!("the {} is over", step.keyword().replace('-', " "));
         (is_timed && self.concerns(&self.run.timeline[entry])).then_some(Moment {
             at,

@@ -1,4 +1,4 @@
-//! Tells a run in three to five sentences: what users lost, through which chain, what ended it, and what
+//! Tells a run in four to six sentences: what users lost, through which chain, what ended it, and what
 //! would have prevented it.
 //!
 //! Each sentence says what it rests on. Without an explanation, the chain follows the failed requests
@@ -137,8 +137,8 @@ fn of_outages(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>
     ];
     for later in others {
         let (basis, chain) = later.chain();
-        let text = format!("{} too{}{}: {chain}", later.loss(), number(later), later.how());
-        story.push(sentence(basis, text));
+        let loss = format!("{} too{}{}", later.loss(), number(later), later.how());
+        story.extend([sentence(Basis::Observed, loss), sentence(basis, chain)]);
     }
     story.extend(first.meanwhile().filter(|_| others.is_empty()));
     let mut ends = ends(&parts);
@@ -247,12 +247,14 @@ impl<'a> Part<'a> {
         };
         let Some(main) = &self.outage.main_failure else { return String::new() };
         let count = thousands(main.requests);
-        match self.outage.first_failure.as_ref().filter(|first| first.failure != main.failure) {
+        // A single request says nothing about how an outage began.
+        let differs = |first: &&FailureCount| first.failure != main.failure && first.requests > 1;
+        match self.outage.first_failure.as_ref().filter(differs) {
             Some(first) => format!(
-                "; in the first 10 s, {} of them {}, and in all, {count} {}",
+                "; {count} of them {}, but in the first 10 s, {} {}",
+                describe(main),
                 thousands(first.requests),
-                describe(first),
-                describe(main)
+                describe(first)
             ),
             None if main.requests == self.outage.failed => format!("; they {}", describe(main)),
             None => format!("; {count} of them {}", describe(main)),

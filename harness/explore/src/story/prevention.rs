@@ -66,7 +66,8 @@ pub(super) fn is_sure(cause: &Cause) -> bool {
     cause.is_established() && !cause.rare_event_differs
 }
 
-/// Describes the removal of each cause and the addition of each barrier, the settings first.
+/// Describes the removal of each cause and the addition of each barrier, the settings first and
+/// combinations last.
 pub(super) fn changes(
     scenario: &Scenario,
     run: &RunSummary,
@@ -79,11 +80,15 @@ pub(super) fn changes(
         Some(words::change(scenario, run, change))
     };
     let together = |cause: &&Cause| {
-        cause.conditions.iter().filter_map(describe).collect::<Vec<_>>().join(" and ")
+        let all = Vec::from_iter(cause.conditions.iter().filter_map(describe));
+        match all.len() {
+            ..2 => all.concat(),
+            count => format!("after {count} changes together ({})", all.join(" and ")),
+        }
     };
     let barriers = barriers.iter().filter_map(describe);
     let mut all: Vec<String> = causes.iter().map(together).chain(barriers).collect();
-    all.sort_by_key(|change| change.starts_with("without"));
+    all.sort_by_key(|change| (change.starts_with("after"), change.starts_with("without")));
     shorten(all, "with any of")
 }
 
