@@ -3,7 +3,7 @@
 use super::Report;
 use crate::terminal;
 use harness_explore::counterfactual::{Cause, Explanation};
-use harness_explore::scenario_cutsets::{CutSetSearchReport, condition};
+use harness_explore::scenario_cutsets::{CutSetAnalysis, CutSetSearchReport, condition};
 use harness_scenario::outcome::Severity;
 
 /// Returns the explanation of this run, if there is one.
@@ -66,10 +66,13 @@ pub fn summary(report: &Report) -> Option<String> {
         .cut_sets
         .iter()
         .filter(|analysis| analysis.outage.is_none() && severity >= analysis.target);
-    let search = reached.max_by_key(|analysis| analysis.target).and_then(|analysis| {
-        let first = analysis.searches.first().filter(|search| !search.cuts.is_empty())?;
-        Some((first, analysis.target))
-    });
+    // Of several searches for one severity, the widest says most.
+    let width = |analysis: &CutSetAnalysis| analysis.searches.first().map(|it| it.factors.len());
+    let search =
+        reached.max_by_key(|analysis| (analysis.target, width(analysis))).and_then(|analysis| {
+            let first = analysis.searches.first().filter(|search| !search.cuts.is_empty())?;
+            Some((first, analysis.target))
+        });
     let found = explanation(report);
     let sentences = [
         search.map(|(search, target)| of_search(search, target)),

@@ -13,9 +13,9 @@ use super::hasse::{Hasse, hasse, relevant_factors};
 use super::interactions::{InteractionChart, interaction_chart};
 use super::share_bar::{ShareBar, share_bar};
 use harness_explore::counterfactual::step_order::Swap;
-use harness_explore::scenario_cutsets::CutSetSearchReport;
 use harness_explore::scenario_cutsets::condition::{self, Condition};
 use harness_explore::scenario_cutsets::search::CutSet;
+use harness_explore::scenario_cutsets::{CutSetAnalysis, CutSetSearchReport};
 use harness_scenario::Calendar;
 
 const LEFT: f64 = 190.0;
@@ -126,21 +126,40 @@ pub struct Fix {
     pub fresh: Option<ShareBar>,
 }
 
+/// A search that has found cut sets.
+pub struct NamedSearch<'a> {
+    /// The letter in the names of its cut sets.
+    pub letter: char,
+    pub analysis: &'a CutSetAnalysis,
+    pub search: &'a CutSetSearchReport,
+}
+
+/// Returns the searches with cut sets, from all files.
+pub fn searches<'a>(report: &Report<'a>) -> impl Iterator<Item = NamedSearch<'a>> {
+    let all = report.analyses.cut_sets.iter().flat_map(|analysis| {
+        let found = analysis.searches.iter().filter(|search| !search.cuts.is_empty());
+        found.map(move |search| (analysis, search))
+    });
+    ('A'..).zip(all).map(|(letter, (analysis, search))| NamedSearch { letter, analysis, search })
+}
+
 /// Returns a matrix for each search.
 pub fn matrices(report: &Report) -> Vec<Matrix> {
-    let cut_sets = &report.analyses.cut_sets;
-    let searches = cut_sets.iter().flat_map(|analysis| {
-        analysis.searches.iter().filter(|search| !search.cuts.is_empty()).map(move |search| {
-            // With several files, the name contains the target severity.
-            let name = match cut_sets.len() {
-                1 => search.name.clone(),
-                _ => format!("{}: {}", analysis.describe_target(), search.name),
-            };
-            (name, search)
-        })
-    });
-    let numbered = ('A'..).zip(searches);
-    numbered.map(|(letter, (name, search))| matrix(report, letter, name, search)).collect()
+    let all = &report.analyses.cut_sets;
+    let draw = |NamedSearch { letter, analysis, search }| {
+        // With several files, the name has what tells them apart.
+        let target = analysis.describe_target();
+        let name = match all.iter().filter(|other| other.describe_target() == target).count() {
+            _ if all.len() == 1 => search.name.clone(),
+            1 => format!("{target}: {}", search.name),
+            _ => {
+                let factors = Vec::from_iter(search.factors.iter().map(|it| it.name.as_str()));
+                format!("{target}: {}, varying {}", search.name, factors.join(", "))
+            }
+        };
+        matrix(report, letter, name, search)
+    };
+    searches(report).map(draw).collect()
 }
 
 fn matrix(report: &Report, letter: char, name: String, search: &CutSetSearchReport) -> Matrix {

@@ -2,7 +2,7 @@
 
 use super::impact::Impact;
 use super::{Report, cause_text, latent_bands};
-use crate::terminal::{duration, thousands};
+use crate::terminal::{SPED_UP, duration, thousands};
 use harness_scenario::Kind;
 use harness_scenario::outcome::Severity;
 
@@ -82,8 +82,9 @@ fn went_wrong(report: &Report, impact: &Impact) -> Vec<String> {
 /// Describes the rare event and, if the policies were compared, its probability.
 fn rare_event(report: &Report, doc: &str) -> String {
     let chosen = report.analyses.comparison.as_ref().map(|comparison| comparison.chosen.as_str());
-    match chosen.filter(|chosen| chosen.contains(doc)) {
-        Some(chosen) => format!("Rare event before the outage: {chosen}."),
-        None => format!("Rare event before the outage: {doc}."),
+    let event = chosen.filter(|chosen| chosen.contains(doc)).unwrap_or(doc);
+    match report.outcome.stuck_pools().next() {
+        Some(_) => format!("Rare event before the outage: {event}. In the simulation, {SPED_UP}."),
+        None => format!("Rare event before the outage: {event}."),
     }
 }

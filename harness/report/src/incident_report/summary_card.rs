@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::Report;
 use super::cause_text;
+use super::cutsets::{self, NamedSearch};
 use super::impact::{Impact, impact};
 use crate::terminal::{duration, thousands};
 use harness_analysis::stats::{Curve, wilson};
@@ -181,13 +182,8 @@ fn probabilities(report: &Report) -> Vec<(String, String)> {
         }
         add("seeds".to_owned(), comparison.chosen.clone());
     }
-    let searches = analyses.cut_sets.iter().flat_map(|analysis| {
+    for NamedSearch { letter, analysis, search } in cutsets::searches(report) {
         let target = analysis.describe_target();
-        ('A'..)
-            .zip(&analysis.searches)
-            .map(move |(letter, search)| (target.clone(), letter, search))
-    });
-    for (target, letter, search) in searches {
         if let Some(cut) = search.cuts.first() {
             add(format!("P({target} | {letter}1), {}", search.name), cut.fresh.to_string());
         }

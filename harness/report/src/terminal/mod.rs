@@ -37,6 +37,7 @@ pub use sealing::sealing;
 pub use sweep::summary;
 pub use table::Table;
 pub use text::{Paint, duration, p_value, thousands, wrap};
+pub(crate) use verdict::SPED_UP;
 pub use verdict::{causal_chain, severity_style};
 
 use crate::figures;

@@ -14,7 +14,7 @@ use harness_scenario::recipe::{Change, Effect};
 use harness_scenario::{Action, Calls, FaultAction, Outcome, Scenario, escape};
 
 /// `docs/incidents/monzo-2017.md` has the measurement.
-const SPED_UP: &str = "the number `preemption` makes this race far more likely than it is: the real \
+pub(crate) const SPED_UP: &str = "the number `preemption` makes this race far more likely than it is: the real \
                        client lost it in about 1 of 3,000 bursts of reads";
 /// The number of lines for outages, for failures, and for the periods in which the control plane was down.
 const LINES_MAX: usize = 6;

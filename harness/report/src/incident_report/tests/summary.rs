@@ -91,3 +91,29 @@ fn story_is_tested_only_by_an_explanation_of_this_run() {
     let (basis, text) = prevention(&analyses);
     assert!(basis == "tested" && text.contains("does not happen with"), "{text}");
 }
+
+#[test]
+fn two_searches_for_one_severity_have_their_own_names_and_the_wider_one_is_summarized() {
+    let request = fixtures::request();
+    let (scenario, outcome) = (&request.scenario, &fixtures::outcome(&request));
+    let mut analyses = found();
+    analyses.cut_sets.truncate(1);
+    analyses.cut_sets[0].searches.truncate(1);
+    let summary = |analyses: &Analyses| {
+        cause_text::summary(&Report { scenario, outcome, events: &[], analyses, build: "" })
+    };
+    let of_wide = summary(&analyses);
+    let mut narrow = analyses.cut_sets[0].clone();
+    narrow.searches[0].factors.truncate(1);
+    narrow.searches[0].cuts.truncate(1);
+    narrow.searches[0].cuts[0].order = 0;
+    analyses.cut_sets.push(narrow);
+    assert_eq!(summary(&analyses), of_wide);
+
+    analyses.cut_sets[1] = analyses.cut_sets[0].clone();
+    analyses.cut_sets[1].searches[0].factors[0].name = "another".to_owned();
+    let report = Report { scenario, outcome, events: &[], analyses: &analyses, build: "" };
+    let page = report.markdown();
+    assert_eq!(page.matches(", varying another, ").count(), 2, "as cut sets and as fixes: {page}");
+    assert!(page.contains("P(total \\| A1)") && page.contains("P(total \\| B1)"), "{page}");
+}
