@@ -209,7 +209,7 @@ fn failed_check_prints_its_values_and_the_state_on_request() {
     shell(&format!("{WISHES} --check \"{check}\" --show-state -- {MERGES}")).assert(
         1,
         &[
-            "it is child\n",
+            "it is default/child\n",
             "it.data.level is \"2\"\n",
             "--- # configmaps/default/child\n",
             "\nkind: ConfigMap\n",

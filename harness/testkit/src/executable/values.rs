@@ -69,7 +69,10 @@ fn show(value: &Value) -> String {
         (Value::Array(items), _) => {
             format!("[{}]", Vec::from_iter(items.iter().map(show)).join(", "))
         }
-        (_, Some(name)) => name.to_owned(),
+        (_, Some(name)) => match value["metadata"]["namespace"].as_str() {
+            Some(namespace) => format!("{namespace}/{name}"),
+            None => name.to_owned(),
+        },
         _ => value.to_string(),
     }
 }

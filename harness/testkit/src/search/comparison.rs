@@ -312,7 +312,9 @@ fn select(rows: &mut [Row]) -> usize {
     // Adds the first rows of different kinds that fit.
     let mut add = |indices: &mut dyn Iterator<Item = usize>, count, fits: &dyn Fn(&Row) -> bool| {
         let mut kinds = BTreeSet::new();
-        let indices = indices.filter(|it| fits(&rows[*it]) && kinds.insert(&rows[*it].kind));
+        // A write that is missing in its place does not stand for the same write in another.
+        let kind = |index: usize| (&rows[index].kind, rows[index].mark == Mark::Missing);
+        let indices = indices.filter(|it| fits(&rows[*it]) && kinds.insert(kind(*it)));
         shown.extend(indices.take(count));
     };
     let (earlier, later) = (|| (0..centre).rev(), || centre..rows.len());
@@ -394,5 +396,14 @@ mod tests {
                             .data.a = old, without faults new
 ";
         assert_eq!(Comparison::new(&failing, Some(&good)).describe(), expected);
+    }
+
+    #[test]
+    fn write_that_is_missing_in_its_place_is_shown_where_it_happens() {
+        let good = run("", &[("x", 200, "1"), ("copy", 200, "blue"), ("step", 200, "1")]);
+        let writes = [("x", 200, "1"), ("step", 200, "1"), ("copy", 200, "green")];
+        let text = Comparison::new(&run("kill@PUT x", &writes), Some(&good)).describe();
+        assert!(text.contains("1.000 s      never  PUT copy"), "{text}");
+        assert!(text.contains("never    2.000 s  PUT copy"), "{text}");
     }
 }

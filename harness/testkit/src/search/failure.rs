@@ -189,14 +189,14 @@ impl Failure {
         let line = words.join(if words.iter().all(|it| it.starts_with('.')) { "" } else { " " });
         if self.can_be_accepted() {
             let accept = remedy(&Remedy::Accept);
-            let _ = writeln!(text, "\nif this is correct, accept it with\n  {accept}");
+            let _ = writeln!(text, "\nif the operator is right, accept this with\n  {accept}");
             // A whole object can be all that the program makes.
             let is_wide = |it: &Remedy| matches!(it, Remedy::Ignore(it) if !it.contains(":."));
             if (1..=REMEDIES_MAX).contains(&words.len()) && !self.remedies().iter().any(is_wide) {
                 let _ = writeln!(text, "or, after any fault, with\n  {line}");
             }
         } else if !words.is_empty() {
-            let _ = writeln!(text, "\nif this is correct, accept it with\n  {line}");
+            let _ = writeln!(text, "\nif the operator is right, accept this with\n  {line}");
         }
         text
     }
@@ -222,7 +222,10 @@ impl Failure {
         let (schedule, test) = (self.schedule().replace('\'', r"'\''"), &self.0.test);
         let command =
             format!("ANATOMY_SCHEDULE='{schedule}' cargo test {test} -- --exact --nocapture");
-        self.report(&command, Remedy::to_string)
+        self.report(&command, |remedy| match remedy {
+            Remedy::Accept => format!("ANATOMY_ACCEPT=1 {command}"),
+            other => other.to_string(),
+        })
     }
 }
 

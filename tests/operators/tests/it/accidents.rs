@@ -108,7 +108,9 @@ fn remedy_of_a_failure_accepts_the_run() {
     let failure = assert_fails(test(), &[]);
     let [Remedy::Ignore(pattern)] = failure.remedies() else { panic!("{failure}") };
     // The pattern would hide all that the operator makes, so the report proposes only this finding.
-    assert!(failure.to_string().ends_with("  ANATOMY_ACCEPT=1 cargo test\n"), "{failure}");
+    let accept =
+        format!("  ANATOMY_ACCEPT=1 ANATOMY_SCHEDULE='{}' cargo test ", failure.schedule());
+    assert!(failure.to_string().lines().last().unwrap().starts_with(&accept), "{failure}");
     test().ignore(pattern).replay(&failure.schedule());
     test().skip_check("end-state").replay(&failure.schedule());
 }
