@@ -34,7 +34,7 @@ pub struct Flags {
     #[arg(long, value_name = "RULE", conflicts_with = "no_nodes")]
     pub containers: Vec<Rule>,
 
-    /// The controllers of 1.35, as kube-controller-manager takes them: `*`, NAME and -NAME, separated
+    /// The controllers to run, in the syntax of kube-controller-manager: `*`, NAME and -NAME, separated
     /// by commas [default: all; for envtest those that complete deletions]
     #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
     pub controllers: Option<Controllers>,
@@ -43,7 +43,7 @@ pub struct Flags {
     #[arg(long, value_name = "DIR", conflicts_with = "etcd_servers")]
     pub data_dir: Option<PathBuf>,
 
-    /// Use these etcd members instead: IP:PORT, separated by commas
+    /// Use these etcd members instead of the embedded etcd: IP:PORT, separated by commas
     #[arg(long, value_delimiter = ',', value_name = "ADDR", value_parser = address)]
     pub etcd_servers: Vec<SocketAddr>,
 
@@ -51,8 +51,8 @@ pub struct Flags {
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
 
-    /// The Kubernetes release: 1.35, or 1.2, 1.5, 1.7, 1.8 and 1.10, which are apiservers alone
-    /// [default: the release of the stored data; 1.35 for an empty etcd]
+    /// The Kubernetes release: 1.35, 1.2, 1.5, 1.7, 1.8 or 1.10. The old releases run without
+    /// controllers and nodes [default: the release of the stored data; 1.35 for an empty etcd]
     #[arg(long, value_name = "VERSION")]
     pub version_profile: Option<Version>,
 
@@ -80,7 +80,7 @@ pub struct Flags {
 #[derive(Args)]
 #[command(next_help_heading = "TLS (each of the first six flags turns it on)")]
 pub struct Tls {
-    /// The port with TLS; 0 takes a free one [default: that of --port]
+    /// The port with TLS; 0 takes a free one [default: --port, or 6443]
     #[arg(long, value_name = "PORT")]
     pub secure_port: Option<u16>,
 
@@ -102,7 +102,7 @@ pub struct Tls {
     #[arg(long, value_name = "FILE")]
     pub token_auth_file: Option<PathBuf>,
 
-    /// Whether a request without credentials is one of system:anonymous [default: true]
+    /// Serve requests without credentials as the user system:anonymous [default: true]
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
     pub anonymous_auth: Option<bool>,
@@ -119,7 +119,8 @@ pub struct Tls {
     #[arg(long, value_name = "NAME")]
     pub external_hostname: Option<String>,
 
-    /// The plain port, whose clients are administrators. With TLS, 0 and the default are none
+    /// A port with plain HTTP, whose clients are administrators. With TLS, it is opened only if this
+    /// flag is given and is not 0
     #[arg(long, value_name = "PORT", conflicts_with = "port")]
     pub insecure_port: Option<u16>,
 
@@ -143,12 +144,12 @@ impl Tls {
 #[derive(Args)]
 #[command(next_help_heading = "Permissions and tokens of 1.35")]
 pub struct Access {
-    /// The ways in which a request can be allowed, separated by commas
+    /// The authorizers, separated by commas; Node is ignored
     #[arg(long, value_delimiter = ',', default_value = "RBAC", value_name = "MODE")]
     pub authorization_mode: Vec<Mode>,
 
-    /// The issuer of tokens; further ones are only accepted [default:
-    /// https://kubernetes.default.svc.cluster.local]
+    /// The issuer of new tokens. If the flag is repeated, tokens of the further issuers are accepted
+    /// too [default: https://kubernetes.default.svc.cluster.local]
     #[arg(long, value_name = "URL")]
     pub service_account_issuer: Vec<String>,
 
@@ -177,9 +178,10 @@ pub enum Mode {
 
 /// The flags of admission and of limits.
 #[derive(Args)]
-#[command(next_help_heading = "Admission and limits of 1.35")]
+#[command(next_help_heading = "Admission and Services of 1.35, and limits of requests")]
 pub struct Behaviour {
-    /// Turn these plugins on; only OwnerReferencesPermissionEnforcement is off by default
+    /// Turn these plugins on. Of those that are off by default, only
+    /// OwnerReferencesPermissionEnforcement is implemented
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     pub enable_admission_plugins: Vec<String>,
 

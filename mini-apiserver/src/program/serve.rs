@@ -153,7 +153,10 @@ pub async fn run(flags: Flags, role: Role) -> Result<(), String> {
     let publish = || {
         let Some(text) = &kubeconfig else { return Ok(()) };
         let file = secrets::write_kubeconfig(flags.kubeconfig.as_deref(), address.port(), text)?;
-        println!("export KUBECONFIG={}", file.display());
+        // Users paste the line into a shell that may be in another folder.
+        let file = std::path::absolute(&file).unwrap_or(file).display().to_string();
+        let word = shlex::try_quote(&file).map_err(|error| format!("{file}: {error}"))?;
+        println!("export KUBECONFIG={word}");
         Ok::<(), String>(())
     };
     let is_embedded = flags.etcd_servers.is_empty();

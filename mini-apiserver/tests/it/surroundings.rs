@@ -96,6 +96,15 @@ fn certificates_that_everyone_could_replace_are_protected() {
 }
 
 #[test]
+fn printed_path_of_the_kubeconfig_works_in_another_shell() {
+    let dir = tempdir().expect("a directory");
+    let run = Run::start(&dir, "", "--kubeconfig 'my config'");
+    let script = format!("export KUBECONFIG={}; test -f \"$KUBECONFIG\"", run.kubeconfig.display());
+    let status = Command::new("sh").args(["-c", &script]).current_dir("/").status();
+    assert!(status.expect("a shell").success(), "{script}");
+}
+
+#[test]
 fn kubeconfig_keeps_its_path_unless_another_user_owns_that_file() {
     let dir = tempdir().expect("a directory");
     let free = TcpListener::bind("127.0.0.3:0").and_then(|it| it.local_addr()).expect("a port");
