@@ -335,6 +335,7 @@ fn key_of_a_bank_is_rejected_without_a_bank() {
         ("action = \"power-off\"", "action = \"rollback\"", "the action `rollback` is unknown"),
         ("action = \"power-off\"", "action = \"power-of\"", "did you mean `power-off`?"),
         ("action = \"power-off\"", "action = \"heal\"", "`heal` takes no `on`"),
+        ("action = \"power-off\"", "action = \"power-off\"\nduration = \"5s\"", "step `power-on`"),
         ("on = \"zone {zone}\"\n", "", "`power-off` needs `on`"),
         ("on = \"zone {zone}\"", "on = \"zone {zoen}\"", "did you mean `zone`?"),
         ("on = \"zone {zone}\"", "on = \"zone c\"", "`zone c` does not exist"),

@@ -82,7 +82,7 @@ fn two_sufficient_faults_are_redundant_causes_and_two_cut_sets() {
     std::fs::write(&file, head.to_owned() + &steps).expect("a file");
     let (page, found) = analyze(&folder, &["explain", &file]);
     assert_eq!(column(&found["causes"], "conditions"), json!([["step.1", "step.2"]]), "{page}");
-    assert!(page.contains("redundant, total remains with any one of the 2"), "{page}");
+    assert!(page.contains("total remains as long as one of these 2"), "{page}");
     let (page, found) = analyze(&folder, &["cutsets", &file]);
     let cuts = column(&found["families"][0]["cuts"], "conditions");
     assert_eq!(cuts, json!([["step.1"], ["step.2"]]), "{page}");

@@ -61,7 +61,10 @@ fn any_two_of_three_faults_give_three_sets_of_redundant_causes() {
     });
     assert_eq!(established(&found), ["step.1 step.2", "step.1 step.3", "step.2 step.3"]);
     let evidence = found.causes[0].describe_evidence(found.target);
-    assert!(evidence.contains("of the 2 while all other steps and factors stay"), "{evidence}");
+    assert!(
+        evidence.contains("if nothing else changes, total remains as long as one of these 2"),
+        "{evidence}"
+    );
 }
 
 #[test]

@@ -93,8 +93,8 @@ impl Cause {
             }
             1 => format!("without it the run is {severity}"),
             n => format!(
-                "redundant, {target} remains with any one of the {n} while all other steps and \
-                 factors stay; without all {n} the run is {severity}"
+                "redundant: if nothing else changes, {target} remains as long as one of these {n} \
+                 is left; without all {n} the run is {severity}"
             ),
         };
         if self.undecided {

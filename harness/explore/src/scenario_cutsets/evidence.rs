@@ -121,7 +121,7 @@ impl CutSetSearchReport {
         }
         if !self.fixed_steps.is_empty() {
             lines.push(format!(
-                "not varied, and a part of every cell: {}",
+                "not varied, and a part of every cell: {}; to vary them, name them in --factors",
                 self.fixed_steps.join(", ")
             ));
         }

@@ -31,6 +31,10 @@ pub(super) fn resolve(
     };
     let action = action(kind, &Arguments { step, factors, inventory })?;
     match step.given().find(|(key, _)| !kind.keys().contains(key)) {
+        Some(("duration", span)) if kind == ActionKind::PowerOff => Err(problem(
+            span,
+            format!("`{written}` takes no `duration`: end it with a later step `power-on`"),
+        )),
         Some((key, span)) => Err(problem(span, format!("`{written}` takes no `{key}`"))),
         None => Ok(action),
     }

@@ -237,7 +237,12 @@ fn workload(
 ) -> Result<Workload, Problem> {
     distinct("the journey", file.journey.iter().map(|journey| &journey.name))?;
     let Some(patience) = &file.patience else {
-        let message = "missing `patience` in [workload]: the timeout of a user";
+        let message = match file.journey.is_empty() {
+            true => {
+                "missing [workload]: every scenario needs `patience` and a [[workload.journey]]"
+            }
+            false => "missing `patience` in [workload]: the timeout of a user",
+        };
         return Err(problem(0..0, message));
     };
     if file.journey.is_empty() {

@@ -109,7 +109,7 @@ pub(super) fn resolve(
     }
     let every = step.every.as_ref().map(duration).transpose()?;
     if let Some(written) = step.every.as_ref().filter(|_| every < Some(Duration::from_secs(1))) {
-        return Err(problem(written.span(), "a rule repeats its action at most `every` second"));
+        return Err(problem(written.span(), "`every` must be at least 1 s in a rule"));
     }
     let text = |written: &Option<Spanned<String>>| written.as_ref().map(|it| it.get_ref().clone());
     Ok(Some(Rule {

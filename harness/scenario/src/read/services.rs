@@ -139,6 +139,9 @@ fn check_callee(
 ) -> Result<(), Problem> {
     let names = scenario.services.iter().map(|service| service.name.as_str());
     let why = match scenario.manifests.workload(name) {
+        _ if name == "none" && names.clone().all(|known| known != name) => {
+            "for an empty list, write \"none\" or the factor without brackets"
+        }
         _ if names.clone().all(|known| known != name) => {
             return Err(not_among(span, "the service", name, names));
         }

@@ -113,8 +113,8 @@ fn log_loss(machine: &str, loss: &Loss) {
     };
     let names = match loss.names {
         0 => None,
-        1 => Some("one change of a name".to_owned()),
-        count => Some(format!("{count} changes of names")),
+        1 => Some("one creation, renaming or removal of a file".to_owned()),
+        count => Some(format!("{count} creations, renamings or removals of files")),
     };
     let parts = [
         files("the unsynced writes to", &loss.lost),
