@@ -32,7 +32,8 @@ in virtual time.
 Example:
   anatomy test --install config/crd --apply sample.yaml -- ./bin/manager
 
-See docs/testing-executables.md, and docs/operator-faults.md for the faults and the checks.";
+The tutorial is docs/testing-executables.md, and the reference is docs/anatomy-test.md. For the
+faults and the checks, see docs/operator-faults.md.";
 
 const RUN_NOTES: &str = "\
 The output ends with a verdict, which grades the run with a severity: ok, degraded, partial, \

@@ -100,6 +100,7 @@ fn flags_on_the_pages_of_the_program_exist() {
     let help = helps().into_values().collect::<String>() + foreign_flags;
     for name in [
         "analyses",
+        "anatomy-test",
         "commands",
         "how-anatomy-is-tested",
         "many-machines",

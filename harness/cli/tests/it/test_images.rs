@@ -1,6 +1,6 @@
 //! `anatomy test --image` with the manifests in `tests/executables/pods`.
 
-use test_support::requires;
+use test_support::{manual as pages, requires};
 
 use crate::test_command::shell;
 
@@ -95,6 +95,21 @@ fn operator_that_writes_its_status_first_loses_a_failover_of_redis() {
     // The fixed operator writes its status less often, so it lacks that moment.
     shell(&format!("{CACHES} --faults kill --image caches-go --schedules 12"))
         .assert(0, &["no violation in 13 runs"]);
+}
+
+#[test]
+fn operator_example_of_the_readme_prints_what_it_shows() {
+    // With `caches-go`, the modules of the example are downloaded and compiled.
+    if !(requires("caches-go") && requires("go") && requires("redis-server")) {
+        return;
+    }
+    let mut sections = include_str!("../../../../README.md").split("\n## ");
+    let blocks = pages::blocks(sections.find(|it| it.starts_with("Test an operator")).unwrap());
+    let [commands, report] = &blocks[..] else { panic!("commands and their output") };
+    let copy = "mkdir -p $OUT/tests/executables && cp -r caches $OUT/tests/executables && cd $OUT";
+    let ended = shell(&format!("{copy} && {}", commands.text));
+    ended.assert(1, &[]);
+    assert!(pages::shows(&format!("{}…", report.text), &ended.output), "{}", ended.output);
 }
 
 #[test]
