@@ -63,8 +63,8 @@ pub struct Flags {
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = true, action = ArgAction::Set, value_parser = boolean)]
     strict_reconfig_check: bool,
-    /// Size of the store in bytes at which writes are rejected: 0 for 2 GiB or an eighth of
-    /// `ulimit -v`, negative for no limit
+    /// Size of the store in bytes at which writes are rejected: 0 means 2 GiB, or an eighth of
+    /// `ulimit -v` if that is less; a negative size means no limit
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     quota_backend_bytes: i64,
     /// History to keep: hours or a duration such as 10m, or a number of revisions; 0 for all
@@ -79,7 +79,8 @@ pub struct Flags {
     /// Maximum size of a request in bytes
     #[arg(long, default_value_t = 1536 << 10)]
     max_request_bytes: usize,
-    /// Log the remaining time of long leases [default: true from 3.4 on]
+    /// Keep the remaining time of long leases across a change of the leader [default: true from
+    /// 3.4 on]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_parser = boolean)]
     experimental_enable_lease_checkpoint: Option<bool>,
@@ -131,9 +132,9 @@ pub enum Level {
     Warn,
     /// Failures.
     Error,
-    /// Same as `Error`.
+    /// Same as `error`.
     Panic,
-    /// Same as `Error`.
+    /// Same as `error`.
     Fatal,
 }
 
