@@ -271,7 +271,7 @@ fn report_contains_the_cut_sets_of_every_search_in_the_cache() {
     assert_eq!(anatomy(&report).expect("a report"), 0);
     let text = std::fs::read_to_string(&page).expect("a page");
     assert_eq!(text.matches("<h3 id=\"cuts-").count(), 3);
-    for factors in ["linkerd, standin", "linkerd, kubernetes"] {
+    for factors in ["linkerd, standin", "kubernetes, linkerd"] {
         let heading = format!(">total: the staff react to symptoms, varying {factors}</h3>");
         assert_eq!(text.matches(&heading).count(), 2, "cut sets and fixes: {heading}");
     }
