@@ -57,22 +57,22 @@ pub struct Timeline {
     keeps_series: bool,
     /// The number of evicted pods without a replacement, by owner.
     evicted: BTreeMap<String, usize>,
-    /// The replacements since the last entry about them, and the node of each.
-    replacements: (Vec<String>, Vec<String>),
+    /// The name and the node of each pod that has replaced an evicted one since the last entry.
+    replacements: Vec<(String, String)>,
 }
 
 impl Timeline {
     /// Counts a started pod. Returns all replacements and their nodes if this one replaces the last
     /// evicted pod.
-    fn replaced_pods(&mut self, event: &Event) -> Option<(Vec<String>, Vec<String>)> {
+    fn replaced_pods(&mut self, event: &Event) -> Option<Vec<(String, String)>> {
         let owner = subject(event);
         let count = self.evicted.get_mut(&owner)?;
         *count -= 1;
         if *count == 0 {
             self.evicted.remove(&owner);
         }
-        self.replacements.0.extend(event.fields.get("pod").cloned());
-        self.replacements.1.push(event.machine.clone());
+        let pod = event.fields.get("pod").cloned().unwrap_or_default();
+        self.replacements.push((pod, event.machine.clone()));
         self.evicted.is_empty().then(|| std::mem::take(&mut self.replacements))
     }
 
@@ -102,7 +102,7 @@ impl Timeline {
         };
         let mut entry = entry(event, steps, calendar);
         if event.kind == kinds::POD_STARTED {
-            let (pods, nodes) = self.replaced_pods(event)?;
+            let (pods, nodes): (Vec<_>, _) = self.replaced_pods(event)?.into_iter().unzip();
             entry.text = describe_replaced(nodes);
             entry.fields.insert("replacements".to_owned(), pods.join(" "));
         }

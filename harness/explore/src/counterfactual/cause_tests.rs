@@ -65,6 +65,8 @@ fn any_two_of_three_faults_give_three_sets_of_redundant_causes() {
         evidence.contains("if nothing else changes, total remains as long as one of these 2"),
         "{evidence}"
     );
+    let prevention = &found.story.last().expect("a sentence").text;
+    assert_eq!(prevention.matches("after 2 changes together (without").count(), 3, "{prevention}");
 }
 
 #[test]

@@ -82,14 +82,14 @@ pub(super) fn changes(
     let together = |cause: &&Cause| {
         let all = Vec::from_iter(cause.conditions.iter().filter_map(describe));
         match all.len() {
-            ..2 => all.concat(),
-            count => format!("after {count} changes together ({})", all.join(" and ")),
+            ..2 => (false, all.concat()),
+            count => (true, format!("after {count} changes together ({})", all.join(" and "))),
         }
     };
-    let barriers = barriers.iter().filter_map(describe);
-    let mut all: Vec<String> = causes.iter().map(together).chain(barriers).collect();
-    all.sort_by_key(|change| (change.starts_with("after"), change.starts_with("without")));
-    shorten(all, "with any of")
+    let barriers = barriers.iter().filter_map(describe).map(|text| (false, text));
+    let mut all = Vec::from_iter(causes.iter().map(together).chain(barriers));
+    all.sort_by_key(|(is_combination, text)| (*is_combination, text.starts_with("without")));
+    shorten(all.into_iter().map(|(_, text)| text).collect(), "with any of")
 }
 
 /// Replaces the end of a long list by its number, after the words `before`.
