@@ -77,6 +77,30 @@ fn each_crate_uses_exactly_the_crates_of_its_row_in_the_map() {
     }
 }
 
+#[test]
+fn folder_of_the_world_imports_only_from_those_listed_below_it() {
+    let source = root().join("harness/world/src");
+    let header = read(&source.join("lib.rs"));
+    let listed = header.lines().filter_map(|line| quoted(line.strip_prefix("//! * ")?).next());
+    let listed: Vec<&str> = listed.collect();
+    let folders = entries(&source).into_iter().filter(|path| path.is_dir());
+    let folders: BTreeSet<String> = folders.map(|path| name(&path).to_owned()).collect();
+    assert_eq!(folders, listed.iter().map(|it| it.to_string()).collect());
+    for (place, folder) in listed.iter().enumerate() {
+        for file in files(&source.join(folder), ".rs") {
+            let text = read(&file);
+            assert!(!text.contains("super::super::"), "{}: use `crate::`", file.display());
+            let is_top = file == source.join(folder).join("mod.rs");
+            let above = text.split("\nuse super::").skip(1).filter(|_| is_top);
+            for path in text.split("crate::").skip(1).chain(above) {
+                let used = path.split(|it: char| !it.is_alphanumeric() && it != '_').next();
+                let used = used.unwrap_or_default();
+                assert!(listed[place..].contains(&used), "{} uses `{used}`", file.display());
+            }
+        }
+    }
+}
+
 /// Returns the features of each dependency of a package that is built alone, as by `cargo install`.
 fn features(package: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut tree = std::process::Command::new(env!("CARGO"));

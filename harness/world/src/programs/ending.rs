@@ -10,7 +10,7 @@ use harness_sim::{Fault, FaultReport};
 use harness_vtime::Exit;
 
 use super::{Ended, Programs, Role, Spec};
-use crate::unit::{Program, stop_requested};
+use crate::base::unit::{Program, stop_requested};
 
 /// The name of the violation.
 const CRASH: &str = "crash";

@@ -15,7 +15,7 @@ use harness_vtime::{Disk, Interface, Loss};
 use tokio::sync::watch;
 
 use super::Programs;
-use crate::faults::join_names;
+use crate::base::wording::join_names;
 
 /// The pause before a machine tries its failing disk again.
 const RETRY: Duration = Duration::from_secs(1);

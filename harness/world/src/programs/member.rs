@@ -10,8 +10,8 @@ use mini_etcd::server::config::url;
 use mini_etcd::server::{Config, InitialState};
 
 use super::{Programs, Role, Spec};
-use crate::leaders::Leaders;
-use crate::unit::Program;
+use crate::base::unit::Program;
+use crate::record::leaders::Leaders;
 
 /// The packages that apply entries and store them, unless the scenario names others.
 const PACKAGES: [&str; 6] = ["etcdserver", "cindex", "mvcc", "backend", "lease", "wal"];

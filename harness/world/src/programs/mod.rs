@@ -7,10 +7,13 @@
 //! * `machine`: the address and the disk, from one boot to the next
 //! * `process`: one run of a program; `ending`: what its end means
 //! * [`member`]: a real etcd as a member; `trap`: the fault of that name
+//! * `pods`: real programs for the images of manifests; `api_writes`: the log of their writes
 
+mod api_writes;
 mod ending;
 mod machine;
 pub(crate) mod member;
+pub mod pods;
 mod process;
 mod surroundings;
 mod trap;
@@ -29,7 +32,7 @@ use harness_scenario::{Action, FaultAction, Request};
 use harness_sim::World;
 use tokio::sync::watch;
 
-use crate::leaders::Leaders;
+use crate::record::leaders::Leaders;
 pub(crate) use process::Ended;
 use surroundings::Surroundings;
 

@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::Programs;
-use crate::step_results::log_no_effect;
+use crate::base::wording::log_no_effect;
 
 /// How long a trap waits for its point.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);

@@ -1,0 +1,210 @@
+//! The masters, each with an apiserver, a controller-manager and a scheduler.
+//!
+//! Controller-manager and scheduler use the apiserver on their own machine
+//! (`--master=http://127.0.0.1:8080`, the setting of the installers of 2017), other clients use the
+//! load balancer. So the writes of the leading controller-manager pass the etcd clients of one
+//! apiserver.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use harness_env::{Env, Lock};
+use harness_scenario::outcome::event_kind::APISERVER_FAILED;
+use harness_scenario::platform::{self, Keys, Schema};
+use harness_sim::World;
+use mini_apiserver::apiserver;
+use mini_apiserver::cluster::Description;
+use mini_apiserver::controllers::{self, LeaderLock, RateLimit};
+use mini_apiserver::scheduler;
+use mini_apiserver::{Version, current};
+use tokio::time::{Duration, sleep};
+
+use crate::base::topology::{Topology, port};
+use crate::base::unit::{Program, StopSignal, SupervisedMachine, Unit, stop_requested};
+
+/// Settings of all masters.
+#[derive(Clone)]
+pub struct Config {
+    /// The settings of the apiservers.
+    pub apiserver: apiserver::Config,
+    /// The kind of object that holds the lock of the leader elections.
+    pub leader_lock: LeaderLock,
+}
+
+pub(crate) const APISERVER: &str = "kube-apiserver";
+
+/// The masters of the cluster.
+pub struct ControlPlane {
+    /// The masters and their units.
+    pub masters: Vec<SupervisedMachine>,
+    /// The release with which the programs of each master start.
+    versions: Vec<Arc<Lock<Version>>>,
+    /// The keys with which the apiservers start.
+    keys: Arc<Lock<Keys>>,
+}
+
+/// A program that is dropped when it has to stop.
+fn until_stopped<F>(program: impl Fn(Env) -> F + Send + Sync + 'static) -> Program
+where
+    F: Future<Output = Result<(), String>> + Send + 'static,
+{
+    Arc::new(move |env: Env, mut stop_signal: StopSignal| {
+        let running = program(env);
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                result = running => result,
+                () = stop_requested(&mut stop_signal) => Ok(()),
+            }
+        })
+    })
+}
+
+/// Runs an apiserver with the keys of `[control-plane]`.
+async fn run_apiserver(
+    env: Env,
+    mut config: apiserver::Config,
+    keys: platform::ControlPlane,
+) -> Result<(), String> {
+    config.max_in_flight = keys.max_reads as usize;
+    config.max_mutating_in_flight = keys.max_writes as usize;
+    config.request_cpu = keys.cpu_per_request.unwrap_or(config.request_cpu);
+    if config.version < Version::V1_35 {
+        return apiserver::run(env, config).await.map_err(|e| e.to_string());
+    }
+    let mut settings = current::apiserver::Settings::default();
+    (settings.has_fairness, settings.has_start_hook) = (keys.has_fairness, keys.has_start_hook);
+    settings.list_cost = current::apiserver::ListCost {
+        cpu: keys.cpu_per_object,
+        memory: keys.memory_per_object,
+        memory_limit: keys.memory_limit,
+    };
+    // Requests wait while it fills its caches, and then arrive together.
+    let listener = crate::base::http::listen(&env, config.port).await?;
+    crate::base::retry::wait(keys.start_time).await;
+    let served = mini_apiserver::cluster::apiserver::serve_and_compact(
+        env, config, settings, listener, None,
+    );
+    served.await.map_err(|error| {
+        tracing::info!(kind = APISERVER_FAILED, "the apiserver ends: {error}");
+        error.to_string()
+    })
+}
+
+impl ControlPlane {
+    /// Starts all programs of the masters.
+    pub fn start(world: World, topology: &Topology, config: &Config) -> Self {
+        Self::start_with(world, topology, config, RateLimit::default(), Arc::default(), "")
+    }
+
+    pub(crate) fn start_with(
+        world: World,
+        topology: &Topology,
+        config: &Config,
+        limit: RateLimit,
+        keys: Arc<Lock<Keys>>,
+        root_certificate: &str,
+    ) -> Self {
+        let (mut masters, mut versions, version) =
+            (Vec::new(), Vec::new(), config.apiserver.version);
+        for master in &topology.masters {
+            let installed = Arc::new(Lock::new(version));
+            versions.push(installed.clone());
+            let unit = |name: &str, program: Program| {
+                let unit = Unit::new(world, &master.name, name, program);
+                unit.start();
+                unit
+            };
+            let (api, release, keys) = (config.apiserver.clone(), installed.clone(), keys.clone());
+            let apiserver = unit(
+                APISERVER,
+                until_stopped(move |env| {
+                    let api = apiserver::Config { version: *release.lock(), ..api.clone() };
+                    run_apiserver(env, api, platform::ControlPlane::of(&keys.lock()))
+                }),
+            );
+            let local = master.port(port::APISERVER);
+            let manager = controllers::Config {
+                server: local,
+                leader_lock: config.leader_lock,
+                identity: master.name.clone(),
+                version,
+            };
+            let (mut housekeeping, release) =
+                (Description::new(local).housekeeping(), installed.clone());
+            housekeeping.root_certificate = Some(root_certificate.to_owned());
+            let manager = unit(
+                "kube-controller-manager",
+                until_stopped(move |env| {
+                    let manager =
+                        controllers::Config { version: *release.lock(), ..manager.clone() };
+                    let running =
+                        controllers::run_with_rate_limit(env, manager, housekeeping.clone(), limit);
+                    async move { running.await.map_err(|e| e.to_string()) }
+                }),
+            );
+            let scheduling = scheduler::Config {
+                server: local,
+                leader_lock: config.leader_lock,
+                identity: master.name.clone(),
+            };
+            let scheduling = unit(
+                "kube-scheduler",
+                until_stopped(move |env| {
+                    let (scheduling, version) = (scheduling.clone(), *installed.lock());
+                    async move {
+                        scheduler::run_release(env, scheduling, version)
+                            .await
+                            .map_err(|e| e.to_string())
+                    }
+                }),
+            );
+            let units = vec![apiserver, manager, scheduling];
+            masters.push(SupervisedMachine { host: master.clone(), units });
+        }
+        ControlPlane { masters, versions, keys }
+    }
+
+    /// Changes keys for the next start of each program. Returns the settings before and after.
+    pub(crate) fn configure(
+        &self,
+        changes: &Keys,
+    ) -> (platform::ControlPlane, platform::ControlPlane) {
+        let mut keys = self.keys.lock();
+        let old = Schema::of(&keys);
+        keys.extend(changes.clone());
+        (old, Schema::of(&keys))
+    }
+
+    /// Stops the programs of the master `n`, and starts them after a time, optionally with another release.
+    pub(crate) async fn replace(
+        &self,
+        n: usize,
+        to: Option<Version>,
+        away: Duration,
+    ) -> Result<(), String> {
+        if let Some(to) = to {
+            *self.versions[n].lock() = to;
+        }
+        let units = self.masters[n].units.iter();
+        join_all(units.map(|unit| unit.restart_after(away, None))).await.into_iter().collect()
+    }
+
+    /// The apiserver of each master.
+    pub(crate) fn apiservers(&self) -> Vec<Unit> {
+        let units = self.masters.iter().flat_map(|master| &master.units);
+        units.filter(|unit| unit.name() == APISERVER).cloned().collect()
+    }
+
+    /// Restarts the apiservers, with 5 s between two of them.
+    ///
+    /// # Errors
+    /// As [`Unit::restart`].
+    pub async fn restart_apiservers(&self) -> Result<(), String> {
+        for unit in self.apiservers() {
+            unit.restart(None).await?;
+            sleep(Duration::from_secs(5)).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,199 @@
+//! The real programs of images: the runtime of `anatomy test --image` on the workers of a scenario.
+//!
+//! Their pods reach the API as in a real cluster, at the address of its Service and over TLS. The load balancer of the
+//! apiservers ends the TLS, so the requests share the fate of all others.
+
+use std::ffi::OsString;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use harness_containers::{Container, Image, Notice, Runtime, Selector};
+use harness_env::Env;
+use harness_scenario::outcome::event_kind::{PROGRAM_EXITED, PROGRAM_WARNING};
+use harness_scenario::{Action, ObjectAction, Scenario};
+use harness_sim::World;
+use mini_apiserver::rest_client::accessors;
+use mini_apiserver::tls::{Acceptor, Authority};
+use serde_json::Value;
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use super::api_writes::Tap;
+use crate::base::topology::{Topology, port};
+use crate::services::pods::model::service_of;
+use crate::services::pods::{StartedPod, StartedPods};
+
+/// The images that have programs.
+pub(crate) type ProgramImages = Vec<(Selector, Arc<Image>)>;
+
+/// Finds the programs of a scenario. Call it outside of the simulation.
+///
+/// # Errors
+/// A program does not exist, or its archive cannot be read.
+pub(crate) fn find(scenario: &Scenario) -> Result<ProgramImages, String> {
+    let find = |image: &harness_scenario::manifests::ImageProgram| {
+        let command: Vec<OsString> = image.command.iter().map(OsString::from).collect();
+        let found = Image::new(&command, &image.directory, &[]);
+        let found = found.map_err(|why| format!("the image `{}`: {why}", image.name))?;
+        Ok((Selector(image.name.clone()), Arc::new(found)))
+    };
+    scenario.manifests.images.iter().map(find).collect()
+}
+
+/// Checks that the programs of a scenario's images exist.
+///
+/// # Errors
+/// A program does not exist, or its archive cannot be read.
+pub fn check_images(scenario: &Scenario) -> Result<(), String> {
+    find(scenario).map(drop)
+}
+
+/// Returns the names of the images with a program that no manifest and no patch mentions.
+pub fn unused_images(scenario: &Scenario) -> Vec<&str> {
+    fn mentions(value: &Value, image: &Selector) -> bool {
+        match value {
+            Value::String(text) => text.split(['=', ' ', '\n']).any(|word| image.matches(word)),
+            Value::Array(all) => all.iter().any(|it| mentions(it, image)),
+            Value::Object(all) => all.values().any(|it| mentions(it, image)),
+            _ => false,
+        }
+    }
+    let is_used = |name: &&str| {
+        let (image, manifests) = (Selector((*name).to_owned()), &scenario.manifests);
+        let mut steps = scenario.acts.iter().flat_map(|act| &act.steps);
+        manifests.objects.iter().any(|it| mentions(it, &image))
+            || steps.any(|step| match &step.action {
+                Action::Object(ObjectAction::Apply(text)) => {
+                    mentions(&manifests.objects_of(text).into(), &image)
+                }
+                Action::Object(ObjectAction::Patch(_, patch)) => patch.contains("image"),
+                _ => false,
+            })
+    };
+    scenario.manifests.images.iter().map(|it| it.name.as_str()).filter(|it| !is_used(it)).collect()
+}
+
+pub(crate) struct ImagePrograms {
+    pub runtime: Runtime,
+    /// The certificate that signs that of the API.
+    pub root_certificate: String,
+}
+
+impl ImagePrograms {
+    /// Starts what the programs need, if there are any.
+    ///
+    /// # Errors
+    /// The kernel withholds a feature.
+    pub fn start(
+        world: World,
+        topology: &Topology,
+        scenario: &Arc<Scenario>,
+        images: ProgramImages,
+    ) -> Result<Option<(Self, UnboundedReceiver<Notice>)>, String> {
+        if images.is_empty() {
+            return Ok(None);
+        }
+        let ((runtime, notices), api) = (Runtime::new(world, images)?, topology.api());
+        let secure = topology.api_balancer.port(port::APISERVER_TLS);
+        topology.masters.iter().for_each(|it| runtime.redirect(it.port(port::APISERVER), secure));
+        let services = runtime.clone();
+        world.start(&topology.office.name, "services", move |env| async move {
+            services.follow_services(env, api).await;
+            Ok(())
+        });
+        let names = ["kubernetes", "kubernetes.default", "kubernetes.default.svc"];
+        let names = [&names[..], &["kubernetes.default.svc.cluster.local", "10.96.0.1"]].concat();
+        let authority = Authority::new("kubernetes-ca").map_err(|error| error.to_string())?;
+        let acceptor = authority.server(&names).and_then(|pair| Acceptor::new(&pair));
+        let acceptor = acceptor.map_err(|error| error.to_string())?;
+        let clients = (runtime.clone(), scenario.clone());
+        world.start(&topology.api_balancer.name, "elb-tls", move |env| {
+            end_tls(env, acceptor, api, clients)
+        });
+        let root_certificate = authority.certificate().to_owned();
+        Ok(Some((ImagePrograms { runtime, root_certificate }, notices)))
+    }
+
+    /// Lets faults select the containers.
+    pub fn register_in(&self, started: StartedPods, scenario: Arc<Scenario>) {
+        self.runtime.on_start(move |container: &Container| {
+            let (pod, own) =
+                (container.pod(), container.name.rsplit('/').next().unwrap_or_default());
+            let entry = || StartedPod {
+                machine: container.machine().to_owned(),
+                pod: accessors::name(&pod).to_owned(),
+                service: service_of(&scenario, &pod, own).0,
+                process: container.process().clone(),
+            };
+            // The sockets belong to the process of the pod.
+            let names = [container.name.clone(), container.pod_process()];
+            started.lock().extend(names.map(|name| (name, entry())));
+        });
+    }
+
+    /// Checks that each program has had a container, unless a step can bring one later.
+    ///
+    /// # Errors
+    /// The image that no manifest has.
+    pub fn check_used(&self, scenario: &Scenario) -> Result<(), String> {
+        let requested = self.runtime.requested_images();
+        let mut steps = scenario.acts.iter().flat_map(|act| &act.steps);
+        let has_later = steps.any(|step| matches!(step.action, Action::Object(_)));
+        let mut unused =
+            self.runtime.selectors().filter(|it| !requested.iter().any(|image| it.matches(image)));
+        match unused.next() {
+            Some(name) if !has_later => {
+                Err(format!("no container of the cluster has the image `{name}`"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Logs what the programs do. Returns only with the reason why the run cannot go on.
+pub(crate) async fn follow(notices: &mut UnboundedReceiver<Notice>) -> String {
+    let mut warnings = std::collections::BTreeSet::new();
+    loop {
+        match notices.recv().await.expect("the runtime has a sender") {
+            Notice::Line(container, _, line) => {
+                tracing::debug!(kind = "program.output", container = container.label, "{line}");
+            }
+            Notice::Exited(container, ..) if container.is_task => {}
+            Notice::Exited(container, _, exit) => {
+                let pod = accessors::key(&container.pod());
+                tracing::info!(kind = PROGRAM_EXITED, pod, "{} ends: {exit}", container.label);
+            }
+            Notice::Warning(text) if warnings.insert(text.clone()) => {
+                tracing::info!(kind = PROGRAM_WARNING, "{text}");
+            }
+            Notice::Warning(_) => {}
+            Notice::Failure(why) => return why,
+        }
+    }
+}
+
+async fn end_tls(
+    env: Env,
+    acceptor: Acceptor,
+    api: SocketAddr,
+    (runtime, scenario): (Runtime, Arc<Scenario>),
+) -> Result<(), String> {
+    let (tasks, listener) =
+        (env.tasks(), crate::base::http::listen(&env, port::APISERVER_TLS).await?);
+    loop {
+        let client = listener.accept().await.map_err(|error| error.to_string())?;
+        let program =
+            runtime.container_at(client.peer_addr()).map_or("a program".to_owned(), |it| {
+                service_of(&scenario, &it.pod(), it.name.rsplit('/').next().unwrap_or_default()).0
+            });
+        let (env, scenario, handshake) = (env.clone(), scenario.clone(), acceptor.accept(client));
+        tasks.spawn(async move {
+            if let Ok((client, _)) = handshake.await
+                && let Ok(mut server) = env.connect(api).await
+            {
+                let mut client = Tap::new(client, program, scenario);
+                // On an error both connections are dropped, and both peers see it.
+                let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
+            }
+        });
+    }
+}

@@ -1,0 +1,11 @@
+//! What a run observes. Nothing here sends a packet, logs an event or draws a number.
+
+pub mod causal_chain;
+pub mod injected_faults;
+pub mod leaders;
+pub mod quota_pools;
+pub mod samples;
+pub mod step_results;
+pub mod stop_condition;
+pub mod telemetry;
+pub mod timeline;

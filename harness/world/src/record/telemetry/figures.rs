@@ -1,0 +1,278 @@
+//! Records the requests of services and journeys and the lives of containers, and adds them up.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use harness_env::{Env, WallTime};
+use harness_scenario::outcome::buckets::WIDTH;
+use harness_scenario::outcome::{ActSpan, Failure, FailureSeries, ServiceFigures, ServiceOutcome};
+use harness_scenario::platform::Profile;
+use tokio::time::Instant;
+
+use super::{Located, with};
+
+/// Times are seconds from the scenario's zero.
+#[derive(Default)]
+pub(super) struct Figures {
+    /// The requests of each service and journey, in the order in which they ended.
+    services: BTreeMap<Arc<str>, Vec<Ended>>,
+    journeys: BTreeMap<Arc<str>, Vec<Ended>>,
+    failures: BTreeMap<(Arc<str>, Failure), Failed>,
+    pub containers: Vec<Life>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Ended {
+    began: f64,
+    seconds: f32,
+    is_ok: bool,
+    /// The queue and the memory of its pod after it had arrived.
+    queue: u32,
+    memory: u64,
+}
+
+#[derive(Default)]
+struct Failed {
+    requests: Vec<Ended>,
+    machines: BTreeSet<String>,
+}
+
+/// The life of a container.
+pub(super) struct Life {
+    pub service: Arc<str>,
+    pub image: String,
+    pub profile: Profile,
+    pub started: f64,
+    pub ended: Option<f64>,
+    is_restart: bool,
+    container: Weak<dyn Load>,
+}
+
+/// A container that runs.
+pub(crate) trait Load {
+    /// Returns the number of requests that wait for the CPU, and the memory in bytes.
+    fn load(&self) -> (u32, u64);
+}
+
+/// The record of a container, which ends when it is dropped.
+pub(crate) struct PodRecord(Option<usize>);
+
+impl PodRecord {
+    pub fn start(
+        container: Weak<dyn Load>,
+        env: &Env,
+        service: &str,
+        image: String,
+        profile: &Profile,
+    ) -> Self {
+        PodRecord(with(|record| {
+            let life = Life {
+                service: service.into(),
+                image,
+                profile: profile.clone(),
+                started: record.now(),
+                ended: None,
+                is_restart: env.identity().incarnation > 0,
+                container,
+            };
+            record.figures.containers.push(life);
+            record.figures.containers.len() - 1
+        }))
+    }
+}
+
+impl Drop for PodRecord {
+    fn drop(&mut self) {
+        with(|record| {
+            let now = record.estimated_now();
+            record.figures.containers.get_mut(self.0?).map(|life| life.ended = Some(now))
+        });
+    }
+}
+
+/// A request in a pod, which is recorded when it is dropped.
+pub(crate) struct Visit {
+    service: Arc<str>,
+    arrived: Instant,
+    ended: Ended,
+}
+
+impl Visit {
+    /// Begins a request. It counts as failed until [`Visit::set_ok`].
+    pub fn begin(service: &str) -> Self {
+        let began = with(super::Record::now).unwrap_or_default();
+        let ended = Ended { began, ..Ended::default() };
+        Visit { service: service.into(), arrived: Instant::now(), ended }
+    }
+
+    /// Notes the queue and the memory of its pod.
+    pub fn set_load(&mut self, queue: u32, memory: u64) {
+        (self.ended.queue, self.ended.memory) = (queue, memory);
+    }
+
+    pub fn set_ok(&mut self, is_ok: bool) {
+        self.ended.is_ok = is_ok;
+    }
+}
+
+impl Drop for Visit {
+    fn drop(&mut self) {
+        let ended = Ended { seconds: self.arrived.elapsed().as_secs_f32(), ..self.ended };
+        with(|record| record.figures.services.entry(self.service.clone()).or_default().push(ended));
+    }
+}
+
+/// Records a request of a journey, with the times of its client's clock.
+pub(crate) fn request_ended(
+    journey: &Arc<str>,
+    (began, now): (WallTime, WallTime),
+    is_ok: bool,
+    failure: Option<Located>,
+) {
+    with(|record| {
+        let seconds = (now.0 - began.0).max(0) as f32 / 1e9;
+        let ended = Ended { began: record.offset(began), seconds, is_ok, ..Ended::default() };
+        record.figures.journeys.entry(journey.clone()).or_default().push(ended);
+        if let Some((failure, machine)) = failure {
+            let failed = record.figures.failures.entry((journey.clone(), failure)).or_default();
+            failed.requests.push(ended);
+            failed.machines.extend(Some(machine).filter(|name| !name.is_empty()));
+        }
+    });
+}
+
+/// The present figures of a service or a journey.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Live {
+    /// The requests that ended within the window.
+    pub requests: u64,
+    /// Those of them that failed.
+    pub failed: u64,
+    /// Their median latency in seconds; 0 without requests.
+    pub latency_p50: f64,
+    /// The 95th percentile.
+    pub latency_p95: f64,
+    /// The running containers. This and the following are 0 for a journey.
+    pub pods: u64,
+    /// The requests that wait for the CPU now, in all pods.
+    pub queue: u64,
+    /// The memory of the largest pod now, in bytes.
+    pub memory: u64,
+    /// The restarts of containers since the run began.
+    pub restarts: u64,
+}
+
+fn live(all: Option<&Vec<Ended>>, since: f64) -> Live {
+    let is_recent = |one: &&Ended| one.began + f64::from(one.seconds) >= since;
+    let ServiceFigures { requests, failed, latency_p50, latency_p95, .. } =
+        sum(all.into_iter().flatten().rev().take_while(is_recent));
+    Live { requests, failed, latency_p50, latency_p95, ..Live::default() }
+}
+
+/// Returns the figures of a journey over the last `window` of this thread's run.
+pub fn journey(name: &str, window: Duration) -> Live {
+    let found = with(|record| {
+        let since = record.now() - window.as_secs_f64();
+        live(record.figures.journeys.get(name), since)
+    });
+    found.unwrap_or_default()
+}
+
+/// Returns the figures of a service over the last `window` of this thread's run.
+pub fn service(name: &str, window: Duration) -> Live {
+    let found = with(|record| {
+        let since = record.now() - window.as_secs_f64();
+        let mut live = live(record.figures.services.get(name), since);
+        let lives = record.figures.containers.iter().filter(|life| *life.service == *name);
+        live.restarts = lives.clone().filter(|life| life.is_restart).count() as u64;
+        let running = lives.filter(|life| life.ended.is_none());
+        (live, running.map(|life| life.container.clone()).collect::<Vec<_>>())
+    });
+    let (mut live, running) = found.unwrap_or_default();
+    for (queue, memory) in running.iter().filter_map(|one| Some(one.upgrade()?.load())) {
+        live.pods += 1;
+        (live.queue, live.memory) = (live.queue + u64::from(queue), live.memory.max(memory));
+    }
+    live
+}
+
+fn sum<'e>(requests: impl Iterator<Item = &'e Ended>) -> ServiceFigures {
+    let (mut sum, mut times) = (ServiceFigures::default(), Vec::new());
+    for one in requests {
+        sum.requests += 1;
+        sum.failed += u64::from(!one.is_ok);
+        (sum.queue, sum.memory) = (sum.queue.max(one.queue.into()), sum.memory.max(one.memory));
+        times.push(one.seconds);
+    }
+    times.sort_unstable_by(f32::total_cmp);
+    let percentile = |percent: usize| {
+        let time = times.get((times.len() * percent).div_ceil(100).saturating_sub(1));
+        time.map_or(0.0, |time| (f64::from(*time) * 1e3).round() / 1e3)
+    };
+    ServiceFigures { latency_p50: percentile(50), latency_p95: percentile(95), ..sum }
+}
+
+fn is_during(acts: &[ActSpan], at: f64) -> bool {
+    acts.iter().any(|act| (act.start..act.end).contains(&at))
+}
+
+fn bucket(at: f64) -> i64 {
+    (at / WIDTH as f64).floor() as i64 * WIDTH
+}
+
+/// Returns the requests that began during an act, by the start of their bucket.
+fn by_bucket<'e>(requests: &'e [Ended], acts: &[ActSpan]) -> BTreeMap<i64, Vec<&'e Ended>> {
+    let mut buckets: BTreeMap<i64, Vec<&Ended>> = BTreeMap::new();
+    for one in requests.iter().filter(|one| is_during(acts, one.began)) {
+        buckets.entry(bucket(one.began)).or_default().push(one);
+    }
+    buckets
+}
+
+impl Figures {
+    pub fn failures(&self, acts: &[ActSpan]) -> Vec<FailureSeries> {
+        let series = |((journey, failure), failed): (&(Arc<str>, Failure), &Failed)| {
+            let buckets = by_bucket(&failed.requests, acts);
+            (!buckets.is_empty()).then(|| FailureSeries {
+                journey: journey.to_string(),
+                failure: failure.clone(),
+                machines: failed.machines.clone(),
+                latency: sum(buckets.values().flatten().copied()).latency_p50,
+                buckets: buckets.iter().map(|(start, all)| (*start, all.len() as u64)).collect(),
+            })
+        };
+        self.failures.iter().filter_map(series).collect()
+    }
+
+    pub fn services(&self, acts: &[ActSpan]) -> Vec<ServiceOutcome> {
+        let mut restarts: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
+        for life in &self.containers {
+            let is_counted = life.is_restart && is_during(acts, life.started);
+            let starts = restarts.entry(&life.service).or_default();
+            starts.extend(is_counted.then(|| bucket(life.started)));
+        }
+        let service = |(name, restarts): (&&str, &Vec<i64>)| {
+            let mut requests = by_bucket(self.services.get(*name).map_or(&[], Vec::as_slice), acts);
+            restarts.iter().for_each(|start| _ = requests.entry(*start).or_default());
+            let figures = |(start, all): (&i64, &Vec<&Ended>)| ServiceFigures {
+                start: *start,
+                restarts: restarts.iter().filter(|at| *at == start).count() as u64,
+                ..sum(all.iter().copied())
+            };
+            let total = ServiceFigures {
+                start: *requests.keys().next()?,
+                restarts: restarts.len() as u64,
+                ..sum(requests.values().flatten().copied())
+            };
+            let buckets = requests.iter().map(figures).collect();
+            let start = acts.first().map_or(f64::MIN, |act| act.start);
+            let own = self.containers.iter().filter(|life| *life.service == **name);
+            let warm_up_restarts =
+                own.filter(|it| it.is_restart && it.started < start).count() as u64;
+            Some(ServiceOutcome { name: (*name).to_owned(), total, buckets, warm_up_restarts })
+        };
+        restarts.iter().filter_map(service).collect()
+    }
+}

@@ -1,0 +1,147 @@
+//! Follows a request of a journey by its id, and finds the reason and the place of its failure.
+//!
+//! The innermost failure of the last attempt counts: the services that pass it on add nothing. A
+//! timeout or a late answer belongs to the place at which the request has spent the most time.
+
+use std::time::Duration;
+
+use harness_env::Env;
+use harness_scenario::Journey;
+use harness_scenario::outcome::{Failure, FailurePlace, FailureReason};
+use http::StatusCode;
+use tokio::time::Instant;
+
+use super::with;
+use crate::base::http::{Answer, RequestError};
+
+/// A failure with its machine, which is empty if it is unknown.
+pub(crate) type Located = (Failure, String);
+
+/// The way of a request so far.
+pub(super) struct Way {
+    /// Each place with the time of arrival, and as the failure that a timeout there would be.
+    stays: Vec<(Instant, Located)>,
+    failure: Option<Located>,
+}
+
+impl Way {
+    /// Returns the place with the most time since `from`.
+    fn slowest(&self, from: Instant) -> Option<Located> {
+        let ends = self.stays.iter().skip(1).map(|(at, _)| *at).chain([Instant::now()]);
+        let mut times: Vec<(&Located, Duration)> = Vec::new();
+        for ((at, place), end) in self.stays.iter().zip(ends).filter(|((at, _), _)| *at >= from) {
+            match times.iter_mut().find(|(known, _)| known.0 == place.0) {
+                Some((_, time)) => *time += end - *at,
+                None => times.push((place, end - *at)),
+            }
+        }
+        times.into_iter().max_by_key(|(_, time)| *time).map(|(place, _)| place.clone())
+    }
+
+    /// Explains a call that began at `from` and had this result, unless a later service has.
+    fn explain(&self, from: Instant, result: &Result<Answer, RequestError>) -> Option<Located> {
+        let (_, (last, machine)) = self.stays.last()?;
+        let (reason, detail) = match result {
+            Err(RequestError::TimedOut(_)) => return self.slowest(from),
+            Err(RequestError::Unresolved(why)) => (FailureReason::NoName, why.as_str()),
+            _ if last.place == FailurePlace::Service => {
+                (FailureReason::Error, "the connection ended before the answer")
+            }
+            Err(_) if last.place == FailurePlace::Proxy => {
+                (FailureReason::Refused, "the proxy does not serve")
+            }
+            Err(RequestError::Connect(..)) => (FailureReason::Refused, "no connection"),
+            Err(RequestError::Broken(..)) => (FailureReason::NoRoute, "no pod accepts connections"),
+            // linkerd answers 502 to all its errors, so only their texts differ.
+            Ok(answer) if answer.body.starts_with(b"No hosts") => {
+                (FailureReason::NoRoute, "it knows no ready pod")
+            }
+            Ok(answer) if answer.body.starts_with(b"exceeded") => {
+                (FailureReason::NoRoute, "it knows no pod that it can reach")
+            }
+            Ok(_) => (FailureReason::Refused, "the connection to the pod fails"),
+        };
+        Some((Failure { reason, detail: detail.to_owned(), ..last.clone() }, machine.clone()))
+    }
+}
+
+/// The trace of the request with an id. It records nothing after its client has ended it.
+#[derive(Clone, Copy)]
+pub(crate) struct Trace<'r>(pub &'r str);
+
+impl<'r> Trace<'r> {
+    /// Begins the trace of a request that a client sends to `service`.
+    pub fn begin(id: &'r str, place: FailurePlace, service: &str) -> Self {
+        let way = Way { stays: Vec::new(), failure: None };
+        with(|record| record.traces.insert(id.to_owned(), way));
+        Trace(id).heads_for(None, place, service);
+        Trace(id)
+    }
+
+    fn change(self, change: impl FnOnce(&mut Way)) {
+        with(|record| record.traces.get_mut(self.0).map(change));
+    }
+
+    fn stay(self, env: Option<&Env>, timeout: impl FnOnce() -> Failure) {
+        self.change(|way| {
+            let machine = env.map_or(String::new(), |env| env.identity().machine.clone());
+            way.stays.push((Instant::now(), (timeout(), machine)));
+            way.failure = None;
+        });
+    }
+
+    /// Notes that the request is now at a place. `env` is a program on the machine of that place.
+    pub fn heads_for(self, env: Option<&Env>, place: FailurePlace, service: &str) {
+        self.stay(env, || Failure { place, ..Failure::at(service, FailureReason::TimedOut, "") });
+    }
+
+    /// Notes that a pod of `service` works on the request.
+    pub fn arrives(self, env: &Env, service: &str) {
+        self.heads_for(Some(env), FailurePlace::Service, service);
+    }
+
+    /// Notes that a pod of `service` looks up the name of the next one.
+    pub fn resolves(self, env: &Env, service: &str) {
+        self.stay(Some(env), || Failure::at(service, FailureReason::NoName, "no answer in time"));
+    }
+
+    /// Notes that the request fails where it is.
+    pub fn fails(self, reason: FailureReason, detail: &str) {
+        self.change(|way| {
+            way.failure = way.stays.last().map(|(_, (last, machine))| {
+                (Failure { reason, detail: detail.to_owned(), ..last.clone() }, machine.clone())
+            });
+        });
+    }
+
+    /// Notes the result of a call that began at `from`.
+    pub fn called(self, from: Instant, result: &Result<Answer, RequestError>) {
+        if !result.as_ref().is_ok_and(|answer| answer.status == StatusCode::OK) {
+            self.change(|way| {
+                way.failure = way.failure.take().or_else(|| way.explain(from, result));
+            });
+        }
+    }
+
+    /// Ends the trace of a request that began at `from`. Returns its failure, if it had no right
+    /// answer or a late one. Without a noted failure, it has timed out.
+    pub fn end(self, journey: &Journey, from: Instant, is_answered: bool) -> Option<Located> {
+        let way = with(|record| record.traces.remove(self.0)).flatten();
+        if is_answered && journey.is_in_time(from.elapsed()) {
+            return None;
+        }
+        let found = way.and_then(|way| match is_answered {
+            true => way.slowest(from),
+            false => way.failure.clone().or_else(|| way.slowest(from)),
+        });
+        let first = journey.path.first().map_or("", String::as_str);
+        let unknown = || (Failure::at(first, FailureReason::Error, ""), String::new());
+        let (mut failure, machine) = found.unwrap_or_else(unknown);
+        if is_answered {
+            let is_look_up = failure.reason == FailureReason::NoName;
+            failure.detail = if is_look_up { "in DNS look-ups" } else { "" }.to_owned();
+            failure.reason = FailureReason::Late;
+        }
+        Some((failure, machine))
+    }
+}

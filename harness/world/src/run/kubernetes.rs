@@ -1,0 +1,200 @@
+//! Builds and runs a cluster with Kubernetes, and checks the books of its ledger at the end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::Lock;
+use harness_scenario::Request;
+use harness_scenario::platform::{self, Schema};
+use harness_sim::World;
+use mini_apiserver::Version;
+use mini_apiserver::cluster::Description;
+use mini_apiserver::controllers::{LeaderLock, RateLimit};
+use mini_etcd::server;
+use tokio::time::sleep;
+
+use super::director::{DirectorState, end_scenario, run_acts};
+use crate::base::topology::{Topology, port};
+use crate::cluster::balancer::{self, Backends};
+use crate::cluster::control_plane::{self, ControlPlane};
+use crate::cluster::downtimes::{Apiservers, Downtimes};
+use crate::cluster::etcd::Etcd;
+use crate::cluster::etcd_clients::{self, Certificates};
+use crate::cluster::{cloud, nodes};
+use crate::programs::pods::{self, ImagePrograms, ProgramImages};
+use crate::record::leaders::Leaders;
+use crate::services::external_systems::ExternalSystems;
+use crate::services::generated_objects;
+use crate::services::simulated_images::{Images, KEEPALIVE};
+use crate::steps::faults::FaultInjector;
+use crate::steps::runner::StepRunner;
+use crate::steps::staff::{self, Machines, StaffContext};
+
+/// How long the cluster runs before the first act, so that no start-up effects reach into it.
+const SETTLE_TIME: Duration = Duration::from_secs(30);
+
+/// Runs the scenario of a request with Kubernetes.
+///
+/// # Errors
+/// The cluster cannot be built.
+pub async fn run_scenario(
+    world: World,
+    request: &Request,
+    topology: Arc<Topology>,
+    external: ExternalSystems,
+) -> Result<DirectorState, String> {
+    let programs = pods::find(&request.scenario)?;
+    run_with(world, request, topology, external, programs).await
+}
+
+/// As [`run_scenario`], with the programs of its images.
+pub(crate) async fn run_with(
+    world: World,
+    request: &Request,
+    topology: Arc<Topology>,
+    external: ExternalSystems,
+    images: ProgramImages,
+) -> Result<DirectorState, String> {
+    let Some((programs, mut notices)) =
+        ImagePrograms::start(world, &topology, &request.scenario, images)?
+    else {
+        return run_cluster(world, request, topology, external, None).await;
+    };
+    tokio::select! {
+        biased;
+        why = pods::follow(&mut notices) => Err(why),
+        result = run_cluster(world, request, topology, external, Some(&programs)) => result,
+    }
+}
+
+async fn run_cluster(
+    world: World,
+    request: &Request,
+    topology: Arc<Topology>,
+    external: ExternalSystems,
+    programs: Option<&ImagePrograms>,
+) -> Result<DirectorState, String> {
+    let (scenario, settings) = (&request.scenario, &request.settings);
+    let parse = |component: &str| scenario.version(settings, component);
+    let members = scenario.cluster.etcd_members as usize;
+    let profile = parse("etcd").parse().map_err(|_| format!("etcd {}", parse("etcd")))?;
+    let version: Version =
+        parse("kubernetes").parse().map_err(|_| format!("kubernetes {}", parse("kubernetes")))?;
+    let generation = parse("etcd-client")
+        .parse()
+        .map_err(|_| format!("etcd-client {}", parse("etcd-client")))?;
+    let mesh = parse("linkerd").to_owned();
+
+    let leaders = Leaders::default();
+    crate::programs::member::report_to(&leaders);
+    let certificates = Certificates::of(request, &topology.etcd)?;
+    let keys = Arc::new(Lock::new(scenario.platform.control_plane.clone()));
+    let config_override = {
+        let (leaders, certificates, keys) = (leaders.clone(), certificates.clone(), keys.clone());
+        Arc::new(move |config: &mut server::Config| {
+            config.observer = Some(leaders.on(&config.name));
+            certificates.install(config);
+            config.quota_bytes = Some(platform::ControlPlane::of(&keys.lock()).etcd_quota);
+        })
+    };
+    let etcd = Arc::new(Etcd::start(world, &topology.etcd, members, profile, config_override));
+    let listed = (0..members).map(|n| topology.etcd_client(n)).collect();
+    let address = topology.api_balancer.port(port::APISERVER);
+    let mut cluster = Description::new(address).release(version).etcd_servers(listed);
+    cluster.apiserver.etcd_client = generation;
+    etcd_clients::configure(&mut cluster.apiserver, request, &certificates);
+    let config = control_plane::Config {
+        apiserver: cluster.apiserver,
+        leader_lock: match settings.level("leader-lock") {
+            _ if version >= Version::V1_35 => LeaderLock::Leases,
+            "endpoints" => LeaderLock::Endpoints,
+            _ => LeaderLock::ConfigMaps,
+        },
+    };
+    let limit = RateLimit {
+        qps: settings.number("controller-qps"),
+        burst: settings.number("controller-burst") as u32,
+    };
+    let root = programs.map_or("", |programs| &programs.root_certificate);
+    let control_plane = ControlPlane::start_with(world, &topology, &config, limit, keys, root);
+    let applications = Arc::new(generated_objects::applications_with(scenario, settings));
+    let backends = balance(world, &topology, &applications);
+    let apiservers = Apiservers { units: control_plane.apiservers(), backends };
+    let images = Arc::new(Images::new(&topology, scenario, &applications));
+    if scenario.has_database() {
+        external.start_database(world, &topology);
+    }
+    let runtime = programs.map(|programs| &programs.runtime);
+    let workers = Arc::new(nodes::Workers::start(world, &topology, &images, version, runtime));
+    programs.inspect(|programs| programs.register_in(workers.pods.clone(), scenario.clone()));
+    let (others, zones) = (
+        [control_plane.masters.clone(), workers.machines.clone()].concat(),
+        &scenario.cluster.zones,
+    );
+    let faults = FaultInjector::new(world, etcd.clone(), leaders.clone(), others, zones, settings)
+        .with_pods(workers.pods.clone(), images.registry.clone());
+
+    let context = StaffContext {
+        world,
+        topology: topology.clone(),
+        machines: Arc::new(Machines { etcd: etcd.clone(), control_plane }),
+        faults,
+        workload_api: generated_objects::workload_api(version),
+        namespace: scenario.cluster.namespace.clone(),
+        monitor: topology.monitor.port(port::WEB),
+        journeys: scenario.workload.journeys.clone().into(),
+        listed_members: members,
+        applications: Arc::new(generated_objects::as_deployed(scenario, &applications)),
+        deployed: Arc::default(),
+        scenario: scenario.clone(),
+        workers,
+        images,
+        external: external.clone(),
+    };
+    context.deploy_bank(&mesh).await?;
+    programs.map_or(Ok(()), |programs| programs.check_used(scenario))?;
+    cloud::start_pod_autoscaler(world, &topology, &context.workers, scenario);
+    external.start(world, &topology, &applications);
+    if let Some(nodes) = &topology.nodes {
+        cloud::start(world, &topology, &context.workers, nodes);
+    }
+    sleep(SETTLE_TIME).await;
+
+    let runner = StepRunner::new(world, &topology.office.name, scenario.calendar);
+    let staff = {
+        let context = context.clone();
+        move |env, actor: &str| staff::ClusterStaff::new(env, context.clone(), actor)
+    };
+    let downtimes = Downtimes::watch(world, etcd, leaders, Some(apiservers));
+    let state = run_acts(request, &runner, &context.faults, &external.history.samples, staff).await;
+    external.drain_requests().await;
+    let state = end_scenario(state, &runner, &downtimes, &context.faults);
+    if state.complete && scenario.has_database() {
+        external.reconcile_and_audit(world, &topology).await;
+    }
+    Ok(state)
+}
+
+/// Starts the load balancers. Returns the backends of the one in front of the apiservers.
+fn balance(
+    world: World,
+    topology: &Topology,
+    applications: &[generated_objects::Application],
+) -> Backends {
+    let apiservers: Vec<_> = topology.masters.iter().map(|m| m.port(port::APISERVER)).collect();
+    let backends = Backends::new(&apiservers);
+    let servers = backends.clone();
+    let balancer = world.start(&topology.api_balancer.name, "elb", move |env| {
+        balancer::serve(env, port::APISERVER, servers)
+    });
+    // The probes of a client end at the balancer, so it probes the apiservers itself.
+    apiservers.iter().for_each(|server| balancer.keepalive(*server, KEEPALIVE));
+    for entry in applications.iter().filter_map(|app| app.entry) {
+        let nodes = topology.workers.iter().map(|worker| worker.host.port(entry)).collect();
+        let name = format!("elb-{entry}");
+        world.start(&topology.edge_balancer.name, &name, move |env| {
+            balancer::run(env, entry, nodes)
+        });
+    }
+    backends
+}

@@ -1,0 +1,214 @@
+//! Builds and runs a system without Kubernetes: etcd, machines with commands, or both.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::Env;
+use harness_sim::World;
+use mini_etcd::server;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::director::{end_scenario, run_acts};
+use super::outcome::SimulatedRun;
+use crate::base::retry::OPERATOR_PATIENCE;
+use crate::base::standalone::{self, Machines};
+use crate::base::topology::port;
+use crate::base::unit::{StopSignal, Unit, stop_requested};
+use crate::clients::client_context::ClientContext;
+use crate::clients::client_history::ClientHistory;
+use crate::clients::observers::MemberObservers;
+use crate::clients::{
+    commands, journeys, kv, lease, lock, reader, run_checkers, session, transfer, watcher,
+};
+use crate::cluster::downtimes::Downtimes;
+use crate::cluster::etcd::Etcd;
+use crate::record::stop_condition::StopCondition;
+use crate::steps::etcd_staff::{EtcdStaff, StaffContext, final_checks};
+use crate::steps::faults::FaultInjector;
+use crate::steps::runner::StepRunner;
+use harness_scenario::{Action, ClientKind, EntryPoint, EtcdctlAction, FaultAction, Request};
+
+/// How long etcd runs before the first act. The strict reconfiguration check wants all members
+/// connected for 5 s.
+pub(crate) const SETTLE_TIME: Duration = Duration::from_secs(15);
+/// How long clients continue after all faults are healed.
+const RECOVERY_TIME: Duration = Duration::from_secs(10);
+/// The number of additional machines that clients list, for members that are added.
+const SPARE_HOSTS: usize = 4;
+/// The same for random faults, which replace more members.
+const CHAOS_SPARE_HOSTS: usize = 8;
+
+/// Runs the scenario of a request.
+///
+/// # Errors
+/// The version of etcd is unknown.
+pub async fn run_scenario(
+    world: World,
+    request: &Request,
+    machines: Machines,
+) -> Result<SimulatedRun, String> {
+    let (scenario, settings) = (&request.scenario, &request.settings);
+    let version = scenario.version(settings, "etcd");
+    let profile = version.parse().map_err(|_| format!("etcd {version}"))?;
+    let members = standalone::members(scenario, settings, request.seed);
+    let stop_condition = request.goal.map(|severity| StopCondition::new(scenario, severity));
+    let (history, observers, machines) =
+        (ClientHistory::new(stop_condition), MemberObservers::default(), Arc::new(machines));
+    let config_override = {
+        let (observers, count) = (observers.clone(), settings.number("snapshot-count") as u64);
+        #[cfg(feature = "defects")]
+        let defects = harness_scenario::defect_factor::defects(settings);
+        Arc::new(move |config: &mut server::Config| {
+            config.observer = Some(observers.on(&config.name));
+            config.snapshot_count = count;
+            // Small portions, so that even these small snapshots are written in several.
+            config.snapshot_portion = count as usize * 10;
+            config.catch_up_entries = count / 2;
+            #[cfg(feature = "defects")]
+            config.defects.clone_from(&defects);
+        })
+    };
+    let etcd = Arc::new(Etcd::start(world, &machines.etcd, members, profile, config_override));
+    let (leaders, zones) = (observers.leaders.clone(), &scenario.cluster.zones);
+    crate::programs::member::report_to(&leaders);
+    let others = commands::start_machines(world, &scenario.commands, &machines);
+    let faults = FaultInjector::new(world, etcd.clone(), leaders, others, zones, settings)
+        .with_commands(&scenario.commands);
+    let runner = StepRunner::new(world, &machines.office.name, scenario.calendar);
+    let context = StaffContext {
+        world,
+        machines,
+        etcd,
+        faults,
+        history: history.clone(),
+        changing: Arc::default(),
+        acting: Arc::default(),
+    };
+    let (stop, stop_signal) = watch::channel(false);
+    context.start_clients(request, members, &stop_signal);
+    sleep(SETTLE_TIME).await;
+    let clients = commands::start_clients(world, scenario, &history);
+
+    let staff = {
+        let context = context.clone();
+        move |env, _: &str| EtcdStaff { env, context: context.clone() }
+    };
+    let watch = || Downtimes::watch(world, context.etcd.clone(), observers.leaders.clone(), None);
+    let downtimes = scenario.has_etcd().then(watch).unwrap_or_default();
+    let state = run_acts(request, &runner, &context.faults, &history.samples, staff).await;
+    sleep(scenario.workload.patience).await;
+    let state = end_scenario(state, &runner, &downtimes, &context.faults);
+    let zero = scenario.calendar.zero();
+    if !state.complete {
+        let samples = history.samples.during(&state.acts, zero);
+        return Ok(SimulatedRun {
+            state,
+            samples,
+            violations: Vec::new(),
+            irrelevant_factors: Vec::new(),
+        });
+    }
+    // An action that waited for a quorum continues now, and can still change the members.
+    drop(timeout(OPERATOR_PATIENCE, context.acting.write()).await);
+    sleep(RECOVERY_TIME).await;
+    stop.send_replace(true);
+    futures_util::future::join_all(clients.iter().map(Unit::stop)).await;
+    if scenario.has_etcd() {
+        let office = context.machines.office.name.clone();
+        world.start(&office, "auditor", |env| final_checks::run(env, context)).exited().await;
+    }
+    commands::note_operations(&scenario.commands, &history);
+    commands::run_checks(world, &scenario.commands.checks).await;
+    let samples = history.samples.during(&state.acts, zero);
+    let violations = run_checkers::violations(&history, &observers);
+    Ok(SimulatedRun { state, samples, violations, irrelevant_factors: Vec::new() })
+}
+
+impl StaffContext {
+    fn start_clients(&self, request: &Request, members: usize, stop_signal: &StopSignal) {
+        let scenario = &request.scenario;
+        let endpoints = self.client_endpoints(request, members);
+        let request_timeout = scenario.workload.patience;
+        for journey in
+            scenario.workload.journeys.iter().filter(|it| it.entry != EntryPoint::Command)
+        {
+            let mut journey = journey.clone();
+            let serializable = request.settings.level("reads") == "serializable";
+            if journey.entry == EntryPoint::Read && serializable {
+                journey.entry = EntryPoint::SerializableRead;
+            }
+            let (endpoints, history) = (endpoints.clone(), self.history.clone());
+            let (name, policy) = (journey.name.clone(), session::Policy::of(request));
+            self.start(&name, stop_signal, move |env| {
+                journeys::run_with(env, journey, endpoints, request_timeout, history, policy)
+            });
+        }
+        for client in &scenario.clients {
+            for number in 1..=client.count {
+                let (pause, kind) = (client.pause, client.kind);
+                let (endpoints, history) = (endpoints.clone(), self.history.clone());
+                let name = match kind {
+                    ClientKind::Kv => "kv",
+                    ClientKind::Lease => "lease",
+                    ClientKind::Lock => "lock",
+                    ClientKind::Read => "read",
+                    ClientKind::Transfer => "transfer",
+                    ClientKind::Watch => "watch",
+                };
+                // Watchers must receive the last write, so they never stop.
+                let never = watch::channel(false).1;
+                let stop_signal = if kind == ClientKind::Watch { &never } else { stop_signal };
+                self.start(&format!("{name}-{number}"), stop_signal, move |env| async move {
+                    let context =
+                        ClientContext { env, number, pause, endpoints, request_timeout, history };
+                    match kind {
+                        ClientKind::Kv => kv::run(context).await,
+                        ClientKind::Lease => lease::run(context).await,
+                        ClientKind::Lock => lock::run(context).await,
+                        ClientKind::Read => reader::run(context).await,
+                        ClientKind::Transfer => transfer::run(context).await,
+                        ClientKind::Watch => watcher::run(context).await,
+                    }
+                });
+            }
+        }
+    }
+
+    /// Starts a client that runs until the stop signal.
+    fn start<F>(
+        &self,
+        name: &str,
+        stop_signal: &StopSignal,
+        program: impl FnOnce(Env) -> F + Send + 'static,
+    ) where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        let mut stop_signal = stop_signal.clone();
+        self.world.start(&self.machines.clients.name, name, move |env| async move {
+            tokio::select! {
+                biased;
+                () = stop_requested(&mut stop_signal) => Ok(()),
+                result = program(env) => result,
+            }
+        });
+    }
+
+    /// The addresses that clients list: those of all members, including members that are added
+    /// later.
+    fn client_endpoints(&self, request: &Request, members: usize) -> Vec<SocketAddr> {
+        let steps = request.scenario.acts.iter().flat_map(|act| &act.steps);
+        let counts = steps.map(|step| match &step.action {
+            Action::EtcdGrow { members } => *members as usize,
+            Action::Etcdctl(EtcdctlAction::Replace(_)) => members + SPARE_HOSTS,
+            Action::Fault(FaultAction::Chaos(_)) => members + CHAOS_SPARE_HOSTS,
+            // Replacements skip hosts in zones without power.
+            Action::Etcdctl(EtcdctlAction::RemoveUnresponsive(true)) => self.machines.etcd.len(),
+            _ => members,
+        });
+        let count = counts.max().unwrap_or(members).max(members);
+        let hosts = self.machines.etcd.iter().take(count);
+        hosts.map(|host| host.port(port::ETCD_CLIENT)).collect()
+    }
+}

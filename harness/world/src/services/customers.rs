@@ -1,0 +1,162 @@
+//! The customers of the services.
+//!
+//! The load is open-loop: each journey is a Poisson process with its own random stream. Every
+//! request uses a new connection, like a phone, and the load balancer spreads them over all
+//! machines.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::{Env, Rng};
+use http::{Method, StatusCode};
+use tokio::time::{Instant, sleep_until};
+
+use super::client_history::ClientHistory;
+use super::payments::payment::{self, Approver, Request};
+use super::{Entries, journeys_from};
+use crate::base::http::{Client, OutgoingRequest, to_json};
+use crate::record::telemetry::Trace;
+use harness_scenario::outcome::FailurePlace;
+use harness_scenario::{EntryPoint, Journey, Workload};
+
+/// The highest amount of a payment in pence. An assumption.
+const AMOUNT_MAX: u64 = 6_000;
+/// Reserved request ids for each start of a program, so that a restart does not repeat ids.
+pub(super) const IDS_PER_START: u64 = 1_000_000_000;
+
+/// Settings of the customers.
+#[derive(Clone)]
+pub struct CustomersConfig {
+    /// The addresses of the entry services.
+    pub entries: Entries,
+    /// The journeys and their timeout.
+    pub workload: Arc<Workload>,
+    /// Records the results.
+    pub history: ClientHistory,
+}
+
+/// Sends requests until dropped.
+///
+/// # Errors
+/// The first service of a journey has no address outside the cluster.
+pub async fn run(env: Env, config: CustomersConfig) -> Result<(), String> {
+    run_for(env, config, None).await
+}
+
+/// As [`run`]. With a `duration` it ends when the requests of that time have ended.
+pub(super) async fn run_for(
+    env: Env,
+    config: CustomersConfig,
+    duration: Option<Duration>,
+) -> Result<(), String> {
+    let (tasks, start) = (env.tasks(), Instant::now());
+    let client = Client::without_keep_alive(&env);
+    for (journey, to) in journeys_from(&config.workload, EntryPoint::App, &config.entries)? {
+        let customer = Customer {
+            env: env.clone(),
+            client: client.clone(),
+            history: config.history.clone(),
+            request_timeout: config.workload.patience,
+            to,
+            name: journey.name.as_str().into(),
+            journey,
+        };
+        let arrivals = Arrivals::of(&env, &customer.journey);
+        let requests = env.tasks();
+        tasks.spawn(async move {
+            let begin = |request| {
+                if duration.is_none_or(|duration| start.elapsed() < duration) {
+                    requests.spawn(customer.clone().send(request));
+                }
+            };
+            arrivals.run(begin).await
+        });
+    }
+    let Some(duration) = duration else { return std::future::pending().await };
+    sleep_until(start + duration + 2 * config.workload.patience).await;
+    Ok(())
+}
+
+/// Generates the requests of a journey.
+pub(super) struct Arrivals {
+    journey: Arc<Journey>,
+    rng: Rng,
+    amounts: Rng,
+    next: u64,
+}
+
+impl Arrivals {
+    /// The requests that this program sends.
+    pub fn of(env: &Env, journey: &Arc<Journey>) -> Self {
+        Arrivals {
+            rng: env.rng(&format!("journey/{}", journey.name)),
+            amounts: env.rng(&format!("amount/{}", journey.name)),
+            journey: journey.clone(),
+            next: env.identity().incarnation * IDS_PER_START + 1,
+        }
+    }
+
+    /// Calls `begin` for each request when it is due. Never returns.
+    pub async fn run(mut self, mut begin: impl FnMut(Request)) {
+        if self.journey.rate <= 0.0 {
+            return;
+        }
+        let mean = Duration::from_secs_f64(1.0 / self.journey.rate);
+        let mut due = Instant::now();
+        loop {
+            due += self.rng.exponential(mean);
+            sleep_until(due).await;
+            begin(self.request());
+        }
+    }
+
+    fn request(&mut self) -> Request {
+        let id = format!("{}-{}", self.journey.name, self.next);
+        self.next += 1;
+        let paid = payment::books(&self.journey);
+        Request {
+            id,
+            journey: self.journey.name.clone(),
+            amount: if paid { 1 + self.amounts.below(AMOUNT_MAX) } else { 0 },
+            card: None,
+            hops: Vec::new(),
+        }
+        .at_entry(&self.journey)
+    }
+}
+
+/// A customer that sends one request and records the result.
+#[derive(Clone)]
+struct Customer {
+    env: Env,
+    client: Client,
+    history: ClientHistory,
+    request_timeout: Duration,
+    to: SocketAddr,
+    name: Arc<str>,
+    journey: Arc<Journey>,
+}
+
+impl Customer {
+    async fn send(self, request: Request) {
+        let (began, start) = (self.env.wall(), Instant::now());
+        let outgoing = OutgoingRequest {
+            method: Method::POST,
+            to: self.to,
+            host: &self.journey.path[0],
+            path: &format!("/{}", request.journey),
+            body: to_json(&request),
+            within: self.request_timeout,
+        };
+        let trace = Trace::begin(&request.id, FailurePlace::LoadBalancer, outgoing.host);
+        let answer = self.client.send(outgoing).await;
+        trace.called(start, &answer);
+        let ok = answer.is_ok_and(|answer| answer.status == StatusCode::OK);
+        if ok && payment::books(&self.journey) {
+            self.history.acknowledge(&request.id, Approver::Cluster, request.amount);
+        }
+        let failure = trace.end(&self.journey, start, ok);
+        self.history.samples.record_result(&self.name, began, self.env.wall(), failure);
+    }
+}

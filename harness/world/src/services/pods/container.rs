@@ -1,0 +1,287 @@
+//! A container: its start, the cost of its requests, and its end for lack of memory.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use harness_env::tasks::Executor;
+use harness_env::{Env, Lock, Rng};
+use harness_scenario::outcome::event_kind::{API_FORGOTTEN, POD_OUT_OF_MEMORY, POD_OVERLOADED};
+use harness_scenario::platform::Profile;
+use hyper::rt::Executor as _;
+use mini_apiserver::rest_client::throttle::Throttle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::time::{Instant, sleep_until};
+
+use super::memory::{Account, NodeMemory};
+use super::modelled::Sidecars;
+use super::routes::{Routes, Unrouted};
+use crate::base::retry::wait;
+use crate::record::telemetry::{Load, PodRecord, Visit};
+
+/// `cpu.cfs_period_us`: a container can use the quota of one period at once.
+const QUOTA_PERIOD: Duration = Duration::from_millis(100);
+/// A longer wait for the CPU is on the timeline.
+const NOTABLE_WAIT: Duration = Duration::from_secs(1);
+
+/// A pod that cancels does the work of a request in so many parts, and loses at most one of them.
+const SLICES: u32 = 20;
+/// The error of a request that the key `errors` fails.
+pub const INTERNAL_ERROR: &str = "an internal error";
+/// The error of a container that is killed for its memory.
+pub const OUT_OF_MEMORY: &str = "OOMKilled";
+
+/// What a container is started with.
+#[derive(Clone, Default)]
+pub struct Spec {
+    pub service: String,
+    pub profile: Profile,
+    pub image: String,
+    /// The service that resolves names, if there is one.
+    pub dns: Option<String>,
+    /// The cores and the memory of its node.
+    pub cores: usize,
+    pub memory: NodeMemory,
+    /// The table of its node, if the cluster has no mesh.
+    pub routes: Option<Routes>,
+    pub sidecars: Sidecars,
+}
+
+/// A running container.
+pub struct Container {
+    pub env: Env,
+    pub service: String,
+    pub profile: Profile,
+    pub dns: Option<String>,
+    pub routes: Option<Routes>,
+    pub sidecars: Sidecars,
+    /// Chooses among the pods of a service.
+    choices: Lock<Rng>,
+    cpu_time: Lock<Duration>,
+    /// When an apiserver last answered.
+    pub api_answer: Lock<Option<Instant>>,
+    executor: Executor,
+    memory: Arc<Account>,
+    places: Arc<Semaphore>,
+    /// Requests wait here and not at the cores of the node, so that their queue ends with the container.
+    threads: Semaphore,
+    /// The number of requests that wait for a thread.
+    queue: AtomicU32,
+    /// The instant until which its CPU quota is spent.
+    quota_spent: Lock<Instant>,
+    errors: Lock<Rng>,
+    throttle: Throttle,
+}
+
+/// A request that holds its memory.
+pub struct OpenRequest {
+    memory: Arc<Account>,
+    bytes: u64,
+    _place: OwnedSemaphorePermit,
+    pub visit: Visit,
+}
+
+/// A place in the queue of a container, until it is dropped.
+struct Queued<'c>(&'c AtomicU32);
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Drop for OpenRequest {
+    fn drop(&mut self) {
+        self.memory.free(self.bytes);
+    }
+}
+
+/// Runs a program in a container.
+///
+/// # Errors
+/// That of the program, or it is killed for its memory.
+pub async fn run<F>(
+    env: Env,
+    spec: Spec,
+    program: impl FnOnce(Arc<Container>) -> F,
+) -> Result<(), String>
+where
+    F: Future<Output = Result<(), String>>,
+{
+    let (tasks, Spec { service, profile, image, dns, cores, memory, routes, sidecars }) =
+        (env.tasks(), spec);
+    let threads = profile.cpu_limit.map_or(cores, |limit| limit.div_ceil(1000) as usize);
+    let container = Arc::new(Container {
+        api_answer: Lock::default(),
+        executor: tasks.executor(),
+        memory: memory.open(&profile),
+        places: Arc::new(Semaphore::new(profile.max_requests as usize)),
+        threads: Semaphore::new(threads.max(1)),
+        queue: AtomicU32::new(0),
+        quota_spent: Lock::new(Instant::now()),
+        errors: Lock::new(env.rng("errors")),
+        throttle: Throttle::default(),
+        choices: Lock::new(env.rng("routes")),
+        cpu_time: Lock::default(),
+        routes,
+        sidecars,
+        env,
+        service,
+        profile,
+        dns,
+    });
+    let Container { env, service, profile, .. } = &*container;
+    let _record =
+        PodRecord::start(Arc::<Container>::downgrade(&container), env, service, image, profile);
+    let running = async {
+        wait(container.profile.start_time).await;
+        program(container.clone()).await
+    };
+    tokio::select! {
+        biased;
+        why = container.memory.killed() => {
+            container.report(POD_OUT_OF_MEMORY, format_args!("is killed for memory: {why}"));
+            Err(OUT_OF_MEMORY.to_owned())
+        }
+        result = running => result,
+    }
+}
+
+impl Load for Container {
+    fn load(&self) -> (u32, u64) {
+        (self.queue.load(Ordering::Relaxed), self.memory.used())
+    }
+}
+
+impl Container {
+    /// Starts a task that ends with the container.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.executor.execute(task);
+    }
+
+    /// Logs what happens to this pod, at most once a minute for each kind.
+    pub fn report(&self, kind: &str, what: impl std::fmt::Display) {
+        if self.throttle.admit(kind).is_some() {
+            let service = self.service.as_str();
+            tracing::info!(kind, service, "a pod of {service} {what}");
+        }
+    }
+
+    /// Returns the CPU time that it has used.
+    pub fn cpu_time(&self) -> Duration {
+        *self.cpu_time.lock()
+    }
+
+    /// Whether it has no open request.
+    pub fn is_idle(&self) -> bool {
+        self.places.available_permits() == self.profile.max_requests as usize
+    }
+
+    /// Returns the address for a call of a service: the proxy of the mesh, or else a ready pod.
+    ///
+    /// # Errors
+    /// As [`Routes::pick`].
+    pub fn route(&self, service: &str, proxy: SocketAddr) -> Result<SocketAddr, Unrouted> {
+        self.routes.as_ref().map_or(Ok(proxy), |it| it.pick(service, &mut self.choices.lock()))
+    }
+
+    async fn use_cpu(&self, cpu: Duration) {
+        self.env.use_cpu(cpu).await;
+        *self.cpu_time.lock() += cpu;
+    }
+
+    /// Does the pod's own work for `count` requests that arrive together.
+    ///
+    /// # Errors
+    /// Why it refuses them.
+    pub async fn work(self: &Arc<Self>, count: u32) -> Result<OpenRequest, &'static str> {
+        let (profile, mut visit) = (&self.profile, Visit::begin(&self.service));
+        let (queue, memory) = self.load();
+        visit.set_load(queue, memory);
+        let Ok(place) = self.places.clone().try_acquire_owned() else {
+            self.report(
+                POD_OVERLOADED,
+                format_args!("refuses requests: {} are open", profile.max_requests),
+            );
+            return Err("too many requests");
+        };
+        self.check_api()?;
+        let bytes = profile.memory_per_request * u64::from(count);
+        self.memory.allocate(bytes + profile.leak_per_request * u64::from(count));
+        visit.set_load(queue, self.memory.used());
+        let mut request = OpenRequest { memory: self.memory.clone(), bytes, _place: place, visit };
+        let cpu = profile.cpu_per_request * count;
+        if cpu <= Duration::from_millis(1) && profile.cpu_limit.is_none() && profile.delay.is_zero()
+        {
+            // So little work builds no queue.
+            self.use_cpu(cpu).await;
+        } else if profile.cancels {
+            self.compute(cpu).await;
+        } else {
+            let (container, (done, result)) = (self.clone(), oneshot::channel());
+            self.spawn(async move {
+                container.compute(cpu).await;
+                drop(done.send(request));
+            });
+            request = result.await.map_err(|_| "the container stops")?;
+        }
+        if self.errors.lock().chance(profile.errors) {
+            Err(INTERNAL_ERROR)
+        } else {
+            request.visit.set_ok(true);
+            Ok(request)
+        }
+    }
+
+    fn check_api(&self) -> Result<(), &'static str> {
+        let answered = *self.api_answer.lock();
+        if self
+            .profile
+            .api_grace
+            .is_some_and(|grace| answered.is_none_or(|at| at.elapsed() > grace))
+        {
+            self.report(API_FORGOTTEN, "stops serving: it has no recent answer of the apiservers");
+            return Err("no connection to the apiservers");
+        }
+        Ok(())
+    }
+
+    async fn compute(&self, cpu: Duration) {
+        let arrived = Instant::now();
+        self.queue.fetch_add(1, Ordering::Relaxed);
+        let queued = Queued(&self.queue);
+        let thread = self.threads.acquire().await;
+        drop(queued);
+        // Booked CPU time is not returned, so work that can be cancelled books it in parts.
+        let millis = (cpu / SLICES).as_millis().max(1) as u64;
+        let slice = if self.profile.cancels { Duration::from_millis(millis) } else { cpu };
+        let mut left = cpu;
+        loop {
+            let part = slice.min(left);
+            self.spend(part).await;
+            left -= part;
+            if left.is_zero() {
+                break;
+            }
+        }
+        drop(thread);
+        if arrived.elapsed() > cpu + NOTABLE_WAIT {
+            self.report(POD_OVERLOADED, "lacks CPU: requests wait for more than a second");
+        }
+        wait(self.profile.delay).await;
+    }
+
+    /// Uses CPU time of the node, and waits until the container's quota covers it.
+    async fn spend(&self, cpu: Duration) {
+        let released = self.profile.cpu_limit.map(|limit| {
+            let mut spent = self.quota_spent.lock();
+            *spent = (*spent).max(Instant::now()) + cpu * 1000 / limit as u32;
+            *spent - QUOTA_PERIOD
+        });
+        self.use_cpu(cpu).await;
+        if let Some(released) = released.filter(|at| *at > Instant::now()) {
+            sleep_until(released).await;
+        }
+    }
+}

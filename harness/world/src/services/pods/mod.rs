@@ -1,0 +1,39 @@
+//! What the optional keys of a service do in its pods.
+//!
+//! * `container`, `memory`: CPU and memory with their limits
+//! * `retries`, `resolver`: the client side of a call
+//! * `api_use`: requests to the apiservers
+//! * `dns`, `webhook`: the programs of these roles
+//! * `model`, `modelled`, `registry`: the containers of manifests, and their images
+//! * `routes`: kube-proxy, in a cluster without a mesh
+//! * `template`: how the keys reach a pod
+
+pub mod api_use;
+pub mod container;
+pub mod dns;
+pub mod memory;
+pub mod model;
+pub mod modelled;
+pub mod registry;
+pub mod resolver;
+pub mod retries;
+pub mod routes;
+pub mod template;
+pub mod webhook;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use harness_env::Lock;
+use harness_sim::Process;
+
+/// The last run of each container, by the name of its process.
+pub(crate) type StartedPods = Arc<Lock<BTreeMap<String, StartedPod>>>;
+
+pub(crate) struct StartedPod {
+    pub machine: String,
+    pub pod: String,
+    /// Empty for a proxy of the mesh.
+    pub service: String,
+    pub process: Process,
+}

@@ -1,0 +1,218 @@
+//! The way of a request through a cluster without a mesh: kube-proxy, and the node port of a load balancer.
+//!
+//! Each worker has a table of ready endpoints, which its kube-proxy follows through the API. As with iptables, the
+//! table routes while kube-proxy is down, and goes stale. A pod connects to the chosen pod directly.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::{Env, Lock, Rng};
+use harness_scenario::outcome::FailureReason;
+use harness_scenario::{Scenario, Workload};
+use harness_sim::World;
+use http::{Method, StatusCode};
+use mini_apiserver::rest_client::accessors::{items, text};
+use mini_apiserver::rest_client::informer::{Informer, Store};
+use mini_apiserver::rest_client::{Client as ApiClient, Identity};
+use tokio::time::{Instant, sleep};
+
+use crate::base::http::{
+    Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, serve,
+};
+use crate::base::topology::{Topology, port};
+use crate::record::telemetry::Trace;
+use crate::services::metrics::Metrics;
+use crate::services::payments::payment::Request;
+
+/// The name of the program that follows the endpoints.
+pub const KUBE_PROXY: &str = "kube-proxy";
+/// The interval at which a node port looks for the first table.
+const POLL: Duration = Duration::from_secs(1);
+
+/// The ports on which a pod listens; none for any.
+pub type Ports = Option<BTreeSet<u64>>;
+/// The reason for which a call reaches no pod, and its detail.
+pub type Unrouted = (FailureReason, String);
+
+/// What all workers know.
+pub struct Directory {
+    /// The key of the Service of each service, and its port at the address of a node.
+    services: BTreeMap<String, (String, u16)>,
+    /// The ports of the last pod of each service at each address.
+    ports: Lock<BTreeMap<(IpAddr, String), Ports>>,
+    nodes: Vec<IpAddr>,
+    api: SocketAddr,
+}
+
+impl Directory {
+    pub fn of(scenario: &Scenario, topology: &Topology) -> Arc<Self> {
+        let entry = |(name, port): (&String, u16)| {
+            let own = || format!("{}/{name}", scenario.cluster.namespace);
+            let route = scenario.manifests.workload(name).and_then(|it| it.route.clone());
+            (name.clone(), (route.unwrap_or_else(own), port))
+        };
+        let names = scenario.services.iter().map(|service| &service.name);
+        Arc::new(Directory {
+            services: names.zip(port::HOST_NETWORK..).map(entry).collect(),
+            nodes: topology.workers.iter().map(|worker| worker.host.ip).collect(),
+            api: topology.api(),
+            ports: Lock::default(),
+        })
+    }
+}
+
+/// The table of one worker. Clones share it.
+#[derive(Clone)]
+pub struct Routes {
+    directory: Arc<Directory>,
+    /// The endpoints, with the boot of the machine in which they were read.
+    table: Arc<Lock<Option<(u64, Store)>>>,
+}
+
+impl Routes {
+    pub fn new(directory: Arc<Directory>) -> Self {
+        Routes { directory, table: Arc::default() }
+    }
+
+    /// Returns the name of a service in DNS, relative to `svc.cluster.local`.
+    pub fn host_name(&self, service: &str) -> Option<String> {
+        let (namespace, name) = self.directory.services.get(service)?.0.split_once('/')?;
+        Some(format!("{name}.{namespace}"))
+    }
+
+    /// Returns the port on which a pod of a service listens at an address.
+    pub fn port_at(&self, service: &str, ip: IpAddr) -> Option<u16> {
+        match self.directory.nodes.contains(&ip) {
+            true => self.directory.services.get(service).map(|(_, port)| *port),
+            false => Some(port::SERVICE),
+        }
+    }
+
+    /// Notes the ports of a pod that starts.
+    pub fn set_ports(&self, service: &str, ip: IpAddr, ports: Ports) {
+        self.directory.ports.lock().insert((ip, service.to_owned()), ports);
+    }
+
+    /// Draws a ready pod of a service.
+    ///
+    /// # Errors
+    /// There is none, or it listens on no port of the Service.
+    pub fn pick(&self, service: &str, rng: &mut Rng) -> Result<SocketAddr, Unrouted> {
+        let no_route = |why: &str| (FailureReason::NoRoute, why.to_owned());
+        let table = self.table.lock().as_ref().map(|(_, table)| table.clone());
+        let table = table.ok_or_else(|| no_route("kube-proxy has no routes yet"))?;
+        let endpoints = self.directory.services.get(service).and_then(|(key, _)| table.get(key));
+        let endpoints = endpoints.ok_or_else(|| no_route("it has no Service or no Endpoints"))?;
+        let subsets = items(&endpoints, "/subsets").iter();
+        let ready: Vec<_> = subsets
+            .flat_map(|subset| items(subset, "/addresses").iter().map(move |it| (it, subset)))
+            .collect();
+        let chosen = rng.pick(&ready).and_then(|(address, subset)| {
+            let ip = text(address, "/ip").parse().ok()?;
+            Some((SocketAddr::new(ip, self.port_at(service, ip)?), items(subset, "/ports")))
+        });
+        let (to, targets) = chosen.ok_or_else(|| no_route("its Service has no ready pod"))?;
+        let mut targets = targets.iter().filter_map(|it| it["port"].as_u64());
+        let ports = self.directory.ports.lock();
+        match (targets.clone().next(), ports.get(&(to.ip(), service.to_owned()))) {
+            (Some(first), Some(Some(open))) if !targets.any(|port| open.contains(&port)) => Err((
+                FailureReason::Refused,
+                format!("its pods do not listen on the targetPort {first}"),
+            )),
+            _ => Ok(to),
+        }
+    }
+
+    fn is_of_boot(&self, boot: u64) -> bool {
+        self.table.lock().as_ref().is_some_and(|(known, _)| *known == boot)
+    }
+
+    /// Runs kube-proxy.
+    pub async fn follow(self, world: World, env: Env) -> Result<(), String> {
+        let boot = world.boot(&env.identity().machine);
+        self.table.lock().take_if(|(known, _)| *known != boot);
+        let user = Identity::User("system:kube-proxy".to_owned());
+        let (client, tasks) =
+            (ApiClient::new(&env, KUBE_PROXY, self.directory.api, user), env.tasks());
+        let endpoints = Informer::start_lean(&env, &tasks, &client, "/api/v1/endpoints");
+        endpoints.synced().await;
+        *self.table.lock() = Some((boot, endpoints.store.clone()));
+        std::future::pending().await
+    }
+
+    /// Passes the requests of journeys from the ports of a node to the pods of their first services, and counts them for
+    /// the monitor.
+    pub async fn serve_node_ports(
+        self,
+        world: World,
+        env: Env,
+        entries: Vec<(String, u16)>,
+        workload: Arc<Workload>,
+    ) -> Result<(), String> {
+        while !self.is_of_boot(world.boot(&env.identity().machine)) {
+            sleep(POLL).await;
+        }
+        let tasks = env.tasks();
+        for (service, port) in entries {
+            let (listener, requests) = (listen(&env, port).await?, env.tasks());
+            let own = workload.journeys.iter().filter(|it| it.path.first() == Some(&service));
+            let port = Arc::new(NodePort {
+                metrics: Metrics::of(own.map(|journey| journey.name.as_str())),
+                rng: Lock::new(env.rng(&format!("routes/{service}"))),
+                client: Client::new(&env),
+                routes: self.clone(),
+                workload: workload.clone(),
+                service,
+            });
+            let answer = move |incoming| port.clone().answer(incoming);
+            tasks.spawn(async move { serve(&requests, listener, answer).await });
+        }
+        std::future::pending().await
+    }
+}
+
+/// Notes why a call without a proxy has failed, if no service can.
+pub fn explain(trace: Trace<'_>, result: &Result<Answer, RequestError>) {
+    if let Err(RequestError::Connect(..)) = result {
+        trace.fails(FailureReason::Refused, "the connection to the pod fails");
+    }
+}
+
+struct NodePort {
+    service: String,
+    routes: Routes,
+    workload: Arc<Workload>,
+    client: Client,
+    metrics: Metrics,
+    rng: Lock<Rng>,
+}
+
+impl NodePort {
+    async fn answer(self: Arc<Self>, incoming: IncomingRequest) -> Answer {
+        let mut journeys = self.workload.journeys.iter();
+        let journey = journeys.find(|it| incoming.path.strip_prefix('/') == Some(&it.name));
+        let request = serde_json::from_slice::<Request>(&incoming.body).ok();
+        let Some((journey, request)) = journey.zip(request) else {
+            return Answer::text(StatusCode::OK, self.metrics.render());
+        };
+        let (pending, began, trace) =
+            (self.metrics.begin(&journey.name), Instant::now(), Trace(&request.id));
+        let picked = self.routes.pick(&self.service, &mut self.rng.lock());
+        let Ok(to) = picked.inspect_err(|(reason, detail)| trace.fails(*reason, detail)) else {
+            return Answer::text(StatusCode::SERVICE_UNAVAILABLE, "no ready pod");
+        };
+        // The client gives up first.
+        let (host, path, within) = (&self.service, &incoming.path, 2 * self.workload.patience);
+        let outgoing =
+            OutgoingRequest { method: Method::POST, to, host, path, body: incoming.body, within };
+        let result = self.client.send(outgoing).await;
+        explain(trace, &result);
+        trace.called(began, &result);
+        let answer =
+            result.unwrap_or_else(|why| Answer::text(StatusCode::BAD_GATEWAY, why.to_string()));
+        pending.end(answer.status == StatusCode::OK && journey.is_in_time(began.elapsed()));
+        answer
+    }
+}

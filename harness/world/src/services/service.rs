@@ -1,0 +1,252 @@
+//! A pod of any simulated service.
+//!
+//! A service uses some CPU time, calls the services of its keys and the next one on the request's
+//! path, and returns the result. A ledger also books the payment before it answers.
+//!
+//! | request | answer |
+//! |---|---|
+//! | `POST /<journey>` with a [`Request`] | a [`Reply`]: 200 success, 502 or 504 a later service failed, 503 not booked |
+//! | `GET /healthz` | 200 as long as the program runs |
+//! | `GET /metrics` | requests by journey and outcome, of the journeys that begin here |
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::Env;
+use http::{Method, StatusCode};
+
+use super::metrics::Metrics;
+use super::payments::database;
+use super::payments::payment::{Booking, Reply, Request};
+use super::pods::container::{self, Container, Spec};
+use super::pods::resolver::Resolver;
+use super::pods::retries::Retries;
+use super::pods::routes;
+use crate::base::http::{
+    Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, serve, to_json,
+};
+use crate::record::telemetry::Trace;
+use harness_scenario::Workload;
+use harness_scenario::outcome::{FailurePlace, FailureReason};
+
+/// The timeout of a booking: the default `Timeout` of gocql, the Go client of Cassandra.
+const DATABASE_TIMEOUT: Duration = Duration::from_millis(600);
+/// The id of the requests that a probe causes. They have no trace, and book nothing.
+const PROBE: &str = "probe";
+
+/// Settings of a pod.
+#[derive(Clone, Debug)]
+pub struct ServiceConfig {
+    /// The service's name.
+    pub name: String,
+    /// The port at the pod's address.
+    pub port: u16,
+    /// The node's proxy, which finds the next service by the `Host` header.
+    pub proxy: SocketAddr,
+    /// The database, for ledgers.
+    pub database: SocketAddr,
+    /// The journeys. Other requests are rejected.
+    pub workload: Arc<Workload>,
+}
+
+struct Pod {
+    container: Arc<Container>,
+    resolver: Arc<Resolver>,
+    retries: Retries,
+    config: ServiceConfig,
+    client: Client,
+    metrics: Metrics,
+}
+
+/// Serves until dropped.
+///
+/// # Errors
+/// The port is in use.
+pub async fn run(env: Env, config: ServiceConfig) -> Result<(), String> {
+    let spec = Spec { service: config.name.clone(), ..Spec::default() };
+    container::run(env, spec, |container| run_in(container, config)).await
+}
+
+pub(crate) async fn run_in(container: Arc<Container>, config: ServiceConfig) -> Result<(), String> {
+    let env = container.env.clone();
+    let tasks = env.tasks();
+    let listener = listen(&env, config.port).await?;
+    let pod = Arc::new(Pod::new(container, config));
+    let answer = move |incoming| {
+        let pod = pod.clone();
+        async move { pod.answer(incoming).await }
+    };
+    serve(&tasks, listener, answer).await;
+    Ok(())
+}
+
+/// Answers the probes of a container.
+pub(crate) struct Prober(Pod);
+
+impl Prober {
+    pub fn new(container: Arc<Container>, config: ServiceConfig) -> Self {
+        Prober(Pod::new(container, config))
+    }
+
+    /// Does the work of a request, and calls `services`.
+    ///
+    /// # Errors
+    /// What has failed.
+    pub async fn probe(&self, services: &[String]) -> Result<(), String> {
+        let Prober(pod) = self;
+        let _open = pod.container.work(1).await?;
+        let journey = pod.config.workload.journeys[0].name.clone();
+        let request =
+            Request { id: PROBE.to_owned(), journey, amount: 0, card: None, hops: Vec::new() };
+        for service in services {
+            pod.call(service, &request).await.map_err(|(_, why)| why)?;
+        }
+        Ok(())
+    }
+}
+
+impl Pod {
+    fn new(container: Arc<Container>, config: ServiceConfig) -> Self {
+        let begins_here = |path: &Vec<String>| path.first() == Some(&config.name);
+        let journeys = config.workload.journeys.iter().filter(|journey| begins_here(&journey.path));
+        let metrics = Metrics::of(journeys.map(|journey| journey.name.as_str()));
+        let client = Client::new(&container.env);
+        let (resolver, retries) =
+            (Resolver::new(&container, config.proxy), Retries::new(&container));
+        Pod { container, resolver, retries, config, client, metrics }
+    }
+
+    async fn answer(&self, incoming: IncomingRequest) -> Answer {
+        match (&incoming.method, incoming.path.as_str()) {
+            (&Method::GET, "/healthz") => Answer::text(StatusCode::OK, "ok"),
+            (&Method::GET, "/metrics") => Answer::text(StatusCode::OK, self.metrics.render()),
+            (&Method::POST, path) => self.journey(path.trim_start_matches('/'), &incoming).await,
+            _ => Answer::not_found("POST /<journey>, GET /healthz or GET /metrics"),
+        }
+    }
+
+    async fn journey(&self, name: &str, incoming: &IncomingRequest) -> Answer {
+        let Some(journey) = self.config.workload.journeys.iter().find(|j| j.name == name) else {
+            return Answer::not_found("a journey of the workload");
+        };
+        let request: Request = match serde_json::from_slice(&incoming.body) {
+            Ok(request) => request,
+            Err(why) => return Answer::text(StatusCode::BAD_REQUEST, why.to_string()),
+        };
+        let entry = journey.path.first().is_some_and(|first| *first == self.config.name);
+        let pending = entry.then(|| self.metrics.begin(name));
+        let began = tokio::time::Instant::now();
+        let (status, error) = match self.handle(request).await {
+            Ok(()) => (StatusCode::OK, None),
+            Err((status, why)) => (status, Some(format!("{}: {why}", self.config.name))),
+        };
+        let ok = error.is_none();
+        if let Some(pending) = pending {
+            pending.end(ok && journey.is_in_time(began.elapsed()));
+        }
+        Answer::json(status, &Reply { ok, error })
+    }
+
+    async fn handle(&self, request: Request) -> Result<(), (StatusCode, String)> {
+        let trace = Trace(&request.id);
+        trace.arrives(&self.container.env, &self.config.name);
+        let mut open = self.container.work(1).await.map_err(|why| {
+            let is_error = why == container::INTERNAL_ERROR;
+            match is_error {
+                true => trace.fails(FailureReason::Error, ""),
+                false => trace.fails(FailureReason::Refused, why),
+            }
+            (StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
+        })?;
+        open.visit.set_ok(false);
+        self.container.sidecars.pass().await.map_err(|sidecar| {
+            trace.fails(FailureReason::Error, &format!("in its sidecar {sidecar}"));
+            (StatusCode::SERVICE_UNAVAILABLE, format!("{sidecar} fails"))
+        })?;
+        self.call_and_book(request).await?;
+        open.visit.set_ok(true);
+        Ok(())
+    }
+
+    async fn call_and_book(&self, mut request: Request) -> Result<(), (StatusCode, String)> {
+        let (profile, mut hops) = (&self.container.profile, std::mem::take(&mut request.hops));
+        let next = (!hops.is_empty()).then(|| hops.remove(0));
+        let is_other = |service: &&String| Some(*service) != next.as_ref();
+        for service in profile.calls.iter().filter(is_other) {
+            self.call(service, &request).await?;
+        }
+        for service in profile.optional_calls.iter().filter(is_other) {
+            drop(self.call(service, &request).await);
+        }
+        if let Some(next) = &next {
+            request.hops = hops;
+            self.call(next, &request).await?;
+        }
+        if !profile.books_as(&self.config.name) || request.id == PROBE {
+            return Ok(());
+        }
+        let Request { id, amount, .. } = request;
+        let booking = Booking { book: self.config.name.clone(), id, amount };
+        let (trace, from) = (Trace(&booking.id), tokio::time::Instant::now());
+        trace.heads_for(None, FailurePlace::Service, "the database");
+        let booked = database::book(&self.client, self.config.database, &booking, DATABASE_TIMEOUT);
+        booked.await.map_err(|why| {
+            let is_slow = from.elapsed() >= DATABASE_TIMEOUT;
+            trace.fails(if is_slow { FailureReason::TimedOut } else { FailureReason::Error }, "");
+            (StatusCode::SERVICE_UNAVAILABLE, format!("not booked: {why}"))
+        })
+    }
+
+    async fn call(&self, service: &str, request: &Request) -> Result<(), (StatusCode, String)> {
+        self.retries.call(service, || self.call_next(service, request)).await
+    }
+
+    async fn call_next(&self, next: &str, request: &Request) -> Result<(), (StatusCode, String)> {
+        let (trace, env) = (Trace(&request.id), &self.container.env);
+        let from = tokio::time::Instant::now();
+        trace.heads_for(Some(env), FailurePlace::Proxy, next);
+        let to = self.container.route(next, self.config.proxy).map_err(|(reason, detail)| {
+            trace.fails(reason, &detail);
+            (StatusCode::BAD_GATEWAY, format!("{next} cannot be reached: {detail}"))
+        })?;
+        let outgoing = OutgoingRequest {
+            method: Method::POST,
+            to,
+            host: next,
+            path: &format!("/{}", request.journey),
+            body: to_json(request),
+            within: self.container.profile.timeout,
+        };
+        let look_up = async {
+            if self.container.dns.is_some() {
+                trace.resolves(env, &self.config.name);
+                self.resolver.resolve(next).await?;
+                trace.heads_for(Some(env), FailurePlace::Proxy, next);
+            }
+            Ok(())
+        };
+        let reuses = self.container.profile.has_keepalive;
+        let answer = self.client.send_after(look_up, reuses, outgoing).await;
+        if self.container.routes.is_some() {
+            routes::explain(trace, &answer);
+        }
+        trace.called(from, &answer);
+        match answer {
+            Ok(answer) if answer.status == StatusCode::OK => Ok(()),
+            Ok(answer) => {
+                let error = answer.read::<Reply>().ok().and_then(|reply| reply.error);
+                let text = || String::from_utf8_lossy(&answer.body).into_owned();
+                let error = error.unwrap_or_else(text);
+                Err((
+                    StatusCode::BAD_GATEWAY,
+                    format!("{next} answered {}: {error}", answer.status),
+                ))
+            }
+            Err(why @ RequestError::TimedOut(_)) => {
+                Err((StatusCode::GATEWAY_TIMEOUT, format!("{next}: {why}")))
+            }
+            Err(why) => Err((StatusCode::BAD_GATEWAY, format!("{next}: {why}"))),
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! The staff of a system without Kubernetes, who work on etcd with `etcdctl`.
+
+pub mod chaos;
+pub mod final_checks;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anatomy_proto::etcdserverpb as pb;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use harness_env::Env;
+use harness_sim::World;
+use mini_etcd::client::{Client, Config, Generation};
+use tokio::time::{Instant, timeout};
+
+use crate::base::retry::{RETRY_LIMIT, RetryLimit};
+use crate::base::standalone::Machines;
+use crate::base::topology::port;
+use crate::base::wording::{join_names, log_no_effect};
+use crate::clients::client_history::ClientHistory;
+use crate::cluster::etcd::Etcd;
+use crate::steps::faults::FaultInjector;
+use crate::steps::runner;
+use harness_scenario::outcome::Evidence;
+use harness_scenario::{Action, EtcdctlAction, FaultAction, RolloutMode, Step, Symptom, Target};
+
+/// The timeout of `etcdctl`: longer than etcd needs to report a failed write (7 s). The client
+/// itself repeats a read that times out.
+const ETCDCTL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The state that the staff share.
+#[derive(Clone)]
+pub struct StaffContext {
+    /// The simulated world.
+    pub world: World,
+    /// All machines and addresses.
+    pub machines: Arc<Machines>,
+    /// The etcd cluster.
+    pub etcd: Arc<Etcd>,
+    /// Injects the faults of the scenario.
+    pub faults: FaultInjector,
+    /// The history of the clients.
+    pub history: ClientHistory,
+    /// Held by an engineer that removes unresponsive members.
+    pub changing: Arc<tokio::sync::Mutex<()>>,
+    /// Each running action other than a fault has a read lock, so that the final checks can wait for them.
+    pub acting: Arc<tokio::sync::RwLock<()>>,
+}
+
+/// A member of the staff.
+pub struct EtcdStaff {
+    /// The engineer's process.
+    pub env: Env,
+    /// The state that the staff share.
+    pub context: StaffContext,
+}
+
+impl runner::Staff for EtcdStaff {
+    fn affected(&self, action: &Action) -> Vec<String> {
+        self.context.faults.affected(action)
+    }
+
+    fn faults(&self) -> Option<&FaultInjector> {
+        Some(&self.context.faults)
+    }
+
+    async fn observe(&self, symptom: Symptom) -> Vec<Evidence> {
+        match symptom {
+            Symptom::MembersSilent => {
+                let unresponsive = self.context.unresponsive_members(&self.env).await;
+                let evidence = |machine: &String| {
+                    Evidence::new(format!("{machine} does not answer"), &[machine])
+                };
+                unresponsive.iter().map(evidence).collect()
+            }
+            // The other symptoms exist only with Kubernetes.
+            _ => Vec::new(),
+        }
+    }
+
+    async fn execute(&self, step: &Step, _: RolloutMode, because: &str) -> Result<(), String> {
+        let is_fault = matches!(step.action, Action::Fault(_));
+        let _acting = if is_fault { None } else { Some(self.context.acting.read().await) };
+        self.context.act(&self.env, step, because).await
+    }
+}
+
+impl StaffContext {
+    async fn act(&self, env: &Env, step: &Step, because: &str) -> Result<(), String> {
+        match &step.action {
+            Action::Fault(FaultAction::Chaos(within)) => {
+                chaos::run(env, self, *within).await;
+                Ok(())
+            }
+            Action::Fault(fault) => self.faults.inject(fault, because).await,
+            Action::Etcdctl(command) => self.run_etcdctl(env, command, because).await,
+            other => self.etcd.execute(env, other, None, because).await,
+        }
+    }
+
+    async fn run_etcdctl(
+        &self,
+        env: &Env,
+        command: &EtcdctlAction,
+        because: &str,
+    ) -> Result<(), String> {
+        let on = |target: &Target| self.faults.machines(target);
+        let kind = format!("step.{}", command.name());
+        let log = |text: String| tracing::info!(kind, because, "{text}");
+        let keyword = Action::Etcdctl(command.clone()).keyword();
+        match command {
+            EtcdctlAction::Replace(target)
+            | EtcdctlAction::Put(target)
+            | EtcdctlAction::Get(target, _)
+                if on(target).is_empty() =>
+            {
+                log_no_effect(keyword, "its target selects no machine");
+            }
+            EtcdctlAction::Replace(target) => {
+                let machines = on(target);
+                log(format!("replaces the member on {}", join_names(&machines)));
+                for machine in &machines {
+                    let index = self.member_on(machine)?;
+                    self.etcd.remove(env, index, RETRY_LIMIT).await?;
+                    self.add_replacement(env, machine).await?;
+                }
+            }
+            EtcdctlAction::RemoveUnresponsive(replace) => {
+                // One engineer at a time, and each checks again: the members may have changed.
+                let _alone = self.changing.lock().await;
+                let unresponsive = self.unresponsive_members(env).await;
+                if unresponsive.is_empty() {
+                    log_no_effect(keyword, "all members answer");
+                    return Ok(());
+                }
+                let verb = if *replace { "replaces" } else { "removes" };
+                log(format!(
+                    "{verb} the members that do not answer: {}",
+                    join_names(&unresponsive)
+                ));
+                for machine in &unresponsive {
+                    let index = self.member_on(machine)?;
+                    self.etcd.remove(env, index, RetryLimit::Count(0)).await?;
+                }
+                // Remove all unresponsive members first: etcd rejects new members until then.
+                for machine in unresponsive.iter().filter(|_| *replace) {
+                    self.add_replacement(env, machine).await?;
+                }
+            }
+            EtcdctlAction::Put(target) => {
+                for machine in on(target) {
+                    let result = self.put(env, &machine).await;
+                    log(format!("sends a put to {machine}: {result}"));
+                }
+            }
+            EtcdctlAction::Get(target, serializable) => {
+                for machine in on(target) {
+                    let result = self.get(env, &machine, *serializable).await;
+                    let kind = if *serializable { "serializable" } else { "linearizable" };
+                    log(format!("sends a {kind} read to {machine}: {result}"));
+                }
+            }
+            EtcdctlAction::Audit => {
+                let result =
+                    final_checks::audit(env, &self.machines, &self.history, ETCDCTL_TIMEOUT).await;
+                log(format!("compares the store with the acknowledged writes: {result}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn member_on(&self, machine: &str) -> Result<usize, String> {
+        self.faults.host_index(machine).ok_or_else(|| format!("{machine} has no member"))
+    }
+
+    /// Adds a member on an unused machine in place of the member on `machine`.
+    async fn add_replacement(&self, env: &Env, machine: &str) -> Result<(), String> {
+        let new = self.etcd.add(env, RETRY_LIMIT).await?;
+        self.etcd.await_serving(env, new).await?;
+        let new = &self.etcd.hosts()[new].name;
+        tracing::info!(kind = "step.replaced", "{new} replaces {machine}");
+        Ok(())
+    }
+
+    /// The machines whose member does not answer `etcdctl endpoint status`, which needs no quorum.
+    async fn unresponsive_members(&self, env: &Env) -> Vec<String> {
+        let checks = self.etcd.members().into_iter().map(|n| async move {
+            let host = &self.etcd.hosts()[n];
+            let client = self.etcdctl(env, &host.name);
+            let status = client.status(host.port(port::ETCD_CLIENT));
+            let answered = matches!(timeout(PROBE_TIMEOUT, status).await, Ok(Ok(_)));
+            (!answered).then(|| host.name.clone())
+        });
+        join_all(checks).await.into_iter().flatten().collect()
+    }
+
+    fn etcdctl(&self, env: &Env, machine: &str) -> Client {
+        let hosts = self.machines.etcd.iter().filter(|host| host.name == machine);
+        let endpoints = hosts.map(|host| host.port(port::ETCD_CLIENT)).collect();
+        Client::new(env, "etcdctl", Config { endpoints, generation: Generation::Grpc105 })
+    }
+
+    async fn put(&self, env: &Env, machine: &str) -> String {
+        let began = Instant::now();
+        let key = Bytes::from_static(b"by-hand");
+        let put = pb::PutRequest { key, value: Bytes::from("x"), ..Default::default() };
+        let client = self.etcdctl(env, machine);
+        match timeout(ETCDCTL_TIMEOUT, client.put(put)).await {
+            Ok(Ok(_)) => "done".to_owned(),
+            Ok(Err(error)) => format!("{error} after {:.0} s", began.elapsed().as_secs_f64()),
+            Err(_) => format!("no answer for {:.0} s", began.elapsed().as_secs_f64()),
+        }
+    }
+
+    async fn get(&self, env: &Env, machine: &str, serializable: bool) -> String {
+        let began = Instant::now();
+        let all = pb::RangeRequest {
+            key: Bytes::from_static(b"\0"),
+            range_end: Bytes::from_static(b"\0"),
+            count_only: true,
+            serializable,
+            ..Default::default()
+        };
+        let client = self.etcdctl(env, machine);
+        match timeout(ETCDCTL_TIMEOUT, client.range(all)).await {
+            Ok(Ok(answer)) if answer.count > 0 => "answered".to_owned(),
+            Ok(Ok(_)) => "answered without keys".to_owned(),
+            Ok(Err(error)) => format!("{error} after {:.0} s", began.elapsed().as_secs_f64()),
+            Err(_) => format!("no answer for {:.0} s", began.elapsed().as_secs_f64()),
+        }
+    }
+}
+
+/// The timeout of a status request.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,0 +1,366 @@
+//! Injects faults into the machines of a cluster and ends them.
+//!
+//! A fault can target the machines of etcd and, with Kubernetes, masters and workers. The other machines
+//! represent services of other providers, which span zones. Of these, only the network path to the
+//! load balancer of the apiservers can fail.
+//!
+//! A kill or a pause concerns the supervised programs of a machine: etcd, the three programs of a
+//! master, or a kubelet. Pods run on without their kubelet. A power loss ends all processes.
+//! A target can also name single programs, pods included.
+
+mod programs;
+mod record;
+mod state;
+mod targets;
+mod text;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::Lock;
+use harness_scenario::{Action, FaultAction, FaultDuration, Settings, Target};
+use harness_sim::{Fault, Link, Process, Side, World};
+
+use crate::base::unit::{SupervisedMachine, Unit};
+use crate::base::wording::log_no_effect;
+use crate::cluster::etcd::Etcd;
+use crate::record::leaders::Leaders;
+use crate::services::pods::StartedPods;
+use crate::services::pods::registry::Registry;
+use record::{Injection, Own, Record};
+use text::{are, describe_partition, describe_sides, format_duration, have};
+
+pub use crate::base::wording::join_names;
+pub use record::Plan;
+
+/// Injects faults. Clones share their state.
+#[derive(Clone)]
+pub struct FaultInjector {
+    world: World,
+    etcd: Arc<Etcd>,
+    leaders: Leaders,
+    others: Arc<[SupervisedMachine]>,
+    pods: StartedPods,
+    zones: Arc<[String]>,
+    /// The machines with commands, each with the name of its table, and all these words.
+    groups: Arc<[(String, String)]>,
+    named: Arc<[String]>,
+    settings: Settings,
+    record: Arc<Lock<Record>>,
+    registry: Registry,
+    /// The faults that this clone has injected, if it can end them apart from the others.
+    own: Option<Arc<Lock<Own>>>,
+}
+
+impl FaultInjector {
+    /// Faults for the members of `etcd` and for the `others`.
+    pub fn new(
+        world: World,
+        etcd: Arc<Etcd>,
+        leaders: Leaders,
+        others: Vec<SupervisedMachine>,
+        zones: &[String],
+        settings: &Settings,
+    ) -> Self {
+        let (others, zones, settings) = (others.into(), zones.into(), settings.clone());
+        FaultInjector {
+            world,
+            etcd,
+            leaders,
+            others,
+            zones,
+            settings,
+            groups: Arc::default(),
+            named: Arc::default(),
+            pods: Arc::default(),
+            record: Arc::default(),
+            registry: Registry::default(),
+            own: None,
+        }
+    }
+
+    /// Injects the fault of a step and logs it. Returns when the fault has ended, or at once if it
+    /// has no duration.
+    ///
+    /// # Errors
+    /// `fault` is `Chaos`, which only the simulation of etcd alone executes.
+    pub async fn inject(&self, fault: &FaultAction, because: &str) -> Result<(), String> {
+        if let Some(why) = self.obstacle(fault) {
+            log_no_effect(Action::Fault(fault.clone()).keyword(), &why);
+            return Ok(());
+        }
+        let on = |target: &Target| self.machines(target);
+        let sides = |from, to| describe_sides(&self.labels(from), &self.labels(to));
+        let kind = format!("step.{}", fault.name());
+        let log = |text: String| tracing::info!(kind, because, "{text}");
+        self.note_own(fault);
+        match fault {
+            FaultAction::PowerOff(target) => {
+                let machines = self.with_power(target);
+                log(format!("{} without power", are(&machines)));
+                for part in self.parts(target) {
+                    let cut =
+                        self.select(part.clone()).into_iter().filter(|m| machines.contains(m));
+                    self.record.lock().cut.extend(cut.map(|machine| (part.clone(), machine)));
+                }
+                self.power_off(&machines);
+            }
+            FaultAction::PowerOn(target) => {
+                let machines = self.to_power_on(target);
+                log(format!("{} power again", have(&machines)));
+                self.power_on(&machines);
+            }
+            FaultAction::Kill(target) => {
+                log(format!("{} killed", self.programs_are(target)));
+                self.victims(target).iter().for_each(|process| self.world.kill(process));
+            }
+            FaultAction::Trap(target, function, point) => {
+                self.trap(target, (function, *point), because).await;
+            }
+            FaultAction::Pause(target, duration) => {
+                log(format!(
+                    "{} paused for {}",
+                    self.programs_are(target),
+                    format_duration(*duration)
+                ));
+                self.pause_processes(self.victims(target), *duration).await;
+            }
+            FaultAction::Partition(from, to, one_way, duration) => {
+                log(describe_partition(&self.labels(from), &self.labels(to), *one_way));
+                let cut = |from, to| Fault::Partition { from, to, both_ways: !one_way };
+                self.inject_on(self.paths(from, to, false), cut, *duration).await;
+            }
+            FaultAction::SlowLink(from, to, by, duration) => {
+                log(format!("{} more latency between {}", format_duration(*by), sides(from, to)));
+                let slow = |from, to| Fault::Degrade { from, to, link: Link::with_latency(*by) };
+                self.inject_on(self.paths(from, to, false), slow, *duration).await;
+            }
+            FaultAction::PacketLoss(from, to, rate, duration) => {
+                log(format!("{rate} of the packets between {} are lost", sides(from, to)));
+                let loss = |from, to| Fault::Loss { from, to, rate: rate.probability() };
+                self.inject_on(self.paths(from, to, true), loss, *duration).await;
+            }
+            FaultAction::DropConnections(from, to) => {
+                log(format!("the connections between {} lose all packets", sides(from, to)));
+                for (a, b, scope) in self.paths(from, to, true) {
+                    self.world.drop_connections_within(&a, &b, &scope);
+                }
+            }
+            FaultAction::SlowDisk(target, by, duration) => {
+                let machines = on(target);
+                let (names, longer) = (join_names(&machines), format_duration(*by));
+                log(format!("each disk access of {names} takes {longer} longer"));
+                let slow = |machine: String| Fault::SlowDisk { machine, by: *by };
+                self.inject_for(machines.into_iter().map(slow).collect(), *duration).await;
+            }
+            FaultAction::DiskFull(target, duration) => {
+                let machines = on(target);
+                log(format!("the disk of {} is full", join_names(&machines)));
+                let full = |machine| Fault::FullDisk { machine };
+                self.inject_for(machines.into_iter().map(full).collect(), *duration).await;
+            }
+            FaultAction::DiskError(target, duration) => {
+                let machines = on(target);
+                log(format!("the disk of {} fails", join_names(&machines)));
+                let failing = |machine| Fault::FailingDisk { machine };
+                self.inject_for(machines.into_iter().map(failing).collect(), *duration).await;
+            }
+            FaultAction::ClockSkew(target, by, duration) => {
+                let machines = on(target);
+                let (names, ahead) = (join_names(&machines), format_duration(*by));
+                log(format!("the clock of {names} is {ahead} ahead"));
+                let nanos = by.as_nanos() as i64;
+                let skew = |machine| Fault::Skew { machine, nanos };
+                self.inject_for(machines.into_iter().map(skew).collect(), *duration).await;
+            }
+            FaultAction::PullError(target, image, duration) => {
+                let machines = on(target);
+                let images = if image == "*" { "any image" } else { image };
+                let side = text::describe_side(&machines);
+                log(format!("{} cannot pull {images}", side.trim_matches(['(', ')'])));
+                let number = self.registry.begin_fault(machines, image);
+                self.hold(Injection::Pulls(number), *duration).await;
+            }
+            FaultAction::Heal => {
+                if self.needs_healing() {
+                    log("all faults end, and all machines have power".to_owned());
+                } else {
+                    let text = "all faults end, before they have affected anything";
+                    tracing::info!(kind, because, only_prevents = true, "{text}");
+                }
+                self.heal();
+            }
+            FaultAction::Chaos(_) => return Err(format!("{} is not a fault", fault.name())),
+        }
+        Ok(())
+    }
+
+    /// Returns why a fault can have no effect now, if that is so.
+    fn obstacle(&self, fault: &FaultAction) -> Option<String> {
+        let mut action = Action::Fault(fault.clone());
+        let sides: Vec<Vec<String>> =
+            action.targets_mut().into_iter().map(|target| self.machines(target)).collect();
+        let why = match (fault, &sides[..]) {
+            (FaultAction::Heal, _) if !self.needs_healing() && !self.has_active_faults() => {
+                "no fault is active".into()
+            }
+            (FaultAction::PowerOn(target), _) if !self.to_power_on(target).is_empty() => {
+                return None;
+            }
+            _ if sides.iter().any(Vec::is_empty) => "its target selects no machine".into(),
+            (FaultAction::PowerOn(_), [machines]) => format!("{} power already", have(machines)),
+            (FaultAction::PowerOff(target), [machines]) if self.with_power(target).is_empty() => {
+                format!("{} without power already", are(machines))
+            }
+            (
+                FaultAction::Kill(target)
+                | FaultAction::Pause(target, _)
+                | FaultAction::Trap(target, ..),
+                [machines],
+            ) if self.victims(target).is_empty() => {
+                let such = if self.names_programs(target) { "such " } else { "" };
+                format!("no {such}program runs on {}", join_names(machines))
+            }
+            (FaultAction::Pause(_, amount) | FaultAction::ClockSkew(_, amount, _), _)
+                if amount.is_zero() =>
+            {
+                "its time is zero".into()
+            }
+            (_, [from, to]) if pairs(from, to).next().is_none() => {
+                format!("both sides are {}", join_names(from))
+            }
+            _ => return None,
+        };
+        Some(why)
+    }
+
+    fn with_power(&self, target: &Target) -> Vec<String> {
+        let machines = self.machines(target).into_iter();
+        machines.filter(|machine| self.world.has_power(machine)).collect()
+    }
+
+    fn with_programs(&self, target: &Target) -> Vec<String> {
+        let machines = self.machines(target).into_iter();
+        machines.filter(|machine| !self.processes(machine).is_empty()).collect()
+    }
+
+    /// Cuts the power of machines.
+    pub fn power_off(&self, machines: &[String]) {
+        machines.iter().for_each(|machine| self.world.power_off(machine));
+    }
+
+    /// Restores the power of machines.
+    pub fn power_on(&self, machines: &[String]) {
+        self.record.lock().cut.retain(|(_, machine)| !machines.contains(machine));
+        machines.iter().for_each(|machine| self.world.power_on(machine));
+    }
+
+    /// The supervised processes that are alive on a machine.
+    fn processes(&self, machine: &str) -> Vec<Process> {
+        let member = self.host_index(machine).and_then(|n| self.etcd.process(n));
+        let others = self.others.iter().filter(|other| other.host.name == machine);
+        let units = others.flat_map(|other| &other.units);
+        member
+            .into_iter()
+            .chain(units.filter_map(Unit::process))
+            .filter(Process::is_alive)
+            .collect()
+    }
+
+    /// Describes the programs of a target, with "is" or "are".
+    fn programs_are(&self, target: &Target) -> String {
+        if self.names_programs(target) {
+            return format!("{} are", join_names(&self.labels(target)));
+        }
+        let mut groups: Vec<(Vec<String>, Vec<String>)> = Vec::new();
+        for machine in &self.with_programs(target) {
+            let other = self.others.iter().find(|other| other.host.name == *machine);
+            let programs: Vec<String> = match other {
+                Some(other) => other.units.iter().map(|unit| unit.name().to_owned()).collect(),
+                None => vec!["etcd".to_owned()],
+            };
+            match groups.iter_mut().find(|(known, _)| *known == programs) {
+                Some((_, on)) => on.push(machine.clone()),
+                None => groups.push((programs, vec![machine.clone()])),
+            }
+        }
+        let text = groups
+            .iter()
+            .map(|(programs, on)| format!("{} on {}", join_names(programs), join_names(on)));
+        let text = text.collect::<Vec<_>>().join("; ");
+        let is_one = matches!(&groups[..], [(programs, _)] if programs.len() == 1);
+        format!("{text} {}", if is_one { "is" } else { "are" })
+    }
+
+    async fn trap(&self, target: &Target, place: (&Option<String>, u32), because: &str) {
+        let Some(programs) = crate::programs::current() else {
+            return log_no_effect("trap", "the run has no real program");
+        };
+        let (programs, machines) = (&programs, self.machines(target));
+        let traps = machines.iter().filter_map(|machine| {
+            let victim = self.processes(machine).into_iter().next()?;
+            Some(async move { programs.trap(machine, &victim, place, because).await })
+        });
+        futures_util::future::join_all(traps).await;
+    }
+
+    /// Kills the supervised processes of machines.
+    pub fn kill(&self, machines: &[String]) {
+        for process in machines.iter().flat_map(|machine| self.processes(machine)) {
+            self.world.kill(&process);
+        }
+    }
+
+    /// Pauses the supervised processes of machines.
+    pub async fn pause(&self, machines: &[String], duration: Duration) {
+        let paused: Vec<_> = machines.iter().flat_map(|machine| self.processes(machine)).collect();
+        self.pause_processes(paused, duration).await;
+    }
+
+    async fn pause_processes(&self, paused: Vec<Process>, duration: Duration) {
+        paused.iter().for_each(|process| self.world.pause(process));
+        self.hold(Injection::Pause(paused), Some(duration)).await;
+    }
+
+    /// Starts faults, and ends them after `duration`.
+    pub async fn inject_for(&self, faults: Vec<Fault>, duration: FaultDuration) {
+        let ids = faults.into_iter().map(|fault| self.world.begin(fault)).collect();
+        self.hold(Injection::Faults(ids), duration).await;
+    }
+}
+
+/// A partition between two groups of machines.
+pub fn partition(from: &[String], to: &[String], one_way: bool) -> Vec<Fault> {
+    pairs(from, to).map(|(from, to)| Fault::Partition { from, to, both_ways: !one_way }).collect()
+}
+
+/// Additional latency between two groups of machines.
+pub fn slow_link(from: &[String], to: &[String], by: Duration) -> Vec<Fault> {
+    let link = Link::with_latency(by);
+    pairs(from, to).map(|(from, to)| Fault::Degrade { from, to, link }).collect()
+}
+
+fn side(machine: &str) -> Side {
+    Side::Machine(machine.to_owned())
+}
+
+fn pairs(from: &[String], to: &[String]) -> impl Iterator<Item = (Side, Side)> {
+    from.iter().flat_map(move |a| {
+        let others = to.iter().filter(move |b| *b != a);
+        others.map(move |b| (side(a), side(b)))
+    })
+}
+
+/// Returns each pair once, also if both machines are in both groups.
+fn undirected_pairs<'m>(
+    from: &'m [String],
+    to: &'m [String],
+) -> impl Iterator<Item = (&'m str, &'m str)> {
+    let mut seen = BTreeSet::new();
+    let all = from.iter().flat_map(move |a| to.iter().map(move |b| (a.as_str(), b.as_str())));
+    all.filter(move |(a, b)| a != b && seen.insert((*a.min(b), *a.max(b))))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,298 @@
+//! Applies, patches and deletes objects, and installs the manifests of a scenario.
+
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
+
+use apimachinery::manifest;
+use apimachinery::selector::Selector as Labels;
+use futures_util::future::try_join_all;
+use harness_containers::Selector;
+use harness_scenario::manifests::{Manifests, server_containers};
+use harness_scenario::outcome::event_kind::DRAIN_BLOCKED;
+use harness_scenario::{Action, ObjectAction, Selection, describe_object};
+use mini_apiserver::rest_client::Error;
+use mini_apiserver::rest_client::accessors::{self, items, text};
+use serde_json::{Value, json};
+
+use super::ClusterStaff;
+use crate::base::retry::{RETRY_LIMIT, retry};
+use crate::base::wording::log_no_effect;
+use crate::cluster::cloud::{path_of, pods_on};
+
+pub(super) const STRATEGIC: &str = "application/strategic-merge-patch+json";
+
+/// The result of a write: whether it changed its object, and the object afterwards.
+pub(super) type Written = (bool, Value);
+
+impl ClusterStaff {
+    pub(super) fn manifests(&self) -> &Manifests {
+        &self.context.scenario.manifests
+    }
+
+    pub(super) async fn change_objects(
+        &self,
+        action: &ObjectAction,
+        because: &str,
+    ) -> Result<(), String> {
+        let keyword = Action::Object(action.clone()).keyword();
+        let verb = match action {
+            ObjectAction::Apply(_) => "applies",
+            ObjectAction::Patch(..) => "patches",
+            ObjectAction::Delete(_) | ObjectAction::Withdraw(_) => "deletes",
+        };
+        // The digest covers this text, so a cluster without manifests keeps the one that it had.
+        let what =
+            if self.manifests().is_given { action.describe_effect() } else { action.describe() };
+        tracing::info!(kind = format!("step.{keyword}"), because, "{verb} {what}");
+        let mut written = Vec::new();
+        match action {
+            ObjectAction::Apply(text) => {
+                written = self.apply_all(&self.manifests().objects_of(text)).await?
+            }
+            ObjectAction::Patch(selection, patch) => {
+                let documents = manifest::documents(patch).map_err(|wrong| wrong.message)?;
+                let patch = documents
+                    .into_iter()
+                    .map(|it| it.1)
+                    .find(|it| !it.is_null())
+                    .unwrap_or_default();
+                let (paths, is_custom) = self.select(selection).await?;
+                let media_type = match patch {
+                    Value::Array(_) => "application/json-patch+json",
+                    _ if is_custom => "application/merge-patch+json",
+                    _ => STRATEGIC,
+                };
+                for path in paths {
+                    written.extend(self.patch(&path, media_type, &patch).await?);
+                }
+            }
+            ObjectAction::Delete(selection) => {
+                written = self.delete_all(self.select(selection).await?.0).await?
+            }
+            ObjectAction::Withdraw(text) => {
+                let objects = self.manifests().objects_of(text);
+                written = self
+                    .delete_all(objects.iter().rev().map(|it| self.path_of(it)).collect())
+                    .await?;
+            }
+        }
+        self.conclude(keyword, written).await
+    }
+
+    /// Waits for the rollouts that writes have begun, or logs that they have changed nothing.
+    pub(super) async fn conclude(
+        &self,
+        keyword: &str,
+        mut written: Vec<Written>,
+    ) -> Result<(), String> {
+        let why = match written.is_empty() {
+            true => "no such object exists",
+            false if self.manifests().is_given => "its objects already have these values",
+            false => "its objects are so already",
+        };
+        written.retain(|(has_changed, _)| *has_changed);
+        if written.is_empty() {
+            log_no_effect(keyword, why);
+        }
+        self.await_rollouts(written.iter().map(|(_, object)| object)).await
+    }
+
+    /// Returns the path of an object whose resource is known.
+    pub(super) fn path_of(&self, object: &Value) -> String {
+        let resource = self.manifests().resource_of(object).expect("the file was checked");
+        format!("{}/{}", resource.path(accessors::namespace(object)), accessors::name(object))
+    }
+
+    /// Returns the paths of the selected objects, and whether they are custom resources.
+    async fn select(&self, selection: &Selection) -> Result<(Vec<String>, bool), String> {
+        let (manifests, (word, name)) = (self.manifests(), selection.parts());
+        let resource =
+            manifests.resource(word).ok_or_else(|| format!("the resource `{word}` is unknown"))?;
+        let mut installed = manifests.objects.iter();
+        let installed =
+            installed.find(|it| it["kind"] == resource.kind && Some(accessors::name(it)) == name);
+        let namespace = selection.namespace.as_deref().or(installed.map(accessors::namespace));
+        let collection = resource.path(namespace.unwrap_or(&manifests.namespace));
+        let names = match name {
+            Some(name) => vec![name.to_owned()],
+            None => {
+                let labels = selection.selector.as_deref().unwrap_or_default();
+                let labels: String = labels.bytes().map(|byte| format!("%{byte:02X}")).collect();
+                let path = format!("{collection}?labelSelector={labels}");
+                let list = retry(RETRY_LIMIT, || self.api.list(&path)).await?;
+                items(&list, "/items").iter().map(|it| accessors::name(it).to_owned()).collect()
+            }
+        };
+        match names.iter().find(|name| name.is_empty() || name.contains(['/', '?', ' ', '%', '#']))
+        {
+            Some(name) => Err(format!("`{name}` is not the name of an object")),
+            None => Ok((
+                names.iter().map(|name| format!("{collection}/{name}")).collect(),
+                resource.is_custom,
+            )),
+        }
+    }
+
+    async fn delete_all(&self, paths: Vec<String>) -> Result<Vec<Written>, String> {
+        let mut written = Vec::new();
+        for path in paths {
+            written.extend(self.delete(&path).await?.then_some((true, Value::Null)));
+        }
+        Ok(written)
+    }
+
+    /// Reads an object, if it exists.
+    pub(super) async fn find(&self, path: &str) -> Result<Option<Value>, Error> {
+        match self.api.get(path).await {
+            Err(error) if error.is_not_found() => Ok(None),
+            other => other.map(Some),
+        }
+    }
+
+    /// Patches an object, if it exists or the patch creates it. A refusal of the content is not repeated.
+    pub(super) async fn patch(
+        &self,
+        path: &str,
+        media_type: &'static str,
+        patch: &Value,
+    ) -> Result<Option<Written>, String> {
+        let creates = media_type.contains("apply");
+        // Only the first answer decides: a later one may show this step's own change.
+        let before = OnceLock::new();
+        let url =
+            format!("{path}?fieldManager=kubectl{}", if creates { "&force=true" } else { "" });
+        let content = |object: &Value| {
+            let mut object = object.clone();
+            object["status"].take();
+            object["metadata"]["resourceVersion"].take();
+            object["metadata"]["managedFields"].take();
+            object
+        };
+        retry(RETRY_LIMIT, || async {
+            let found = self.find(path).await?;
+            if found.is_none() && !creates {
+                return Ok(Ok(None));
+            }
+            let before = before.get_or_init(|| found.as_ref().map(content));
+            match self.api.patch(&url, media_type, patch).await {
+                Err(error) if matches!(error.code(), Some(400 | 413 | 415 | 422)) => {
+                    Ok(Err(error.message()))
+                }
+                other => other.map(|after| Ok(Some((*before != Some(content(&after)), after)))),
+            }
+        })
+        .await?
+    }
+
+    /// Applies objects on the server, and creates the namespaces that they need.
+    pub(super) async fn apply_all(&self, objects: &[Value]) -> Result<Vec<Written>, String> {
+        let (mut namespaces, mut written) = (BTreeSet::from([""]), Vec::new());
+        for object in objects.iter().filter(|object| self.has_server(object)) {
+            let name = accessors::namespace(object);
+            if namespaces.insert(name) {
+                let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
+                self.create("/api/v1/namespaces", &namespace).await?;
+            }
+            let result =
+                self.patch(&self.path_of(object), "application/apply-patch+yaml", object).await;
+            written.extend(result.map_err(|why| format!("{}: {why}", describe_object(object)))?);
+        }
+        Ok(written)
+    }
+
+    /// Whether an object needs no server in the cluster, or that server has a program. A model would not answer.
+    fn has_server(&self, object: &Value) -> bool {
+        let manifests = self.manifests();
+        let services: Vec<&Value> = match text(object, "/kind") {
+            "APIService" => vec![&object["spec"]["service"]],
+            kind if kind.ends_with("WebhookConfiguration") => {
+                items(object, "/webhooks").iter().map(|it| &it["clientConfig"]["service"]).collect()
+            }
+            _ => return true,
+        };
+        let has_program = |workload: &Value| {
+            let mut images =
+                server_containers(&workload["spec"]["template"]).map(|it| text(it, "/image"));
+            images.any(|image| {
+                manifests.images.iter().any(|it| Selector(it.name.clone()).matches(image))
+            })
+        };
+        let is_served = |service: &Value| {
+            let is_near = |it: &&Value| it["metadata"]["namespace"] == service["namespace"];
+            manifests.objects.iter().filter(is_near).any(has_program)
+        };
+        services.into_iter().all(is_served)
+    }
+
+    /// Installs the manifests of the scenario, and waits until their pods are ready.
+    pub(super) async fn install_manifests(&self) -> Result<(), String> {
+        let installed = async {
+            let written = self.apply_all(&self.manifests().objects).await?;
+            self.await_rollouts(written.iter().map(|(_, object)| object)).await
+        };
+        installed.await.map_err(|why| format!("the cluster does not start: {why}"))?;
+        // A pod without a readiness probe is ready before it serves.
+        let (workloads, platform) =
+            (self.manifests().workloads.iter(), &self.context.scenario.platform);
+        let start_times = workloads.map(|workload| platform.profile(&workload.service).start_time);
+        crate::base::retry::wait(start_times.max().unwrap_or_default()).await;
+        Ok(())
+    }
+
+    /// Returns the name of the disruption budget that covers a pod.
+    async fn budget_of(&self, pod: &Value) -> Option<String> {
+        let path = format!(
+            "/apis/policy/v1/namespaces/{}/poddisruptionbudgets",
+            accessors::namespace(pod)
+        );
+        let list = self.api.list(&path).await.ok()?;
+        let covers = |it: &&Value| {
+            Labels::of_labels(&it["spec"]["selector"]).matches_labels(&pod["metadata"]["labels"])
+        };
+        items(&list, "/items").iter().find(covers).map(|it| accessors::name(it).to_owned())
+    }
+
+    /// Evicts the pods of a node as `kubectl drain` does, within their disruption budgets. Returns whether there were any.
+    pub(super) async fn evict_within_budgets(&self, node: &str) -> Result<bool, String> {
+        let path = pods_on(node);
+        let list = retry(RETRY_LIMIT, || self.api.list(&path)).await?;
+        let can_move =
+            |pod: &&Value| accessors::controller(pod).is_none_or(|it| it["kind"] != "DaemonSet");
+        let evict = |pod: &Value| {
+            let (path, uid) = (path_of(pod), accessors::uid(pod).to_owned());
+            let metadata =
+                json!({ "name": accessors::name(pod), "namespace": accessors::namespace(pod) });
+            let eviction =
+                json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata });
+            let name = accessors::key(pod);
+            async move {
+                let is_logged = OnceLock::new();
+                retry(RETRY_LIMIT, || async {
+                    let found = self.find(&path).await.map_err(|error| error.to_string())?;
+                    let Some(pod) = found.filter(|pod| accessors::uid(pod) == uid) else {
+                        return Ok(());
+                    };
+                    if !accessors::is_terminating(&pod) {
+                        let evicted = self.api.create(&format!("{path}/eviction"), &eviction).await;
+                        let is_blocked = evicted.as_ref().is_err_and(|it| it.code() == Some(429));
+                        if is_blocked
+                            && is_logged.get().is_none()
+                            && let Some(budget) = self.budget_of(&pod).await
+                        {
+                            is_logged.get_or_init(|| ());
+                            let text = format!("waits to evict {name}: the disruption budget {budget} does not allow it");
+                            tracing::info!(kind = DRAIN_BLOCKED, budget, "{text}");
+                        }
+                        evicted
+                            .map_err(|error| format!("cannot evict {name}: {}", error.message()))?;
+                    }
+                    Err(format!("{name} does not end"))
+                })
+                .await
+            }
+        };
+        let evicted =
+            try_join_all(items(&list, "/items").iter().filter(can_move).map(evict)).await?;
+        Ok(!evicted.is_empty())
+    }
+}
