@@ -1,30 +1,23 @@
-//! One run of a container: the simulated process that runs its program in lock step with the simulation.
-//!
-//! The two never run at the same time, and the clock moves only in the simulation. The program runs until all its
-//! threads wait; the simulation runs until the network wakes the program, or until its next deadline.
+//! One run of a container: the simulated process that drives its program.
 
 use std::io::Read;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
 
 use harness_env::host::BoxFuture;
 use harness_env::{Env, Lock};
 use harness_sim::Process;
-use harness_vtime::{Child, Clock, Error, Event, Exit, Interior, Rest};
+use harness_vtime::{Child, Error, Event, Exit, Host, Interior};
 use mini_apiserver::kubelet::engine::{ContainerConfig, Execution, Instance, Log};
 use mini_apiserver::rest_client::accessors;
 use serde_json::Value;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
-use tokio::time::sleep;
 
 use crate::exec;
 use crate::pod::Pod;
 use crate::program::Program;
 use crate::runtime::{Notice, Shared};
 
-/// The time between two runs of a program that nothing wakes.
-const IDLE: Duration = Duration::from_secs(24 * 3600);
 /// The exit code after `SIGKILL`, and that of a container that was lost with its machine.
 pub(crate) const KILLED: i64 = 137;
 const LOST: i64 = 255;
@@ -176,39 +169,19 @@ impl Container {
         shared: &Shared,
         env: &Env,
         mut child: Child,
-        mut inputs: UnboundedReceiver<Input>,
+        inputs: UnboundedReceiver<Input>,
     ) -> Result<(), String> {
-        let mut is_asked = false;
-        loop {
-            let rest = match advance(shared, env, &mut child) {
-                Ok(rest) => rest,
-                Err(error) => {
-                    child.last_lines().into_iter().for_each(|line| self.write(shared, env, line));
-                    return shared.fail(error).await;
-                }
-            };
-            for event in rest.events {
-                if let Event::Line(line) = event {
-                    self.write(shared, env, line);
-                }
-            }
-            if let Some(exit) = rest.exit {
-                self.state.lock().code = Some(code_of(exit));
-                if !is_asked {
-                    self.explain(shared, exit);
-                    shared.notify(Notice::Exited(self.clone(), shared.world.now(), exit));
-                }
-                return Ok(());
-            }
-            tokio::select! {
-                biased;
-                Some(input) = inputs.recv() => if let Input::Terminate = input {
-                    is_asked = true;
-                    child.terminate();
-                },
-                () = await_wake(shared, &mut child, rest.deadline) => {}
-            }
+        let mut run = Run { container: &self, shared, env, inputs, is_asked: false };
+        let exit = match child.drive(shared.world, env, &mut run).await {
+            Ok(exit) => exit,
+            Err(error) => shared.fail(error).await,
+        };
+        self.state.lock().code = Some(code_of(exit));
+        if !run.is_asked {
+            self.explain(shared, exit);
+            shared.notify(Notice::Exited(self.clone(), shared.world.now(), exit));
         }
+        Ok(())
     }
 
     fn write(self: &Arc<Self>, shared: &Shared, env: &Env, line: String) {
@@ -234,6 +207,35 @@ impl Container {
             std::fs::File::open(&path).and_then(|it| it.take(MESSAGE_MAX).read_to_end(&mut bytes));
         let _ = std::fs::remove_file(path);
         state.message = String::from_utf8_lossy(&bytes).into_owned();
+    }
+}
+
+/// A container around its program.
+struct Run<'a> {
+    container: &'a Arc<Container>,
+    shared: &'a Shared,
+    env: &'a Env,
+    inputs: UnboundedReceiver<Input>,
+    /// Whether the program was told to stop.
+    is_asked: bool,
+}
+
+impl Host for Run<'_> {
+    async fn take(&mut self, event: Event) {
+        if let Event::Line(line) = event {
+            self.container.write(self.shared, self.env, line);
+        }
+    }
+
+    fn doubt(&mut self, reason: &str) {
+        self.shared.notify(Notice::Warning(not_exact(reason)));
+    }
+
+    async fn give(&mut self, child: &mut Child) {
+        if let Input::Terminate = self.inputs.recv().await.expect("the container has a sender") {
+            self.is_asked = true;
+            child.terminate();
+        }
     }
 }
 
@@ -290,7 +292,7 @@ async fn spawn(
         .root(program.root.clone(), program.ids, path)
         .hostname(&pod.config.hostname)
         .address(pod.config.ip);
-    match shared.outside(move || launch.spawn()).await {
+    match launch.spawn_in(shared.world).await {
         Ok(child) => Ok((program, child)),
         Err(error @ Error::Start { .. }) if !is_machine => Err(error.to_string()),
         Err(error) if error.to_string().contains("Permission denied") => {
@@ -304,29 +306,14 @@ async fn spawn(
     }
 }
 
-/// Runs a program until all its threads wait.
-pub(crate) fn advance(shared: &Shared, env: &Env, child: &mut Child) -> Result<Rest, Error> {
-    let wall = Duration::from_nanos(env.wall().0.try_into().unwrap_or(0));
-    let rest = child.advance(Clock { elapsed: shared.world.now(), wall })?;
-    if !rest.is_exact {
-        shared.notify(Notice::Warning(NOT_EXACT.to_owned()));
-    }
-    Ok(rest)
-}
-
 /// The warning for a run in which a spinning thread was preempted.
 pub const NOT_EXACT: &str = "a program has computed for long without waiting, so real time has decided when its other \
                          threads ran, and two runs can differ";
 
-/// Waits until the network or a deadline wakes a program.
-pub(crate) async fn await_wake(shared: &Shared, child: &mut Child, deadline: Option<Duration>) {
-    let wait =
-        deadline.map_or(IDLE, |deadline| deadline.saturating_sub(shared.world.now()).min(IDLE));
-    tokio::select! {
-        biased;
-        () = child.woken() => {}
-        () = sleep(wait) => {}
-    }
+/// Returns the warning for a [doubt](Host::doubt).
+#[doc(hidden)]
+pub fn not_exact(reason: &str) -> String {
+    format!("a program {reason}, and two runs can differ")
 }
 
 pub(crate) fn code_of(exit: Exit) -> i64 {

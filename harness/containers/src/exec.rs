@@ -6,15 +6,14 @@ use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use harness_env::Env;
-use harness_vtime::{Child, Error};
+use harness_vtime::{Child, Error, Event, Host, Rest};
 use mini_apiserver::kubelet::engine::{Execution, Output};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
-use crate::container::{Container, KILLED, advance, await_wake, code_of};
-use crate::runtime::Shared;
+use crate::container::{Container, KILLED, code_of, not_exact};
+use crate::runtime::{Notice, Shared};
 
 /// The capacity of a pipe.
 const BUFFER_SIZE: usize = 64 * 1024;
@@ -50,7 +49,7 @@ pub(crate) async fn start(
         launch.env("TERM", "xterm");
     }
     launch.inside(interior, path).streams(streams);
-    let mut child = match shared.outside(move || launch.spawn()).await {
+    let mut child = match launch.spawn_in(shared.world).await {
         Ok(child) => child,
         Err(error @ Error::Start { .. }) => return Err(error.to_string()),
         Err(error) if !container.process().is_alive() => return Err(error.to_string()),
@@ -61,16 +60,63 @@ pub(crate) async fn start(
     let (kill, killed) = oneshot::channel();
     let (world, name) = (shared.world, format!("{} exec", container.name));
     world.start(&container.pod.machine.clone(), &name, move |env| async move {
+        let mut run =
+            Run { shared: &shared, pipes, inputs: Some(inputs), outputs: &outputs, written: 0 };
         let code = tokio::select! {
             biased;
             _ = container.process().exited() => KILLED,
             Ok(()) = killed => KILLED,
-            code = pipes.run(&shared, &env, child, inputs, &outputs) => code,
+            exit = child.drive(world, &env, &mut run) => match exit {
+                Ok(exit) => code_of(exit),
+                Err(error) => shared.fail(error).await,
+            },
         };
+        drop(child);
         let _ = outputs.send(Output::Exit(code));
         Ok(())
     });
     Ok(Execution { input, output, kill })
+}
+
+/// A container around a command.
+struct Run<'a> {
+    shared: &'a Shared,
+    pipes: Pipes,
+    /// `None` after the end of the input.
+    inputs: Option<UnboundedReceiver<Vec<u8>>>,
+    outputs: &'a UnboundedSender<Output>,
+    /// The bytes that the command has written at this moment.
+    written: usize,
+}
+
+impl Host for Run<'_> {
+    async fn take(&mut self, _: Event) {}
+
+    fn doubt(&mut self, reason: &str) {
+        self.shared.notify(Notice::Warning(not_exact(reason)));
+    }
+
+    async fn inspect(&mut self, _: &mut Child, _: &Rest) -> bool {
+        let (length, has_input) =
+            (self.pipes.read(self.outputs), self.pipes.write(self.inputs.is_some()));
+        let has_moved = length > 0 || has_input;
+        self.written = if has_moved { self.written + length } else { 0 };
+        if self.written > OUTPUT_MAX {
+            let limit = OUTPUT_MAX >> 20;
+            let why =
+                format!("a command in a container writes more than {limit} MiB without waiting");
+            return self.shared.fail(why).await;
+        }
+        has_moved
+    }
+
+    async fn give(&mut self, _: &mut Child) {
+        let Some(inputs) = &mut self.inputs else { return std::future::pending().await };
+        match inputs.recv().await {
+            Some(bytes) => self.pipes.queue.extend(bytes),
+            None => self.inputs = None,
+        }
+    }
 }
 
 impl Pipes {
@@ -93,50 +139,6 @@ impl Pipes {
         let streams = [other.try_clone()?, other.try_clone()?, other.try_clone()?];
         let outputs = vec![ours.try_clone()?.into()];
         Ok((Pipes { input: Some((other, ours.into())), queue: VecDeque::new(), outputs }, streams))
-    }
-
-    /// Runs a command until it exits, and returns its code.
-    async fn run(
-        mut self,
-        shared: &Shared,
-        env: &Env,
-        mut child: Child,
-        mut inputs: UnboundedReceiver<Vec<u8>>,
-        outputs: &UnboundedSender<Output>,
-    ) -> i64 {
-        let (mut is_open, mut written) = (true, 0);
-        loop {
-            let rest = match advance(shared, env, &mut child) {
-                Ok(rest) => rest,
-                Err(error) => return shared.fail(error).await,
-            };
-            // Each of these can wake a thread.
-            let (length, has_input) = (self.read(outputs), self.write(is_open));
-            written += length;
-            if written > OUTPUT_MAX {
-                let limit = OUTPUT_MAX >> 20;
-                return shared
-                    .fail(format!(
-                        "a command in a container writes more than {limit} MiB without waiting"
-                    ))
-                    .await;
-            }
-            if length > 0 || has_input {
-                continue;
-            }
-            if let Some(exit) = rest.exit {
-                return code_of(exit);
-            }
-            written = 0;
-            tokio::select! {
-                biased;
-                bytes = inputs.recv(), if is_open => match bytes {
-                    Some(bytes) => self.queue.extend(bytes),
-                    None => is_open = false,
-                },
-                () = await_wake(shared, &mut child, rest.deadline) => {}
-            }
-        }
     }
 
     /// Passes on what the command has written, and returns its length.

@@ -17,6 +17,6 @@ mod services;
 mod volumes;
 mod zstd;
 
-pub use container::{Container, NOT_EXACT};
+pub use container::{Container, NOT_EXACT, not_exact};
 pub use image::{Image, Selector};
 pub use runtime::{Notice, Runtime};

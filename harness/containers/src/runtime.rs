@@ -10,7 +10,7 @@ use harness_sim::World;
 use harness_vtime::{Network, Store};
 use mini_apiserver::kubelet::engine::Engine;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 use crate::container::Container;
 use crate::engine::NodeEngine;
@@ -182,12 +182,5 @@ impl Shared {
         let mut state = self.state.lock();
         state.folders += 1;
         state.folders
-    }
-
-    /// Calls a function outside of all simulated processes, which cannot create real ones.
-    pub async fn outside<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let (sender, receiver) = oneshot::channel();
-        self.world.spawn(async move { drop(sender.send(work())) });
-        receiver.await.expect("the task ends only with the run")
     }
 }

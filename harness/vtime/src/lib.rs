@@ -31,11 +31,14 @@ mod calls;
 mod child;
 mod clock;
 mod disk;
+mod driver;
 mod error;
 mod event;
+mod files;
 mod go;
 #[allow(unsafe_code, reason = "system calls that no library wraps")]
 mod kernel;
+mod kernel_settings;
 mod launch;
 mod loopback;
 mod output;
@@ -53,6 +56,8 @@ pub use base::Base;
 pub use child::{Child, Exit, Rest};
 pub use clock::Clock;
 pub use disk::{Disk, Loss};
+#[doc(hidden)]
+pub use driver::Host;
 pub use error::Error;
 pub use event::{Connection, Event};
 pub use kernel::open_terminal;

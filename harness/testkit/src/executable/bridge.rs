@@ -1,8 +1,5 @@
-//! The simulated process that runs a child in lock step with the simulation.
-//!
-//! The two never run at the same time, and the clock moves only in the simulation. The child runs until all its threads
-//! wait; its bytes then enter the simulated network; the simulation runs until it has bytes for the child, or until
-//! the child's next deadline.
+//! The simulated process that drives a child without an own address, and copies between its loopback interface and
+//! the simulated network.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,18 +8,16 @@ use std::time::Duration;
 
 use harness_env::{Env, Listener, Lock, Stream, Tasks};
 use harness_sim::World;
-use harness_vtime::{Child, Clock, Connection, Event, Exit};
+use harness_vtime::{Child, Connection, Event, Exit, Host};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::log::Log;
 use super::surroundings::Routes;
 
 /// The time that the last bytes of a child have to enter the network before its process ends.
 const LINGER: Duration = Duration::from_millis(50);
-/// The time between two runs of a child that nothing wakes.
-const IDLE: Duration = Duration::from_secs(24 * 3600);
 const BUFFER_SIZE: usize = 16 * 1024;
 
 /// What the programs of a run report to its host.
@@ -30,8 +25,8 @@ pub(super) struct Shared {
     pub log: Lock<Log>,
     /// When a child wrote the latest bytes of each connection, by its simulated address.
     pub sent: Lock<BTreeMap<SocketAddr, Duration>>,
-    /// Whether real time has decided the order of a child's threads.
-    pub is_inexact: Lock<bool>,
+    /// Why another run with the same seed can differ.
+    pub doubt: Lock<Option<String>>,
     /// The reasons why a child cannot go on.
     pub failures: UnboundedSender<String>,
 }
@@ -48,89 +43,101 @@ pub(super) enum Input {
 /// Bytes of the child, with the time at which it wrote them.
 type Outgoing = (Duration, Vec<u8>);
 
-/// A child with its ways into the simulation.
+/// The ways of a child into the simulation.
 pub(super) struct Bridge {
     pub world: World,
     pub shared: Arc<Shared>,
     /// Its name in the log.
     pub name: String,
-    pub child: Child,
     pub routes: Routes,
     /// A port of the simulated machine, and the port of the child behind it.
     pub served: Option<(u16, u16)>,
     pub inbox: (UnboundedSender<Input>, UnboundedReceiver<Input>),
 }
 
+/// A bridge in use.
+struct Run {
+    bridge: Bridge,
+    env: Env,
+    tasks: Tasks,
+    connections: BTreeMap<Connection, UnboundedSender<Outgoing>>,
+    /// When the child has last sent bytes.
+    sent: Option<Duration>,
+}
+
+impl Host for Run {
+    async fn take(&mut self, event: Event) {
+        let (bridge, now) = (&self.bridge, self.bridge.world.now());
+        match event {
+            Event::Line(line) => bridge.shared.log.lock().add(now, &bridge.name, &line),
+            Event::Opened { connection, port } => {
+                let (env, server) = (self.env.clone(), bridge.routes[&port]);
+                let stream = async move { env.connect(server).await.ok() };
+                self.connections.insert(connection, bridge.link(&self.tasks, connection, stream));
+            }
+            Event::Data(connection, bytes) => {
+                if self.connections.get(&connection).is_some_and(|it| it.send((now, bytes)).is_ok())
+                {
+                    self.sent = Some(now);
+                }
+            }
+            Event::Closed(connection) => drop(self.connections.remove(&connection)),
+        }
+    }
+
+    fn doubt(&mut self, reason: &str) {
+        self.bridge
+            .shared
+            .doubt
+            .lock()
+            .get_or_insert_with(|| harness_containers::not_exact(reason));
+    }
+
+    async fn give(&mut self, child: &mut Child) {
+        let mut next = self.bridge.inbox.1.recv().await;
+        while let Some(input) = next {
+            match input {
+                Input::Data(connection, bytes) => child.send(connection, &bytes),
+                Input::Closed(connection) => {
+                    self.connections.remove(&connection);
+                    child.close(connection);
+                }
+                // If the child does not listen, the simulated connection ends.
+                Input::Accepted(stream, port) => {
+                    if let Ok(connection) = child.connect(port) {
+                        let sender =
+                            self.bridge.link(&self.tasks, connection, async { Some(stream) });
+                        self.connections.insert(connection, sender);
+                    }
+                }
+                Input::Terminate => child.terminate(),
+            }
+            next = self.bridge.inbox.1.try_recv().ok();
+        }
+    }
+}
+
 impl Bridge {
     /// Runs the child until it exits. Dropping the future kills it.
-    pub async fn run(mut self, env: Env) -> Result<(), String> {
-        let tasks = env.tasks();
+    pub async fn run(self, env: Env, mut child: Child) -> Result<(), String> {
+        let (world, tasks) = (self.world, env.tasks());
         if let Some((simulated, own)) = self.served {
             let listener = env.listen_port(simulated).await.map_err(|error| error.to_string())?;
             tasks.spawn(accept(listener, own, self.inbox.0.clone()));
         }
-        let mut connections = BTreeMap::<Connection, UnboundedSender<Outgoing>>::new();
-        loop {
-            let now = self.world.now();
-            let wall = Duration::from_nanos(env.wall().0.try_into().unwrap_or(0));
-            let rest = match self.child.advance(Clock { elapsed: now, wall }) {
-                Ok(rest) => rest,
-                Err(error) => return self.fail(&error).await,
-            };
-            *self.shared.is_inexact.lock() |= !rest.is_exact;
-            let mut has_sent = false;
-            for event in rest.events {
-                match event {
-                    Event::Line(line) => self.shared.log.lock().add(now, &self.name, &line),
-                    Event::Opened { connection, port } => {
-                        let (env, server) = (env.clone(), self.routes[&port]);
-                        let stream = async move { env.connect(server).await.ok() };
-                        connections.insert(connection, self.link(&tasks, connection, stream));
-                    }
-                    Event::Data(connection, bytes) => {
-                        let sender = connections.get(&connection);
-                        has_sent |= sender.is_some_and(|it| it.send((now, bytes)).is_ok());
-                    }
-                    Event::Closed(connection) => drop(connections.remove(&connection)),
-                }
+        let mut run =
+            Run { bridge: self, env: env.clone(), tasks, connections: BTreeMap::new(), sent: None };
+        let exit = match child.drive(world, &env, &mut run).await {
+            Ok(exit) => exit,
+            Err(error) => {
+                let _ = run.bridge.shared.failures.send(error.to_string());
+                std::future::pending().await
             }
-            if let Some(exit) = rest.exit {
-                if has_sent {
-                    sleep(LINGER).await;
-                }
-                return if exit == Exit::Status(0) { Ok(()) } else { Err(exit.to_string()) };
-            }
-            let wait =
-                rest.deadline.map_or(IDLE, |deadline| deadline.saturating_sub(now).min(IDLE));
-            let mut next = timeout(wait, self.inbox.1.recv()).await.ok().flatten();
-            while let Some(input) = next {
-                match input {
-                    Input::Data(connection, bytes) => self.child.send(connection, &bytes),
-                    Input::Closed(connection) => {
-                        connections.remove(&connection);
-                        self.child.close(connection);
-                    }
-                    // If the child does not listen, the simulated connection ends.
-                    Input::Accepted(stream, port) => {
-                        if let Ok(connection) = self.child.connect(port) {
-                            let sender = self.link(&tasks, connection, async { Some(stream) });
-                            connections.insert(connection, sender);
-                        }
-                    }
-                    Input::Terminate => self.child.terminate(),
-                }
-                next = self.inbox.1.try_recv().ok();
-            }
+        };
+        if run.sent == Some(world.now()) {
+            sleep(LINGER).await;
         }
-    }
-
-    /// Ends the run.
-    async fn fail<T>(&mut self, error: &harness_vtime::Error) -> T {
-        for line in self.child.last_lines() {
-            self.shared.log.lock().add(self.world.now(), &self.name, &line);
-        }
-        let _ = self.shared.failures.send(error.to_string());
-        std::future::pending().await
+        if exit == Exit::Status(0) { Ok(()) } else { Err(exit.to_string()) }
     }
 
     /// Copies between a connection of the child and a simulated one, until either ends.

@@ -70,7 +70,7 @@ impl Hosting for Children {
             shared: Arc::new(Shared {
                 log: Lock::default(),
                 sent: Lock::default(),
-                is_inexact: Lock::default(),
+                doubt: Lock::default(),
                 failures,
             }),
             failures: receiver.into(),
@@ -126,14 +126,14 @@ impl Run {
         });
         let bridge = launch.and_then(|(launch, routes)| {
             let (child, name) = (launch.spawn()?, name.to_owned());
-            Ok(Bridge { world, shared, name, child, routes, served, inbox })
+            Ok((Bridge { world, shared, name, routes, served, inbox }, child))
         });
         let bridge = bridge.map_err(|error| self.shared.failures.send(error.to_string())).ok();
         let turn = self.turn.lock().clone();
         let process = world.start(machine, name, move |env| async move {
             let _turn = turn;
             match bridge {
-                Some(bridge) => bridge.run(env).await,
+                Some((bridge, child)) => bridge.run(env, child).await,
                 None => std::future::pending().await,
             }
         });
@@ -180,9 +180,7 @@ impl Host for Run {
     }
 
     fn warnings(&self) -> Vec<String> {
-        Vec::from_iter(
-            self.shared.is_inexact.lock().then(|| harness_containers::NOT_EXACT.to_owned()),
-        )
+        Vec::from_iter(self.shared.doubt.lock().clone())
     }
 
     fn finish(&self) -> Vec<(Duration, String)> {

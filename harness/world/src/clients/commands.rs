@@ -114,7 +114,7 @@ async fn run_client(
     env: &Env,
     client: &Client,
     mut operations: Operations,
-    stop: impl Future<Output = ()>,
+    stop: impl Future<Output = ()> + Send,
 ) {
     let spec = Spec::of(&client.name, &client.command);
     let ended = programs.run(env, &spec, stop, |line| operations.read(line)).await;

@@ -1,21 +1,16 @@
-//! One run of a program, in lock step with the simulation.
-//!
-//! The two never run at the same time, and the clock moves only in the simulation. The program runs until all its
-//! threads wait; the simulation runs until the network or the disk wakes the program, or until its next deadline.
+//! One run of a program on a machine.
 
 use std::collections::VecDeque;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use harness_env::Env;
-use harness_vtime::{Child, Clock, Event, Exit, Points};
-use tokio::sync::oneshot;
-use tokio::time::sleep;
+use harness_vtime::{Child, Event, Exit, Host, Points, Rest};
 
 use super::trap::Traps;
 use super::{Programs, Role, Spec};
 
-/// The time between two runs of a program that nothing wakes.
-const IDLE: Duration = Duration::from_secs(24 * 3600);
 /// The number of lines that are kept for a message. The traceback of a crash can be long.
 const LINES_MAX: usize = 500;
 /// What a program with points needs. A stopped goroutine keeps its processor, and the signals with which Go would
@@ -33,6 +28,70 @@ pub(crate) struct Ended {
     pub(super) lines: VecDeque<(f64, String)>,
 }
 
+/// The machine around a program.
+struct Machine<'a, Stop, OnLine> {
+    programs: &'a Programs,
+    /// The name of the program in messages.
+    label: String,
+    began: Duration,
+    lines: VecDeque<(f64, String)>,
+    on_line: OnLine,
+    /// `None` once the program was told to stop.
+    stop: Option<Pin<&'a mut Stop>>,
+    traps: Traps,
+    /// Whether it is meant to pause at points, and has none so far.
+    lacks_points: bool,
+}
+
+impl<Stop, OnLine> Host for Machine<'_, Stop, OnLine>
+where
+    Stop: Future<Output = ()> + Send,
+    OnLine: FnMut(&str) -> Result<(), String> + Send,
+{
+    async fn take(&mut self, event: Event) {
+        let Event::Line(line) = event else { return };
+        tracing::info!(kind = "program.line", "{line}");
+        if let Err(why) = (self.on_line)(&line) {
+            return self.programs.fail(format!("{}: {why}", self.label)).await;
+        }
+        let shared = &self.programs.0;
+        self.lines.drain(..self.lines.len().saturating_sub(LINES_MAX - 1));
+        self.lines
+            .push_back((shared.request.scenario.calendar.offset_of(shared.world.wall()), line));
+    }
+
+    fn doubt(&mut self, reason: &str) {
+        let record = &mut self.programs.0.state.lock().record;
+        record.programs.not_exact.get_or_insert_with(|| format!("{} {reason}", self.label));
+    }
+
+    async fn inspect(&mut self, child: &mut Child, rest: &Rest) -> bool {
+        // A script can start its program late.
+        self.lacks_points = self.lacks_points && child.count_points(None) == 0;
+        let is_late = self.programs.0.world.now() > self.began + super::trap::PATIENCE;
+        if self.lacks_points && (rest.exit.is_some() || is_late) {
+            self.programs.note(format!(
+                "{} has no pauses: it runs no Go program with a function of `points`",
+                self.label
+            ));
+            self.lacks_points = false;
+        }
+        self.traps.update(child, rest.sprung.clone());
+        false
+    }
+
+    async fn give(&mut self, child: &mut Child) {
+        tokio::select! {
+            biased;
+            Some(()) = OptionFuture::from(self.stop.as_mut()) => {
+                self.stop = None;
+                child.terminate();
+            }
+            order = self.traps.next() => self.traps.set(child, order),
+        }
+    }
+}
+
 impl Programs {
     /// Runs a program on the machine of `env`. It gets `SIGTERM` when `stop` ends, and is killed when this is dropped.
     /// `on_line` gets each line of its output, and ends the run with an error.
@@ -40,62 +99,26 @@ impl Programs {
         &self,
         env: &Env,
         spec: &Spec,
-        stop: impl Future<Output = ()>,
-        mut on_line: impl FnMut(&str) -> Result<(), String>,
+        stop: impl Future<Output = ()> + Send,
+        on_line: impl FnMut(&str) -> Result<(), String> + Send,
     ) -> Ended {
-        let (world, machine) = (self.0.world, &env.identity().machine);
-        let label = format!("{} on {machine}", spec.name);
-        let mut child = self.spawn(env, spec).await;
-        let mut traps = Traps::new((spec.role != Role::Other).then(|| self.inbox(machine)));
-        let (began, mut lines, mut is_asked) = (world.now(), VecDeque::new(), false);
-        let mut has_points = spec.points.pauses == 0.0;
-        let mut stop = std::pin::pin!(stop);
-        loop {
-            let wall = Duration::from_nanos(env.wall().0.try_into().unwrap_or(0));
-            let rest = match child.advance(Clock { elapsed: world.now(), wall }) {
-                Ok(rest) => rest,
-                Err(error) => return self.fail(format!("{label}: {error}")).await,
-            };
-            for event in rest.events {
-                let Event::Line(line) = event else { continue };
-                tracing::info!(kind = "program.line", "{line}");
-                if let Err(why) = on_line(&line) {
-                    return self.fail(format!("{label}: {why}")).await;
-                }
-                lines.drain(..lines.len().saturating_sub(LINES_MAX - 1));
-                lines.push_back((self.0.request.scenario.calendar.offset_of(world.wall()), line));
-            }
-            if !rest.is_exact {
-                let why = || {
-                    format!(
-                        "{label} has computed for long without waiting, so real time has decided when its other threads ran"
-                    )
-                };
-                self.0.state.lock().record.programs.not_exact.get_or_insert_with(why);
-            }
-            // A script can start its program late.
-            has_points = has_points || child.count_points(None) > 0;
-            if !has_points && (rest.exit.is_some() || world.now() > began + super::trap::PATIENCE) {
-                self.note(format!(
-                    "{label} has no pauses: it runs no Go program with a function of `points`"
-                ));
-                has_points = true;
-            }
-            traps.update(&mut child, rest.sprung);
-            if let Some(exit) = rest.exit {
-                return Ended { exit, is_asked, began, lines };
-            }
-            let wait = rest.deadline.map_or(IDLE, |it| it.saturating_sub(world.now()).min(IDLE));
-            tokio::select! {
-                biased;
-                () = &mut stop, if !is_asked => {
-                    is_asked = true;
-                    child.terminate();
-                }
-                order = traps.next() => traps.set(&mut child, order),
-                () = child.woken() => {}
-                () = sleep(wait) => {}
-            }
+        let (world, name) = (self.0.world, &env.identity().machine);
+        let (mut child, stop) = (self.spawn(env, spec).await, pin!(stop));
+        let mut machine = Machine {
+            programs: self,
+            label: format!("{} on {name}", spec.name),
+            began: world.now(),
+            lines: VecDeque::new(),
+            on_line,
+            stop: Some(stop),
+            traps: Traps::new((spec.role != Role::Other).then(|| self.inbox(name))),
+            lacks_points: spec.points.pauses > 0.0,
+        };
+        let result = child.drive(world, env, &mut machine).await;
+        let Machine { label, began, lines, stop, .. } = machine;
+        match result {
+            Ok(exit) => Ended { exit, is_asked: stop.is_none(), began, lines },
+            Err(error) => self.fail(format!("{label}: {error}")).await,
         }
     }
 
@@ -115,10 +138,7 @@ impl Programs {
             let variables = FOR_POINTS.map(|(name, value)| format!("{name}={value}")).join(" and ");
             self.note(format!("programs with points run with {variables}"));
         }
-        // A simulated process cannot create real ones.
-        let (sender, spawned) = oneshot::channel();
-        self.0.world.spawn(async move { drop(sender.send(launch.spawn())) });
-        let mut child = match spawned.await.expect("the task ends only with the run") {
+        let mut child = match launch.spawn_in(self.0.world).await {
             Ok(child) => child,
             Err(error) => self.fail(error).await,
         };

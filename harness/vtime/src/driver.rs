@@ -1,0 +1,102 @@
+//! Runs a program in lock step with a simulation, as a machine, a container or a command.
+//!
+//! The two never run at the same time, and the clock moves only in the simulation. The program runs until all its
+//! threads wait; the simulation runs until the network, the disk or the [`Host`] wakes the program, or until its next
+//! deadline. The driver is a part of a simulated process, so a kill, a pause or a skewed clock reaches the program too.
+
+use std::time::Duration;
+
+use harness_env::Env;
+use harness_sim::World;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use crate::child::{Child, Exit, Rest};
+use crate::clock::Clock;
+use crate::error::Error;
+use crate::event::Event;
+use crate::launch::Launch;
+
+/// The time between two runs of a program that nothing wakes.
+const IDLE: Duration = Duration::from_secs(24 * 3600);
+
+/// The part of a simulation that surrounds a program: it takes the output, and gives the input.
+#[doc(hidden)]
+pub trait Host: Send {
+    /// Takes an action of the program.
+    fn take(&mut self, event: Event) -> impl Future<Output = ()> + Send;
+
+    /// Takes the reason why another run with the same seed can differ. It is a sentence without its subject.
+    fn doubt(&mut self, reason: &str);
+
+    /// Looks at the program whenever all its threads wait. Returns whether that can have woken one of them.
+    fn inspect(&mut self, child: &mut Child, rest: &Rest) -> impl Future<Output = bool> + Send {
+        let _ = (child, rest);
+        async { false }
+    }
+
+    /// Waits for an input, and passes it to the program. The future is dropped if the program wakes first.
+    fn give(&mut self, child: &mut Child) -> impl Future<Output = ()> + Send;
+}
+
+impl Launch {
+    /// As [`Launch::spawn`], for a caller that is a simulated process, which cannot create real ones.
+    ///
+    /// # Errors
+    /// As [`Launch::spawn`].
+    #[doc(hidden)]
+    pub async fn spawn_in(self, world: World) -> Result<Child, Error> {
+        let (sender, spawned) = oneshot::channel();
+        world.spawn(async move { drop(sender.send(self.spawn())) });
+        spawned.await.expect("the task ends only with the run")
+    }
+}
+
+impl Child {
+    /// Runs the program with the clocks of `env` until its first process ends.
+    ///
+    /// # Errors
+    /// The program cannot go on in virtual time. The host has got what it wrote before.
+    #[doc(hidden)]
+    pub async fn drive(
+        &mut self,
+        world: World,
+        env: &Env,
+        host: &mut impl Host,
+    ) -> Result<Exit, Error> {
+        loop {
+            let wall = Duration::from_nanos(env.wall().0.try_into().unwrap_or(0));
+            let mut rest = match self.advance(Clock { elapsed: world.now(), wall }) {
+                Ok(rest) => rest,
+                Err(error) => {
+                    for line in self.last_lines() {
+                        host.take(Event::Line(line)).await;
+                    }
+                    return Err(error);
+                }
+            };
+            if !rest.is_exact {
+                host.doubt(
+                    "has computed for long without waiting, so real time has decided when its other threads ran",
+                );
+            }
+            for event in std::mem::take(&mut rest.events) {
+                host.take(event).await;
+            }
+            if host.inspect(self, &rest).await {
+                continue;
+            }
+            if let Some(exit) = rest.exit {
+                return Ok(exit);
+            }
+            let wait = rest.deadline.map_or(IDLE, |it| it.saturating_sub(world.now()).min(IDLE));
+            let woken = self.woken();
+            tokio::select! {
+                biased;
+                () = host.give(self) => {}
+                () = woken => {}
+                () = sleep(wait) => {}
+            }
+        }
+    }
+}
