@@ -22,10 +22,13 @@ pub(super) struct Copies {
 
 impl Copies {
     /// Stops sharing descriptors with the parent, sets the standard streams, and closes all others.
-    pub fn keep_only(&mut self, streams: [BorrowedFd<'_>; 3]) -> Result<(), Errno> {
+    ///
+    /// # Safety
+    /// Only a helper may call this, and it must not use or drop an owned descriptor afterwards.
+    pub unsafe fn keep_only(&mut self, streams: [BorrowedFd<'_>; 3]) -> Result<(), Errno> {
         HELPERS.fetch_add(1, SeqCst);
         self.is_counted = true;
-        // SAFETY: only the helper's own copy of the table changes, and it drops no `OwnedFd` afterwards.
+        // SAFETY: by the caller's promise, only the helper's own copy of the table changes.
         unsafe {
             let set = |(target, fd): (_, BorrowedFd<'_>)| libc::dup2(fd.as_raw_fd(), target) >= 0;
             if libc::unshare(libc::CLONE_FILES) < 0 || !(0..).zip(streams).all(set) {

@@ -6,7 +6,7 @@
 use std::ffi::{CStr, CString, c_char, c_int};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::ptr::null;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -15,13 +15,14 @@ use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
 use rustix::process::{self, PidfdFlags, Signal, WaitId, WaitIdOptions};
 use rustix::thread::{
-    ThreadNameSpaceType, move_into_link_name_space, move_into_thread_name_spaces,
+    CapabilitySet, ThreadNameSpaceType, move_into_link_name_space, move_into_thread_name_spaces,
+    remove_capability_from_bounding_set,
 };
 
 use super::Listener;
 use super::copies::Copies;
 use super::helper::{Stack, in_helper, on_stack};
-use super::mounts::{Mount, mount, mount_processes};
+use super::mounts::{Mount, mount, mount_processes, show_read_only};
 use super::notification::install;
 use super::users::with_all_users;
 
@@ -48,6 +49,8 @@ pub(crate) struct Container<'a> {
     pub entered: &'a [OwnedFd],
     /// `None` if they are those of a running container. The program then has only its own process numbers.
     pub new: Option<NewContainer>,
+    /// Whether its root can neither mount nor unmount.
+    pub is_confined: bool,
 }
 
 pub(crate) struct NewContainer {
@@ -141,8 +144,11 @@ pub(crate) fn spawn(plan: &Plan<'_>) -> Result<Spawned, (Stage, io::Error)> {
         // A call that the filter reports would wait forever from here on, because its receiver is
         // suspended. So the filter reports neither `execve` nor `exit`.
         listener = Some(install(&plan.filter).map_err(|error| (Stage::Filter, error))?);
-        copies.keep_only(plan.streams).map_err(|error| (Stage::Process, error))?;
-        reset_signals();
+        // SAFETY: this is the helper, which next executes the program or ends.
+        unsafe {
+            copies.keep_only(plan.streams).map_err(|error| (Stage::Process, error))?;
+            reset_signals();
+        }
         // SAFETY: the arrays end with a null pointer, and `plan` has their strings.
         unsafe { libc::execve(plan.program.as_ptr(), arguments.as_ptr(), environment.as_ptr()) };
         Err((Stage::Program, last_error()))
@@ -185,16 +191,29 @@ unsafe fn in_helper_within(
         // SAFETY: the caller's promise.
         return unsafe { in_helper(flags, work) };
     }
-    let (mut stack, mut started) = (Stack::new(), Err(Errno::PERM.into()));
+    let (mut stack, mut started, mut pidfd) = (Stack::new()?, Err(Errno::INTR.into()), -1);
     let mut enter = || {
         entered.iter().try_for_each(|it| move_into_link_name_space(it.as_fd(), None))?;
-        // SAFETY: the caller's promise.
-        unsafe { on_stack(&mut stack, flags | libc::CLONE_PARENT, work) }
+        // SAFETY: the caller's promise, and this function outlasts the second helper.
+        unsafe { on_stack(&mut stack, flags | libc::CLONE_PARENT, work, &mut pidfd) }
     };
     // SAFETY: `enter` only makes system calls.
     let (_, first) = unsafe { in_helper(0, &mut || started = enter()) }?;
     reap(first.as_fd());
-    started
+    let has_failed = started.as_ref().is_err_and(|it| it.kind() != io::ErrorKind::Interrupted);
+    // SAFETY: unless `clone` has failed, the kernel has written a new descriptor before it started the second helper.
+    let second = (pidfd >= 0 && !has_failed).then(|| unsafe { OwnedFd::from_raw_fd(pidfd) });
+    match (started, second) {
+        (Ok(pid), Some(second)) => Ok((pid, second)),
+        (started, second) => {
+            // If a signal has killed the first helper, the second one may still use our memory.
+            if let Some(second) = second {
+                let _ = process::pidfd_send_signal(&second, Signal::KILL);
+                reap(second.as_fd());
+            }
+            Err(started.err().filter(|_| has_failed).unwrap_or(Errno::PERM.into()))
+        }
+    }
 }
 
 /// Returns a new TCP socket in the namespaces of a process.
@@ -239,8 +258,9 @@ fn furnish(plan: &Namespaces, sockets: &mut Vec<OwnedFd>) -> Result<(), Errno> {
     for (path, content) in &plan.files {
         write(path, content)?;
     }
-    // Few programs need these two, and a container that hides parts of /proc refuses the first.
-    let _ = mount_processes(c"/proc");
+    mount_processes(c"/proc", c"/proc")?;
+    // A machine can lack these two.
+    let _ = show_read_only(c"/sys", c"/sys");
     let _ = mount(&plan.hosts, c"/etc/hosts", c"", libc::MS_BIND, c"");
     for port in &plan.ports {
         sockets.push(listen(*port)?);
@@ -249,10 +269,14 @@ fn furnish(plan: &Namespaces, sockets: &mut Vec<OwnedFd>) -> Result<(), Errno> {
 }
 
 fn furnish_container(container: &Container<'_>, maps: &IdMaps) -> Result<(), (Stage, Errno)> {
+    process::umask(Mode::WGRP | Mode::WOTH);
+    if container.is_confined {
+        // This process keeps the right for its own mounts, and loses it with `execve`.
+        remove_capability_from_bounding_set(CapabilitySet::SYS_ADMIN)
+            .map_err(|error| (Stage::Namespaces, error))?;
+    }
     let Some(NewContainer { hostname, address, mounts, .. }) = &container.new else {
-        // Where this fails, the container has the /proc of the machine too.
-        let _ = mount_processes(c"/proc");
-        return Ok(());
+        return mount_processes(c"/proc", c"/proc").map_err(|error| (Stage::Namespaces, error));
     };
     maps.write().and_then(|()| identify(hostname)).map_err(|error| (Stage::Namespaces, error))?;
     if let Some(IpAddr::V4(address)) = address {
@@ -336,8 +360,11 @@ fn detach(parent: BorrowedFd<'_>) -> Result<(), Errno> {
 }
 
 /// Removes our handlers, and the ignored and blocked signals that a program would inherit.
-fn reset_signals() {
-    // SAFETY: the helper has its own copy of the handlers, and zero is the empty set.
+///
+/// # Safety
+/// Only a helper may call this, because it has its own copy of the handlers.
+unsafe fn reset_signals() {
+    // SAFETY: the caller's promise, and zero is the empty set.
     unsafe {
         for signal in 1..=SIGNAL_MAX {
             libc::signal(signal, libc::SIG_DFL);
