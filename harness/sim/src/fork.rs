@@ -8,6 +8,8 @@
 
 use std::io::{self, PipeWriter, Read, Write};
 
+use harness_env::real::HANGUP_THREAD;
+
 /// The thread of the run, and the one that waits for its end.
 const THREADS_MAX: usize = 2;
 
@@ -40,13 +42,16 @@ impl Parent {
 /// # Errors
 /// The process has further threads, or the operating system refuses.
 pub fn fork() -> io::Result<Fork> {
-    let threads = std::fs::read_dir("/proc/self/task")?.count();
+    let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm"));
+    let names = std::fs::read_dir("/proc/self/task")?.map(|task| name(task?));
+    let threads =
+        names.filter(|it| !it.as_ref().is_ok_and(|it| it.trim() == HANGUP_THREAD)).count();
     if threads > THREADS_MAX {
         return Err(io::Error::other(format!("the process has {threads} threads")));
     }
     let (mut reader, writer) = io::pipe()?;
     let parent = std::process::id();
-    // SAFETY: the only other thread waits for this one, so it holds no lock and changes no memory.
+    // SAFETY: the other threads wait for this one or for a hangup, so they hold no lock and change no memory.
     let child = unsafe { libc::fork() };
     if child < 0 {
         return Err(io::Error::last_os_error());

@@ -13,7 +13,7 @@ use mini_apiserver::tls::{self, Authority, KeyPair, Roots};
 
 use super::flags::Tls;
 use super::process::read;
-use super::secrets::{Draft, protect};
+use super::secrets::{PRIVATE, draft, protect};
 
 /// The names of the pairs in `--cert-dir`.
 const SERVER: &str = "apiserver";
@@ -101,7 +101,7 @@ fn kept_or_made(
 /// Writes both files of a pair, or none.
 fn save(pair: &KeyPair, dir: &Path, certificate: &Path, key: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let public = Draft::new(certificate, &pair.certificate, 0o644)?;
-    Draft::private(key, &pair.key)?.publish()?;
-    public.publish().inspect_err(|_| drop(fs::remove_file(key)))
+    let public = draft(certificate, &pair.certificate, 0o644)?;
+    draft(key, &pair.key, PRIVATE)?.finish()?;
+    public.finish().inspect_err(|_| drop(fs::remove_file(key)))
 }

@@ -11,6 +11,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use harness_env::real::Replacement;
 use mini_apiserver::current::selection::Controllers;
 use sha2::{Digest, Sha256};
 
@@ -100,8 +101,9 @@ fn script(program: &Path, arguments: &[String]) -> Vec<u8> {
 
 /// Replaces a script in one step, because another test may be starting it.
 fn install(dir: &Path, name: &str, text: &[u8]) -> io::Result<()> {
-    let new = dir.join(format!(".{name}.{}", std::process::id()));
-    std::fs::write(&new, text)?;
-    std::fs::set_permissions(&new, Permissions::from_mode(0o755))?;
-    std::fs::rename(new, dir.join(name))
+    let (path, mode) = (dir.join(name), 0o755);
+    let mut script = Replacement::with_mode(&path, mode)?;
+    io::Write::write_all(&mut script, text)?;
+    script.finish()?;
+    std::fs::set_permissions(path, Permissions::from_mode(mode))
 }

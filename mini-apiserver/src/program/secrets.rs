@@ -4,17 +4,18 @@
 //! one, and a full disk must not leave half a file.
 
 use std::ffi::OsStr;
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use harness_env::real::Machine;
+use harness_env::real::{Machine, Replacement};
 
 use super::process::warn;
 
-const PRIVATE: u32 = 0o600;
+/// The mode of a file for its user alone.
+pub const PRIVATE: u32 = 0o600;
 /// The rights of the group and of all other users.
 const OTHERS: u32 = 0o077;
 const OTHERS_WRITE: u32 = 0o022;
@@ -23,36 +24,10 @@ const ALL_WRITE: u32 = 0o002;
 const STICKY: u32 = 0o1000;
 const ROOT: u32 = 0;
 
-/// A complete file under a temporary name, which is removed on drop.
-pub struct Draft {
-    path: PathBuf,
-    target: PathBuf,
-}
-
-impl Draft {
-    /// Writes the future content of `target` beside it.
-    pub fn new(target: &Path, text: &str, mode: u32) -> io::Result<Draft> {
-        let path = target.with_file_name(format!(".mini-apiserver-{}", random_name()));
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&path)?;
-        let draft = Draft { path, target: target.to_owned() };
-        file.write_all(text.as_bytes()).map(|()| draft)
-    }
-
-    /// As [`Draft::new`], for its user alone.
-    pub fn private(target: &Path, text: &str) -> io::Result<Draft> {
-        Draft::new(target, text, PRIVATE)
-    }
-
-    /// Gives the file its name.
-    pub fn publish(self) -> io::Result<()> {
-        fs::rename(&self.path, &self.target)
-    }
-}
-
-impl Drop for Draft {
-    fn drop(&mut self) {
-        drop(fs::remove_file(&self.path));
-    }
+/// Returns the future content of `target`, in a new file with `mode`.
+pub fn draft(target: &Path, text: &str, mode: u32) -> io::Result<Replacement> {
+    let mut draft = Replacement::with_mode(target, mode)?;
+    draft.write_all(text.as_bytes()).map(|()| draft)
 }
 
 fn random_name() -> String {
@@ -95,28 +70,13 @@ fn is_foreign(path: &Path, user: u32) -> bool {
 }
 
 fn write(path: &Path, text: &str, user: u32) -> io::Result<()> {
-    use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
-    let name = fs::symlink_metadata(path).ok();
-    if name.as_ref().is_none_or(fs::Metadata::is_file) {
-        // A file that is mounted, or whose directory is not writable, cannot be replaced.
-        let is_fixed = |kind| matches!(kind, PermissionDenied | ReadOnlyFilesystem | ResourceBusy);
-        match Draft::private(path, text).and_then(Draft::publish) {
-            Err(error) if name.is_some() && is_fixed(error.kind()) => {}
-            result => return result,
-        }
-    }
-    let mut options = OpenOptions::new();
-    let mut file = options.write(true).create(true).truncate(false).mode(PRIVATE).open(path)?;
+    let mut file = Replacement::with_mode(path, PRIVATE)?;
     // Another user can have created the name since the caller has looked.
-    let metadata = file.metadata()?;
-    if is_foreign(path, user) || metadata.is_file() && metadata.uid() != user {
+    if is_foreign(path, user) {
         return Err(io::Error::other("it belongs to another user"));
     }
-    if metadata.is_file() {
-        file.set_permissions(Permissions::from_mode(PRIVATE))?;
-        file.set_len(0)?;
-    }
-    file.write_all(text.as_bytes())
+    file.write_all(text.as_bytes())?;
+    file.finish()
 }
 
 /// Takes the right to write from other users if all of them have it, and prints a warning.

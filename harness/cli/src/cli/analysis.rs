@@ -104,7 +104,8 @@ pub fn json(result: &impl Serialize) -> Result<String, CliError> {
 /// Saves a result in the cache, for `anatomy report`.
 pub fn save(folder: &Path, name: &str, text: &str) -> Result<PathBuf, CliError> {
     let path = folder.join(name);
-    std::fs::write(&path, text).map_err(|error| request::unwritable("--cache", &path, &error))?;
+    output::write(&path, text.as_bytes())
+        .map_err(|error| request::unwritable("--cache", &path, &error))?;
     Ok(path)
 }
 

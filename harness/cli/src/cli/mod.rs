@@ -87,6 +87,10 @@ fn dispatch(
         Some(command) => command,
         None => Cli::try_parse_from(["anatomy", "run"])?.command.expect("a subcommand was given"),
     };
+    if matches!(command, Command::Answer | Command::AnswerFamily | Command::TestWorker) {
+        harness_env::real::end_on_hangup()
+            .map_err(|error| CliError::Failed(format!("cannot start a thread: {error}")))?;
+    }
     match command {
         Command::Test(args) => {
             test::run::run(&args, arguments.iter().map(|it| it.to_string_lossy().into()).collect())

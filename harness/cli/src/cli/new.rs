@@ -30,7 +30,9 @@ pub fn new(args: &NewArgs) -> Result<u8, CliError> {
         (None, Some(manifests)) => from_manifests::scenario(manifests, &path)?,
         (None, None) => TEMPLATE.to_owned(),
     };
-    let written = File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
+    let written = File::create_new(&path).and_then(|mut file| {
+        file.write_all(text.as_bytes()).inspect_err(|_| drop(std::fs::remove_file(&path)))
+    });
     written.map_err(|error| match error.kind() {
         ErrorKind::AlreadyExists => CliError::Usage(format!("{path} exists; choose another name")),
         _ => CliError::Usage(format!("cannot write {path}: {error}")),

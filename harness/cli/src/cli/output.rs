@@ -27,13 +27,13 @@ pub fn print_labelled(label: &str, text: &str) {
     print_message(&format!("{label}: {}\n", lines.join("\n")));
 }
 
-/// Writes bytes to a file, or to standard output if the path is `-`.
+/// Replaces a file in one step, or writes to standard output if the path is `-`.
 pub fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     if path.as_os_str() == "-" {
         let _ = std::io::stdout().write_all(bytes);
         return Ok(());
     }
-    std::fs::write(path, bytes)
+    harness_env::real::replace_file(path, bytes)
 }
 
 /// Creates a progress bar with `len` steps, their rate and the time left. It is hidden if standard

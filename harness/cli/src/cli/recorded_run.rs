@@ -1,6 +1,5 @@
 //! Runs a scenario and keeps all events, for reports and exports.
 
-use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,6 +8,7 @@ use super::error::CliError;
 use super::live::LiveView;
 use super::{analysis, output, request};
 use harness_env::Lock;
+use harness_env::real::Replacement;
 use harness_explore::sweep::pool;
 use harness_scenario::outcome::Event;
 use harness_scenario::{EventSink, Outcome, Runner, Scenario, escape};
@@ -74,8 +74,7 @@ pub fn check_writable(option: &str, path: &Path) -> Result<(), CliError> {
     if path.as_os_str() == "-" {
         return Ok(());
     }
-    let created = File::options().append(true).create(true).open(path);
-    created.map(drop).map_err(|error| request::unwritable(option, path, &error))
+    Replacement::check(path).map_err(|error| request::unwritable(option, path, &error))
 }
 
 /// Writes a file and prints its path.

@@ -1,6 +1,5 @@
 //! `anatomy run`.
 
-use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::sync::Arc;
@@ -12,6 +11,7 @@ use super::live::LiveView;
 use super::recorded_run::{EventLog, RecordedRun, check_writable};
 use super::{digest_store, output, report, request, search_luck};
 use harness_env::Lock;
+use harness_env::real::Replacement;
 use harness_explore::sweep::{RunKey, pool};
 use harness_report::terminal;
 use harness_scenario::outcome::Event;
@@ -55,11 +55,10 @@ pub fn run(
     let view = LiveView::start(&mut request);
     let result = pool::execute(runner, request.clone());
     drop(view);
+    // The events of a run that fails show why.
+    let written = events.map(EventFile::finish).transpose();
     let outcome = result.map_err(CliError::Failed)?;
-
-    if let Some(events) = events {
-        events.finish()?;
-    }
+    written?;
     if let Some(path) = &args.json {
         let mut text =
             serde_json::to_vec_pretty(&Format::OUTCOME.stamp(&outcome)).map_err(|error| {
@@ -105,33 +104,33 @@ struct EventLine<'e> {
 /// The file of `--events`. The first write error is kept until the end of the run.
 struct EventFile<'a> {
     path: &'a Path,
-    state: Arc<Lock<(BufWriter<File>, std::io::Result<()>)>>,
+    file: Arc<Lock<std::io::Result<BufWriter<Replacement>>>>,
 }
 
 impl<'a> EventFile<'a> {
     fn create(path: &'a Path) -> Result<Self, CliError> {
         let file =
-            File::create(path).map_err(|error| request::unwritable("--events", path, &error))?;
-        Ok(EventFile { path, state: Arc::new(Lock::new((BufWriter::new(file), Ok(())))) })
+            Replacement::new(path).map_err(|it| request::unwritable("--events", path, &it))?;
+        Ok(EventFile { path, file: Arc::new(Lock::new(Ok(BufWriter::new(file)))) })
     }
 
     fn sink(&self, calendar: Calendar) -> EventSink {
-        let state = Arc::clone(&self.state);
+        let state = Arc::clone(&self.file);
         Arc::new(move |event| {
             let mut state = state.lock();
-            let (file, result) = &mut *state;
-            if result.is_ok() {
-                let line = EventLine { time: calendar.stamp(event.at), event };
-                let line = serde_json::to_string(&line).map_err(std::io::Error::other);
-                *result = line.and_then(|line| writeln!(file, "{line}"));
+            let Ok(file) = &mut *state else { return };
+            let line = EventLine { time: calendar.stamp(event.at), event };
+            let line = serde_json::to_string(&line).map_err(std::io::Error::other);
+            if let Err(error) = line.and_then(|line| writeln!(file, "{line}")) {
+                *state = Err(error);
             }
         })
     }
 
     fn finish(self) -> Result<(), CliError> {
-        let mut state = self.state.lock();
-        let (file, result) = &mut *state;
-        let result = std::mem::replace(result, Ok(())).and_then(|()| file.flush());
-        result.map_err(|error| request::unwritable("--events", self.path, &error))
+        let closed = Err(std::io::ErrorKind::BrokenPipe.into());
+        let file = std::mem::replace(&mut *self.file.lock(), closed);
+        let written = file.and_then(|file| file.into_inner()?.finish());
+        written.map_err(|error| request::unwritable("--events", self.path, &error))
     }
 }

@@ -3,8 +3,10 @@
 //! Programs run on a `current_thread` tokio runtime, as in the simulator.
 
 mod disk;
+mod hangup;
 mod modes;
 mod net;
+mod replacement;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +24,11 @@ use crate::host::{BoxFuture, Host, Identity};
 use crate::net::{Listener, Stream};
 use crate::rng::derive;
 use crate::wall_time::WallTime;
+
+#[doc(hidden)]
+pub use hangup::{HANGUP_THREAD, end_on_hangup};
+#[doc(hidden)]
+pub use replacement::{Replacement, replace_file};
 
 /// A process on a real machine.
 pub struct Machine {

@@ -192,3 +192,64 @@ async fn making_private_leaves_shared_directories_and_foreign_files_unchanged() 
     assert_eq!(files.map(|file| scratch.mode(file)), [0o600, 0o600, 0o600, 0o644]);
     assert!(!make_private("missing").await);
 }
+
+fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).expect("a file")
+}
+
+#[test]
+fn replaced_file_keeps_its_mode_and_its_links() {
+    let scratch = Scratch::new();
+    let [file, soft, chain, hard] = ["file", "soft", "chain", "hard"].map(|it| scratch.0.join(it));
+    std::os::unix::fs::symlink("file", &soft).expect("a link");
+    std::os::unix::fs::symlink(&soft, &chain).expect("a link");
+    replace_file(&chain, "first").expect("the link leads to a new file");
+    std::fs::set_permissions(&file, Permissions::from_mode(0o640)).expect("a mode");
+    let opened = std::fs::File::open(&file).expect("a file");
+    replace_file(&chain, "second").expect("room");
+    assert_eq!((read(&file), scratch.mode("file")), ("second".into(), 0o640));
+    assert_eq!(std::io::read_to_string(opened).expect("text"), "first");
+    assert!(soft.is_symlink() && chain.is_symlink());
+
+    std::fs::hard_link(&file, &hard).expect("a link");
+    for text in ["a longer third", "4"] {
+        replace_file(&file, text).expect("room");
+        assert_eq!(read(&hard), text);
+    }
+    Replacement::with_mode(&soft, 0o600).and_then(Replacement::finish).expect("room");
+    assert_eq!((read(&file), scratch.mode("file"), read(&hard)), ("".into(), 0o600, "4".into()));
+    assert_eq!(scratch.0.read_dir().expect("a folder").count(), 4);
+}
+
+#[test]
+fn unfinished_replacement_changes_nothing() {
+    let scratch = Scratch::new();
+    let [old, new] = ["old", "new"].map(|it| scratch.0.join(it));
+    replace_file(&old, "old").expect("room");
+    for path in [&old, &new] {
+        Replacement::check(path).expect("it is writable");
+        let mut replacement = Replacement::new(path).expect("it is writable");
+        std::io::Write::write_all(&mut replacement, b"half").expect("room");
+    }
+    for wrong in ["", "missing/file", "missing/", "old/file"] {
+        assert!(Replacement::check(&scratch.0.join(wrong)).is_err(), "{wrong}");
+    }
+    assert_eq!((read(&old), scratch.0.read_dir().expect("a folder").count()), ("old".into(), 1));
+}
+
+#[test]
+fn pipes_and_descriptors_are_written_directly() {
+    use std::os::fd::AsRawFd;
+    let scratch = Scratch::new();
+    let [pipe, log] = ["pipe", "log"].map(|it| scratch.0.join(it));
+    rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).expect("a pipe");
+    Replacement::check(&pipe).expect("it needs no reader");
+    std::thread::scope(|scope| {
+        scope.spawn(|| replace_file(&pipe, "text").expect("a reader"));
+        assert_eq!(read(&pipe), "text");
+    });
+    replace_file(&log, "before, ").expect("room");
+    let opened = std::fs::File::options().append(true).open(&log).expect("a file");
+    replace_file(format!("/dev/fd/{}", opened.as_raw_fd()).as_ref(), "after").expect("room");
+    assert_eq!(read(&log), "before, after");
+}

@@ -89,7 +89,7 @@ pub fn evaluate_variants<'m>(
                 let path =
                     folder.join(format!("{}-{:08x}.toml", scenario.name, changed.hash as u32));
                 std::fs::create_dir_all(folder)
-                    .and_then(|()| std::fs::write(&path, &source.text))
+                    .and_then(|()| harness_env::real::replace_file(&path, &source.text))
                     .map_err(|error| format!("{}: {error}", path.display()))?;
                 let rows =
                     open(changed)?.execute(&describe(&variant), &queries(&variant.settings))?;

@@ -9,6 +9,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use harness_env::real::Replacement;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
@@ -100,19 +101,7 @@ pub enum MergeError {
 /// See [`MergeError`].
 pub fn merge(files: &[PathBuf], out: &Path) -> Result<Merged, MergeError> {
     formats::check_replaceable(formats::ROW, out).map_err(at(out))?;
-    let unfinished = out.with_extension(format!("{}.tmp", std::process::id()));
-    let merged = join(files, &unfinished).and_then(|merged| {
-        std::fs::rename(&unfinished, out).map_err(at(out))?;
-        Ok(merged)
-    });
-    if merged.is_err() {
-        let _ = std::fs::remove_file(&unfinished);
-    }
-    merged
-}
-
-fn join(files: &[PathBuf], out: &Path) -> Result<Merged, MergeError> {
-    let mut joined = BufWriter::new(File::create(out).map_err(at(out))?);
+    let mut joined = BufWriter::new(Replacement::new(out).map_err(at(out))?);
     let mut known: BTreeMap<u128, (String, String)> = BTreeMap::new();
     let mut merged = Merged::default();
     for path in files {
@@ -152,7 +141,7 @@ fn join(files: &[PathBuf], out: &Path) -> Result<Merged, MergeError> {
             }
         }
     }
-    joined.flush().map_err(at(out))?;
+    joined.into_inner().map_err(io::Error::from).and_then(Replacement::finish).map_err(at(out))?;
     Ok(merged)
 }
 

@@ -72,6 +72,11 @@ pub(crate) fn lines<T: DeserializeOwned>(
 ) -> Result<Lines<T>, ResumeError> {
     let shown = path.display().to_string();
     let io = |error| ResumeError::Io { option, path: shown.clone(), error };
+    // A pipe or a device stores nothing, and reading it may never end.
+    if path.exists() && !path.is_file() {
+        let file = OpenOptions::new().write(true).open(path).map_err(io)?;
+        return Ok(Lines { all: Vec::new(), file });
+    }
     let options = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path);
     let mut file = options.map_err(io)?;
     let mut bytes = Vec::new();

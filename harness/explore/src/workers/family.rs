@@ -10,7 +10,7 @@ use std::sync::mpsc::sync_channel;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Question, Workers, in_background, parse};
+use super::{Question, Workers, end, in_background, parse};
 use harness_scenario::outcome::digest_trace::TraceFile;
 use harness_scenario::{Outcome, Request};
 
@@ -67,9 +67,7 @@ impl Workers {
         };
         let trace = first.against.as_deref().unwrap_or_default().to_vec();
         let Ok(question) = (TraceFile { header, trace }).to_bytes() else { return };
-        let mut command = self.command();
-        command.arg(SUBCOMMAND).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let Ok(mut worker) = command.spawn() else { return };
+        let Ok((mut worker, guard)) = self.start(SUBCOMMAND, Stdio::null()) else { return };
         let (stdin, stdout) = (worker.stdin.take(), worker.stdout.take());
         in_background(move || stdin.map(|mut stdin| stdin.write_all(&question)));
         let (sender, rows) = sync_channel(1);
@@ -86,8 +84,7 @@ impl Workers {
             }
         }
         // Its children end with it.
-        let _ = worker.kill();
-        let _ = worker.wait();
+        end(&mut worker, guard);
     }
 }
 

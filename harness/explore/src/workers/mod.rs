@@ -3,17 +3,20 @@
 //! A run is a function of its request, so only a [`Question`] and an outcome travel, on standard
 //! input and standard output. Any command that starts a program can start a worker, also on another
 //! machine. A run that crashes, hangs or uses too much memory ends its worker and not the analysis.
+//! A worker and its launcher end with the analysis, however that ends.
 
 pub mod family;
+mod guard;
 mod question;
 
 use std::io::{Read, Write};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
+pub use guard::Guard;
 pub use question::Question;
 
 use harness_scenario::outcome::digest_trace::TraceFile;
@@ -21,6 +24,8 @@ use harness_scenario::{Format, Outcome, Request, format_duration};
 
 /// How many workers are started for a run before the analysis fails.
 const ATTEMPTS_MAX: usize = 3;
+/// The time in which a launcher can cancel its job, before it is killed.
+const LAUNCHER_GRACE: Duration = Duration::from_secs(2);
 /// The exit status of a worker whose question has no answer. Another worker would reject it too.
 const REJECTED: i32 = 2;
 
@@ -104,16 +109,14 @@ impl Workers {
             self.program.display()
         );
         let lost = |error: std::io::Error| Failure::Lost(format!("{name}: {error}"));
-        let mut command = self.command();
-        command.arg(subcommand).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut worker = command.spawn().map_err(lost)?;
+        let (mut worker, guard) = self.start(subcommand, Stdio::piped()).map_err(lost)?;
         let (stdin, question) = (worker.stdin.take(), Arc::clone(question));
         // A worker that rejects the question may not read all of it.
         in_background(move || stdin.map(|mut stdin| stdin.write_all(&question)));
         let (row, messages) = (read(worker.stdout.take()), read(worker.stderr.take()));
         let result = row.recv_timeout(self.timeout);
         if result.is_err() {
-            let _ = worker.kill();
+            end(&mut worker, guard);
         }
         let status = worker.wait().map_err(lost)?;
         let Ok(row) = result else {
@@ -136,16 +139,42 @@ impl Workers {
         })
     }
 
-    fn command(&self) -> Command {
-        match &self.launcher {
+    /// Starts a worker, with the guard of its launcher.
+    fn start(&self, subcommand: &str, messages: Stdio) -> std::io::Result<(Child, Option<Guard>)> {
+        let mut command = match &self.launcher {
             None => Command::new(&self.program),
             Some(launcher) => {
                 let mut shell = Command::new("sh");
                 shell.arg("-c").arg(format!("exec {launcher} \"$@\"")).arg("sh").arg(&self.program);
                 shell
             }
+        };
+        command.arg(subcommand).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(messages);
+        let mut worker = command.spawn()?;
+        match self.launcher.as_ref().map(|_| Guard::of(&worker)).transpose() {
+            Ok(guard) => Ok((worker, guard)),
+            Err(error) => {
+                end(&mut worker, None);
+                Err(error)
+            }
         }
     }
+}
+
+/// Ends a worker, or a launcher with its descendants.
+#[expect(clippy::disallowed_methods, reason = "the run is in another process")]
+fn end(worker: &mut Child, guard: Option<Guard>) {
+    const PAUSE: Duration = Duration::from_millis(2);
+    if let Some(guard) = guard {
+        guard.signal();
+        for _ in 0..LAUNCHER_GRACE.as_millis() / PAUSE.as_millis() {
+            if !matches!(worker.try_wait(), Ok(None)) {
+                break;
+            }
+            std::thread::sleep(PAUSE);
+        }
+    }
+    let _ = worker.kill().and_then(|()| worker.wait());
 }
 
 /// Returns the outcome of a worker that succeeded.

@@ -46,9 +46,7 @@ impl<H: Serialize + DeserializeOwned> TraceFile<H> {
     /// # Errors
     /// The file cannot be written.
     pub fn write(&self, path: &Path) -> io::Result<()> {
-        let unfinished = path.with_extension(format!("{}.tmp", std::process::id()));
-        std::fs::write(&unfinished, self.to_bytes()?)?;
-        std::fs::rename(&unfinished, path)
+        harness_env::real::replace_file(path, self.to_bytes()?)
     }
 
     /// Reads a file.

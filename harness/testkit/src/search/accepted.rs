@@ -3,13 +3,15 @@
 //! An entry matches a run that has exactly its differences, after one of its faults. Neither has times, numbers of
 //! moments or generated names, so an entry survives another build of the program.
 
-use std::io::{ErrorKind, Read, Seek, Write};
+use std::fs::File;
+use std::io::{ErrorKind, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::accepted_file::{self, Accepted};
 use super::findings::summarize;
 use super::{Failure, Fault, Findings, Injection, RunResult, Schedule, Settings};
-use crate::text::{counted, decode, matches, without_random};
+use crate::text::{counted, decode, matches, one_word, without_random};
 
 /// What an entry has for the `*` of a finding, such as a generated suffix. There, `*` would also match other objects.
 const VARIES: &str = "<varies>";
@@ -46,8 +48,9 @@ enum State {
     Untested,
 }
 
+/// Returns a text as an entry has it. The file keeps only single spaces.
 fn literal(text: &str) -> String {
-    text.replace('*', VARIES)
+    text.split_whitespace().collect::<Vec<_>>().join(" ").replace('*', VARIES)
 }
 
 /// Returns verb and object of a fault as an entry names them.
@@ -78,7 +81,8 @@ impl Accepted {
     fn has_fault_of(&self, failure: &Failure) -> bool {
         let mut texts = schedules(failure).flat_map(|it| [pattern(&it.0), it.to_string()]);
         failure.can_be_accepted()
-            && texts.any(|text| self.faults.iter().any(|it| matches(it, &text)))
+            && texts
+                .any(|text| self.faults.iter().any(|it| matches(&one_word(it), &one_word(&text))))
     }
 
     /// Returns the differences of a failure that it does not name.
@@ -278,10 +282,7 @@ impl AcceptedFindings {
         removed: &[&Accepted],
     ) -> Result<(), String> {
         let failed = |error| format!("cannot write {}: {error}", self.path.display());
-        let mut options = std::fs::File::options();
-        options.read(true).write(true).create(true).truncate(false);
-        let mut file = options.open(&self.path).map_err(failed)?;
-        let (_, mut content) = (file.lock(), Vec::new());
+        let (mut file, mut content) = (lock(&self.path).map_err(failed)?, Vec::new());
         file.read_to_end(&mut content).map_err(failed)?;
         let mut entries = parse(&self.path, &content)?;
         entries.retain(|entry| !removed.contains(&entry));
@@ -295,9 +296,21 @@ impl AcceptedFindings {
             }
         }
         entries.sort_by(|one, two| one.test.cmp(&two.test));
-        let text = accepted_file::write(&entries);
-        let written = file.rewind().and_then(|()| file.write_all(text.as_bytes()));
-        written.and_then(|()| file.set_len(text.len() as u64)).map_err(failed)
+        harness_env::real::replace_file(&self.path, accepted_file::write(&entries)).map_err(failed)
+    }
+}
+
+/// Opens or creates a file, and locks it if the file system has locks.
+fn lock(path: &Path) -> std::io::Result<File> {
+    loop {
+        let file =
+            File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        let _ = file.lock();
+        // The previous holder of the lock may have replaced the file.
+        let (locked, named) = (file.metadata()?, path.metadata()?);
+        if (locked.dev(), locked.ino()) == (named.dev(), named.ino()) {
+            return Ok(file);
+        }
     }
 }
 

@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
+use harness_env::real::replace_file;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -89,11 +90,9 @@ impl Cache {
     /// Stores the result of the runs without faults. If it replaces another one, no schedule has passed.
     pub fn begin(&self, learned: &str, is_replacement: bool) -> Result<(), String> {
         if is_replacement {
-            fs::write(self.0.join(PASSED), "").map_err(failed(&self.0))?;
+            replace_file(&self.0.join(PASSED), "").map_err(failed(&self.0))?;
         }
-        let partial = self.0.join(format!("{LEARNED}.{}", std::process::id()));
-        let written = fs::write(&partial, learned);
-        written.and_then(|()| fs::rename(&partial, self.0.join(LEARNED))).map_err(failed(&self.0))
+        replace_file(&self.0.join(LEARNED), learned).map_err(failed(&self.0))
     }
 
     /// Returns the passed schedules, and the number of lines that are damaged, as by a kill during a write.

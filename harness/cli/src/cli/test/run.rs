@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anatomy::{Findings, Operator, OperatorTest, Rounds};
+use harness_env::real::Replacement;
 use harness_explore::formats;
 use harness_explore::sweep::pool;
 use harness_explore::workers::Workers;
@@ -41,7 +42,7 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     let input = read_input(&settings).map_err(CliError::Usage)?;
     let (mut test, warning) = build(&settings, &accepted_file, &input).map_err(CliError::Usage)?;
     if args.accept {
-        check_writable(&accepted_file)
+        Replacement::check(&accepted_file)
             .map_err(|it| request::unwritable("--accept", &accepted_file, &it))?;
         test = test.accept();
     }
@@ -134,19 +135,11 @@ fn check_outputs(args: &TestArgs) -> Result<bool, CliError> {
             is_standard = true;
             continue;
         }
-        let checked =
-            check_writable(path).and_then(|()| formats::check_replaceable(verdict::FORMAT, path));
+        let checked = Replacement::check(path)
+            .and_then(|()| formats::check_replaceable(verdict::FORMAT, path));
         checked.map_err(|error| request::unwritable(option, path, &error))?;
     }
     Ok(is_standard)
-}
-
-fn check_writable(path: &Path) -> std::io::Result<()> {
-    match path.exists() {
-        true if path.is_dir() => Err(std::io::ErrorKind::IsADirectory.into()),
-        true => Ok(()),
-        false => std::fs::write(path, "").and_then(|()| std::fs::remove_file(path)),
-    }
 }
 
 struct Search<'a> {

@@ -73,7 +73,7 @@ pub fn verify(
 
 /// Writes the file of a case. Returns its description with the command that runs it.
 fn save(path: PathBuf, case: &Case, found: &Broken) -> Result<String, CliError> {
-    std::fs::write(&path, case.text())
+    output::write(&path, case.text().as_bytes())
         .map_err(|error| request::unwritable("--out", &path, &error))?;
     let set: String = case.settings().iter().map(|set| format!(" --set {}", shell(set))).collect();
     let (evidence, path) = (terminal(&found.evidence), shell(&path.display().to_string()));
@@ -84,7 +84,13 @@ fn save(path: PathBuf, case: &Case, found: &Broken) -> Result<String, CliError> 
 fn run_in_shell(command: &str) -> String {
     let program = format!("/proc/{}/exe", std::process::id());
     let script = format!("anatomy() {{ {program} \"$@\"; }}\n{command}");
-    match Command::new("sh").arg("-c").arg(script).stdin(Stdio::null()).output() {
+    let mut shell = Command::new("sh");
+    shell.arg("-c").arg(script).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let output = shell.spawn().and_then(|shell| {
+        let _guard = harness_explore::workers::Guard::of(&shell);
+        shell.wait_with_output()
+    });
+    match output {
         Ok(output) => {
             String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
         }
