@@ -216,3 +216,29 @@ fn failed_check_prints_its_values_and_the_state_on_request() {
         ],
     );
 }
+
+#[test]
+fn printed_command_replays_a_fault_at_a_name_with_spaces() {
+    let program = r#"
+import json, os, time, urllib.request as web
+server = json.load(open(os.environ["KUBECONFIG"]))["clusters"][0]["cluster"]["server"]
+body = json.dumps({"metadata": {"name": "edit,  and view"}}).encode()
+url = server + "/apis/rbac.authorization.k8s.io/v1/clusterroles"
+try:
+    web.urlopen(web.Request(url, body, {"Content-Type": "application/json"}))
+except OSError:
+    pass
+time.sleep(1e6)
+"#;
+    let role =
+        "{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: a b}}";
+    let setup = format!(r#"cd "$OUT"; echo '{program}' >p.py; echo '{role}' >r.yaml"#);
+    let test = "anatomy test --apply r.yaml --timeout 1m --faults server-error --json";
+    let failure = &shell(&format!("{setup}; {test} -- python3 p.py")).json()["failure"];
+    assert_eq!(failure["schedule"], "server-error@POST clusterroles/edit,%20%20and%20view");
+    let replay = failure["command"].as_str().expect("a command");
+    shell(&format!("{setup}; {replay}")).assert(1, &["← server-error", "and view is missing"]);
+    let accepted =
+        format!("{setup}; {test} --accept -- python3 p.py >first; {test} -- python3 p.py");
+    assert_eq!(shell(&accepted).json()["verdict"], "passed");
+}

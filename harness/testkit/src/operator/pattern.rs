@@ -37,7 +37,8 @@ impl Pattern {
         // Moments name a custom resource without its group.
         let object =
             if key == without_group(key) { without_group(&self.object) } else { &self.object };
-        is_within(object, key, '/') || is_within(object, without_group(key), '/')
+        let covers = |it| is_within(it, key, '/') || is_within(it, without_group(key), '/');
+        covers(object) || key.contains('%') && covers(&crate::text::one_word(object))
     }
 }
 

@@ -208,9 +208,10 @@ impl History {
         object: &str,
         kind: Kind,
     ) -> (usize, Option<Fault>) {
-        let number = self.seen.entry((verb.to_owned(), object.to_owned())).or_default();
+        let object = crate::text::one_word(object);
+        let number = self.seen.entry((verb.to_owned(), object.clone())).or_default();
         *number += 1;
-        let moment = Moment { verb: verb.to_owned(), object: object.to_owned(), number: *number };
+        let moment = Moment { verb: verb.to_owned(), object, number: *number };
         let due = self.pending.iter().position(|injection| injection.moment == moment);
         let fault = due.map(|index| self.pending.remove(index).fault);
         self.entries.push(Entry {

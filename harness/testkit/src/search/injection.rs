@@ -14,7 +14,8 @@ pub const USER: &str = "USER-";
 pub struct Moment {
     /// The HTTP method, or the type of the watch event, for example `PATCH` or `MODIFIED`.
     pub verb: String,
-    /// The resource, the namespace if there is one, and the name, for example `configmaps/default/a`.
+    /// The resource, the namespace if there is one, and the name, for example `configmaps/default/a`. A
+    /// space is written `%20`, as in the path of a request.
     pub object: String,
     /// Its number among moments with the same verb and object, from 1.
     pub number: usize,
@@ -41,14 +42,17 @@ impl FromStr for Moment {
             Some((object, number)) => (object, number.parse().map_err(|_| wrong())?),
             None => (rest, 1),
         };
+        // A comma is missing before the next injection.
+        let has_next = object.split_whitespace().skip(1).any(|word| word.contains('@'));
         if verb.is_empty()
             || object.is_empty()
-            || object.contains(char::is_whitespace)
+            || object.trim() != object
+            || has_next
             || number == 0
         {
             return Err(wrong());
         }
-        Ok(Moment { verb: verb.to_owned(), object: object.to_owned(), number })
+        Ok(Moment { verb: verb.to_owned(), object: crate::text::one_word(object), number })
     }
 }
 
@@ -317,6 +321,17 @@ mod tests {
     }
 
     #[test]
+    fn schedule_with_any_name_of_a_role_is_read_back() {
+        for name in ["a b", "a, b", "a, kill@PUT b", " a ", "a\tb\n", "a\u{a0}b", "a #2", "é,"] {
+            let object = crate::text::one_word(&format!("clusterroles/{name}"));
+            let moment = Moment { verb: "POST".to_owned(), object, number: 1 };
+            let schedule = Schedule(vec![Injection { fault: Fault::Kill, moment }; 2]);
+            assert_eq!(schedule.to_string().parse(), Ok(schedule), "{name:?}");
+        }
+        assert_eq!("kill@PUT roles/a b#2".parse::<Schedule>(), "kill@PUT roles/a%20b#2".parse());
+    }
+
+    #[test]
     fn stored_schedules_keep_their_faults_and_moments() {
         let text = "kill@PATCH configmaps/default/users, lost-answer@POST pods/d/a#2, conflict@PUT leases/d/l, \
                     server-error@GET shop/items/1,2, apiserver-restart@DELETE pods/d/a, partition@PUT a, \
@@ -337,6 +352,7 @@ mod tests {
             ("kill", "expected FAULT@MOMENT"),
             ("explode@POST pods/a", "the faults are kill"),
             ("kill@POST", "expected a moment"),
+            ("kill@POST pods/a kill@PUT pods/a", "expected a moment"),
             ("kill@POST pods/a#0", "expected a moment"),
         ] {
             let error = text.parse::<Schedule>().expect_err(text);
