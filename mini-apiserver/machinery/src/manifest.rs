@@ -29,6 +29,13 @@ pub fn documents(text: &str) -> Result<Vec<(usize, Value)>, Mistake> {
         return Ok(values.into_iter().map(|value| (1, value)).collect());
     }
     let parse = |(first, part): (usize, String)| {
+        if let Some((line, space)) = yaml::odd_spaces::find(&part) {
+            let message = format!(
+                "the line has a no-break or invisible space (U+{:04X}), which YAML takes for a letter",
+                u32::from(space)
+            );
+            return Err(Mistake { line: first + line - 1, message });
+        }
         let error = match yaml::parse(part.as_bytes(), &mut Vec::new()) {
             Ok(value) => return Ok((first, value)),
             Err(error) => error,

@@ -1,6 +1,7 @@
 //! YAML bodies as JSON values, by the rules of Kubernetes: those of YAML 1.1, so that `yes` is a
 //! boolean and `0x10` a number.
 
+pub(crate) mod odd_spaces;
 mod write;
 
 use std::borrow::Cow;
