@@ -82,7 +82,7 @@ pub use overrides::SettingsError;
 pub use programs::Programs;
 pub use read::{inline_include, read_toml};
 pub use recorded_incident::{RecordedPhase, Reference};
-pub use request::{EventSink, Progress, ProgressSink, Request, Runner};
+pub use request::{EventSink, Progress, ProgressSink, Request, RunError, Runner};
 pub use rule::{RULE_VARIABLES, Rule};
 pub use scenario::{Cluster, EntryPoint, Journey, RareEvent, Scenario, Service, Workload};
 pub use settings::{Setting, Settings};

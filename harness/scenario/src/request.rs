@@ -62,3 +62,21 @@ impl Request {
 /// Executes a request: the simulator, or a stand-in in tests. The error says why the scenario
 /// cannot be built.
 pub type Runner = fn(&Request) -> Result<Outcome, String>;
+
+/// Why a run has no outcome.
+#[doc(hidden)]
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    /// A real program cannot run. That is wrong use.
+    #[error("{}: {}", outcome::CANNOT_RUN, .0)]
+    CannotRun(String),
+    /// The system cannot be built, or the run has panicked.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<String> for RunError {
+    fn from(why: String) -> Self {
+        RunError::Failed(why)
+    }
+}

@@ -1,5 +1,8 @@
 //! The paths and names that modules had up to release 0.2.0. Only other programs use them.
 
+use harness_scenario::Request;
+use harness_sim::World;
+
 pub use crate::base::{retry, topology, unit};
 pub use crate::cluster::{balancer, control_plane, etcd, nodes};
 #[doc(hidden)]
@@ -23,8 +26,23 @@ pub mod bank {
 
 /// Runs a scenario with Kubernetes.
 pub mod director {
+    use super::*;
     pub use crate::run::director::DirectorState;
-    pub use crate::run::kubernetes::run_scenario;
+
+    /// Runs the scenario of a request, whose members of etcd are simulated.
+    ///
+    /// # Errors
+    /// The cluster cannot be built.
+    pub async fn run_scenario(
+        world: World,
+        request: &Request,
+        topology: std::sync::Arc<topology::Topology>,
+        external: external_systems::ExternalSystems,
+    ) -> Result<DirectorState, String> {
+        let images = crate::programs::pods::find(&request.scenario)?;
+        let run = crate::run::kubernetes::run(world, request, (topology, external), images, None);
+        run.await.map_err(|error| error.to_string())
+    }
 }
 
 /// Runs a scenario without Kubernetes.
@@ -34,8 +52,19 @@ pub mod etcd_only {
         client_calls, client_context, client_history, journeys, kv, lock, observers, reader,
         run_checkers, session, transfer, watcher,
     };
-    pub use crate::run::standalone::run_scenario;
     pub use crate::steps::etcd_staff::{chaos, final_checks};
+
+    /// Runs the scenario of a request, without real programs.
+    ///
+    /// # Errors
+    /// The version of etcd is unknown.
+    pub async fn run_scenario(
+        world: super::World,
+        request: &super::Request,
+        machines: machines::Machines,
+    ) -> Result<crate::SimulatedRun, String> {
+        crate::run::standalone::run(world, request, machines, None).await
+    }
 
     /// The state that the staff of etcd share.
     pub mod operator_context {

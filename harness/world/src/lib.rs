@@ -26,4 +26,4 @@ pub use former_paths::*;
 pub use programs::pods::{check_images, unused_images};
 pub use run::limits::check_capacity;
 pub use run::outcome::SimulatedRun;
-pub use run::{actors, family, run};
+pub use run::{actors, family, run, try_run};

@@ -107,7 +107,7 @@ fn members_min(file: &File, system: SystemKind) -> u32 {
     let levels = factor.into_iter().flat_map(|factor| factor.levels.get_ref());
     // The level `drawn` can be one member.
     let sizes = levels.map(|level| level.get_ref().parse().unwrap_or(1));
-    sizes.min().unwrap_or(*file.cluster.etcd_members.get_ref())
+    sizes.min().or(file.cluster.etcd_members.as_ref().map(|it| *it.get_ref())).unwrap_or(0)
 }
 
 fn earliest_end(act: &Act) -> WallTime {

@@ -90,7 +90,6 @@ pub(super) fn add_implied_keys(root: &mut DeTable<'_>) {
     let empty = Spanned::new(span.clone(), DeValue::Table(DeTable::new()));
     let cluster = root.entry(Spanned::new(span.clone(), "cluster".into())).or_insert(empty);
     add(cluster.get_mut(), "zones", &DeValue::Array(zones), &span);
-    add(cluster.get_mut(), "etcd-members", &number("0"), &span);
 }
 
 fn add<'t>(table: &mut DeValue<'t>, key: &'static str, value: &DeValue<'t>, span: &Range<usize>) {

@@ -84,7 +84,7 @@ pub struct File {
 pub struct Cluster {
     pub zones: Spanned<Vec<Spanned<String>>>,
     pub namespace: Option<Spanned<String>>,
-    pub etcd_members: Spanned<u32>,
+    pub etcd_members: Option<Spanned<u32>>,
     pub points: Option<Spanned<Vec<String>>>,
     pub pauses: Option<Spanned<f64>>,
     pub apiservers: Option<Spanned<u32>>,

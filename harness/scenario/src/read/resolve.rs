@@ -184,13 +184,15 @@ fn cluster(
         return Err(problem(file.zones.span(), "`zones` needs at least one zone"));
     }
     let zones = file.zones.get_ref().iter().map(|zone| zone.get_ref().clone()).collect();
-    let etcd_members = match (is_of_machines, *file.etcd_members.get_ref()) {
-        (false, _) => within(&file.etcd_members, "etcd-members", 1..=9)?,
-        (true, 0) => 0,
-        (true, _) => {
+    let missing = |key: &str| problem(file.zones.span(), format!("missing field `{key}`"));
+    let etcd_members = match (is_of_machines, &file.etcd_members) {
+        (false, Some(members)) => within(members, "etcd-members", 1..=9)?,
+        (false, None) => return Err(missing("etcd-members")),
+        (true, Some(members)) if *members.get_ref() > 0 => {
             let message = "for members of etcd beside the machines, write world = \"etcd\"";
-            return Err(problem(file.etcd_members.span(), message));
+            return Err(problem(members.span(), message));
         }
+        (true, _) => 0,
     };
     let (namespace, apiservers) = match (world, &file.namespace, &file.apiservers) {
         (SystemKind::Etcd, _, _) => (String::new(), 0),
@@ -198,11 +200,8 @@ fn cluster(
             label(namespace)?;
             (namespace.get_ref().clone(), within(apiservers, "apiservers", 1..=9)?)
         }
-        (SystemKind::Bank, namespace, _) => {
-            let missing = if namespace.is_none() { "namespace" } else { "apiservers" };
-            let message = format!("missing field `{missing}`");
-            return Err(problem(file.zones.span(), message));
-        }
+        (SystemKind::Bank, None, _) => return Err(missing("namespace")),
+        (SystemKind::Bank, _, None) => return Err(missing("apiservers")),
     };
     Ok(Cluster { zones, namespace, etcd_members, apiservers })
 }

@@ -1,4 +1,4 @@
-//! The machines of a system that consists of etcd alone.
+//! The machines of a system without Kubernetes.
 
 use std::net::{IpAddr, Ipv4Addr};
 

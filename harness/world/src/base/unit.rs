@@ -79,6 +79,13 @@ impl Unit {
         }
     }
 
+    /// A unit whose program starts at once.
+    pub(crate) fn started(world: World, machine: &str, name: &str, program: Program) -> Self {
+        let unit = Unit::new(world, machine, name, program);
+        unit.start();
+        unit
+    }
+
     /// The unit's name.
     pub fn name(&self) -> &str {
         &self.name

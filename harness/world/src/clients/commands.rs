@@ -1,4 +1,4 @@
-//! The machines, clients, journeys and checks of a scenario that are commands.
+//! The clients, journeys and checks of a scenario that are commands.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -17,51 +17,21 @@ use super::client_history::ClientHistory;
 use super::journeys::{Health, log_health_change};
 use super::operations::Operations;
 use super::session::Failure;
-use crate::base::standalone::Machines;
-use crate::base::unit::{Program, SupervisedMachine, Unit, stop_requested};
-use crate::programs::{self, Programs, Spec};
+use crate::base::unit::{Program, Unit, stop_requested};
+use crate::programs::{Programs, Spec};
 
 /// The name of the violation if a client fails.
 const CLIENT: &str = "client";
 /// How long a client has to end after `SIGTERM`.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// Starts the programs of the machines.
-pub(crate) fn start_machines(
-    world: World,
-    commands: &Commands,
-    machines: &Machines,
-) -> Vec<SupervisedMachine> {
-    let all = commands.machines.iter().zip(&machines.named).map(|(machine, host)| {
-        let unit = machine.command.as_ref().zip(programs::current()).map(|(command, programs)| {
-            let name = program_name(&command.text).unwrap_or("the command");
-            let spec = Spec::of_server(name, command);
-            start(world, &host.name, name, programs.supervised(move || spec.clone(), |_| {}))
-        });
-        SupervisedMachine { host: host.clone(), units: unit.into_iter().collect() }
-    });
-    all.collect()
-}
-
-/// Returns the name of the program with which the last line of a command begins.
-fn program_name(command: &str) -> Option<&str> {
-    let starts = command.rmatch_indices(['\n', ';', '&']).map(|(at, _)| at + 1).chain([0]);
-    let start = starts
-        .into_iter()
-        .find(|at| !command[..*at].ends_with("\\\n") && !command[..*at].ends_with(">&"))?;
-    let word = command[start..].split_whitespace().find(|it| *it != "exec" && !it.contains('='))?;
-    let name = word.rsplit('/').next()?;
-    let is_plain = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
-    (is_plain && !["", "done", "fi", "esac", "wait"].contains(&name)).then_some(name)
-}
-
 /// Starts the clients and the journeys. Their machines start them again after a power loss.
 pub(crate) fn start_clients(
     world: World,
+    programs: &Programs,
     scenario: &Scenario,
     history: &ClientHistory,
 ) -> Vec<Unit> {
-    let Some(programs) = programs::current() else { return Vec::new() };
     let mut units = Vec::new();
     for (index, client) in scenario.commands.clients.iter().enumerate() {
         let shared = (programs.clone(), client.clone(), history.clone());
@@ -81,7 +51,7 @@ pub(crate) fn start_clients(
                 Ok(())
             })
         });
-        units.push(start(world, &client.command.machine, &client.name, program));
+        units.push(Unit::started(world, &client.command.machine, &client.name, program));
     }
     for journey in &scenario.workload.journeys {
         let Some(command) = scenario.commands.journeys.get(&journey.name) else { continue };
@@ -98,15 +68,9 @@ pub(crate) fn start_clients(
                 }
             })
         });
-        units.push(start(world, &command.machine, &journey.name, program));
+        units.push(Unit::started(world, &command.machine, &journey.name, program));
     }
     units
-}
-
-fn start(world: World, machine: &str, name: &str, program: Program) -> Unit {
-    let unit = Unit::new(world, machine, name, program);
-    unit.start();
-    unit
 }
 
 async fn run_client(
@@ -168,29 +132,24 @@ async fn run_journey(
     }
 }
 
-/// Says how many operations the checker of linearizability gets, so that none is not taken for success.
-pub(crate) fn note_operations(commands: &Commands, history: &ClientHistory) {
-    let Some(programs) = programs::current().filter(|_| !commands.clients.is_empty()) else {
-        return;
-    };
-    programs.note(match history.data().operations.iter().filter(|it| it.answer().is_some()).count() {
-        0 => "linearizability is not checked: no client has printed an operation that succeeded. If one should have, \
-              see that it flushes its output"
-            .to_owned(),
-        count => format!("operations that succeeded and are checked for linearizability: {count}"),
-    });
-}
-
-/// Runs the checks, one after the other.
-pub(crate) async fn run_checks(world: World, checks: &[Check]) {
-    let Some(programs) = programs::current() else { return };
-    for check in checks {
-        let (programs, own) = (programs.clone(), check.clone());
-        let name = format!("check-{}", check.name);
-        world
-            .start(&check.command.machine, &name, move |env| run_check(programs, env, own))
-            .exited()
-            .await;
+/// Runs the checks in turn. It notes how many operations were checked, so that none is not taken for success.
+pub(crate) async fn run_checks(
+    world: World,
+    programs: &Programs,
+    commands: &Commands,
+    history: &ClientHistory,
+) {
+    match history.data().operations.iter().filter(|it| it.answer().is_some()).count() {
+        _ if commands.clients.is_empty() => {}
+        0 => programs.note("linearizability is not checked: no client has printed an operation that succeeded. If one should have, \
+              see that it flushes its output".to_owned()),
+        count => programs.note(format!("operations that succeeded and are checked for linearizability: {count}")),
+    }
+    for check in &commands.checks {
+        let (programs, own, name) =
+            (programs.clone(), check.clone(), format!("check-{}", check.name));
+        let run = move |env| run_check(programs, env, own);
+        world.start(&check.command.machine, &name, run).exited().await;
     }
 }
 
@@ -213,19 +172,4 @@ async fn run_check(programs: Programs, env: Env, check: Check) -> Result<(), Str
         ended.as_ref(),
     );
     Ok(())
-}
-
-#[test]
-fn program_is_named_after_the_last_command() {
-    for (command, expected) in [
-        ("redis-server --port 1", Some("redis-server")),
-        (
-            "test -d db || initdb db\nA=1 exec /usr/lib/bin/postgres \\\n  -D db 2>&1",
-            Some("postgres"),
-        ),
-        ("cp a b && ./serve.py", Some("serve.py")),
-        ("while true; do serve; done", None),
-    ] {
-        assert_eq!(program_name(command), expected);
-    }
 }

@@ -24,7 +24,7 @@ use crate::base::retry::{OPERATOR_PATIENCE, RETRY_LIMIT, given_up, retry};
 use crate::base::topology::{Host, port};
 use crate::base::unit::{Program, Unit, stop_requested};
 use crate::base::wording::log_no_effect;
-use crate::programs::member;
+use crate::programs::Programs;
 use harness_scenario::Action;
 
 /// The pause between two members of a rolling operation. The strict reconfiguration check wants all
@@ -46,6 +46,8 @@ pub struct Etcd {
     config_override: ConfigOverride,
     /// The members as etcd listed them last. A new member reads them when it starts.
     listed: KnownMembers,
+    /// The programs of the run, if the members are real.
+    programs: Option<Programs>,
     state: Lock<State>,
 }
 
@@ -77,10 +79,22 @@ impl Etcd {
         profile: Profile,
         config_override: ConfigOverride,
     ) -> Self {
+        Etcd::start_with(world, hosts, members, profile, config_override, None)
+    }
+
+    /// As [`Etcd::start`]. With `programs`, the members are real.
+    pub(crate) fn start_with(
+        world: World,
+        hosts: &[Host],
+        members: usize,
+        profile: Profile,
+        config_override: ConfigOverride,
+        programs: Option<Programs>,
+    ) -> Self {
         let all: Vec<usize> = (0..members).collect();
         let state = State {
             profile,
-            path: member::real().and_then(|programs| programs.etcd(None).map(Path::to_owned)),
+            path: programs.as_ref().and_then(|programs| programs.etcd(None).map(Path::to_owned)),
             is_mixed: false,
             members: BTreeMap::new(),
             next: members,
@@ -88,7 +102,8 @@ impl Etcd {
             without_data: BTreeSet::new(),
         };
         let (hosts, listed, state) = (hosts.to_vec(), KnownMembers::default(), Lock::new(state));
-        let etcd = Etcd { world, hosts, initial: members, config_override, listed, state };
+        let etcd =
+            Etcd { world, hosts, initial: members, config_override, listed, programs, state };
         let known = KnownMembers::new(Lock::new(all.clone()));
         for n in all {
             etcd.add_unit(n, etcd.program(n, known.clone(), InitialState::New));
@@ -113,7 +128,7 @@ impl Etcd {
             let initial_cluster = known.lock().iter().map(|n| peers[*n].clone()).collect();
             server::Config { initial_cluster, ..config.clone() }
         };
-        if let Some((programs, path)) = member::real().zip(self.state().path.clone()) {
+        if let Some((programs, path)) = self.programs.as_ref().zip(self.state().path.clone()) {
             return programs.member(&path, &host.name, config);
         }
         Arc::new(move |env: Env, mut stop_signal| {
@@ -127,8 +142,7 @@ impl Etcd {
     }
 
     fn add_unit(&self, n: usize, program: Program) {
-        let unit = Unit::new(self.world, &self.hosts[n].name, "etcd", program);
-        unit.start();
+        let unit = Unit::started(self.world, &self.hosts[n].name, "etcd", program);
         self.state().members.insert(n, unit);
     }
 
@@ -193,11 +207,11 @@ impl Etcd {
     ) -> Result<(), String> {
         match action {
             Action::EtcdUpgrade { version } if self.state().path.is_some() => {
-                let next = member::real().and_then(|it| it.etcd(Some(version)).map(Path::to_owned));
+                let next = self.programs.as_ref().and_then(|it| it.etcd(Some(version)));
                 let text = match next {
                     Some(path) => format!(
                         "changes the etcd members to {}",
-                        self.state().path.insert(path).display()
+                        self.state().path.insert(path.to_owned()).display()
                     ),
                     None => format!(
                         "restarts the etcd members with the same program: there is no --program etcd-{version}"

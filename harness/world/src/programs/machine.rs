@@ -1,6 +1,6 @@
-//! The address and the disk of a machine.
+//! The command, the address and the disk of a machine.
 //!
-//! Both belong to one simulated process, which lives from a boot to the next power loss, as the kernel does. So the
+//! The last two belong to one simulated process, which lives from a boot to the next power loss, as the kernel does. So the
 //! commands of a machine share their ports, and a sync ends also if its program is paused or killed.
 
 use std::io;
@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use harness_env::Env;
 use harness_env::disk::{File, Open};
+use harness_scenario::commands::Command;
 use harness_scenario::outcome::event_kind::DISK_WRITES_LOST;
 use harness_vtime::{Disk, Interface, Loss};
 use tokio::sync::watch;
 
-use super::Programs;
+use super::{Programs, Role, Spec};
+use crate::base::unit::Unit;
 use crate::base::wording::join_names;
 
 /// The pause before a machine tries its failing disk again.
@@ -31,6 +33,13 @@ pub(super) struct Machine {
 }
 
 impl Programs {
+    /// Starts the command of a `[[machine]]`.
+    pub fn start_server(&self, machine: &str, command: &Command) -> Unit {
+        let name = program_name(&command.text).unwrap_or("the command");
+        let spec = Spec { role: Role::Server, ..Spec::of(name, command) };
+        Unit::started(self.0.world, machine, name, self.supervised(move || spec.clone(), |_| {}))
+    }
+
     /// Boots a machine, unless that is done since its last power loss.
     pub(super) async fn boot(&self, name: &str) -> (Disk, Interface) {
         let (disk, mut interface) = match self.begin_boot(name) {
@@ -83,6 +92,18 @@ impl Programs {
     }
 }
 
+/// Returns the name of the program with which the last line of a command begins.
+fn program_name(command: &str) -> Option<&str> {
+    let starts = command.rmatch_indices(['\n', ';', '&']).map(|(at, _)| at + 1).chain([0]);
+    let start = starts
+        .into_iter()
+        .find(|at| !command[..*at].ends_with("\\\n") && !command[..*at].ends_with(">&"))?;
+    let word = command[start..].split_whitespace().find(|it| *it != "exec" && !it.contains('='))?;
+    let name = word.rsplit('/').next()?;
+    let is_plain = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
+    (is_plain && !["", "done", "fi", "esac", "wait"].contains(&name)).then_some(name)
+}
+
 /// Opens a file of the simulated disk, which then has the latency and the faults for the real one.
 async fn device(env: &Env) -> Arc<dyn File> {
     let (disk, path) = (env.disk(), Path::new("device"));
@@ -124,5 +145,20 @@ fn log_loss(machine: &str, loss: &Loss) {
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     if !parts.is_empty() {
         tracing::info!(kind = DISK_WRITES_LOST, "{machine} has lost {}", parts.join("; "));
+    }
+}
+
+#[test]
+fn program_is_named_after_the_last_command() {
+    for (command, expected) in [
+        ("redis-server --port 1", Some("redis-server")),
+        (
+            "test -d db || initdb db\nA=1 exec /usr/lib/bin/postgres \\\n  -D db 2>&1",
+            Some("postgres"),
+        ),
+        ("cp a b && ./serve.py", Some("serve.py")),
+        ("while true; do serve; done", None),
+    ] {
+        assert_eq!(program_name(command), expected);
     }
 }

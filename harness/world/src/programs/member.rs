@@ -37,17 +37,13 @@ pub(crate) fn check(scenario: &Scenario, settings: &Settings) -> Result<(), Stri
     }
 }
 
-/// Returns the programs of this thread's run, if its members are real.
-pub(crate) fn real() -> Option<Programs> {
-    super::current().filter(|it| it.0.request.scenario.has_real_etcd(&it.0.request.settings))
-}
-
-/// Lets real members report the leader to `leaders`.
-pub(crate) fn report_to(leaders: &Leaders) {
-    real().inspect(|programs| programs.0.state.lock().leaders = leaders.clone());
-}
-
 impl Programs {
+    /// Returns them if the members are real, which then report the leader to `leaders`.
+    pub fn of_members(&self, leaders: &Leaders) -> Option<Programs> {
+        self.0.state.lock().leaders = leaders.clone();
+        self.0.request.scenario.has_real_etcd(&self.0.request.settings).then(|| self.clone())
+    }
+
     /// Returns the path of the members at the start, or that after an upgrade if the run has one for this version.
     pub fn etcd(&self, upgrade: Option<&str>) -> Option<&Path> {
         let name = upgrade.map_or_else(|| ETCD.to_owned(), |version| format!("{ETCD}-{version}"));

@@ -18,7 +18,6 @@ mod process;
 mod surroundings;
 mod trap;
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,20 +26,14 @@ use std::time::Duration;
 use harness_checkers::Violation;
 use harness_env::Lock;
 use harness_scenario::commands::{Command, Points};
-use harness_scenario::outcome::{CANNOT_RUN, RealPrograms};
-use harness_scenario::{Action, FaultAction, Request};
+use harness_scenario::outcome::RealPrograms;
+use harness_scenario::{Action, FaultAction, Request, RunError};
 use harness_sim::World;
 use tokio::sync::watch;
 
 use crate::record::leaders::Leaders;
 pub(crate) use process::Ended;
 use surroundings::Surroundings;
-
-thread_local! {
-    /// The programs of this thread's run, and what they have left of it.
-    static CURRENT: RefCell<Option<Programs>> = const { RefCell::new(None) };
-    static RECORD: RefCell<Option<Record>> = const { RefCell::new(None) };
-}
 
 /// The real programs of a run. Clones share them.
 #[derive(Clone)]
@@ -107,15 +100,9 @@ impl Spec {
             role: Role::Other,
         }
     }
-
-    /// Describes the program of a machine.
-    pub fn of_server(name: &str, command: &Command) -> Self {
-        Spec { role: Role::Server, ..Spec::of(name, command) }
-    }
 }
 
-/// Runs the director of a request. Meanwhile [`current`] returns its programs, if it has any. `machines` are the names
-/// that they can resolve.
+/// Runs the director of a request with its programs, if it has any. `machines` are the names that they can resolve.
 ///
 /// # Errors
 /// That of the director, or a program cannot run.
@@ -123,50 +110,36 @@ pub(crate) async fn around<T>(
     world: World,
     request: &Request,
     machines: &[String],
-    director: impl Future<Output = Result<T, String>>,
-) -> Result<T, String> {
+    director: impl AsyncFnOnce(Option<Programs>) -> Result<T, RunError>,
+) -> Result<(T, Option<Record>), RunError> {
     if !request.scenario.has_real_programs(&request.settings) {
-        return director.await;
+        return Ok((director(None).await?, None));
     }
     let addresses: Vec<(String, IpAddr)> =
         machines.iter().map(|it| (it.clone(), world.ip(it))).collect();
-    let cannot = |why: String| format!("{CANNOT_RUN}: {why}");
     let mut steps = request.scenario.acts.iter().flat_map(|act| &act.steps);
     let programs = Programs(Arc::new(Shared {
         world,
         request: request.clone(),
-        surroundings: Surroundings::new(request, addresses).map_err(cannot)?,
+        surroundings: Surroundings::new(request, addresses).map_err(RunError::CannotRun)?,
         has_traps: steps.any(|it| matches!(it.action, Action::Fault(FaultAction::Trap(..)))),
         failure: watch::Sender::new(None),
         state: Lock::default(),
     }));
-    CURRENT.set(Some(programs.clone()));
     let mut failures = programs.0.failure.subscribe();
     let result = tokio::select! {
         biased;
         failure = failures.wait_for(Option::is_some) => {
-            Err(cannot(failure.ok().and_then(|it| it.clone()).unwrap_or_default()))
+            Err(RunError::CannotRun(failure.ok().and_then(|it| it.clone()).unwrap_or_default()))
         }
-        result = director => result,
+        result = director(Some(programs.clone())) => result,
     };
-    CURRENT.take();
     let State { machines, mut record, .. } = std::mem::take(&mut *programs.0.state.lock());
     for (name, machine) in machines {
         let sentence = |what| format!("on {name}, {what}; a power loss keeps such writes");
         record.programs.notes.extend(machine.disk.unfollowed().into_iter().map(sentence));
     }
-    RECORD.set(Some(record));
-    result
-}
-
-/// Returns the real programs of this thread's run.
-pub(crate) fn current() -> Option<Programs> {
-    CURRENT.with_borrow(Clone::clone)
-}
-
-/// Returns what the real programs of this thread's run have left, once it has ended.
-pub(crate) fn take_record() -> Option<Record> {
-    RECORD.take()
+    Ok((result?, Some(record)))
 }
 
 impl Programs {

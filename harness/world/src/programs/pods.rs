@@ -79,7 +79,7 @@ pub(crate) struct ImagePrograms {
 }
 
 impl ImagePrograms {
-    /// Starts what the programs need, if there are any.
+    /// Starts what the programs need.
     ///
     /// # Errors
     /// The kernel withholds a feature.
@@ -88,10 +88,7 @@ impl ImagePrograms {
         topology: &Topology,
         scenario: &Arc<Scenario>,
         images: ProgramImages,
-    ) -> Result<Option<(Self, UnboundedReceiver<Notice>)>, String> {
-        if images.is_empty() {
-            return Ok(None);
-        }
+    ) -> Result<(Self, UnboundedReceiver<Notice>), String> {
         let ((runtime, notices), api) = (Runtime::new(world, images)?, topology.api());
         let secure = topology.api_balancer.port(port::APISERVER_TLS);
         topology.masters.iter().for_each(|it| runtime.redirect(it.port(port::APISERVER), secure));
@@ -110,7 +107,7 @@ impl ImagePrograms {
             end_tls(env, acceptor, api, clients)
         });
         let root_certificate = authority.certificate().to_owned();
-        Ok(Some((ImagePrograms { runtime, root_certificate }, notices)))
+        Ok((ImagePrograms { runtime, root_certificate }, notices))
     }
 
     /// Lets faults select the containers.

@@ -1,11 +1,8 @@
 //! The actors whose luck a recipe can change: kinds of draws, groups of machines, and single machines.
 
 use harness_scenario::recipe::{Effect, RecipeError};
-use harness_scenario::{Request, SystemKind, suggest};
+use harness_scenario::{Request, suggest};
 use harness_sim::LuckScope;
-
-use crate::base::standalone::Machines;
-use crate::base::topology::Topology;
 
 /// The kinds of draws that belong to no machine.
 const KINDS: [(&str, LuckScope); 3] = [
@@ -14,12 +11,8 @@ const KINDS: [(&str, LuckScope); 3] = [
     ("director", LuckScope::Director),
 ];
 
-fn machines(request: &Request) -> Vec<String> {
-    let specs = match request.scenario.world {
-        SystemKind::Bank => Topology::of(&request.scenario, &request.settings).machines(),
-        SystemKind::Etcd => Machines::of(&request.scenario).specs().collect(),
-    };
-    specs.iter().map(|spec| spec.name().to_owned()).collect()
+pub(super) fn machines(request: &Request) -> Vec<String> {
+    super::machines(request).iter().map(|spec| spec.name().to_owned()).collect()
 }
 
 /// Returns the group of a machine: `etcd` for `etcd-2`. A machine without a number is its own group.

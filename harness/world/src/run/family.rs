@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use harness_env::WallTime;
-use harness_scenario::{Course, Outcome, Request};
+use harness_scenario::{Course, Outcome, Request, RunError};
 use harness_sim::fork::{self, Fork, Parent};
 
 /// Receives the index and the outcome of a run, in the process that executed it. Returns the indices of
@@ -68,7 +68,9 @@ pub fn run_family(requests: Vec<Request>, deliver: Deliver) -> String {
     }
     let request = first.request.clone();
     let family = Family { members, deliver, answered: BTreeSet::new(), parent: None };
-    super::execute(&request, Some(family)).expect_err("a run of a family ends its process")
+    super::execute(&request, Some(family))
+        .expect_err("a run of a family ends its process")
+        .to_string()
 }
 
 impl Member {
@@ -109,8 +111,8 @@ pub(crate) fn divide(at: WallTime) -> Option<Request> {
 /// this process still stands for, and ends the process.
 pub(crate) fn conclude(
     request: &Request,
-    outcome: impl FnOnce(&Request) -> Result<Outcome, String>,
-) -> Result<Outcome, String> {
+    outcome: impl FnOnce(&Request) -> Result<Outcome, RunError>,
+) -> Result<Outcome, RunError> {
     let Some(mut family) = FAMILY.take() else { return outcome(request) };
     let request = family.divide(|_, _| false);
     // The same run from its start reports the error.

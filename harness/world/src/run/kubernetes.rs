@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
-use harness_scenario::Request;
 use harness_scenario::platform::{self, Schema};
-use harness_sim::World;
+use harness_scenario::{Request, RunError, Scenario};
+use harness_sim::{Event, World};
 use mini_apiserver::Version;
 use mini_apiserver::cluster::Description;
 use mini_apiserver::controllers::{LeaderLock, RateLimit};
@@ -14,6 +14,7 @@ use mini_etcd::server;
 use tokio::time::sleep;
 
 use super::director::{DirectorState, end_scenario, run_acts};
+use super::outcome::SimulatedRun;
 use crate::base::topology::{Topology, port};
 use crate::cluster::balancer::{self, Backends};
 use crate::cluster::control_plane::{self, ControlPlane};
@@ -21,7 +22,9 @@ use crate::cluster::downtimes::{Apiservers, Downtimes};
 use crate::cluster::etcd::Etcd;
 use crate::cluster::etcd_clients::{self, Certificates};
 use crate::cluster::{cloud, nodes};
+use crate::programs::Programs;
 use crate::programs::pods::{self, ImagePrograms, ProgramImages};
+use crate::record::causal_chain;
 use crate::record::leaders::Leaders;
 use crate::services::external_systems::ExternalSystems;
 use crate::services::generated_objects;
@@ -33,47 +36,33 @@ use crate::steps::staff::{self, Machines, StaffContext};
 /// How long the cluster runs before the first act, so that no start-up effects reach into it.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
 
-/// Runs the scenario of a request with Kubernetes.
-///
-/// # Errors
-/// The cluster cannot be built.
-pub async fn run_scenario(
+/// Runs the scenario of a request. `images` are those that have programs.
+pub(crate) async fn run(
     world: World,
     request: &Request,
-    topology: Arc<Topology>,
-    external: ExternalSystems,
-) -> Result<DirectorState, String> {
-    let programs = pods::find(&request.scenario)?;
-    run_with(world, request, topology, external, programs).await
-}
-
-/// As [`run_scenario`], with the programs of its images.
-pub(crate) async fn run_with(
-    world: World,
-    request: &Request,
-    topology: Arc<Topology>,
-    external: ExternalSystems,
+    (topology, external): (Arc<Topology>, ExternalSystems),
     images: ProgramImages,
-) -> Result<DirectorState, String> {
-    let Some((programs, mut notices)) =
-        ImagePrograms::start(world, &topology, &request.scenario, images)?
-    else {
-        return run_cluster(world, request, topology, external, None).await;
-    };
+    real: Option<Programs>,
+) -> Result<DirectorState, RunError> {
+    if images.is_empty() {
+        return run_cluster(world, request, (topology, external), None, real).await;
+    }
+    let (programs, mut notices) = ImagePrograms::start(world, &topology, &request.scenario, images)
+        .map_err(RunError::CannotRun)?;
     tokio::select! {
         biased;
-        why = pods::follow(&mut notices) => Err(why),
-        result = run_cluster(world, request, topology, external, Some(&programs)) => result,
+        why = pods::follow(&mut notices) => Err(RunError::CannotRun(why)),
+        result = run_cluster(world, request, (topology, external), Some(&programs), real) => result,
     }
 }
 
 async fn run_cluster(
     world: World,
     request: &Request,
-    topology: Arc<Topology>,
-    external: ExternalSystems,
+    (topology, external): (Arc<Topology>, ExternalSystems),
     programs: Option<&ImagePrograms>,
-) -> Result<DirectorState, String> {
+    real: Option<Programs>,
+) -> Result<DirectorState, RunError> {
     let (scenario, settings) = (&request.scenario, &request.settings);
     let parse = |component: &str| scenario.version(settings, component);
     let members = scenario.cluster.etcd_members as usize;
@@ -86,7 +75,7 @@ async fn run_cluster(
     let mesh = parse("linkerd").to_owned();
 
     let leaders = Leaders::default();
-    crate::programs::member::report_to(&leaders);
+    let real_members = real.as_ref().and_then(|it| it.of_members(&leaders));
     let certificates = Certificates::of(request, &topology.etcd)?;
     let keys = Arc::new(Lock::new(scenario.platform.control_plane.clone()));
     let config_override = {
@@ -97,7 +86,14 @@ async fn run_cluster(
             config.quota_bytes = Some(platform::ControlPlane::of(&keys.lock()).etcd_quota);
         })
     };
-    let etcd = Arc::new(Etcd::start(world, &topology.etcd, members, profile, config_override));
+    let etcd = Arc::new(Etcd::start_with(
+        world,
+        &topology.etcd,
+        members,
+        profile,
+        config_override,
+        real_members,
+    ));
     let listed = (0..members).map(|n| topology.etcd_client(n)).collect();
     let address = topology.api_balancer.port(port::APISERVER);
     let mut cluster = Description::new(address).release(version).etcd_servers(listed);
@@ -132,6 +128,7 @@ async fn run_cluster(
         &scenario.cluster.zones,
     );
     let faults = FaultInjector::new(world, etcd.clone(), leaders.clone(), others, zones, settings)
+        .with_programs(real, &scenario.commands)
         .with_pods(workers.pods.clone(), images.registry.clone());
 
     let context = StaffContext {
@@ -152,7 +149,9 @@ async fn run_cluster(
         external: external.clone(),
     };
     context.deploy_bank(&mesh).await?;
-    programs.map_or(Ok(()), |programs| programs.check_used(scenario))?;
+    programs
+        .map_or(Ok(()), |programs| programs.check_used(scenario))
+        .map_err(RunError::CannotRun)?;
     cloud::start_pod_autoscaler(world, &topology, &context.workers, scenario);
     external.start(world, &topology, &applications);
     if let Some(nodes) = &topology.nodes {
@@ -173,6 +172,26 @@ async fn run_cluster(
         external.reconcile_and_audit(world, &topology).await;
     }
     Ok(state)
+}
+
+/// Adds the requests of the journeys and the results of the checkers to a finished run.
+pub(super) fn finish(
+    scenario: &Scenario,
+    state: DirectorState,
+    events: &[Event],
+    external: &ExternalSystems,
+) -> SimulatedRun {
+    let limited = causal_chain::stream_limit(events).is_some()
+        || etcd_clients::differ_without_stream_limit(scenario);
+    let used = [("standin", external.stand_in_was_used()), ("etcd-client", limited)];
+    let irrelevant = used.into_iter().filter(|(_, is_used)| !is_used);
+    let is_audited = state.complete && scenario.has_database();
+    SimulatedRun {
+        samples: external.history.samples.during(&state.acts, scenario.calendar.zero()),
+        violations: if is_audited { external.violations() } else { Vec::new() },
+        irrelevant_factors: irrelevant.map(|(name, _)| name.to_owned()).collect(),
+        state,
+    }
 }
 
 /// Starts the load balancers. Returns the backends of the one in front of the apiservers.

@@ -14,14 +14,13 @@ use std::time::Duration;
 
 use harness_env::Lock;
 use harness_scenario::outcome::StepOutcome;
-use harness_scenario::{Outcome, Progress, Request, SystemKind};
-use harness_sim::{Config, MachineSpec, Report};
+use harness_scenario::{Outcome, Progress, Request, RunError, SystemKind};
+use harness_sim::{Config, Event, MachineSpec, World};
 
 use crate::base::standalone::Machines;
 use crate::base::topology::Topology;
-use crate::cluster::etcd_clients;
-use crate::programs;
-use crate::record::{causal_chain, telemetry, timeline};
+use crate::programs::{self, Programs};
+use crate::record::{telemetry, timeline};
 use crate::services::external_systems::ExternalSystems;
 use family::Family;
 use limits::check_capacity;
@@ -36,6 +35,12 @@ const BOOT_LEAD_TIME: Duration = Duration::from_secs(3600);
 /// # Errors
 /// The system cannot be built with these settings.
 pub fn run(request: &Request) -> Result<Outcome, String> {
+    try_run(request).map_err(|error| error.to_string())
+}
+
+/// As [`run`], with the kind of the error.
+#[doc(hidden)]
+pub fn try_run(request: &Request) -> Result<Outcome, RunError> {
     execute(&with_values(request)?, None)
 }
 
@@ -47,80 +52,60 @@ fn with_values(request: &Request) -> Result<Request, String> {
     })
 }
 
-fn execute(request: &Request, family: Option<Family>) -> Result<Outcome, String> {
-    check_capacity(&request.scenario, &request.settings)?;
+fn execute(request: &Request, family: Option<Family>) -> Result<Outcome, RunError> {
+    let (scenario, settings) = (&request.scenario, &request.settings);
+    check_capacity(scenario, settings)?;
     actors::check_recipe(request).map_err(|error| error.to_string())?;
+    if scenario.world == SystemKind::Etcd {
+        let machines = Machines::of(scenario);
+        let director = async move |world, request: &Request, programs| {
+            Ok(standalone::run(world, request, machines, programs).await?)
+        };
+        return simulate(request, family, director, |_, run, _| run);
+    }
+    let topology = Arc::new(Topology::of(scenario, settings));
+    let external = ExternalSystems::new(scenario, settings, request.goal);
+    let images = programs::pods::find(scenario).map_err(RunError::CannotRun)?;
+    let system = (topology, external.clone());
+    let director = async move |world, request: &Request, programs| {
+        kubernetes::run(world, request, system, images, programs).await
+    };
+    simulate(request, family, director, move |request, state, events| {
+        kubernetes::finish(&request.scenario, state, events, &external)
+    })
+}
+
+/// Simulates the machines of a request until `director` returns. `finish` gets its result and the events.
+fn simulate<T>(
+    request: &Request,
+    family: Option<Family>,
+    director: impl AsyncFnOnce(World, &Request, Option<Programs>) -> Result<T, RunError>
+    + Send
+    + 'static,
+    finish: impl FnOnce(&Request, T, &[Event]) -> SimulatedRun + Send + 'static,
+) -> Result<Outcome, RunError> {
+    let (own, last) = (request.clone(), request.clone());
+    let director = move |world| async move {
+        family::adopt(family);
+        telemetry::begin(world, own.scenario.calendar.zero());
+        // Real members of a cluster with Kubernetes get addresses, and resolve no names.
+        let has_names = own.scenario.world == SystemKind::Etcd;
+        let names = if has_names { actors::machines(&own) } else { Vec::new() };
+        programs::around(world, &own, &names, async |it| director(world, &own, it).await).await
+    };
+    harness_sim::run_then(config(request), director, move |report| {
+        family::conclude(&last, |request| build_outcome(request, report, finish))
+    })
+}
+
+fn machines(request: &Request) -> Vec<MachineSpec> {
     match request.scenario.world {
-        SystemKind::Bank => run_kubernetes(request, family),
-        SystemKind::Etcd => run_standalone(request, family),
+        SystemKind::Bank => Topology::of(&request.scenario, &request.settings).machines(),
+        SystemKind::Etcd => Machines::of(&request.scenario).specs().collect(),
     }
 }
 
-fn run_kubernetes(request: &Request, family: Option<Family>) -> Result<Outcome, String> {
-    let (scenario, settings) = (&request.scenario, &request.settings);
-    let topology = Arc::new(Topology::of(scenario, settings));
-    let config = config(request, topology.machines());
-    let external = ExternalSystems::new(scenario, settings, request.goal);
-    let images = programs::pods::find(scenario)?;
-    let director = {
-        let (request, external) = (request.clone(), external.clone());
-        move |world| async move {
-            family::adopt(family);
-            telemetry::begin(world, request.scenario.calendar.zero());
-            let director = kubernetes::run_with(world, &request, topology, external, images);
-            programs::around(world, &request, &[], director).await
-        }
-    };
-    let request = request.clone();
-    harness_sim::run_then(config, director, move |report| {
-        family::conclude(&request, |request| kubernetes_outcome(request, report, &external))
-    })
-}
-
-fn kubernetes_outcome(
-    request: &Request,
-    report: Report<Result<director::DirectorState, String>>,
-    external: &ExternalSystems,
-) -> Result<Outcome, String> {
-    let scenario = &request.scenario;
-    let limited = causal_chain::stream_limit(&report.events).is_some()
-        || etcd_clients::differ_without_stream_limit(scenario);
-    build_outcome(request, report, |state| {
-        let used = [("standin", external.stand_in_was_used()), ("etcd-client", limited)];
-        let irrelevant = used.into_iter().filter(|(_, is_used)| !is_used);
-        SimulatedRun {
-            samples: external.history.samples.during(&state.acts, scenario.calendar.zero()),
-            violations: if state.complete && scenario.has_database() {
-                external.violations()
-            } else {
-                Vec::new()
-            },
-            irrelevant_factors: irrelevant.map(|(name, _)| name.to_owned()).collect(),
-            state,
-        }
-    })
-}
-
-fn run_standalone(request: &Request, family: Option<Family>) -> Result<Outcome, String> {
-    let machines = Machines::of(&request.scenario);
-    let config = config(request, machines.specs().collect());
-    let director = {
-        let request = request.clone();
-        move |world| async move {
-            family::adopt(family);
-            telemetry::begin(world, request.scenario.calendar.zero());
-            let names: Vec<_> = machines.specs().map(|it| it.name().to_owned()).collect();
-            let director = standalone::run_scenario(world, &request, machines);
-            programs::around(world, &request, &names, director).await
-        }
-    };
-    let request = request.clone();
-    harness_sim::run_then(config, director, move |report| {
-        family::conclude(&request, |request| build_outcome(request, report, |run| run))
-    })
-}
-
-fn config(request: &Request, machines: Vec<MachineSpec>) -> Config {
+fn config(request: &Request) -> Config {
     let scenario = &request.scenario;
     let begins = scenario.acts.first().map_or(scenario.calendar.zero(), |act| act.starts);
     // Real programs notice a jump of the clock.
@@ -133,7 +118,7 @@ fn config(request: &Request, machines: Vec<MachineSpec>) -> Config {
         .preemption(request.settings.number("preemption"))
         .refuse_tokio_spawn()
         .keep_digest_trace();
-    for machine in machines {
+    for machine in machines(request) {
         config = config.machine(machine);
     }
     if let Some(trace) = &request.against {

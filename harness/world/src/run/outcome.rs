@@ -2,7 +2,7 @@
 
 use harness_checkers::Violation;
 use harness_scenario::outcome::{self, RunRecord, StepOutcome};
-use harness_scenario::{Outcome, Request};
+use harness_scenario::{Outcome, Request, RunError};
 use harness_sim::{ComponentState, FaultReport, Report, StateChange};
 
 use super::director;
@@ -27,14 +27,18 @@ pub struct SimulatedRun {
 
 pub(super) fn build_outcome<T>(
     request: &Request,
-    report: Report<Result<T, String>>,
-    finish: impl FnOnce(T) -> SimulatedRun,
-) -> Result<Outcome, String> {
-    let SimulatedRun { mut state, samples, violations, irrelevant_factors } = finish(
-        report.result.map_err(|why| causal_chain::with_first_failures(why, &report.events))?,
-    );
-    let (real_programs, crashes) =
-        programs::take_record().map(|it| (it.programs, it.violations)).unzip();
+    report: Report<Result<(T, Option<programs::Record>), RunError>>,
+    finish: impl FnOnce(&Request, T, &[harness_sim::Event]) -> SimulatedRun,
+) -> Result<Outcome, RunError> {
+    let (run, record) = report.result.map_err(|error| match error {
+        RunError::Failed(why) => causal_chain::with_first_failures(why, &report.events).into(),
+        RunError::CannotRun(why) => {
+            RunError::CannotRun(causal_chain::with_first_failures(why, &report.events))
+        }
+    })?;
+    let SimulatedRun { mut state, samples, violations, irrelevant_factors } =
+        finish(request, run, &report.events);
+    let (real_programs, crashes) = record.map(|it| (it.programs, it.violations)).unzip();
     let violations = [crashes.unwrap_or_default(), violations].concat();
     let calendar = &request.scenario.calendar;
     let diverged = report.diverged.map(|step| step_of(step, calendar));

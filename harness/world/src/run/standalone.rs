@@ -15,7 +15,7 @@ use super::outcome::SimulatedRun;
 use crate::base::retry::OPERATOR_PATIENCE;
 use crate::base::standalone::{self, Machines};
 use crate::base::topology::port;
-use crate::base::unit::{StopSignal, Unit, stop_requested};
+use crate::base::unit::{StopSignal, SupervisedMachine, Unit, stop_requested};
 use crate::clients::client_context::ClientContext;
 use crate::clients::client_history::ClientHistory;
 use crate::clients::observers::MemberObservers;
@@ -24,7 +24,9 @@ use crate::clients::{
 };
 use crate::cluster::downtimes::Downtimes;
 use crate::cluster::etcd::Etcd;
+use crate::programs::Programs;
 use crate::record::stop_condition::StopCondition;
+use crate::steps::MachineStaff;
 use crate::steps::etcd_staff::{EtcdStaff, StaffContext, final_checks};
 use crate::steps::faults::FaultInjector;
 use crate::steps::runner::StepRunner;
@@ -32,7 +34,7 @@ use harness_scenario::{Action, ClientKind, EntryPoint, EtcdctlAction, FaultActio
 
 /// How long etcd runs before the first act. The strict reconfiguration check wants all members
 /// connected for 5 s.
-pub(crate) const SETTLE_TIME: Duration = Duration::from_secs(15);
+pub(super) const SETTLE_TIME: Duration = Duration::from_secs(15);
 /// How long clients continue after all faults are healed.
 const RECOVERY_TIME: Duration = Duration::from_secs(10);
 /// The number of additional machines that clients list, for members that are added.
@@ -41,95 +43,109 @@ const SPARE_HOSTS: usize = 4;
 const CHAOS_SPARE_HOSTS: usize = 8;
 
 /// Runs the scenario of a request.
-///
-/// # Errors
-/// The version of etcd is unknown.
-pub async fn run_scenario(
+pub(crate) async fn run(
     world: World,
     request: &Request,
     machines: Machines,
+    programs: Option<Programs>,
 ) -> Result<SimulatedRun, String> {
+    let (scenario, settings) = (&request.scenario, &request.settings);
+    let stop_condition = request.goal.map(|severity| StopCondition::new(scenario, severity));
+    let (history, observers) = (ClientHistory::new(stop_condition), MemberObservers::default());
+    let start = || start_etcd(world, request, &machines, &observers, programs.as_ref());
+    let etcd = scenario.has_etcd().then(start).transpose()?;
+    let others = scenario.commands.machines.iter().zip(&machines.named).map(|(machine, host)| {
+        let command = programs.as_ref().zip(machine.command.as_ref());
+        let units = command.map(|(programs, it)| programs.start_server(&host.name, it));
+        SupervisedMachine { host: host.clone(), units: units.into_iter().collect() }
+    });
+    let (others, leaders, zones) = (others.collect(), &observers.leaders, &scenario.cluster.zones);
+    let faults = match etcd.clone() {
+        Some(etcd) => FaultInjector::new(world, etcd, leaders.clone(), others, zones, settings),
+        None => FaultInjector::of_machines(world, others, zones, settings),
+    };
+    let faults = faults.with_programs(programs.clone(), &scenario.commands);
+    let runner = StepRunner::new(world, &machines.office.name, scenario.calendar);
+    let context = etcd.map(|etcd| StaffContext {
+        world,
+        machines: Arc::new(machines),
+        etcd,
+        faults: faults.clone(),
+        history: history.clone(),
+        changing: Arc::default(),
+        acting: Arc::default(),
+    });
+    let (stop, stop_signal) = watch::channel(false);
+    context.as_ref().inspect(|context| context.start_clients(request, &stop_signal));
+    sleep(SETTLE_TIME).await;
+    let clients =
+        programs.iter().flat_map(|it| commands::start_clients(world, it, scenario, &history));
+    let clients: Vec<Unit> = clients.collect();
+
+    let watch = |it: &StaffContext| Downtimes::watch(world, it.etcd.clone(), leaders.clone(), None);
+    let (downtimes, samples) = (context.as_ref().map(watch).unwrap_or_default(), &history.samples);
+    let state = if let Some(context) = context.clone() {
+        let staff = move |env, _: &str| EtcdStaff { env, context: context.clone() };
+        run_acts(request, &runner, &faults, samples, staff).await
+    } else {
+        let own = faults.clone();
+        run_acts(request, &runner, &faults, samples, move |_, _| MachineStaff(own.clone())).await
+    };
+    sleep(scenario.workload.patience).await;
+    let state = end_scenario(state, &runner, &downtimes, &faults);
+    let mut violations = Vec::new();
+    if state.complete {
+        if let Some(context) = &context {
+            // An action that waited for a quorum continues now, and can still change the members.
+            drop(timeout(OPERATOR_PATIENCE, context.acting.write()).await);
+        }
+        sleep(RECOVERY_TIME).await;
+        stop.send_replace(true);
+        futures_util::future::join_all(clients.iter().map(Unit::stop)).await;
+        if let Some(context) = context {
+            let audit = |env| final_checks::run(env, context);
+            world.start(&runner.machine, "auditor", audit).exited().await;
+        }
+        if let Some(programs) = &programs {
+            commands::run_checks(world, programs, &scenario.commands, &history).await;
+        }
+        violations = run_checkers::violations(&history, &observers);
+    }
+    let samples = samples.during(&state.acts, scenario.calendar.zero());
+    Ok(SimulatedRun { state, samples, violations, irrelevant_factors: Vec::new() })
+}
+
+fn start_etcd(
+    world: World,
+    request: &Request,
+    machines: &Machines,
+    observers: &MemberObservers,
+    programs: Option<&Programs>,
+) -> Result<Arc<Etcd>, String> {
     let (scenario, settings) = (&request.scenario, &request.settings);
     let version = scenario.version(settings, "etcd");
     let profile = version.parse().map_err(|_| format!("etcd {version}"))?;
     let members = standalone::members(scenario, settings, request.seed);
-    let stop_condition = request.goal.map(|severity| StopCondition::new(scenario, severity));
-    let (history, observers, machines) =
-        (ClientHistory::new(stop_condition), MemberObservers::default(), Arc::new(machines));
-    let config_override = {
-        let (observers, count) = (observers.clone(), settings.number("snapshot-count") as u64);
+    let programs = programs.and_then(|it| it.of_members(&observers.leaders));
+    let (observers, count) = (observers.clone(), settings.number("snapshot-count") as u64);
+    #[cfg(feature = "defects")]
+    let defects = harness_scenario::defect_factor::defects(settings);
+    let configure = Arc::new(move |config: &mut server::Config| {
+        config.observer = Some(observers.on(&config.name));
+        config.snapshot_count = count;
+        // Small portions, so that even these small snapshots are written in several.
+        config.snapshot_portion = count as usize * 10;
+        config.catch_up_entries = count / 2;
         #[cfg(feature = "defects")]
-        let defects = harness_scenario::defect_factor::defects(settings);
-        Arc::new(move |config: &mut server::Config| {
-            config.observer = Some(observers.on(&config.name));
-            config.snapshot_count = count;
-            // Small portions, so that even these small snapshots are written in several.
-            config.snapshot_portion = count as usize * 10;
-            config.catch_up_entries = count / 2;
-            #[cfg(feature = "defects")]
-            config.defects.clone_from(&defects);
-        })
-    };
-    let etcd = Arc::new(Etcd::start(world, &machines.etcd, members, profile, config_override));
-    let (leaders, zones) = (observers.leaders.clone(), &scenario.cluster.zones);
-    crate::programs::member::report_to(&leaders);
-    let others = commands::start_machines(world, &scenario.commands, &machines);
-    let faults = FaultInjector::new(world, etcd.clone(), leaders, others, zones, settings)
-        .with_commands(&scenario.commands);
-    let runner = StepRunner::new(world, &machines.office.name, scenario.calendar);
-    let context = StaffContext {
-        world,
-        machines,
-        etcd,
-        faults,
-        history: history.clone(),
-        changing: Arc::default(),
-        acting: Arc::default(),
-    };
-    let (stop, stop_signal) = watch::channel(false);
-    context.start_clients(request, members, &stop_signal);
-    sleep(SETTLE_TIME).await;
-    let clients = commands::start_clients(world, scenario, &history);
-
-    let staff = {
-        let context = context.clone();
-        move |env, _: &str| EtcdStaff { env, context: context.clone() }
-    };
-    let watch = || Downtimes::watch(world, context.etcd.clone(), observers.leaders.clone(), None);
-    let downtimes = scenario.has_etcd().then(watch).unwrap_or_default();
-    let state = run_acts(request, &runner, &context.faults, &history.samples, staff).await;
-    sleep(scenario.workload.patience).await;
-    let state = end_scenario(state, &runner, &downtimes, &context.faults);
-    let zero = scenario.calendar.zero();
-    if !state.complete {
-        let samples = history.samples.during(&state.acts, zero);
-        return Ok(SimulatedRun {
-            state,
-            samples,
-            violations: Vec::new(),
-            irrelevant_factors: Vec::new(),
-        });
-    }
-    // An action that waited for a quorum continues now, and can still change the members.
-    drop(timeout(OPERATOR_PATIENCE, context.acting.write()).await);
-    sleep(RECOVERY_TIME).await;
-    stop.send_replace(true);
-    futures_util::future::join_all(clients.iter().map(Unit::stop)).await;
-    if scenario.has_etcd() {
-        let office = context.machines.office.name.clone();
-        world.start(&office, "auditor", |env| final_checks::run(env, context)).exited().await;
-    }
-    commands::note_operations(&scenario.commands, &history);
-    commands::run_checks(world, &scenario.commands.checks).await;
-    let samples = history.samples.during(&state.acts, zero);
-    let violations = run_checkers::violations(&history, &observers);
-    Ok(SimulatedRun { state, samples, violations, irrelevant_factors: Vec::new() })
+        config.defects.clone_from(&defects);
+    });
+    Ok(Arc::new(Etcd::start_with(world, &machines.etcd, members, profile, configure, programs)))
 }
 
 impl StaffContext {
-    fn start_clients(&self, request: &Request, members: usize, stop_signal: &StopSignal) {
+    fn start_clients(&self, request: &Request, stop_signal: &StopSignal) {
         let scenario = &request.scenario;
-        let endpoints = self.client_endpoints(request, members);
+        let endpoints = self.client_endpoints(request, self.etcd.size());
         let request_timeout = scenario.workload.patience;
         for journey in
             scenario.workload.journeys.iter().filter(|it| it.entry != EntryPoint::Command)

@@ -25,6 +25,7 @@ use harness_sim::{Fault, Link, Process, Side, World};
 use crate::base::unit::{SupervisedMachine, Unit};
 use crate::base::wording::log_no_effect;
 use crate::cluster::etcd::Etcd;
+use crate::programs::Programs;
 use crate::record::leaders::Leaders;
 use crate::services::pods::StartedPods;
 use crate::services::pods::registry::Registry;
@@ -38,7 +39,8 @@ pub use record::Plan;
 #[derive(Clone)]
 pub struct FaultInjector {
     world: World,
-    etcd: Arc<Etcd>,
+    etcd: Option<Arc<Etcd>>,
+    programs: Option<Programs>,
     leaders: Leaders,
     others: Arc<[SupervisedMachine]>,
     pods: StartedPods,
@@ -63,14 +65,28 @@ impl FaultInjector {
         zones: &[String],
         settings: &Settings,
     ) -> Self {
-        let (others, zones, settings) = (others.into(), zones.into(), settings.clone());
+        FaultInjector {
+            etcd: Some(etcd),
+            leaders,
+            ..FaultInjector::of_machines(world, others, zones, settings)
+        }
+    }
+
+    /// Faults for machines, of which none is a member of etcd.
+    pub(crate) fn of_machines(
+        world: World,
+        machines: Vec<SupervisedMachine>,
+        zones: &[String],
+        settings: &Settings,
+    ) -> Self {
         FaultInjector {
             world,
-            etcd,
-            leaders,
-            others,
-            zones,
-            settings,
+            etcd: None,
+            programs: None,
+            leaders: Leaders::default(),
+            others: machines.into(),
+            zones: zones.into(),
+            settings: settings.clone(),
             groups: Arc::default(),
             named: Arc::default(),
             pods: Arc::default(),
@@ -240,7 +256,7 @@ impl FaultInjector {
         machines.filter(|machine| self.world.has_power(machine)).collect()
     }
 
-    fn with_programs(&self, target: &Target) -> Vec<String> {
+    fn running_programs(&self, target: &Target) -> Vec<String> {
         let machines = self.machines(target).into_iter();
         machines.filter(|machine| !self.processes(machine).is_empty()).collect()
     }
@@ -258,7 +274,7 @@ impl FaultInjector {
 
     /// The supervised processes that are alive on a machine.
     fn processes(&self, machine: &str) -> Vec<Process> {
-        let member = self.host_index(machine).and_then(|n| self.etcd.process(n));
+        let member = self.host_index(machine).and_then(|n| self.etcd.as_ref()?.process(n));
         let others = self.others.iter().filter(|other| other.host.name == machine);
         let units = others.flat_map(|other| &other.units);
         member
@@ -274,7 +290,7 @@ impl FaultInjector {
             return format!("{} are", join_names(&self.labels(target)));
         }
         let mut groups: Vec<(Vec<String>, Vec<String>)> = Vec::new();
-        for machine in &self.with_programs(target) {
+        for machine in &self.running_programs(target) {
             let other = self.others.iter().find(|other| other.host.name == *machine);
             let programs: Vec<String> = match other {
                 Some(other) => other.units.iter().map(|unit| unit.name().to_owned()).collect(),
@@ -294,10 +310,10 @@ impl FaultInjector {
     }
 
     async fn trap(&self, target: &Target, place: (&Option<String>, u32), because: &str) {
-        let Some(programs) = crate::programs::current() else {
+        let Some(programs) = &self.programs else {
             return log_no_effect("trap", "the run has no real program");
         };
-        let (programs, machines) = (&programs, self.machines(target));
+        let machines = self.machines(target);
         let traps = machines.iter().filter_map(|machine| {
             let victim = self.processes(machine).into_iter().next()?;
             Some(async move { programs.trap(machine, &victim, place, because).await })

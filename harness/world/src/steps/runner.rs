@@ -42,7 +42,9 @@ pub trait Staff: Send + Sync {
     fn observe(&self, symptom: Symptom) -> impl Future<Output = Vec<Evidence>> + Send;
 
     /// Returns the machines that an action would affect now.
-    fn affected(&self, action: &Action) -> Vec<String>;
+    fn affected(&self, action: &Action) -> Vec<String> {
+        self.faults().map(|faults| faults.affected(action)).unwrap_or_default()
+    }
 
     /// Returns the injector whose `heal` ends the repetitions of a step.
     fn faults(&self) -> Option<&FaultInjector> {

@@ -33,7 +33,7 @@ use crate::services::external_systems::ExternalSystems;
 use crate::services::generated_objects::Application;
 use crate::services::simulated_images::Images;
 use harness_scenario::outcome::Evidence;
-use harness_scenario::{Action, Journey, RolloutMode, Scenario, Step, Symptom};
+use harness_scenario::{Journey, RolloutMode, Scenario, Step, Symptom};
 
 /// The timeout of a request of an engineer. An assumption: `kubectl` has none.
 const KUBECTL_TIMEOUT: Duration = Duration::from_secs(75);
@@ -102,10 +102,6 @@ impl ClusterStaff {
 }
 
 impl runner::Staff for ClusterStaff {
-    fn affected(&self, action: &Action) -> Vec<String> {
-        self.context.faults.affected(action)
-    }
-
     fn faults(&self) -> Option<&FaultInjector> {
         Some(&self.context.faults)
     }

@@ -11,7 +11,6 @@ use tokio::time::timeout;
 use super::{Etcd, KnownMembers};
 use crate::base::retry::{RetryLimit, retry};
 use crate::base::topology::port;
-use crate::programs::member;
 
 /// How long an engineer waits for the list of the members.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -43,7 +42,7 @@ impl Etcd {
         }
         self.world.power_off(&self.hosts[n].name);
         self.world.replace_disk(&self.hosts[n].name);
-        member::real().inspect(|programs| programs.replace_disk(&self.hosts[n].name));
+        self.programs.as_ref().inspect(|programs| programs.replace_disk(&self.hosts[n].name));
         true
     }
 

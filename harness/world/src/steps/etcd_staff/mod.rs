@@ -1,4 +1,4 @@
-//! The staff of a system without Kubernetes, who work on etcd with `etcdctl`.
+//! The staff of etcd without Kubernetes, who work with `etcdctl`.
 
 pub mod chaos;
 pub mod final_checks;
@@ -57,10 +57,6 @@ pub struct EtcdStaff {
 }
 
 impl runner::Staff for EtcdStaff {
-    fn affected(&self, action: &Action) -> Vec<String> {
-        self.context.faults.affected(action)
-    }
-
     fn faults(&self) -> Option<&FaultInjector> {
         Some(&self.context.faults)
     }

@@ -5,21 +5,28 @@ use harness_scenario::{Action, FaultAction, ResolvedTarget, Target};
 
 use super::FaultInjector;
 use crate::base::topology::{API_BALANCER, Host};
+use crate::programs::Programs;
 
 impl FaultInjector {
-    /// Lets faults select the machines with commands, which have to be among its others.
-    pub(crate) fn with_commands(self, commands: &Commands) -> Self {
+    /// Lets faults trap real programs, and select the machines with commands, which have to be among its others.
+    pub(crate) fn with_programs(self, programs: Option<Programs>, commands: &Commands) -> Self {
         let groups = commands.machines.iter().map(|it| (it.name.clone(), it.group.clone()));
-        FaultInjector { groups: groups.collect(), named: commands.names().into(), ..self }
+        FaultInjector { programs, groups: groups.collect(), named: commands.names().into(), ..self }
     }
 
     fn members(&self) -> Vec<&Host> {
-        self.etcd.members().into_iter().map(|n| &self.etcd.hosts()[n]).collect()
+        self.etcd
+            .iter()
+            .flat_map(|etcd| etcd.members().into_iter().map(|n| &etcd.hosts()[n]))
+            .collect()
     }
 
     /// All machines that a fault can target, including those without a member.
     pub(super) fn hosts(&self) -> impl Iterator<Item = &Host> {
-        self.etcd.hosts().iter().chain(self.others.iter().map(|other| &other.host))
+        self.etcd
+            .iter()
+            .flat_map(|etcd| etcd.hosts())
+            .chain(self.others.iter().map(|other| &other.host))
     }
 
     /// The machines that a target selects at this moment; empty if there are none.
@@ -85,7 +92,7 @@ impl FaultInjector {
                 (first..=last).filter_map(|n| one(kind, n)).collect()
             }
             ResolvedTarget::Member(n) => {
-                let host = self.etcd.hosts().get(n as usize - 1);
+                let host = self.etcd.as_ref().and_then(|etcd| etcd.hosts().get(n as usize - 1));
                 host.map(|host| host.name.clone()).into_iter().collect()
             }
             ResolvedTarget::FirstRunning(count) => {
@@ -138,6 +145,7 @@ impl FaultInjector {
 
     /// The index in `Etcd::hosts` of a machine with a member.
     pub fn host_index(&self, machine: &str) -> Option<usize> {
-        self.etcd.members().into_iter().find(|n| self.etcd.hosts()[*n].name == machine)
+        let etcd = self.etcd.as_ref()?;
+        etcd.members().into_iter().find(|n| etcd.hosts()[*n].name == machine)
     }
 }

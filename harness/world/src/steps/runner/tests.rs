@@ -17,10 +17,6 @@ impl Staff for Watcher {
         seen.then(|| Evidence::new("evidence".to_owned(), &[])).into_iter().collect()
     }
 
-    fn affected(&self, _: &Action) -> Vec<String> {
-        Vec::new()
-    }
-
     async fn execute(&self, _: &Step, _: RolloutMode, _: &str) -> Result<(), String> {
         Ok(())
     }
