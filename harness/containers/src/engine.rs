@@ -37,8 +37,8 @@ impl Engine for NodeEngine {
     }
 
     fn write_volume(&self, pod: &str, volume: &str, files: &Files) {
-        let folder = self.shared.store.path(volumes::of_pod(pod, volume));
-        if let Err(error) = volumes::replace(&folder, self.shared.next_number(), files) {
+        let (store, folder) = (&self.shared.store, volumes::of_pod(pod, volume));
+        if let Err(error) = volumes::replace(store, &folder, self.shared.next_number(), files) {
             self.refuse(format!("cannot write the volume {volume}: {error}"));
         }
         // A program can wait for the change.

@@ -1,6 +1,5 @@
 //! The sandbox of a pod: the simulated process that holds its address and its sockets, and its common files.
 
-use std::fs;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -46,11 +45,11 @@ impl Pod {
         if let Some(pod) = known.filter(|pod| pod.process.is_alive()) {
             return Ok(pod);
         }
-        let folder = shared.store.path(volumes::pod_folder(uid));
-        fs::create_dir_all(folder.join("shm"))?;
+        let folder = volumes::pod_folder(uid);
+        shared.store.create_folder(folder.join("shm"), 0o1777)?;
         let contents = [&config.hosts, &config.resolver, &format!("{}\n", config.hostname)];
         for ((name, _), content) in FILES.iter().zip(contents) {
-            fs::write(folder.join(name), content)?;
+            shared.store.write(folder.join(name), content, 0o644)?;
         }
         let (sender, receiver) = oneshot::channel();
         let (name, network) = (Pod::process_name(config), shared.network.clone());

@@ -10,6 +10,8 @@ use std::sync::Arc;
 
 use harness_vtime::{Error, Isolation, Launch, Root};
 use mini_apiserver::kubelet::engine::ContainerConfig;
+use mini_apiserver::rest_client::accessors::items;
+use serde_json::Value;
 
 use crate::image::Image;
 use crate::pod::Pod;
@@ -58,6 +60,7 @@ impl Program {
             root.freeze();
         }
         let (ids, home) = find_user(&root, &image, config)?;
+        grant_privileges(shared, pod, config, ids[0] == 0, &mut root)?;
         if image.is_machine {
             let folder = volumes::pod_folder(pod.uid()).join(format!("user-{number}"));
             adapt_machine(shared, &mut root, &folder, ids, &home)
@@ -151,6 +154,37 @@ impl Program {
     }
 }
 
+/// Returns the manifest of a container.
+pub(crate) fn spec_of(config: &ContainerConfig) -> &Value {
+    let lists = ["/spec/initContainers", "/spec/containers"].into_iter();
+    let mut all = lists.flat_map(|list| items(&config.pod.object, list));
+    all.find(|it| it["name"] == config.name).unwrap_or(&Value::Null)
+}
+
+/// Lets a privileged container change the kernel settings of its node, and lets later containers see that.
+fn grant_privileges(
+    shared: &Shared,
+    pod: &Pod,
+    config: &ContainerConfig,
+    is_root: bool,
+    root: &mut Root,
+) -> Result<(), String> {
+    let context = &spec_of(config)["securityContext"];
+    let mut added = items(context, "/capabilities/add").iter().filter_map(Value::as_str);
+    let is_privileged = context["privileged"] == true;
+    let may_mount =
+        is_privileged || added.any(|it| ["ALL", "SYS_ADMIN"].contains(&&*it.to_uppercase()));
+    if !may_mount {
+        root.confine();
+    }
+    let settings = Path::new("settings").join(&pod.machine);
+    if !may_mount && !shared.store.path(&settings).exists() {
+        return Ok(());
+    }
+    let copied = root.copy_kernel_settings(Some(&settings), is_privileged && is_root);
+    copied.map_err(|error| format!("cannot copy the settings of the kernel: {error}"))
+}
+
 fn mount_all(
     shared: &Shared,
     pod: &Pod,
@@ -174,7 +208,7 @@ fn mount_all(
     if config.message_path.is_empty() {
         return Ok(());
     }
-    let created = fs::write(shared.store.path(message), "");
+    let created = shared.store.write(message, "", 0o666);
     mount(created.map(|()| message.to_owned()), &config.message_path, false)
 }
 
@@ -187,7 +221,7 @@ fn adapt_machine(
     [user, group]: [u32; 2],
     home: &str,
 ) -> io::Result<()> {
-    fs::create_dir_all(shared.store.path(folder.join("kube")))?;
+    shared.store.create_folder(folder.join("kube"), volumes::FOLDER_MODE)?;
     let is_own = |root: &Root, path: &Path| {
         root.find(path).is_some_and(|place| !place.starts_with(shared.store.path("")))
     };
@@ -202,7 +236,7 @@ fn adapt_machine(
     for (name, number, line) in lines {
         let path = Path::new("/etc").join(name);
         if is_own(root, &path) && find_entry(root, &path, &number.to_string()).is_none() {
-            fs::write(shared.store.path(folder.join(name)), line + &fs::read_to_string(&path)?)?;
+            shared.store.write(folder.join(name), line + &fs::read_to_string(&path)?, 0o644)?;
             root.mount(&folder.join(name), &path, false)?;
         }
     }

@@ -1,8 +1,9 @@
 //! The folders of volumes in the store.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::io;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
 use harness_vtime::Store;
@@ -10,6 +11,11 @@ use mini_apiserver::kubelet::engine::{Files, Volume, VolumeMount};
 
 /// The link to the current files of a volume. Programs watch for its replacement.
 const CURRENT: &str = "..data";
+/// The mode of an `emptyDir`, on which the kubelet builds the other volumes of a pod too.
+const POD_VOLUME_MODE: u32 = 0o777;
+pub(crate) const FOLDER_MODE: u32 = 0o755;
+/// `MAXSYMLINKS` of Linux.
+const LINKS_MAX: usize = 40;
 
 pub(crate) fn pod_folder(uid: &str) -> PathBuf {
     Path::new("pods").join(uid)
@@ -26,37 +32,61 @@ pub(crate) fn source(
     pod: &str,
     mount: &VolumeMount,
 ) -> io::Result<PathBuf> {
-    let mut name = match &mount.volume {
-        Volume::Pod(volume) => of_pod(pod, volume),
-        Volume::Persistent(volume) => Path::new("persistent").join(volume),
-        Volume::Node(path) => Path::new("nodes").join(machine).join(path.trim_start_matches('/')),
-    };
-    for step in Path::new(&mount.sub_path) {
-        name.push(step);
-        // The kernel would follow it on this machine.
-        if store.path(&name).read_link().is_ok_and(|target| target.is_absolute()) {
-            return Err(io::Error::other(format!(
-                "subpath {:?} is outside of its volume",
-                mount.sub_path
-            )));
+    let (top, mode) = match &mount.volume {
+        Volume::Pod(volume) => (of_pod(pod, volume), POD_VOLUME_MODE),
+        Volume::Persistent(volume) => (Path::new("persistent").join(volume), FOLDER_MODE),
+        Volume::Node(path) => {
+            let node = Path::new("nodes").join(machine);
+            (follow(store, &node, path.trim_start_matches('/'))?, FOLDER_MODE)
         }
-    }
-    if !store.path(&name).exists() {
-        fs::create_dir_all(store.path(&name))?;
+    };
+    store.create_folder(&top, mode)?;
+    let name = follow(store, &top, &mount.sub_path)?;
+    // The folders of a subpath get the mode of their volume.
+    let mode = store.path(&top).metadata()?.mode();
+    let missing = name.ancestors().take_while(|it| !store.path(it).exists());
+    missing
+        .collect::<Vec<_>>()
+        .into_iter()
+        .rev()
+        .try_for_each(|it| store.create_folder(it, mode))?;
+    Ok(name)
+}
+
+/// Returns the name without links of a path below `top`. A container can have left a link there, which the kernel would
+/// follow to the files of this machine.
+fn follow(store: &Store, top: &Path, path: &str) -> io::Result<PathBuf> {
+    let outside = || io::Error::other(format!("subpath {path:?} is outside of its volume"));
+    let steps = |path: &Path| Vec::from_iter(path.iter().rev().map(OsStr::to_owned));
+    let (mut name, mut open, mut links) = (top.to_owned(), steps(Path::new(path)), 0);
+    while let Some(step) = open.pop() {
+        match step.to_str() {
+            Some(".") => continue,
+            Some("..") if name != top => _ = name.pop(),
+            Some(".." | "/") => return Err(outside()),
+            _ => name.push(step),
+        }
+        if let Ok(target) = store.path(&name).read_link() {
+            links += 1;
+            if links > LINKS_MAX {
+                return Err(rustix::io::Errno::LOOP.into());
+            }
+            name.pop();
+            open.extend(steps(&target));
+        }
     }
     Ok(name)
 }
 
 /// Replaces the files of a volume at once, with the links of the kubelet's `AtomicWriter`. Each `version` is new.
-pub(crate) fn replace(folder: &Path, version: u64, files: &Files) -> io::Result<()> {
-    let (name, current) = (format!("..{version}"), folder.join(CURRENT));
-    fs::create_dir_all(folder.join(&name))?;
+pub(crate) fn replace(store: &Store, volume: &Path, version: u64, files: &Files) -> io::Result<()> {
+    let (name, folder) = (format!("..{version}"), store.path(volume));
+    let current = folder.join(CURRENT);
+    store.create_folder(volume, POD_VOLUME_MODE)?;
+    store.create_folder(volume.join(&name), FOLDER_MODE)?;
     for (path, (content, mode)) in files {
-        let path = folder.join(&name).join(path);
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        fs::write(&path, content)?;
         // The container's user owns the files here. In Kubernetes it reads them as a member of their group.
-        fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o400))?;
+        store.write(volume.join(&name).join(path), content, mode | 0o400)?;
     }
     let (previous, next) = (current.read_link(), folder.join("..data_tmp"));
     symlink(&name, &next).and_then(|()| fs::rename(next, &current))?;
@@ -74,4 +104,27 @@ pub(crate) fn replace(folder: &Path, version: u64, files: &Files) -> io::Result<
         }
     }
     fs::remove_dir_all(previous)
+}
+
+#[test]
+fn subpath_follows_links_only_within_its_volume() -> Result<(), Box<dyn std::error::Error>> {
+    let Ok(store) = Store::new() else {
+        assert!(!test_support::is_met(false, "user namespaces"));
+        return Ok(());
+    };
+    store.create_folder("top/a/b", FOLDER_MODE)?;
+    let links = [
+        ("in", "a/b/../b"),
+        ("up", "a/../.."),
+        ("whole", "/etc"),
+        ("chain", "whole"),
+        ("loop", "loop"),
+    ];
+    links
+        .into_iter()
+        .try_for_each(|(name, target)| symlink(target, store.path("top").join(name)))?;
+    let follow = |path| follow(&store, Path::new("top"), path).ok();
+    assert_eq!(follow("./in/new"), Some("top/a/b/new".into()));
+    assert_eq!(["up", "whole/x", "chain", "loop"].map(follow), [const { None }; 4]);
+    Ok(())
 }

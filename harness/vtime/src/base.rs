@@ -7,7 +7,10 @@ use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+
+use rustix::process;
 
 use crate::store::Store;
 
@@ -17,6 +20,9 @@ const OWN: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
 const EMPTY: [&str; 6] = ["/boot", "/lost+found", "/media", "/mnt", "/snap", "/tmp"];
 /// A folder with more entries is not built anew, because each costs a mount at every start. It is read-only.
 const ENTRIES_MAX: usize = 500;
+/// The levels below a folder of the root in which closed folders are found. Reading all would take minutes.
+const LEVELS: usize = 2;
+const OTHER_LEVELS: [(&str, usize); 2] = [("/home", 1), ("/var", 4)];
 
 /// The files with which a container begins. No container can change them.
 #[derive(Clone, Debug)]
@@ -36,23 +42,33 @@ pub(crate) enum Part {
     },
     /// A file or a folder of the machine that cannot be written.
     Fixed(PathBuf),
+    /// An empty folder on top of one that no container can enter.
+    Closed,
 }
 
 impl Base {
     /// Returns the files of this machine. `/tmp`, `/mnt` and the like are empty, unless a path of `needed` is in them.
+    /// So is a folder that only another user can enter, such as the data of a server that is installed here.
     ///
     /// # Errors
     /// The root folder or the list of mounts cannot be read.
     pub fn of_machine(needed: &[PathBuf]) -> io::Result<Self> {
         let (mounts, mut base) = (mount_points()?, Base { parts: Vec::new() });
+        let (visitor, mut closed) = (Visitor::of_this_process()?, Vec::new());
         for path in entries(Path::new("/"))? {
             let is_in = |list: &[&str]| list.iter().any(|it| path == Path::new(it));
             if is_in(&OWN) || is_in(&EMPTY) && !needed.iter().any(|it| it.starts_with(&path)) {
                 base.parts.push((path, Part::Folder));
             } else {
-                base.add(path.clone(), path, &mounts);
+                base.add(path.clone(), path.clone(), &mounts);
+                let other = OTHER_LEVELS.iter().find(|(top, _)| path == Path::new(top));
+                visitor.find_closed(path, other.map_or(LEVELS, |it| it.1), &mut closed);
             }
         }
+        closed.retain(|folder| !needed.iter().any(|it| it.starts_with(folder)));
+        closed.sort();
+        base.parts.retain(|(path, _)| !closed.iter().any(|it| path.starts_with(it) && path != it));
+        base.parts.extend(closed.into_iter().map(|path| (path, Part::Closed)));
         Ok(base)
     }
 
@@ -90,6 +106,35 @@ impl Base {
             for entry in entries {
                 self.add(path.join(entry.file_name().unwrap_or_default()), entry, mounts);
             }
+        }
+    }
+}
+
+/// The user of a container, as the files of the machine know it. Root has no further rights there.
+struct Visitor {
+    user: u32,
+    groups: Vec<u32>,
+}
+
+impl Visitor {
+    fn of_this_process() -> io::Result<Self> {
+        let groups = process::getgroups()?.into_iter().chain([process::getegid()]);
+        Ok(Visitor {
+            user: process::geteuid().as_raw(),
+            groups: groups.map(|it| it.as_raw()).collect(),
+        })
+    }
+
+    /// Adds the folders that it cannot enter, down to `levels` below `folder`.
+    fn find_closed(&self, folder: PathBuf, levels: usize, closed: &mut Vec<PathBuf>) {
+        let Some(found) = folder.symlink_metadata().ok().filter(|it| it.is_dir()) else { return };
+        let right = if self.groups.contains(&found.gid()) { 0o010 } else { 0o001 };
+        if found.uid() != self.user && found.mode() & right == 0 {
+            closed.push(folder);
+        } else if levels > 0 {
+            let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+            let folders = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+            folders.for_each(|it| self.find_closed(it.path(), levels - 1, closed));
         }
     }
 }
@@ -141,4 +186,30 @@ fn folder_with_a_mount_below_it_is_built_from_its_entries() {
         base.parts.iter().map(describe).collect::<Vec<_>>(),
         ["/ Folder", "/a Layer", "/b c Folder", "/b c/file Fixed", "/b c/mounted Layer"]
     );
+}
+
+#[test]
+fn folder_is_closed_if_neither_its_group_nor_others_may_enter_it() -> io::Result<()> {
+    let top = tempfile::tempdir()?;
+    let modes =
+        [("", 0o755), ("own", 0o700), ("group", 0o750), ("open", 0o755), ("open/own", 0o700)];
+    for (name, mode) in modes {
+        let path = top.path().join(name);
+        fs::create_dir_all(&path).and_then(|()| crate::files::set_mode(&path, mode))?;
+    }
+    let (user, group) = top.path().metadata().map(|it| (it.uid(), it.gid()))?;
+    let find = |user, groups: &[u32], levels| {
+        let mut closed = Vec::new();
+        Visitor { user, groups: groups.to_vec() }.find_closed(
+            top.path().into(),
+            levels,
+            &mut closed,
+        );
+        let names = closed.iter().filter_map(|it| it.strip_prefix(top.path()).ok()?.to_str());
+        Vec::from_iter(names.collect::<std::collections::BTreeSet<_>>()).join(" ")
+    };
+    assert_eq!(find(user, &[], 2), "");
+    assert_eq!(find(user + 1, &[group], 2), "open/own own");
+    assert_eq!(find(user + 1, &[], 1), "group own");
+    Ok(())
 }

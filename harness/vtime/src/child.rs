@@ -171,7 +171,7 @@ impl Child {
     /// # Errors
     /// It has ended.
     pub fn interior(&self) -> io::Result<Interior> {
-        Interior::of(self.life.pid)
+        Interior::of(self.life.pid, self.life.site.as_ref())
     }
 
     /// Queues `SIGTERM` for the first process. In namespaces it has the number 1, as in a container, so the signal

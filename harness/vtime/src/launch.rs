@@ -272,7 +272,7 @@ impl Launch {
         let patch = Patch::new()?;
         let (output, writer) = pipe_with(PipeFlags::CLOEXEC).to("create a pipe")?;
         rustix::io::ioctl_fionbio(&output, true).to("create a pipe")?;
-        let input = File::open("/dev/null").to("open /dev/null")?;
+        let null = File::open("/dev/null").to("open /dev/null")?;
         let hosts = format!("127.0.0.1 localhost {}\n::1 ip6-localhost\n", self.hostname);
         self.file(HOSTS, hosts);
         let variables = self.environment.iter().map(|(name, value)| {
@@ -281,12 +281,14 @@ impl Launch {
         let site = self.site.as_ref().map(|(site, _)| site.plan(&self.hostname, self.address));
         let (container, mounted) = site.transpose()?.unzip();
         let own_streams = self.streams.as_ref().map(|it| it.each_ref().map(AsFd::as_fd));
+        let input = self.site.as_ref().and_then(|(site, _)| site.empty_input());
+        let input = input.unwrap_or(null.as_fd());
         let plan = Plan {
             program: self.c_string(self.find_program()?)?,
             arguments: self.command.iter().map(|it| self.c_string(it)).collect::<Result<_, _>>()?,
             environment: variables.collect::<Result<_, _>>()?,
             directory: self.directory.as_ref().map(|it| self.c_string(it)).transpose()?,
-            streams: own_streams.unwrap_or([input.as_fd(), writer.as_fd(), writer.as_fd()]),
+            streams: own_streams.unwrap_or([input, writer.as_fd(), writer.as_fd()]),
             filter: calls::filter(calls::Equipment {
                 has_own_address: self.has_own_address,
                 has_disk: self.disk.is_some(),

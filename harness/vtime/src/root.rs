@@ -5,30 +5,41 @@
 //! a folder of a user whom the namespace does not map could not be copied there.
 
 use std::ffi::{CString, OsString};
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use rustix::io::Errno;
 
 use crate::base::{Base, Part};
+use crate::files::{self, FOLDER_MODE};
 use crate::kernel::{Mount, MountKind};
+use crate::kernel_settings;
 use crate::store::Store;
 
 /// The folder in which [`Root::keep_base`] shows the base.
 const KEPT: &str = "/.machine";
 const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
-const STREAMS: [(&str, &str); 4] =
-    [("fd", ""), ("stdin", "/0"), ("stdout", "/1"), ("stderr", "/2")];
+/// The links in `/dev`, with their targets.
+const LINKS: [(&str, &str); 5] = [
+    ("fd", "/proc/self/fd"),
+    ("stdin", "/proc/self/fd/0"),
+    ("stdout", "/proc/self/fd/1"),
+    ("stderr", "/proc/self/fd/2"),
+    ("ptmx", "pts/ptmx"),
+];
+/// The mode of a folder for all users.
+const PUBLIC: u32 = 0o1777;
 /// `MAXSYMLINKS` of Linux.
 const LINKS_MAX: usize = 40;
 
 /// The file system of one container, for [`Launch::root`](crate::Launch::root). Its paths are absolute.
 pub struct Root {
     pub(crate) store: Arc<Store>,
+    pub(crate) is_confined: bool,
     /// Its folder in the store.
     name: PathBuf,
     /// The folders of the base, each with the places at which this process finds its files, the upper one first.
@@ -45,11 +56,13 @@ type Step = (Kind, PathBuf, PathBuf);
 #[derive(Clone)]
 enum Kind {
     Bind,
+    Cover,
     ReadOnly,
     /// With the folder of its upper layer in the store.
     Overlay(PathBuf),
     Freeze,
     Processes,
+    Terminals,
 }
 
 impl Root {
@@ -60,12 +73,13 @@ impl Root {
     pub fn new(store: Arc<Store>, name: impl Into<PathBuf>, base: &Base) -> io::Result<Self> {
         let name = name.into();
         let top = store.path(name.join("root"));
-        fs::create_dir_all(&top)?;
+        files::create_folder(&top, FOLDER_MODE)?;
         let mut root = Root {
             layers: vec![("/".into(), vec![top.clone()])],
             volumes: Vec::new(),
             base_steps: vec![(Kind::Bind, store.inner_path(name.join("root")), "/".into())],
             volume_steps: Vec::new(),
+            is_confined: false,
             store,
             name,
         };
@@ -78,13 +92,19 @@ impl Root {
 
     fn add_part(&mut self, path: &Path, place: PathBuf, part: &Part) -> io::Result<()> {
         let (kind, source, places) = match part {
-            Part::Folder => return fs::create_dir_all(place),
+            Part::Folder => return files::create_folder(&place, FOLDER_MODE),
             Part::Link(target) => return symlink(target, place),
+            Part::Closed => {
+                let empty = self.name.join(self.layers.len().to_string());
+                self.store.create_folder(&empty, FOLDER_MODE)?;
+                self.layers.push((path.to_owned(), vec![self.store.path(&empty)]));
+                self.base_steps.push((Kind::Cover, self.store.inner_path(empty), path.to_owned()));
+                return Ok(());
+            }
             Part::Fixed(source) => (Kind::ReadOnly, source, vec![source.clone()]),
             Part::Layer { source, place: lower } => {
                 let layer = self.name.join(self.layers.len().to_string());
-                let [upper, work] = ["upper", "work"].map(|it| self.store.path(layer.join(it)));
-                fs::create_dir_all(&upper).and_then(|()| fs::create_dir(work))?;
+                let upper = self.create_layer(&layer, lower)?;
                 (Kind::Overlay(layer), source, vec![upper, lower.clone()])
             }
         };
@@ -94,23 +114,85 @@ impl Root {
         Ok(())
     }
 
+    /// Creates the folders of an overlay, and returns the place of the upper one.
+    fn create_layer(&self, layer: &Path, lower: &Path) -> io::Result<PathBuf> {
+        let [upper, work] = ["upper", "work"].map(|it| self.store.path(layer.join(it)));
+        files::create_folder(&upper, mode_above(lower))?;
+        fs::create_dir(work).map(|()| upper)
+    }
+
     fn add_system_folders(&mut self) -> io::Result<()> {
         for folder in ["/tmp", "/var/tmp"] {
-            let place = self.create_folder(Path::new(folder))?;
-            fs::set_permissions(place, fs::Permissions::from_mode(0o1777))?;
+            files::set_mode(&self.create_folder(Path::new(folder))?, PUBLIC)?;
         }
         let devices = self.name.join("dev");
-        fs::create_dir_all(self.store.path(devices.join("shm")))?;
-        for (name, suffix) in STREAMS {
-            symlink(format!("/proc/self/fd{suffix}"), self.store.path(devices.join(name)))?;
+        self.store.create_folder(devices.join("shm"), PUBLIC)?;
+        for (name, target) in LINKS {
+            symlink(target, self.store.path(devices.join(name)))?;
         }
         self.mount(&devices, Path::new("/dev"), false)?;
-        let devices = DEVICES.map(|name| (Kind::Bind, Path::new("/dev").join(name)));
+        // A device on a read-only mount can be written, but it keeps its mode and its times.
+        let devices = DEVICES.map(|name| (Kind::ReadOnly, Path::new("/dev").join(name)));
         let others = [(Kind::Processes, "/proc".into()), (Kind::ReadOnly, "/sys".into())];
         for (kind, path) in devices.into_iter().chain(others).filter(|(_, path)| path.exists()) {
             self.add_volume(kind, path.clone(), path.clone(), &path)?;
         }
+        self.create_folder(Path::new("/dev/pts"))?;
+        self.volume_steps.push((Kind::Terminals, PathBuf::new(), "/dev/pts".into()));
         Ok(())
+    }
+
+    /// Takes from the root of the container the right to mount and to unmount, as Kubernetes does without privileges.
+    #[doc(hidden)]
+    pub fn confine(&mut self) {
+        self.is_confined = true;
+    }
+
+    /// Replaces the settings of the kernel, which are read-only, by a copy. Containers that name the same folder of the
+    /// store as `shared` begin with the changes of the earlier ones.
+    ///
+    /// # Errors
+    /// The store is full.
+    #[doc(hidden)]
+    pub fn copy_kernel_settings(
+        &mut self,
+        shared: Option<&Path>,
+        is_writable: bool,
+    ) -> io::Result<()> {
+        let (copy, own) = (kernel_settings::store()?, self.name.join("settings"));
+        let shared = shared.unwrap_or(&own);
+        let earlier = (0..).map(|number| shared.join(number.to_string()));
+        let earlier: Vec<_> = earlier.take_while(|it| self.store.path(it).exists()).collect();
+        let layers = if is_writable { shared } else { &own }.join(earlier.len().to_string());
+        for folder in kernel_settings::FOLDERS.into_iter().filter(|it| Path::new(it).is_dir()) {
+            let (name, layer) = (&folder[1..], layers.join(&folder[1..]));
+            let upper = self.create_layer(&layer, &copy.path(name))?;
+            for changes in &earlier {
+                files::copy(&self.store.path(changes.join(name).join("upper")), &upper)?;
+            }
+            self.volume_steps.push((Kind::Overlay(layer), copy.inner_path(name), folder.into()));
+            self.volume_steps
+                .extend((!is_writable).then(|| (Kind::Freeze, PathBuf::new(), folder.into())));
+        }
+        let live = kernel_settings::LIVE.into_iter().filter(|it| Path::new(it).exists());
+        self.volume_steps.extend(live.map(|path| (Kind::ReadOnly, path.into(), path.into())));
+        Ok(())
+    }
+
+    /// Copies a folder of the base, if it exists, to a new one for [`Root::mount`]. Returns its name in the store. It is
+    /// removed with this file system.
+    ///
+    /// # Errors
+    /// The store is full.
+    #[doc(hidden)]
+    pub fn copy_folder(&self, path: &Path) -> io::Result<PathBuf> {
+        let mut names = (0..).map(|number| self.name.join(format!("copy-{number}")));
+        let name = names.find(|it| !self.store.path(it).exists()).expect("the numbers are endless");
+        self.store.create_folder(&name, FOLDER_MODE)?;
+        for place in self.places(&self.resolve(path)?).iter().rev().filter(|it| it.is_dir()) {
+            files::copy(place, &self.store.path(&name))?;
+        }
+        Ok(name)
     }
 
     /// Mounts a file or a folder of the store. A mount that lies in another one has to follow it.
@@ -131,7 +213,10 @@ impl Root {
     ) -> io::Result<()> {
         let (path, is_folder) = (self.resolve(path)?, place.metadata()?.is_dir());
         match self.existing(&path).map(|it| it.is_dir()) {
-            None => create(&self.own_place(&path)?, is_folder)?,
+            None => {
+                path.parent().map(|parent| self.create_folder(parent)).transpose()?;
+                create(&self.own_place(&path)?, is_folder)?;
+            }
             Some(false) if is_folder => return Err(Errno::NOTDIR.into()),
             Some(true) if !is_folder => return Err(Errno::ISDIR.into()),
             Some(_) => {}
@@ -146,8 +231,16 @@ impl Root {
     /// # Errors
     /// A file is in its way.
     pub fn create_folder(&mut self, path: &Path) -> io::Result<PathBuf> {
-        let place = self.own_place(&self.resolve(path)?)?;
-        fs::create_dir_all(&place).map(|()| place)
+        let path = self.resolve(path)?;
+        let place = self.own_place(&path)?;
+        let missing = path.ancestors().map(|it| self.places(it)).take_while(|it| !it[0].is_dir());
+        for places in missing.collect::<Vec<_>>().into_iter().rev() {
+            files::create_folder(
+                &places[0],
+                places.get(1).map_or(FOLDER_MODE, |it| mode_above(it)),
+            )?;
+        }
+        Ok(place)
     }
 
     /// Shows the base, without the mounts on it, in a folder of its own. Returns that folder.
@@ -230,7 +323,9 @@ impl Root {
         for (kind, source, path) in self.base_steps.iter().chain(&self.volume_steps) {
             let kind = match kind {
                 Kind::Bind => MountKind::Bind,
+                Kind::Cover => MountKind::Cover,
                 Kind::ReadOnly => MountKind::ReadOnly,
+                Kind::Terminals => MountKind::Terminals,
                 Kind::Freeze => MountKind::Freeze,
                 Kind::Processes => MountKind::Processes,
                 // If not even these two work, the kernel lacks the feature.
@@ -266,10 +361,16 @@ fn below(folder: &Path, path: &Path) -> PathBuf {
 
 fn create(place: &Path, is_folder: bool) -> io::Result<()> {
     if is_folder {
-        return fs::create_dir_all(place);
+        files::create_folder(place, FOLDER_MODE)
+    } else {
+        files::write(place, b"", 0o644)
     }
-    place.parent().map_or(Ok(()), fs::create_dir_all)?;
-    File::create_new(place).map(drop)
+}
+
+/// Returns the mode for a folder of an upper layer, which hides that of the folder below it.
+fn mode_above(lower: &Path) -> u32 {
+    let found = lower.metadata().ok().filter(|it| it.is_dir());
+    found.map_or(FOLDER_MODE, |it| it.mode() | 0o700)
 }
 
 fn overlay_options(lower: &Path, layer: &Path) -> io::Result<CString> {

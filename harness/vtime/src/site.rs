@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::net::IpAddr;
-use std::os::fd::OwnedFd;
+use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -13,14 +13,18 @@ use crate::root::Root;
 
 /// The namespaces of a running container, for [`Launch::inside`](crate::Launch::inside).
 #[derive(Clone)]
-pub struct Interior(Arc<[OwnedFd]>);
+pub struct Interior {
+    namespaces: Arc<[OwnedFd]>,
+    is_confined: bool,
+}
 
 impl Interior {
-    pub(crate) fn of(pid: i32) -> io::Result<Self> {
+    pub(crate) fn of(pid: i32, site: Option<&Site>) -> io::Result<Self> {
         let open = |kind| File::open(format!("/proc/{pid}/ns/{kind}")).map(OwnedFd::from);
         // The first gives the right to enter the others.
         let namespaces = ["user", "net", "uts", "ipc", "mnt"].into_iter().map(open);
-        namespaces.collect::<io::Result<_>>().map(Interior)
+        let is_confined = site.is_some_and(Site::is_confined);
+        Ok(Interior { namespaces: namespaces.collect::<io::Result<_>>()?, is_confined })
     }
 }
 
@@ -38,14 +42,35 @@ impl Site {
         hostname: &str,
         address: Option<IpAddr>,
     ) -> Result<(Container<'_>, Vec<PathBuf>), Error> {
+        let is_confined = self.is_confined();
         match self {
-            Site::Running(Interior(entered)) => Ok((Container { entered, new: None }, Vec::new())),
+            Site::Running(Interior { namespaces: entered, .. }) => {
+                Ok((Container { entered, new: None, is_confined }, Vec::new()))
+            }
             Site::New(root, ids) => {
                 let (mounts, paths) = root.steps().to("prepare the mounts")?.into_iter().unzip();
                 let new =
                     NewContainer { hostname: hostname.to_owned(), address, ids: *ids, mounts };
-                Ok((Container { entered: root.store.namespaces(), new: Some(new) }, paths))
+                Ok((
+                    Container { entered: root.store.namespaces(), new: Some(new), is_confined },
+                    paths,
+                ))
             }
+        }
+    }
+
+    /// Returns `/dev/null` on a read-only mount, so that a `chmod /dev/stdin` does not reach that of the machine.
+    pub fn empty_input(&self) -> Option<BorrowedFd<'_>> {
+        match self {
+            Site::New(root, _) => Some(root.store.null_device()),
+            Site::Running(_) => None,
+        }
+    }
+
+    fn is_confined(&self) -> bool {
+        match self {
+            Site::New(root, _) => root.is_confined,
+            Site::Running(interior) => interior.is_confined,
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use std::ffi::OsStr;
 use std::fs;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -10,17 +11,17 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::error::{Context, Error, Requirement};
-use crate::kernel;
+use crate::{files, kernel};
 
-/// The user namespace, the mount namespace and the root folder of the file system. A process has only one, because
-/// a container can mount only from the namespace that it is made of.
-static FILE_SYSTEM: OnceLock<[OwnedFd; 3]> = OnceLock::new();
+/// The descriptors of [`kernel::create_store`]. A process has only one file system, because a container can
+/// mount only from the namespace that it is made of.
+static FILE_SYSTEM: OnceLock<[OwnedFd; 4]> = OnceLock::new();
 static STORES: AtomicU64 = AtomicU64::new(0);
 
 /// A folder of that file system, whose files a [`Root`](crate::Root) can mount. It is removed when this is dropped.
 #[derive(Debug)]
 pub struct Store {
-    file_system: &'static [OwnedFd; 3],
+    file_system: &'static [OwnedFd; 4],
     name: String,
 }
 
@@ -50,6 +51,29 @@ impl Store {
         Path::new(&format!("/proc/self/fd/{root}/{}", self.name)).join(name)
     }
 
+    /// Creates a folder unless it exists. Its missing parents get the mode 755, whatever the umask of this process.
+    ///
+    /// # Errors
+    /// A file is in its way, or the store is full.
+    #[doc(hidden)]
+    pub fn create_folder(&self, name: impl AsRef<Path>, mode: u32) -> io::Result<()> {
+        files::create_folder(&self.path(name), mode)
+    }
+
+    /// Writes a file with exactly this mode, and creates its parents.
+    ///
+    /// # Errors
+    /// As [`Store::create_folder`].
+    #[doc(hidden)]
+    pub fn write(
+        &self,
+        name: impl AsRef<Path>,
+        content: impl AsRef<[u8]>,
+        mode: u32,
+    ) -> io::Result<()> {
+        files::write(&self.path(name), content.as_ref(), mode)
+    }
+
     /// Removes a folder with its content, whatever permissions a program has given them.
     pub fn remove(&self, name: impl AsRef<Path>) {
         let path = self.path(name);
@@ -67,6 +91,10 @@ impl Store {
     /// Returns the namespaces in which that path is valid.
     pub(crate) fn namespaces(&self) -> &[OwnedFd] {
         &self.file_system[..2]
+    }
+
+    pub(crate) fn null_device(&self) -> BorrowedFd<'_> {
+        self.file_system[3].as_fd()
     }
 }
 

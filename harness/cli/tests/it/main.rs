@@ -4,6 +4,7 @@ mod analyses;
 mod branches;
 mod claims;
 mod cli;
+mod editors;
 mod examples;
 mod files;
 mod harm;

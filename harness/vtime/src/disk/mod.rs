@@ -22,6 +22,7 @@ use harness_env::{Env, Lock, Tasks};
 use rustix::fs::{FileType, Stat};
 use rustix::io::Errno;
 
+use crate::files::FOLDER_MODE;
 use crate::root::Root;
 use crate::store::Store;
 use content::Content;
@@ -92,7 +93,7 @@ impl Disk {
     /// The store is full.
     pub fn new(store: Arc<Store>, name: impl AsRef<Path>) -> io::Result<Self> {
         let [name, kept] = ["files", "kept"].map(|it| name.as_ref().join(it));
-        [&name, &kept].into_iter().try_for_each(|it| fs::create_dir_all(store.path(it)))?;
+        [&name, &kept].into_iter().try_for_each(|it| store.create_folder(it, FOLDER_MODE))?;
         let state = State {
             device_number: rustix::fs::stat(store.path(&name))?.st_dev,
             contents: BTreeMap::new(),

@@ -4,12 +4,13 @@
 //! it, and it may fail. But when it is undone, all later ones have been, so the names show whether it took place.
 
 use std::collections::VecDeque;
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::Moment;
+use crate::files::set_mode;
 
 /// A call that changes names. The paths are those on the disk.
 pub(crate) enum Change {
@@ -94,18 +95,31 @@ impl Names {
     pub fn lose_power(&mut self, random: &mut fastrand::Rng) -> io::Result<usize> {
         let kept = if random.bool() { 0 } else { random.u64(..=self.records.len() as u64) };
         self.commit_first(self.durable + kept);
-        let undone = self.records.iter().rev().map(|record| self.undo(record).map(usize::from));
+        let mut unlocked = Vec::new();
+        if !self.records.is_empty() {
+            unlock(&self.top, &mut unlocked)?;
+        }
+        let undone = self
+            .records
+            .iter()
+            .rev()
+            .map(|record| self.undo(record, &mut unlocked).map(usize::from));
         let undone = undone.sum();
+        unlocked
+            .into_iter()
+            .try_for_each(|(folder, permissions)| folder.set_permissions(permissions))?;
         self.commit_first(u64::MAX);
         undone
     }
 
     /// Returns whether the call had taken place.
-    fn undo(&self, record: &Record) -> io::Result<bool> {
+    fn undo(&self, record: &Record, unlocked: &mut Unlocked) -> io::Result<bool> {
         let freed = match &record.change {
             Change::Create(path) if self.exists(path) => {
                 let path = self.top.join(path);
-                return fs::remove_file(&path).or_else(|_| fs::remove_dir_all(path)).map(|()| true);
+                let is_folder = path.symlink_metadata()?.is_dir();
+                return if is_folder { fs::remove_dir_all(path) } else { fs::remove_file(path) }
+                    .map(|()| true);
             }
             Change::Remove(path) if !self.exists(path) => path,
             Change::Rename(from, to) if !self.exists(from) => {
@@ -118,8 +132,9 @@ impl Names {
         match &record.displaced {
             Some(Displaced::File(kept)) => fs::rename(kept, freed)?,
             Some(Displaced::Folder(permissions)) => {
-                fs::create_dir(&freed)
-                    .and_then(|()| fs::set_permissions(freed, permissions.clone()))?;
+                fs::create_dir(&freed)?;
+                fs::set_permissions(&freed, permissions.clone())?;
+                unlock(&freed, unlocked)?;
             }
             None => {}
         }
@@ -148,6 +163,25 @@ impl Names {
     }
 }
 
+/// Folders that are writable for the moment, each with the permissions that its program has given it.
+type Unlocked = Vec<(File, Permissions)>;
+
+/// Lets this process change a folder and those below it. Only root could do that whatever their permissions.
+fn unlock(folder: &Path, unlocked: &mut Unlocked) -> io::Result<()> {
+    let found = folder.symlink_metadata()?;
+    if found.mode() & 0o700 != 0o700 {
+        set_mode(folder, found.mode() | 0o700)?;
+        unlocked.push((File::open(folder)?, found.permissions()));
+    }
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            unlock(&entry.path(), unlocked)?;
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -161,6 +195,36 @@ mod tests {
             tree(&path).into_iter().chain([(path.clone(), fs::read_to_string(&path).ok())])
         };
         paths.flat_map(with_inner).collect()
+    }
+
+    #[test]
+    fn power_loss_reaches_into_read_only_folders_and_keeps_their_modes() -> io::Result<()> {
+        // This thread then has only the rights of an ordinary user.
+        let none = rustix::thread::CapabilitySet::empty();
+        let sets =
+            rustix::thread::CapabilitySets { effective: none, permitted: none, inheritable: none };
+        rustix::thread::set_capabilities(None, sets)?;
+        let mut counts = std::collections::BTreeSet::new();
+        for seed in 0..40 {
+            let (top, kept) = (tempfile::tempdir()?, tempfile::tempdir()?);
+            let (mut names, at) =
+                (Names::new(top.path().into(), kept.path().into()), |it| top.path().join(it));
+            fs::create_dir(at("old")).and_then(|()| fs::write(at("old/gone"), ""))?;
+            for path in ["old/new", "old/new/inner"] {
+                names.record(Moment::default(), Change::Create(path.into()))?;
+                fs::create_dir(at(path))?;
+            }
+            names.record(Moment::default(), Change::Remove("old/gone".into()))?;
+            fs::remove_file(at("old/gone"))?;
+            set_mode(&at("old/new"), 0).and_then(|()| set_mode(&at("old"), 0o555))?;
+            let undone = names.lose_power(&mut fastrand::Rng::with_seed(seed))?;
+            assert_eq!(at("old").metadata()?.mode() & 0o777, 0o555);
+            assert_eq!([at("old/gone").exists(), at("old/new").exists()], [undone > 0, undone < 3]);
+            counts.insert(undone);
+            unlock(top.path(), &mut Vec::new())?;
+        }
+        assert_eq!(counts, [0, 1, 2, 3].into());
+        Ok(())
     }
 
     #[test]

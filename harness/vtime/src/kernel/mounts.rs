@@ -4,9 +4,10 @@
 
 use std::ffi::{CStr, CString};
 use std::io;
+use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
 
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, RawDir};
 use rustix::io::Errno;
 
 use super::helper::in_helper;
@@ -16,6 +17,8 @@ use super::spawn::{IdMaps, check, reap};
 pub(crate) const STORE: &CStr = c"/run";
 /// From linux/mount.h.
 const MOUNT_ATTR_RDONLY: u64 = 1;
+/// The entries of /proc that Kubernetes makes read-only (`defaultReadonlyPaths`).
+const SETTINGS: [&CStr; 5] = [c"bus", c"fs", c"irq", c"sys", c"sysrq-trigger"];
 
 /// A step that builds a file system.
 pub(crate) struct Mount {
@@ -26,6 +29,8 @@ pub(crate) struct Mount {
 
 pub(crate) enum MountKind {
     Bind,
+    /// The same, unless the target has disappeared.
+    Cover,
     ReadOnly,
     /// An overlay with these options.
     Overlay(CString),
@@ -33,8 +38,10 @@ pub(crate) enum MountKind {
     OverlayOrReadOnly(CString),
     /// Makes all mounts at and below the target read-only.
     Freeze,
-    /// The processes of the namespace. A container that hides parts of /proc refuses that, and the source remains.
+    /// The processes of the namespace. A container that hides parts of /proc refuses that, and the source is shown.
     Processes,
+    /// Pseudoterminals of its own, if the kernel has them.
+    Terminals,
     /// Makes the target the root, and removes all else.
     Pivot,
 }
@@ -47,11 +54,19 @@ impl Mount {
         let overlay = |options| mount(c"overlay", target, c"overlay", 0, options);
         match kind {
             MountKind::Bind => bind(),
+            MountKind::Cover => {
+                bind().or_else(|it| if it == Errno::NOENT { Ok(()) } else { Err(it) })
+            }
             MountKind::ReadOnly => read_only(),
             MountKind::Overlay(options) => overlay(options),
             MountKind::OverlayOrReadOnly(options) => overlay(options).or_else(|_| read_only()),
             MountKind::Freeze => freeze(target),
-            MountKind::Processes => mount_processes(target).or_else(|_| bind()),
+            MountKind::Processes => mount_processes(source, target),
+            MountKind::Terminals => {
+                let flags = libc::MS_NOSUID | libc::MS_NOEXEC;
+                let _ = mount(c"devpts", target, c"devpts", flags, c"ptmxmode=0666,mode=0620");
+                Ok(())
+            }
             MountKind::Pivot => {
                 rustix::process::chdir(target.as_c_str())?;
                 rustix::process::pivot_root(c".", c".")?;
@@ -63,15 +78,26 @@ impl Mount {
     }
 }
 
-/// Creates an empty file system in new namespaces. Returns the user namespace, the mount namespace and the root
-/// folder. Only these descriptors keep it, so it ends with this process at the latest.
-pub(crate) fn create_store() -> io::Result<[OwnedFd; 3]> {
+/// Creates an empty file system in new namespaces. Returns the user namespace, the mount namespace, the root folder
+/// and `/dev/null`. Only these descriptors keep it, so it ends with this process at the latest.
+///
+/// The machine is read-only in these namespaces, and the kernel locks that in those of containers.
+pub(crate) fn create_store() -> io::Result<[OwnedFd; 4]> {
     let (maps, mut store) = (IdMaps::new(None), Err(Errno::PERM));
     let create = || {
         maps.write()?;
+        // A kernel that cannot do this refuses the mounts of a container too. A new /proc needs a writable old one.
+        if freeze(c"/").is_ok() {
+            set_attributes(c"/proc", 0, [0, MOUNT_ATTR_RDONLY])?;
+        }
         mount(c"tmpfs", STORE, c"tmpfs", 0, c"mode=755")?;
         let open = |path| rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty());
-        Ok([open(c"/proc/self/ns/user")?, open(c"/proc/self/ns/mnt")?, open(STORE)?])
+        Ok([
+            open(c"/proc/self/ns/user")?,
+            open(c"/proc/self/ns/mnt")?,
+            open(STORE)?,
+            open(c"/dev/null")?,
+        ])
     };
     let flags = libc::CLONE_NEWUSER | libc::CLONE_NEWNS;
     // SAFETY: `create` only makes system calls.
@@ -80,8 +106,43 @@ pub(crate) fn create_store() -> io::Result<[OwnedFd; 3]> {
     Ok(store?)
 }
 
-pub(super) fn mount_processes(target: &CStr) -> Result<(), Errno> {
-    mount(c"proc", target, c"proc", libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC, c"")
+/// Shows the processes of this namespace, or else those of `source`. Nothing of the machine can be written there.
+///
+/// The kernel judges a write to its settings by the user outside of the namespace, who can be root. That user can also
+/// change the mode of any entry, for the whole machine.
+pub(super) fn mount_processes(source: &CStr, target: &CStr) -> Result<(), Errno> {
+    let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;
+    if mount(c"proc", target, c"proc", flags, c"").is_err() {
+        return show_read_only(source, target);
+    }
+    let remount =
+        |more| mount(c"", target, c"", libc::MS_REMOUNT | libc::MS_BIND | flags | more, c"");
+    // A bind mount inherits this from its source.
+    remount(libc::MS_RDONLY)?;
+    let open = |path, flags| rustix::fs::open(path, flags | OFlags::CLOEXEC, Mode::empty());
+    let (before, folder) = (open(c".", OFlags::PATH), open(target, OFlags::DIRECTORY)?);
+    rustix::process::fchdir(&folder)?;
+    let (user, mut buffer) = (rustix::process::geteuid().as_raw(), [MaybeUninit::uninit(); 4096]);
+    let mut entries = RawDir::new(&folder, &mut buffer);
+    while let Some(entry) = entries.next().transpose()? {
+        let name = entry.file_name();
+        let is_shared = entry.file_type() != FileType::Symlink
+            && !matches!(name.to_bytes(), [b'.' | b'0'..=b'9', ..]);
+        let is_ours = || {
+            rustix::fs::statat(&folder, name, AtFlags::empty()).is_ok_and(|it| it.st_uid == user)
+        };
+        if is_shared && (SETTINGS.contains(&name) || is_ours()) {
+            mount(name, name, c"", libc::MS_BIND, c"")?;
+        }
+    }
+    remount(0)?;
+    before.and_then(rustix::process::fchdir).or_else(|_| rustix::process::chdir(c"/"))
+}
+
+/// Shows a folder of the kernel with all mounts below it. Before Linux 5.12, it stays as it is.
+pub(super) fn show_read_only(source: &CStr, target: &CStr) -> Result<(), Errno> {
+    mount(source, target, c"", libc::MS_BIND | libc::MS_REC, c"")?;
+    freeze(target).or_else(|error| if error == Errno::NOSYS { Ok(()) } else { Err(error) })
 }
 
 pub(super) fn mount(
@@ -97,11 +158,14 @@ pub(super) fn mount(
 }
 
 fn freeze(target: &CStr) -> Result<(), Errno> {
+    set_attributes(target, libc::AT_RECURSIVE, [MOUNT_ATTR_RDONLY, 0])
+}
+
+fn set_attributes(target: &CStr, flags: libc::c_int, [set, clear]: [u64; 2]) -> Result<(), Errno> {
     // The fields of `struct mount_attr`: set, clear, propagation and user namespace.
-    let attributes: [u64; 4] = [MOUNT_ATTR_RDONLY, 0, 0, 0];
+    let attributes: [u64; 4] = [set, clear, 0, 0];
     let (call, size) = (libc::SYS_mount_setattr, size_of_val(&attributes));
-    let (folder, flags) =
-        (libc::c_long::from(libc::AT_FDCWD), libc::c_long::from(libc::AT_RECURSIVE));
+    let (folder, flags) = (libc::c_long::from(libc::AT_FDCWD), libc::c_long::from(flags));
     // SAFETY: the kernel reads the string, and `size` bytes of the attributes.
     let result =
         unsafe { libc::syscall(call, folder, target.as_ptr(), flags, attributes.as_ptr(), size) };

@@ -90,3 +90,66 @@ fn program_of_root_has_its_rights_and_any_user_binds_any_port() {
     assert_eq!(run(launch).unwrap(), [""; 0]);
     assert!(folder.path().join("out").exists());
 }
+
+/// Prints each file of the kernel that could be changed. It only asks, so it harms nothing if it finds one.
+const CHANGEABLE: &str = r"
+import os, sys
+def is_changeable(path):
+    found = os.lstat(path)
+    is_allowed = found.st_uid == os.geteuid() or os.access(path, os.W_OK)
+    return is_allowed and not os.statvfs(path).f_flag & os.ST_RDONLY
+paths = ['/proc/' + name for name in os.listdir('/proc') if not name.isdigit()]
+paths += ['/proc/sys/vm/max_map_count', '/sys', '/sys/fs/cgroup', '/sys/kernel'] + sys.argv[1:]
+print([it for it in paths if os.path.exists(it) and not os.path.islink(it) and is_changeable(it)])
+print(bool(os.statvfs('/proc/sys').f_flag & os.ST_RDONLY), os.access('/proc/self/oom_score_adj', os.W_OK))
+";
+
+#[test]
+fn no_program_can_change_a_file_of_the_kernel() {
+    if !has_namespaces() {
+        return;
+    }
+    let expected = ["0 []", "0 True True"];
+    assert_eq!(run(launch(&["python3", "-c", CHANGEABLE])).unwrap(), expected);
+    let store = Arc::new(Store::new().unwrap());
+    for user in [0, 1000] {
+        let script =
+            "python3 -c \"$0\" /dev/null /dev/zero /dev/full /dev/tty /dev/random /dev/urandom";
+        let script = format!("{script}; echo > /dev/null");
+        let start = |words: &[&str]| {
+            let mut launch = launch(words);
+            let root = root(&store, &format!("{user}-{}", words.len()), Path::new("/"));
+            launch.root(Arc::new(root), [user, user], "/bin/sh".into()).directory("/");
+            launch
+        };
+        assert_eq!(run(start(&["sh", "-c", &script, CHANGEABLE])).unwrap(), expected);
+        let input = "python3 -c 'import os; print(os.fstatvfs(0).f_flag & os.ST_RDONLY)'";
+        assert_eq!(run(start(&["sh", "-c", input])).unwrap(), ["0 1"]);
+        let mut container = start(&["sh", "-c", "sleep 60"]).spawn().unwrap();
+        container.advance(crate::driver::at(Duration::ZERO)).unwrap();
+        let mut command = launch(&["sh", "-c", &script, CHANGEABLE]);
+        command.inside(container.interior().unwrap(), "/bin/sh".into());
+        assert_eq!(run(command).unwrap(), expected);
+    }
+}
+
+#[test]
+fn copy_of_the_kernel_settings_has_the_changes_of_earlier_containers() {
+    if !has_namespaces() {
+        return;
+    }
+    let store = Arc::new(Store::new().unwrap());
+    // It writes nothing unless the file is a copy.
+    let script = "file=/proc/sys/vm/max_map_count; test $(stat -f -c %T $file) = overlayfs && cat $file && \
+                  { (echo 12345 > $file) 2> /dev/null; cat $file /proc/sys/kernel/hostname; }";
+    let start = |name, shared: Option<&str>, is_writable| {
+        let mut root = root(&store, name, Path::new("/"));
+        root.copy_kernel_settings(shared.map(Path::new), is_writable).unwrap();
+        run(shell(root, script)).unwrap().join(",").replace("0 ", "")
+    };
+    let real = fs::read_to_string("/proc/sys/vm/max_map_count").unwrap().trim().to_owned();
+    assert_eq!(start("before", Some("node"), false), format!("{real},{real},box"));
+    assert_eq!(start("writer", Some("node"), true), format!("{real},12345,box"));
+    assert_eq!(start("after", Some("node"), false), "12345,12345,box");
+    assert_eq!(start("elsewhere", None, true), format!("{real},12345,box"));
+}

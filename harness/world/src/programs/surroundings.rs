@@ -56,9 +56,9 @@ impl Surroundings {
         let hosts = addresses.iter().map(|(name, ip)| format!("{ip} {name}\n"));
         let hosts: String = ["127.0.0.1 localhost\n".to_owned()].into_iter().chain(hosts).collect();
         let prepare = || {
-            fs::write(store.path("hosts"), hosts)?;
-            fs::write(store.path("resolv.conf"), RESOLVER)?;
-            fs::create_dir(store.path("programs"))?;
+            store.write("hosts", hosts, 0o644)?;
+            store.write("resolv.conf", RESOLVER, 0o644)?;
+            store.create_folder("programs", 0o755)?;
             settings
                 .programs()
                 .try_for_each(|(name, path)| symlink(path, store.path("programs").join(name)))
@@ -104,12 +104,7 @@ impl Surroundings {
         let disk = Disk::new(self.store.clone(), self.new_folder())?;
         for (name, text) in &self.files {
             let path = disk.path().join(name);
-            path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            fs::write(&path, text)?;
-            fs::set_permissions(
-                path,
-                fs::Permissions::from_mode(if text.starts_with("#!") { 0o755 } else { 0o644 }),
-            )?;
+            self.store.write(path, text, if text.starts_with("#!") { 0o755 } else { 0o644 })?;
         }
         Ok(disk)
     }
@@ -118,8 +113,9 @@ impl Surroundings {
     pub fn launch(&self, spec: &Spec, machine: &str, disk: &Disk) -> Result<Launch, String> {
         let mut launch =
             Launch::new(&spec.words, &Isolation::Namespaces).map_err(|it| it.to_string())?;
-        let root = self.root(disk).map_err(|error| format!("cannot create its files: {error}"))?;
         let ids = self.users.get(machine).copied().unwrap_or_default();
+        let root = self.root(disk, ids[0] == 0);
+        let root = root.map_err(|error| format!("cannot create its files: {error}"))?;
         launch.root(Arc::new(root), ids, spec.words[0].clone().into()).directory(Disk::PATH);
         launch.own_address().hostname(machine).disk(disk.clone()).shuffle_threads().env_clear();
         self.variables.iter().for_each(|(name, value)| _ = launch.env(name, value));
@@ -130,8 +126,11 @@ impl Surroundings {
         Ok(launch)
     }
 
-    fn root(&self, disk: &Disk) -> io::Result<Root> {
+    fn root(&self, disk: &Disk, is_privileged: bool) -> io::Result<Root> {
         let mut root = Root::new(self.store.clone(), self.new_folder(), &self.base)?;
+        if is_privileged {
+            root.copy_kernel_settings(None, true)?;
+        }
         disk.mount(&mut root)?;
         for (source, path) in
             [("hosts", "/etc/hosts"), ("resolv.conf", "/etc/resolv.conf"), ("programs", GIVEN)]
