@@ -40,37 +40,30 @@ pub fn runs<'a>(
 
 /// Executes an analysis, prints what it cost, saves its result in the cache as `file` and prints
 /// it: as JSON with `--json`, else as `render` formats it.
-pub fn run<T: Serialize>(
+pub fn run<T: Serialize, E: Into<CliError>>(
     scenario: &Arc<Scenario>,
     args: &AnalysisArgs,
     engine: &Engine,
     (file, format): (&str, Format),
-    analyse: impl FnOnce(&Runs<'_>, &dyn ProgressReporter) -> Result<T, String>,
+    analyse: impl FnOnce(&Runs<'_>, &dyn ProgressReporter) -> Result<T, E>,
     render: impl FnOnce(&T) -> String,
 ) -> Result<u8, CliError> {
     check_replaceable("--cache", format, &folder(args).join(file))?;
+    args.json.check(format)?;
     let progress = Bar::default();
     let runs = runs(scenario, args, engine, &progress)?;
     let clock = Clock::start();
-    let result = analyse(&runs, &progress).map_err(|why| match why.starts_with(OUTAGE) {
-        true => CliError::Usage(why),
-        false => CliError::Failed(why),
-    })?;
+    let result = analyse(&runs, &progress).map_err(Into::into)?;
     output::print_message(&cost(&runs.stats(), clock.seconds()));
     let json = json(&format.stamp(&result))?;
     let saved = save(&folder(args), file, &json)?;
-    if args.json {
-        output::print_result(&json);
-    } else {
-        output::print_result(&render(&result));
+    args.json.print(&json, || render(&result))?;
+    if !args.json.is_printed() {
         let saved = escape::terminal(&saved.to_string_lossy());
         output::print_message(&format!("written to {saved}\n"));
     }
     Ok(0)
 }
-
-/// The option that selects an outage. It begins the message for a wrong number.
-const OUTAGE: &str = "--outage";
 
 /// Executes an analysis of the outage with a `number` in one run, or without one, of a severity.
 pub fn of_outage<T>(
@@ -78,13 +71,13 @@ pub fn of_outage<T>(
     (settings, seed): (&Settings, u64),
     number: Option<usize>,
     analyse: impl FnOnce() -> Result<T, String>,
-) -> Result<T, String> {
-    let Some(number) = number else { return analyse() };
+) -> Result<T, CliError> {
+    let Some(number) = number else { return Ok(analyse()?) };
     let query = RunQuery::new(settings.clone(), seed, Extent::FullRun);
     let run = runs.execute("the run itself", &[query])?.remove(0);
-    let focus =
-        Focus::of(runs.scenario(), &run, number).map_err(|why| format!("{OUTAGE}: {why}"))?;
-    runs.with_focus(&focus, analyse)
+    let focus = Focus::of(runs.scenario(), &run, number)
+        .map_err(|why| CliError::Usage(format!("--outage: {why}")))?;
+    Ok(runs.with_focus(&focus, analyse)?)
 }
 
 /// Checks, before any run, that the file for a result holds no data of a newer format.

@@ -10,21 +10,27 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::args::RunOptions;
+use super::engine::Runner;
 use super::error::CliError;
 use super::request;
 use harness_explore::formats;
 use harness_explore::runs::{RunSummary, equivalence};
-use harness_explore::sweep::{RunKey, pool};
-use harness_explore::workers::Question;
+use harness_explore::sweep::RunKey;
 use harness_explore::workers::family::{FamilyQuestion, write_row};
+use harness_explore::workers::{CANNOT_RUN_ROW, Question};
 use harness_scenario::outcome::digest_trace::TraceFile;
-use harness_scenario::{FindError, Format, Outcome, Request, Runner, Source};
+use harness_scenario::{FindError, Format, Outcome, Request, RunError, Source};
 
 /// Reads a question, executes its run and writes the outcome.
 pub fn answer(runner: Runner) -> Result<u8, CliError> {
     let TraceFile { header: question, trace } = read_question::<Question>()?;
     let with_trace = question.digest_trace;
-    let outcome = pool::execute(runner, request_of(question, trace)?).map_err(CliError::Usage)?;
+    let outcome = runner.execute(request_of(question, trace)?).map_err(|error| {
+        if matches!(error, RunError::CannotRun(_)) {
+            let _ = std::io::stdout().write_all(CANNOT_RUN_ROW.as_bytes());
+        }
+        CliError::Usage(error.to_string())
+    })?;
     row(outcome, with_trace)
         .and_then(|row| std::io::stdout().write_all(&row))
         .map_err(|error| CliError::Failed(format!("cannot write the row: {error}")))?;

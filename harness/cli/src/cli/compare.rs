@@ -41,7 +41,7 @@ pub fn run(args: &CompareArgs, engine: Engine) -> Result<u8, CliError> {
             found.variants = evaluate_variants(runs, &open, &source, &settings, &seeds, &folder)?;
         }
         found.skipped = runs.skipped();
-        Ok(found)
+        Ok::<_, String>(found)
     };
     analysis::run(
         &scenario,

@@ -1,11 +1,41 @@
-//! The functions that execute the runs of an analysis.
+//! The functions that execute runs: in this process, and in the workers of an analysis.
 
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::args::WorkerArgs;
 use super::request;
 use harness_explore::runs::{Execute, ExecuteFamily, ProgressReporter, RunCache, Runs};
-use harness_explore::workers::Workers;
+use harness_explore::sweep::pool;
+use harness_explore::workers::{Failure, Workers};
+use harness_scenario::outcome::CANNOT_RUN;
+use harness_scenario::{Outcome, Request, RunError};
+
+/// Executes a run in this process.
+#[derive(Clone, Copy)]
+pub enum Runner {
+    /// The simulator.
+    Simulator,
+    /// The function of another program. Its errors are texts, of which [`CANNOT_RUN`] marks one kind.
+    Given(harness_scenario::Runner),
+}
+
+impl Runner {
+    /// Executes a request on a new thread.
+    pub fn execute(self, request: Request) -> Result<Outcome, RunError> {
+        let Runner::Given(runner) = self else {
+            return pool::execute_with(harness_world::try_run, request);
+        };
+        pool::execute(runner, request).map_err(|text| match text.split_once(": ") {
+            Some((CANNOT_RUN, why)) => RunError::CannotRun(why.to_owned()),
+            _ => RunError::Failed(text),
+        })
+    }
+}
+
+/// Becomes true when a worker cannot run a real program. The analyses pass on only the text of that error.
+pub type CannotRun = Arc<AtomicBool>;
 
 /// Executes runs.
 pub struct Engine {
@@ -24,18 +54,24 @@ impl Engine {
     }
 
     /// Executes each run in a process of its own.
-    pub fn of_workers(args: &WorkerArgs) -> Self {
+    pub fn of_workers(args: &WorkerArgs, cannot_run: CannotRun) -> Self {
         let workers = workers(args);
-        Engine::new(Box::new(move |request| workers.execute(request)))
+        Engine::new(Box::new(move |request| {
+            workers.execute_or_failure(request).map_err(|failure| {
+                cannot_run.fetch_or(matches!(failure, Failure::CannotRun(_)), Ordering::Relaxed);
+                failure.into_text()
+            })
+        }))
     }
 
     /// As [`Engine::of_workers`], but runs with a common beginning share a worker.
-    pub fn of_forking_workers(args: &WorkerArgs) -> Self {
+    pub fn of_forking_workers(args: &WorkerArgs, cannot_run: CannotRun) -> Self {
         let workers = workers(args);
-        let others = workers.clone();
         Engine {
-            execute_family: Some(Box::new(move |all, receive| others.execute_family(all, receive))),
-            ..Engine::new(Box::new(move |request| workers.execute(request)))
+            execute_family: Some(Box::new(move |all, receive| {
+                workers.execute_family(all, receive)
+            })),
+            ..Engine::of_workers(args, cannot_run)
         }
     }
 

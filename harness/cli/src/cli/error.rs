@@ -1,8 +1,7 @@
 //! Errors of the command line and their exit codes.
 
 use harness_explore::workers::Failure;
-use harness_scenario::FindError;
-use harness_scenario::outcome::CANNOT_RUN;
+use harness_scenario::{FindError, RunError};
 
 /// Wrong usage (exit status 2) or a failure (1).
 #[derive(Debug)]
@@ -21,9 +20,25 @@ pub enum CliError {
 impl From<Failure> for CliError {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::Rejected(text) => CliError::Usage(text),
+            Failure::Rejected(text) | Failure::CannotRun(text) => CliError::Usage(text),
             Failure::Lost(text) => CliError::Failed(text),
         }
+    }
+}
+
+impl From<RunError> for CliError {
+    fn from(error: RunError) -> Self {
+        match error {
+            RunError::CannotRun(_) => CliError::Usage(error.to_string()),
+            RunError::Failed(text) => CliError::Failed(text),
+        }
+    }
+}
+
+/// The error of an analysis.
+impl From<String> for CliError {
+    fn from(text: String) -> Self {
+        CliError::Failed(text)
     }
 }
 
@@ -33,7 +48,6 @@ impl CliError {
         match self {
             CliError::Arguments(error) => u8::try_from(error.exit_code()).unwrap_or(2),
             CliError::Scenario(_) | CliError::Usage(_) => 2,
-            CliError::Failed(text) if text.contains(CANNOT_RUN) => 2,
             CliError::Failed(_) => 1,
         }
     }

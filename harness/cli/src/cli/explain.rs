@@ -50,7 +50,7 @@ pub fn run(args: &ExplainArgs, engine: &Engine) -> Result<u8, CliError> {
         };
         let sealing = args.sealed.map_or(Ok(None), find)?;
         let explanation = Explanation { skipped: runs.skipped(), stats: runs.stats(), ..found };
-        Ok(Explained { explanation, sealing })
+        Ok::<_, CliError>(Explained { explanation, sealing })
     };
     let render = |Explained { explanation, sealing }: &Explained| {
         let page = terminal::explained(&scenario, explanation);

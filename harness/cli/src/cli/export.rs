@@ -4,10 +4,10 @@ use std::path::Path;
 
 use super::args::ExportCommand::{Ctk, CtkExperiment, Trace};
 use super::args::{ExportArgs, ExportCommand};
+use super::engine::Runner;
 use super::error::CliError;
 use super::{recorded_run, request};
 use harness_report::export::{self, Run};
-use harness_scenario::Runner;
 
 /// Runs a scenario and writes it in the format of another tool.
 pub fn export(command: &ExportCommand, runner: Runner) -> Result<u8, CliError> {
@@ -15,6 +15,7 @@ pub fn export(command: &ExportCommand, runner: Runner) -> Result<u8, CliError> {
     let format = Format::of(command, args)?;
     let scenario = request::scenario(&args.scenario)?;
     recorded_run::check_writable("--out", &args.out)?;
+    args.json.check_summary()?;
     let run = recorded_run::record(scenario, &args.options, args.seed, runner)?;
     let shown = Run { scenario: &run.scenario, outcome: &run.outcome, events: &run.events };
     let bytes = match format {
@@ -24,9 +25,7 @@ pub fn export(command: &ExportCommand, runner: Runner) -> Result<u8, CliError> {
         Format::Experiment => format!("{:#}\n", export::experiment(&shown)).into_bytes(),
     };
     recorded_run::write("--out", &args.out, &bytes)?;
-    if args.json {
-        recorded_run::print_summary(&run, &[&args.out])?;
-    }
+    recorded_run::print_summary(&run, &[&args.out], &args.json)?;
     Ok(u8::from(!run.outcome.violations.is_empty()))
 }
 

@@ -9,6 +9,7 @@ mod answer;
 mod args;
 mod check;
 mod compare;
+mod completions;
 mod cover;
 mod cutsets;
 mod digest_store;
@@ -17,6 +18,8 @@ mod error;
 mod explain;
 mod export;
 mod fuzz;
+mod help;
+mod json;
 mod list;
 mod live;
 mod merge;
@@ -25,11 +28,14 @@ mod odds;
 mod output;
 mod programs;
 mod recorded_run;
+#[cfg(test)]
+mod reference;
 mod replay;
 mod report;
 mod request;
 mod run;
 mod run_cost;
+mod schema;
 mod search_luck;
 mod sweep;
 mod sweep_cells;
@@ -40,28 +46,28 @@ pub mod value_parsers;
 mod verify;
 
 use std::process::ExitCode;
+use std::sync::atomic::Ordering;
 
 use clap::Parser;
 
 use args::{Cli, Command, WorkerArgs};
-use engine::Engine;
+use engine::{CannotRun, Engine, Runner};
 use error::CliError;
-use harness_scenario::Runner;
 
 /// The name of [`value_parsers`] in the first release.
 pub use value_parsers as seeds;
 
 /// Runs the program with the arguments of the process. `runner` executes a run in this process.
-pub fn main(runner: Runner) -> ExitCode {
-    main_with(runner, Engine::of_workers)
+pub fn main(runner: harness_scenario::Runner) -> ExitCode {
+    main_with(Runner::Given(runner), Engine::of_workers)
 }
 
 /// As [`main`] with the simulator as `runner`. Only then can workers fork in the middle of a run.
 pub fn main_with_simulator() -> ExitCode {
-    main_with(harness_world::run, Engine::of_forking_workers)
+    main_with(Runner::Simulator, Engine::of_forking_workers)
 }
 
-fn main_with(runner: Runner, engine: fn(&WorkerArgs) -> Engine) -> ExitCode {
+fn main_with(runner: Runner, engine: fn(&WorkerArgs, CannotRun) -> Engine) -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
     let words: Vec<String> = arguments.iter().map(|it| it.to_string_lossy().into()).collect();
     match dispatch(arguments, runner, engine) {
@@ -80,8 +86,10 @@ fn main_with(runner: Runner, engine: fn(&WorkerArgs) -> Engine) -> ExitCode {
 fn dispatch(
     arguments: Vec<std::ffi::OsString>,
     runner: Runner,
-    engine: fn(&WorkerArgs) -> Engine,
+    engine: fn(&WorkerArgs, CannotRun) -> Engine,
 ) -> Result<u8, CliError> {
+    let cannot_run = CannotRun::default();
+    let engine = |args: &WorkerArgs| engine(args, cannot_run.clone());
     let workers = |args: &WorkerArgs| engine(args).execute;
     let command = match programs::parse(&arguments)?.command {
         Some(command) => command,
@@ -91,7 +99,8 @@ fn dispatch(
         harness_env::real::end_on_hangup()
             .map_err(|error| CliError::Failed(format!("cannot start a thread: {error}")))?;
     }
-    match command {
+    let is_verify = matches!(command, Command::Verify(_));
+    let result = match command {
         Command::Test(args) => {
             test::run::run(&args, arguments.iter().map(|it| it.to_string_lossy().into()).collect())
         }
@@ -111,8 +120,16 @@ fn dispatch(
         Command::Cover(args) => cover::run(&args, &engine(&args.analysis.workers)),
         Command::Report(args) => report::report(&args, runner),
         Command::Export(command) => export::export(&command, runner),
+        Command::Schema(args) => schema::print(args.kind),
+        Command::Completions(args) => completions::print(args.shell),
         Command::Merge(args) => merge::run(&args),
         Command::Answer => answer::answer(runner),
         Command::AnswerFamily => answer::answer_family(),
+    };
+    match (result, cannot_run.load(Ordering::Relaxed)) {
+        (Err(CliError::Failed(text)), true) => Err(CliError::Usage(text)),
+        // Its page has the errors.
+        (Ok(1), true) if is_verify => Ok(2),
+        (result, _) => result,
     }
 }

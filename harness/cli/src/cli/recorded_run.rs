@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::args::RunOptions;
+use super::args::{JsonArgs, RunOptions};
+use super::engine::Runner;
 use super::error::CliError;
 use super::live::LiveView;
-use super::{analysis, output, request};
+use super::{output, request};
 use harness_env::Lock;
 use harness_env::real::Replacement;
-use harness_explore::sweep::pool;
 use harness_scenario::outcome::Event;
-use harness_scenario::{EventSink, Outcome, Runner, Scenario, escape};
+use harness_scenario::{EventSink, Outcome, Scenario, escape};
 
 /// A run and its events.
 pub struct RecordedRun {
@@ -48,15 +48,18 @@ pub fn record(
     let events = EventLog::default();
     request.on_event = Some(events.sink());
     let view = LiveView::start(&mut request);
-    let result = pool::execute(runner, request);
+    let result = runner.execute(request);
     drop(view);
-    let outcome = result.map_err(CliError::Failed)?;
+    let outcome = result?;
     Ok(RecordedRun { scenario, outcome, events: events.take() })
 }
 
-/// Prints a summary of the run and its files as JSON.
-pub fn print_summary(run: &RecordedRun, files: &[&Path]) -> Result<(), CliError> {
+/// Writes a summary of the run and its files, if `--json` asks for it.
+pub fn print_summary(run: &RecordedRun, files: &[&Path], json: &JsonArgs) -> Result<(), CliError> {
     let Outcome { scenario, seed, severity, digest, .. } = &run.outcome;
+    if json.path.is_none() {
+        return Ok(());
+    }
     let summary = serde_json::json!({
         "scenario": scenario,
         "seed": seed,
@@ -64,8 +67,7 @@ pub fn print_summary(run: &RecordedRun, files: &[&Path]) -> Result<(), CliError>
         "digest": digest,
         "files": files,
     });
-    output::print_result(&analysis::json(&summary)?);
-    Ok(())
+    json.print_summary(&summary, String::new)
 }
 
 /// Checks that a file can be written, before a run that takes a minute. Its content stays, in case

@@ -2,28 +2,36 @@
 
 use super::args::ReplayArgs;
 use super::digest_store::Header;
+use super::engine::Runner;
 use super::error::CliError;
 use super::live::LiveView;
-use super::{digest_store, output, request};
-use harness_explore::sweep::{RunKey, pool};
+use super::{digest_store, request};
+use harness_explore::sweep::RunKey;
 use harness_scenario::Calendar;
 use harness_scenario::outcome::Event;
 use harness_scenario::outcome::digest_trace::TraceFile;
-use harness_scenario::{Outcome, Runner, escape};
+use harness_scenario::{Outcome, escape};
 
 /// Repeats a run and compares its digest. If it differs, prints the first event that differs from
 /// the stored trace.
 pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let mut request = request::request(&scenario, &args.options, Some(args.seed))?;
+    args.json.check_summary()?;
     let stored = digest_store::find(&digest_store::folder(), &args.digest);
     request.against = stored.iter().flatten().next().map(|file| file.trace.as_slice().into());
     let view = LiveView::start(&mut request);
-    let outcome = pool::execute(runner, request.clone());
+    let outcome = runner.execute(request.clone());
     drop(view);
-    let outcome = outcome.map_err(CliError::Failed)?;
-    if outcome.digest.starts_with(&args.digest) {
-        output::print_result(&format!("the same run: digest {}\n", outcome.digest));
+    let outcome = outcome?;
+    let is_same = outcome.digest.starts_with(&args.digest);
+    let print = |text: String| {
+        let Outcome { digest, violations, .. } = &outcome;
+        let summary = serde_json::json!({ "same": is_same, "digest": digest, "violations": violations, "text": text });
+        args.json.print_summary(&summary, || text)
+    };
+    if is_same {
+        print(format!("the same run: digest {}\n", outcome.digest))?;
         return Ok(u8::from(!outcome.violations.is_empty()));
     }
     let mut page =
@@ -33,7 +41,7 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {
         page += &format!("note: the digest trace is not stored: {error}\n");
     }
-    output::print_result(&page);
+    print(page)?;
     Ok(1)
 }
 

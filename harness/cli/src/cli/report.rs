@@ -3,17 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use super::args::ReportArgs;
+use super::engine::Runner;
 use super::error::CliError;
 use super::recorded_run::{self, RecordedRun};
 use super::{output, request};
 use harness_report::incident_report::{
     Analyses, Report, analysis_files::AnalysisDirs, read_maps, read_sealing,
 };
-use harness_scenario::Runner;
 
 /// Runs a scenario and writes its report.
 pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
-    let scenario = request::scenario(&args.scenario)?;
+    let scenario = request::scenario(args.run.as_ref().unwrap_or(&args.scenario))?;
     let dirs = AnalysisDirs {
         explanation: args.explanation.clone(),
         cut_sets: args.cutsets.clone(),
@@ -34,6 +34,7 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
     for (option, path) in [("--picture", &args.picture), ("--markdown", &args.markdown)] {
         path.iter().try_for_each(|path| recorded_run::check_writable(option, path))?;
     }
+    args.json.check_summary()?;
     let run = recorded_run::record(scenario, &args.options, args.seed, runner)?;
     let RecordedRun { scenario, outcome, events } = &run;
     let build = request::program_hash();
@@ -48,11 +49,9 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
     if let Some(path) = &args.markdown {
         recorded_run::write("--markdown", path, report.markdown_with_maps(&maps).as_bytes())?;
     }
-    if args.json {
-        let others = args.picture.iter().chain(&args.markdown);
-        let files: Vec<&Path> = std::iter::once(&out).chain(others).map(PathBuf::as_path).collect();
-        recorded_run::print_summary(&run, &files)?;
-    }
+    let others = args.picture.iter().chain(&args.markdown);
+    let files: Vec<&Path> = std::iter::once(&out).chain(others).map(PathBuf::as_path).collect();
+    recorded_run::print_summary(&run, &files, &args.json)?;
     if args.open {
         open_in_browser(&out)?;
     }

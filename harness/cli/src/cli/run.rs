@@ -5,23 +5,23 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::args::{RunArgs, WorkerArgs};
-use super::engine::Engine;
+use super::engine::{Engine, Runner};
 use super::error::CliError;
 use super::live::LiveView;
 use super::recorded_run::{EventLog, RecordedRun, check_writable};
 use super::{digest_store, output, report, request, search_luck};
 use harness_env::Lock;
 use harness_env::real::Replacement;
-use harness_explore::sweep::{RunKey, pool};
+use harness_explore::sweep::RunKey;
 use harness_report::terminal;
 use harness_scenario::outcome::Event;
-use harness_scenario::{Calendar, EventSink, Format, FormatError, Runner, suggest};
+use harness_scenario::{Calendar, EventSink, Format, FormatError, suggest};
 
 /// Runs a scenario and prints its result.
 pub fn run(
     args: &RunArgs,
     runner: Runner,
-    engine: fn(&WorkerArgs) -> Engine,
+    engine: impl Fn(&WorkerArgs) -> Engine,
 ) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let mut request = request::request(&scenario, &args.options, args.seed)?;
@@ -53,11 +53,11 @@ pub fn run(
     }
 
     let view = LiveView::start(&mut request);
-    let result = pool::execute(runner, request.clone());
+    let result = runner.execute(request.clone());
     drop(view);
     // The events of a run that fails show why.
     let written = events.map(EventFile::finish).transpose();
-    let outcome = result.map_err(CliError::Failed)?;
+    let outcome = result?;
     written?;
     if let Some(path) = &args.json {
         let mut text =

@@ -32,7 +32,7 @@ fn stand_in(request: &Request) -> Result<Outcome, String> {
     Ok(outcome)
 }
 
-fn stand_in_engine(_: &WorkerArgs) -> Engine {
+fn stand_in_engine(_: &WorkerArgs, _: CannotRun) -> Engine {
     Engine::new(Box::new(stand_in))
 }
 
@@ -49,7 +49,7 @@ fn folder(name: &str) -> PathBuf {
 fn anatomy(arguments: &[&str]) -> Result<u8, CliError> {
     let all: Vec<OsString> =
         std::iter::once("anatomy").chain(arguments.iter().copied()).map(OsString::from).collect();
-    dispatch(all, stand_in, stand_in_engine)
+    dispatch(all, Runner::Given(stand_in), stand_in_engine)
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn wrong_usage_is_an_error_with_its_place_and_the_allowed_values() {
         (&["run", "--until", "mornin"], "did you mean `morning`?"),
         (&["runn"], "run"),
         (&["sweep", "monzo-2017", "--seeds", "9..3", "--out", "x"], "9..3 contains no seed"),
-        (&["sweep", "monzo-2017", "--seeds", "3", "--out", "x"], "seeds are written A..B"),
+        (&["sweep", "monzo-2017", "--seeds", "3..", "--out", "x"], "seeds are written A..B"),
         (
             &["sweep", "monzo-2017", "--seeds", "0..3", "--jobs", "0", "--out", "x"],
             "from 1 to 1024",
@@ -154,20 +154,24 @@ fn outcome_and_events_are_written_as_json() {
 
 #[test]
 fn exit_status_is_1_after_a_violation() {
-    let violated: Runner = |request| {
+    let violated: harness_scenario::Runner = |request| {
         let mut outcome = fixtures::outcome(request);
         outcome.violations.push(harness_scenario::outcome::Violation::default());
         Ok(outcome)
     };
     let arguments = ["anatomy", "run", "--quiet"].map(OsString::from).to_vec();
-    assert_eq!(dispatch(arguments, violated, stand_in_engine).expect("a run"), 1);
+    assert_eq!(dispatch(arguments, Runner::Given(violated), stand_in_engine).expect("a run"), 1);
 }
 
 #[test]
 fn exit_status_is_1_if_the_system_cannot_be_built() {
-    let broken: Runner = |_| Err("no room".to_owned());
+    let broken: harness_scenario::Runner =
+        |_| Err("no room, so it cannot run a real program".to_owned());
     let arguments = ["anatomy", "run"].map(OsString::from).to_vec();
-    assert_eq!(dispatch(arguments, broken, stand_in_engine).expect_err("no run").code(), 1);
+    assert_eq!(
+        dispatch(arguments, Runner::Given(broken), stand_in_engine).expect_err("no run").code(),
+        1
+    );
 }
 
 #[test]
@@ -175,10 +179,10 @@ fn report_checks_all_its_files_before_the_run() {
     let folder = folder("files");
     let page = folder.join("report.html").to_string_lossy().into_owned();
     let missing = folder.join("missing/file").to_string_lossy().into_owned();
-    let never: Runner = |_| panic!("the run started");
+    let never: harness_scenario::Runner = |_| panic!("the run started");
     for option in ["--picture", "--markdown"] {
         let arguments = ["anatomy", "report", "-o", &page, option, &missing].map(OsString::from);
-        let result = dispatch(arguments.to_vec(), never, stand_in_engine);
+        let result = dispatch(arguments.to_vec(), Runner::Given(never), stand_in_engine);
         let error = result.expect_err("the folder does not exist");
         assert!(error.text().contains(option), "{}", error.text());
     }
@@ -409,9 +413,9 @@ fn covering_array_contains_no_forbidden_combination() {
 
 #[test]
 fn verify_succeeds_if_both_processes_give_the_same_run() {
-    let (page, same) = verify::compare(&fixtures::request(), vec![0, 1], 2, stand_in, &stand_in);
-    assert!(same, "{page}");
-    assert_eq!(page.lines().count(), 2);
+    let pairs =
+        verify::compare(&fixtures::request(), vec![0, 1], 2, Runner::Given(stand_in), &stand_in);
+    assert!(pairs.len() == 2 && pairs.iter().all(|pair| pair.equal), "{pairs:?}");
 }
 
 #[test]
@@ -420,7 +424,9 @@ fn verify_prints_the_first_event_that_differs_between_the_processes() {
         let other = Request { seed: request.seed + 1, ..request.clone() };
         stand_in(&other)
     };
-    let (page, same) = verify::compare(&fixtures::request(), vec![4], 2, stand_in, &apart);
+    let verify::Pair { text: page, equal: same, .. } =
+        verify::compare(&fixtures::request(), vec![4], 2, Runner::Given(stand_in), &apart)
+            .remove(0);
     assert!(!same);
     assert!(page.contains("first different event: number 1"), "{page}");
     assert!(
@@ -433,7 +439,9 @@ fn verify_prints_the_first_event_that_differs_between_the_processes() {
 #[test]
 fn verify_prints_the_error_of_a_failed_process() {
     let apart = |_: &Request| Err("no second process".to_owned());
-    let (page, same) = verify::compare(&fixtures::request(), vec![4], 2, stand_in, &apart);
+    let verify::Pair { text: page, equal: same, .. } =
+        verify::compare(&fixtures::request(), vec![4], 2, Runner::Given(stand_in), &apart)
+            .remove(0);
     assert!(!same);
     assert_eq!(page, "seed 4: no second process\n");
 }
@@ -451,4 +459,60 @@ fn list_contains_factors_constraints_and_numbers() {
     let page = anstream::adapter::strip_str(&page).to_string();
     assert!(page.contains("configmaps | endpoints  [environment, assumption]"), "{page}");
     assert!(page.contains("0.05 (0 to 1)"), "{page}");
+}
+
+#[test]
+fn every_command_with_a_result_writes_it_as_json_to_a_file() {
+    let folder = folder("json-files");
+    let path = |name: &str| folder.join(name).to_string_lossy().into_owned();
+    let digest = format!("{:032x}", 3u128 + (1 << 100));
+    for (line, pointer, expected) in [
+        ("list quiet-etcd", "/scenarios/0/name", r#""quiet-etcd""#),
+        ("check monzo-2017 --set services=30", "/settings/services", "30"),
+        ("run -q --seed 3", "/seed", "3"),
+        ("replay monzo-2017 --seed 3 --digest DIGEST", "/same", "true"),
+        ("sweep monzo-2017 --seeds 1 -o ./rows", "/seed", "0"),
+        ("merge ./rows -o ./merged", "/runs", "1"),
+        ("verify --seeds 2 --worker-timeout 1m", "/seeds/1/equal", "true"),
+        ("explain --seed 3 --cache ./cache", "/format", "1"),
+        ("cutsets --factors linkerd --cache ./cache --timeout 1m", "/target", r#""total""#),
+        ("compare --seeds 2 --cache ./cache", "/seeds", "[0,1]"),
+        ("cover --seed 5 --cache ./cache", "/seed", "5"),
+        ("report quiet-etcd -o ./page.html", "/scenario", r#""quiet-etcd""#),
+        ("export ctk --seed 4 -o ./journal.json", "/seed", "4"),
+    ] {
+        let word =
+            |word: &str| word.strip_prefix("./").map_or(word.replace("DIGEST", &digest), path);
+        let run = |file: &str| {
+            let words = line.split(' ').map(word).chain([format!("--json={}", path(file))]);
+            anatomy(&Vec::from_iter(Vec::from_iter(words).iter().map(String::as_str)))
+        };
+        let error = run("missing/result").expect_err(line);
+        assert!(error.code() == 2 && error.text().starts_with("--json"), "{line}: {error:?}");
+        assert_eq!(run("result").expect(line), 0);
+        let text = std::fs::read_to_string(path("result")).expect(line);
+        let first =
+            serde_json::Deserializer::from_str(&text).into_iter::<serde_json::Value>().next();
+        let first = first.expect(line).expect("JSON");
+        assert_eq!(first.pointer(pointer).expect(line).to_string(), expected, "{line}");
+    }
+    std::fs::remove_dir_all(&folder).expect("the folder");
+}
+
+#[test]
+fn bare_json_keeps_its_meaning_in_each_command() {
+    let parse = |line: &str| Cli::try_parse_from(line.split(' ')).map(|cli| cli.command);
+    let Ok(Some(Command::Fuzz(args))) = parse("anatomy fuzz --json quiet-etcd --seeds 3") else {
+        panic!("it takes no file")
+    };
+    assert!(
+        args.analysis.json.is_printed() && args.scenario == "quiet-etcd" && args.seeds == (0..3)
+    );
+    let Ok(Some(Command::Run(args))) = parse("anatomy run --json quiet-etcd") else {
+        panic!("it takes a file")
+    };
+    assert_eq!(args.json, Some("quiet-etcd".into()));
+    assert!(
+        parse("anatomy run --json").is_err() && parse("anatomy report a --run b -o c").is_err()
+    );
 }

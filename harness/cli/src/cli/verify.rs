@@ -10,13 +10,13 @@ mod random;
 use std::collections::BTreeMap;
 
 use super::args::VerifyArgs;
+use super::engine::Runner;
 use super::error::CliError;
 use super::replay::describe;
 use super::{output, request};
 use harness_explore::runs::Execute;
-use harness_explore::sweep::pool;
 use harness_scenario::outcome::digest_trace;
-use harness_scenario::{Outcome, Request, Runner};
+use harness_scenario::{Outcome, Request};
 
 /// The process of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,8 +27,9 @@ enum ProcessKind {
 
 /// Runs each seed twice and compares the runs. `spawn` executes a run in its own process.
 pub fn verify(args: &VerifyArgs, runner: Runner, spawn: &Execute<'_>) -> Result<u8, CliError> {
+    args.json.check_summary()?;
     if let Some(numbers) = &args.random {
-        return random::verify(numbers.clone(), &args.out, args.workers.jobs(), spawn);
+        return random::verify(args, numbers.clone(), spawn);
     }
     if let Some(program) = &args.against {
         return against::verify(args, program, spawn);
@@ -37,19 +38,30 @@ pub fn verify(args: &VerifyArgs, runner: Runner, spawn: &Execute<'_>) -> Result<
     let request = request::request(&scenario, &args.options, None)?;
     let (seeds, jobs) =
         (args.seeds.clone().unwrap_or_default().collect(), args.workers.jobs().max(2));
-    let (page, all_equal) = compare(&request, seeds, jobs, runner, spawn);
-    output::print_result(&page);
-    Ok(u8::from(!all_equal))
+    let pairs = compare(&request, seeds, jobs, runner, spawn);
+    let page = || pairs.iter().map(|pair| pair.text.as_str()).collect();
+    args.json.print_summary(&serde_json::json!({ "seeds": pairs }), page)?;
+    Ok(u8::from(pairs.iter().any(|pair| !pair.equal)))
 }
 
-/// Compares the two runs of every seed. Returns the text to print and whether all pairs are equal.
+/// The two runs of a seed.
+#[derive(Debug, serde::Serialize)]
+pub(super) struct Pair {
+    seed: u64,
+    pub equal: bool,
+    /// That of the run in this process, unless it has failed.
+    digest: Option<String>,
+    pub text: String,
+}
+
+/// Compares the two runs of every seed.
 pub(super) fn compare(
     request: &Request,
     seeds: Vec<u64>,
     jobs: usize,
     runner: Runner,
     spawn: &Execute<'_>,
-) -> (String, bool) {
+) -> Vec<Pair> {
     let bar = output::bar(seeds.len() * 2, &format!("verifying {}", request.scenario.name));
     let work = |(seed, process): (u64, ProcessKind)| {
         let request = Request { seed, ..request.clone() };
@@ -66,25 +78,26 @@ pub(super) fn compare(
     });
     bar.finish_and_clear();
 
-    let (mut page, mut all_equal) = (String::new(), true);
+    let mut pairs = Vec::new();
     for seed in seeds {
+        let (mut page, mut equal) = (String::new(), false);
         let here =
             outcomes.remove(&(seed, ProcessKind::SameProcess)).expect("every run has a result");
         let there =
             outcomes.remove(&(seed, ProcessKind::OwnProcess)).expect("every run has a result");
+        let digest = here.as_ref().ok().map(|outcome| outcome.digest.clone());
         match (here, there) {
             (Ok(here), Ok(there))
                 if (&here.digest, &here.digest_trace) == (&there.digest, &there.digest_trace) =>
             {
+                equal = true;
                 page += &format!("seed {seed}: equal runs, digest {}\n", here.digest);
             }
             (Ok(here), Ok(there)) if here.not_exact().or(there.not_exact()).is_some() => {
-                all_equal = false;
                 let why = here.not_exact().or(there.not_exact()).unwrap_or_default();
                 page += &format!("seed {seed}: different runs, which are not exact: {why}\n");
             }
             (Ok(here), Ok(there)) => {
-                all_equal = false;
                 page += &format!("seed {seed}: different runs\n");
                 page += &format!(
                     "  digest {} in this process, {} in its own\n",
@@ -94,14 +107,14 @@ pub(super) fn compare(
                 page += &difference(&request, &here, &there, runner, spawn);
             }
             (here, there) => {
-                all_equal = false;
                 for error in [here.err(), there.err()].into_iter().flatten() {
                     page += &format!("seed {seed}: {error}\n");
                 }
             }
         }
+        pairs.push(Pair { seed, equal, digest, text: page });
     }
-    (page, all_equal)
+    pairs
 }
 
 fn execute(
@@ -111,7 +124,7 @@ fn execute(
     spawn: &Execute<'_>,
 ) -> Result<Outcome, String> {
     match process {
-        ProcessKind::SameProcess => pool::execute(runner, request.clone()),
+        ProcessKind::SameProcess => runner.execute(request.clone()).map_err(|it| it.to_string()),
         ProcessKind::OwnProcess => spawn(request),
     }
 }

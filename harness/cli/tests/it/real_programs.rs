@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::program::{anatomy, assert_rejected};
+use super::shop::Shop;
 use super::small::{Folder, parse};
 
 const HEAD: &str = r#"
@@ -192,4 +193,30 @@ fn program_that_cannot_run_is_wrong_use() {
         .and_then(|_| std::fs::write(&foreign, bytes))
         .expect("a file");
     assert_rejected(&["run", "quiet-etcd", "--program", &format!("etcd={foreign}")], &["x86-64"]);
+}
+
+#[test]
+fn program_that_cannot_run_is_wrong_use_in_every_command_and_as_an_image() {
+    if !can_run() || !test_support::requires("python3") {
+        return;
+    }
+    // `clock_nanosleep` on the CPU time of the process would wait in real time.
+    let script =
+        "import ctypes\nctypes.CDLL(None).clock_nanosleep(2, 0, (ctypes.c_long * 2)(1), None)";
+    let shop = Shop::with("real-image", "image = [{ name = 'web', command = 'python3 wait.py' }]");
+    shop.write("wait.py", script);
+    let folder = Folder::new("real-commands");
+    let machine = format!("[[file]]\npath = 'wait.py'\ntext = {script:?}\n");
+    let machine = file(&folder, &(WRITER.replace("./write", "python3 wait.py") + &machine), &[]);
+    let (cache, rows) = (folder.path("cache"), folder.path("rows"));
+    let expected = ["cannot run a real program", "clock_nanosleep"];
+    for file in [&machine, &shop.file] {
+        assert_rejected(&["run", file], &expected);
+        assert_rejected(&["explain", file, "--cache", &cache], &expected);
+    }
+    assert_rejected(&["fuzz", &machine, "--seeds", "0..1", "--cache", &cache], &expected);
+    for command in [&["sweep", "--out", &rows][..], &["verify"]] {
+        let output = anatomy(&[command, &[&machine, "--seeds", "0..1"]].concat());
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+    }
 }

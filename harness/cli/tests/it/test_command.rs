@@ -147,6 +147,10 @@ fn misspelt_resource_in_a_check_is_no_empty_list() {
     let options = "--check 'objects.widget.all(it, false)'";
     shell(&format!("{BUCKETS} {options} -- python3 python/buckets.py"))
         .assert(2, &["widget, in: objects.widget"]);
+    shell(&format!(
+        "{BUCKETS} --always 'objects.widget.all(it, true)' -- python3 python/buckets.py"
+    ))
+    .assert(2, &["widget, in: objects.widget"]);
 }
 
 #[test]

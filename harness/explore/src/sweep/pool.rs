@@ -15,6 +15,15 @@ const STACK_BYTES: usize = 64 << 20;
 /// # Errors
 /// The scenario cannot be built, or the run panics.
 pub fn execute(runner: Runner, request: Request) -> Result<Outcome, String> {
+    execute_with(runner, request)
+}
+
+/// As [`execute`], with the errors of the runner.
+#[doc(hidden)]
+pub fn execute_with<E: From<String> + Send + 'static>(
+    runner: fn(&Request) -> Result<Outcome, E>,
+    request: Request,
+) -> Result<Outcome, E> {
     let thread = Builder::new().name(format!("seed-{}", request.seed)).stack_size(STACK_BYTES);
     let run = move || {
         #[expect(
@@ -22,16 +31,13 @@ pub fn execute(runner: Runner, request: Request) -> Result<Outcome, String> {
             reason = "the duration is output and does not influence the run"
         )]
         let start = std::time::Instant::now();
-        let mut outcome = runner(&request).map_err(|error| error.to_string())?;
+        let mut outcome = runner(&request)?;
         outcome.wall_seconds = start.elapsed().as_secs_f64();
         Ok(outcome)
     };
     let handle =
         thread.spawn(run).map_err(|error| format!("cannot start a thread for a run: {error}"))?;
-    match handle.join() {
-        Ok(result) => result,
-        Err(panic) => Err(format!("the run panicked: {}", message(&*panic))),
-    }
+    handle.join().map_err(|panic| format!("the run panicked: {}", message(&*panic)))?
 }
 
 fn message(panic: &(dyn std::any::Any + Send)) -> &str {

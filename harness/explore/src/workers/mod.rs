@@ -28,6 +28,9 @@ const ATTEMPTS_MAX: usize = 3;
 const LAUNCHER_GRACE: Duration = Duration::from_secs(2);
 /// The exit status of a worker whose question has no answer. Another worker would reject it too.
 const REJECTED: i32 = 2;
+/// The output of such a worker if a real program cannot run.
+#[doc(hidden)]
+pub const CANNOT_RUN_ROW: &str = "{\"error\":\"cannot-run\"}\n";
 
 /// Starts workers.
 #[derive(Clone, Debug)]
@@ -47,8 +50,18 @@ pub struct Workers {
 pub enum Failure {
     /// The question is wrong, or the run panicked.
     Rejected(String),
+    /// A real program of the run cannot run.
+    CannotRun(String),
     /// The worker was killed, hung or could not start.
     Lost(String),
+}
+
+impl Failure {
+    /// Returns the message.
+    pub fn into_text(self) -> String {
+        let (Failure::Rejected(text) | Failure::CannotRun(text) | Failure::Lost(text)) = self;
+        text
+    }
 }
 
 impl Workers {
@@ -57,9 +70,16 @@ impl Workers {
     /// # Errors
     /// The run cannot be built or panics, or all workers were lost.
     pub fn execute(&self, request: &Request) -> Result<Outcome, String> {
+        self.execute_or_failure(request).map_err(Failure::into_text)
+    }
+
+    /// As [`Workers::execute`], with the kind of the failure.
+    #[doc(hidden)]
+    pub fn execute_or_failure(&self, request: &Request) -> Result<Outcome, Failure> {
         let trace = request.against.as_deref().unwrap_or_default().to_vec();
         let question = TraceFile { header: Question::of(request, &self.build), trace }.to_bytes();
-        self.exchange("answer", question.map_err(|error| error.to_string())?, parse)
+        let question = question.map_err(|error| Failure::Rejected(error.to_string()))?;
+        self.exchange_or_failure("answer", question, parse)
     }
 
     /// As [`Workers::execute`], for the workers of another subcommand. `parse` reads the output of one.
@@ -72,8 +92,7 @@ impl Workers {
         question: Vec<u8>,
         parse: fn(&[u8]) -> Result<T, String>,
     ) -> Result<T, String> {
-        let answer = self.exchange_or_failure(subcommand, question, parse);
-        answer.map_err(|(Failure::Rejected(message) | Failure::Lost(message))| message)
+        self.exchange_or_failure(subcommand, question, parse).map_err(Failure::into_text)
     }
 
     /// As [`Workers::exchange`], with the kind of the failure.
@@ -129,11 +148,10 @@ impl Workers {
         answer.map_err(|why| {
             let messages = messages.recv_timeout(self.timeout).unwrap_or_default();
             let messages = String::from_utf8_lossy(&messages).trim().to_owned();
+            let text = messages.strip_prefix("error: ").unwrap_or(&messages).to_owned();
             match status.code() {
-                Some(REJECTED) => {
-                    let text = messages.strip_prefix("error: ").unwrap_or(&messages);
-                    Failure::Rejected(text.to_owned())
-                }
+                Some(REJECTED) if row == CANNOT_RUN_ROW.as_bytes() => Failure::CannotRun(text),
+                Some(REJECTED) => Failure::Rejected(text),
                 _ => Failure::Lost(format!("{name}: {why}\n{messages}").trim_end().to_owned()),
             }
         })

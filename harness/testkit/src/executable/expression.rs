@@ -1,13 +1,14 @@
 //! Checks in the Common Expression Language, for tests that are not written in Rust.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use apimachinery::Resource;
 use apimachinery::custom::expression::{Expression, Variables};
 use serde_json::{Map, Value};
 
 use super::values;
-use crate::operator::{Objects, OperatorTest};
+use crate::operator::{Check, CheckError, ObjectCheck, Objects, OperatorTest};
 
 impl OperatorTest {
     /// Adds a check of the end state, as a condition in CEL. `objects.configmaps` is the list of all objects of a
@@ -17,7 +18,8 @@ impl OperatorTest {
     /// The text is no expression.
     pub fn check_expression(mut self, name: impl Into<String>, text: &str) -> Result<Self, String> {
         self.settings.identity.push(text.to_owned());
-        Ok(self.check_objects(name, compile(text)?))
+        self.case.checks.push((name.into(), Check::Objects(compile(text)?)));
+        Ok(self)
     }
 
     /// As [`OperatorTest::check_expression`], for a condition that has to hold after every write.
@@ -30,17 +32,18 @@ impl OperatorTest {
         text: &str,
     ) -> Result<Self, String> {
         self.settings.identity.push(format!("always {text}"));
-        Ok(self.always(name, compile(text)?))
+        self.case.always.push((name.into(), compile(text)?));
+        Ok(self)
     }
 }
 
-fn compile(text: &str) -> Result<impl Fn(&Objects) -> Result<(), String> + use<>, String> {
+fn compile(text: &str) -> Result<ObjectCheck, String> {
     let expression = Expression::compile(text, &["objects", "outside"])?;
     // Converting all objects after every write would cost more than the run.
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
     let words: BTreeSet<String> = words.map(str::to_owned).collect();
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    Ok(move |objects: &Objects| {
+    Ok(Arc::new(move |objects: &Objects| {
         let list = |plural: &String| (plural.clone(), objects.list(plural).cloned().collect());
         let lists: Map<_, _> =
             words.iter().filter(|it| is_resource(objects, it)).map(list).collect();
@@ -54,13 +57,15 @@ fn compile(text: &str) -> Result<impl Fn(&Objects) -> Result<(), String> + use<>
             Ok(false) => {
                 let values =
                     values::explain(&text, bound.map(|(name, it)| (name.to_owned(), it)).into());
-                Err(values
-                    .iter()
-                    .fold(format!("this is false: {text}"), |all, it| all + "\n  " + it))
+                let lines = [format!("this is false: {text}")].into_iter().chain(values);
+                Err(CheckError::from(Vec::from_iter(lines).join("\n  ")))
             }
-            Err(error) => Err(format!("the expression has an error: {error}, in: {text}")),
+            Err(error) => Err(CheckError {
+                text: format!("the expression has an error: {error}, in: {text}"),
+                is_mistake: true,
+            }),
         }
-    })
+    }))
 }
 
 /// A misspelt resource must be an error, and not an empty list for which every condition holds.

@@ -19,7 +19,7 @@ use crate::search::Outcome;
 use crate::service::ClientSettings;
 
 fn object_check<R: Outcome>(check: impl Fn(&Objects) -> R + Send + Sync + 'static) -> ObjectCheck {
-    Arc::new(move |objects| check(objects).into_result())
+    Arc::new(move |objects| Ok(check(objects).into_result()?))
 }
 
 #[cfg(feature = "kube")]
@@ -238,9 +238,10 @@ impl OperatorTest {
     /// # Errors
     /// There is no such check.
     pub fn try_skip_check(mut self, name: &str) -> Result<Self, String> {
-        let check = GENERAL.into_iter().find(|check| *check == name.trim());
+        let names = Vec::from_iter(GENERAL.iter().map(|(name, _)| *name));
+        let check = names.iter().copied().find(|check| *check == name.trim());
         let unknown =
-            || format!("{name:?} is no general check; the checks are {}", GENERAL.join(", "));
+            || format!("{name:?} is no general check; the checks are {}", names.join(", "));
         self.case.skipped.push(check.ok_or_else(unknown)?);
         Ok(self)
     }

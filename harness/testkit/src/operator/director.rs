@@ -227,11 +227,13 @@ impl Director<'_> {
     /// Executes the checks of the test.
     async fn check(&self) -> Result<(), Violation> {
         for (name, check) in &self.stage.case.checks {
-            let check = check.program(self.stage);
+            let is_mistake = Arc::default();
+            let check = check.program(self.stage, Arc::clone(&is_mistake));
             let result = self.stage.run_as_user("check", &check, self.settings.timeout).await;
             result.map_err(|error| {
                 let details = error.lines().map(str::to_owned).collect();
-                Violation::new(name, format!("the check {name:?} failed"), details)
+                let violation = Violation::new(name, format!("the check {name:?} failed"), details);
+                Violation { is_mistake: *is_mistake.lock(), ..violation }
             })?;
         }
         Ok(())

@@ -24,7 +24,20 @@ const PREFIX_END: &str = "/registry0";
 const REPORTS: [&str; 3] = ["events/", "leases/", "controllerrevisions/"];
 
 /// A check of a test that looks at all objects at once.
-pub(crate) type ObjectCheck = Arc<dyn Fn(&Objects) -> Result<(), String> + Send + Sync>;
+pub(crate) type ObjectCheck = Arc<dyn Fn(&Objects) -> Result<(), CheckError> + Send + Sync>;
+
+/// Why a check of objects has not passed.
+pub(crate) struct CheckError {
+    pub text: String,
+    /// Whether the check itself is wrong.
+    pub is_mistake: bool,
+}
+
+impl From<String> for CheckError {
+    fn from(text: String) -> Self {
+        CheckError { text, is_mistake: false }
+    }
+}
 
 /// Returns whether an object only reports what happened.
 pub(crate) fn is_report(key: &str) -> bool {
@@ -102,12 +115,14 @@ impl Mirror {
         }
         let at = self.world.now();
         self.always.retain(|(name, check)| {
-            let Err(error) = evaluate(check, &self.objects) else { return true };
+            let Err(CheckError { text, is_mistake }) = evaluate(check, &self.objects) else {
+                return true;
+            };
             let when = format!("after the change of {key} at {:.3} s", at.as_secs_f64());
             let title = format!("the check {name:?} does not always hold");
             let subjects = vec![without_group(&key).trim_start_matches(OUTSIDE).to_owned()];
-            let details = error.lines().map(str::to_owned).chain([when]).collect();
-            let new = Violation { subjects, ..Violation::new(name, title, details) };
+            let details = text.lines().map(str::to_owned).chain([when]).collect();
+            let new = Violation { subjects, is_mistake, ..Violation::new(name, title, details) };
             self.violation = self.violation.take().into_iter().chain([new]).reduce(Violation::and);
             false
         });
@@ -118,12 +133,11 @@ impl Mirror {
 }
 
 /// Executes a check. A panic is its error.
-fn evaluate(check: &ObjectCheck, objects: &Objects) -> Result<(), String> {
+fn evaluate(check: &ObjectCheck, objects: &Objects) -> Result<(), CheckError> {
     catch_unwind(AssertUnwindSafe(|| check(objects))).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-        Err(text
-            .or_else(|| panic.downcast_ref::<String>().cloned())
-            .unwrap_or_else(|| "panicked".into()))
+        let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
+        Err(CheckError::from(text.unwrap_or_else(|| "panicked".into())))
     })
 }
 

@@ -309,13 +309,17 @@ async fn start_idle(world: World, machine: &str, name: &str) -> Env {
 }
 
 impl Check {
-    /// Returns the program that executes the check now.
-    pub fn program(&self, stage: &Stage) -> Program {
+    /// Returns the program that executes the check now. It sets `is_mistake` if the check itself is wrong.
+    pub fn program(&self, stage: &Stage, is_mistake: Arc<Lock<bool>>) -> Program {
         match self.clone() {
             Check::Function(program) => program,
             Check::Objects(check) => {
                 let objects = stage.mirror.lock().objects.clone();
-                program(move |_| std::future::ready(check(&objects)))
+                program(move |_| {
+                    let result =
+                        check(&objects).inspect_err(|it| *is_mistake.lock() = it.is_mistake);
+                    std::future::ready(result.map_err(|error| error.text))
+                })
             }
         }
     }

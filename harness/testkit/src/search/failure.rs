@@ -85,6 +85,12 @@ impl Failure {
         &self.0.violation.details
     }
 
+    /// Returns whether the check itself is wrong: its expression has an error.
+    #[doc(hidden)]
+    pub fn is_mistake(&self) -> bool {
+        self.0.violation.is_mistake
+    }
+
     /// Returns what went wrong, without values and times. Runs for which this is equal are one finding.
     pub fn differences(&self) -> Vec<String> {
         let words = self.0.violation.symptoms.iter().map(|it| it.split_whitespace());

@@ -49,13 +49,16 @@ pub(crate) struct Violation {
     pub subjects: Vec<String>,
     /// The settings that together accept the run. Empty if there are none.
     pub remedies: Vec<Remedy>,
+    /// Whether the check itself is wrong.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_mistake: bool,
 }
 
 impl Violation {
     pub fn new(check: &str, title: impl Into<String>, details: Vec<String>) -> Self {
         let (check, title) = (check.to_owned(), title.into());
         let symptoms = [format!("the check `{check}` fails")].into();
-        Violation { check, title, details, symptoms, subjects: Vec::new(), remedies: Vec::new() }
+        Violation { check, title, details, symptoms, ..Violation::default() }
     }
 
     /// Makes switching off the check the remedy, if the test offers that.

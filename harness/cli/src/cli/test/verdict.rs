@@ -87,6 +87,8 @@ pub struct Finding {
     pub report: String,
     #[serde(skip)]
     pub headline: String,
+    #[serde(skip)]
+    is_mistake: bool,
 }
 
 /// The command line of this test, without the options that choose its runs and outputs.
@@ -178,6 +180,7 @@ impl Finding {
                 + &invocation.advice(failure).unwrap_or_default(),
             command,
             headline: failure.headline(),
+            is_mistake: failure.is_mistake(),
         }
     }
 
@@ -186,10 +189,7 @@ impl Finding {
         match self.check.as_str() {
             "host" | "install" => true,
             "workload" => self.faults.is_empty(),
-            _ => {
-                let is_mistake = |it: &String| it.starts_with("the expression has an error");
-                self.faults.is_empty() && self.details.first().is_some_and(is_mistake)
-            }
+            _ => self.is_mistake && self.faults.is_empty(),
         }
     }
 }
