@@ -2,6 +2,7 @@
 
 use std::io::Read;
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use harness_env::host::BoxFuture;
 use harness_env::{Env, Lock};
@@ -13,18 +14,29 @@ use serde_json::Value;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
-use crate::exec;
+use crate::exec::{self, KILLED, code_of};
 use crate::pod::Pod;
 use crate::program::Program;
-use crate::runtime::{Notice, Shared};
+use crate::shared::{Shared, not_exact};
 
-/// The exit code after `SIGKILL`, and that of a container that was lost with its machine.
-pub(crate) const KILLED: i64 = 137;
+/// The exit code of a container that was lost with its machine.
 const LOST: i64 = 255;
 /// The number of lines that a container keeps for `pods/log`.
 const LINES_MAX: usize = 2_000;
 /// The bytes of a termination message (`MaxContainerTerminationMessageLength`).
 const MESSAGE_MAX: u64 = 4096;
+
+/// Something that has happened to the containers of a run.
+pub enum Notice {
+    /// A container has written a line at this time.
+    Line(Arc<Container>, Duration, String),
+    /// Its program has ended at this time, and the kubelet had not asked for that.
+    Exited(Arc<Container>, Duration, Exit),
+    /// A sentence on something that differs from a real cluster.
+    Warning(String),
+    /// A sentence on why the run cannot go on.
+    Failure(String),
+}
 
 /// One run of a container.
 pub struct Container {
@@ -38,21 +50,22 @@ pub struct Container {
     pub incarnation: u64,
     /// Whether it is meant to end: it is an init container, or its pod does not always restart it.
     pub is_task: bool,
-    pub(crate) pod: Arc<Pod>,
-    pub(crate) shared: Weak<Shared>,
+    pod: Arc<Pod>,
+    shared: Arc<Shared>,
+    notices: UnboundedSender<Notice>,
     itself: Weak<Container>,
     process: OnceLock<Process>,
     inbox: UnboundedSender<Input>,
     log: watch::Sender<Log>,
-    pub(crate) state: Lock<State>,
+    state: Lock<State>,
 }
 
 #[derive(Default)]
-pub(crate) struct State {
+struct State {
     /// While it runs.
-    pub surroundings: Option<(Arc<Program>, Interior)>,
+    surroundings: Option<(Arc<Program>, Interior)>,
     /// Its program and its commands, as the network knows them.
-    pub members: Vec<u64>,
+    members: Vec<u64>,
     code: Option<i64>,
     message: String,
 }
@@ -70,17 +83,16 @@ impl Container {
     /// Starts a container. An error is a mistake of its pod.
     pub(crate) async fn start(
         shared: Arc<Shared>,
+        notices: UnboundedSender<Notice>,
         pod: Arc<Pod>,
         config: ContainerConfig,
+        incarnation: u64,
     ) -> Result<Arc<Self>, String> {
-        let (name, key) = (name_of(&config), (pod.uid().to_owned(), config.name.clone()));
-        let previous = shared.state.lock().runs.get(&key).and_then(|runs| runs.first().cloned());
-        let incarnation = previous.as_ref().map_or(0, |previous| previous.incarnation + 1);
-        let (program, mut child) =
-            spawn(&shared, &pod, &config, incarnation).await.inspect_err(|why| {
-                shared
-                    .notify(Notice::Warning(format!("the container {name} does not start: {why}")));
-            })?;
+        let name = name_of(&config);
+        let spawned = spawn(&shared, &pod, &config, incarnation).await;
+        let (program, mut child) = spawned.inspect_err(|why| {
+            shared.warn(format!("the container {name} does not start: {why}"))
+        })?;
         let (inbox, inputs) = unbounded_channel();
         let state = State {
             surroundings: child.interior().ok().map(|interior| (Arc::new(program), interior)),
@@ -94,16 +106,17 @@ impl Container {
             image: config.image,
             incarnation,
             pod,
-            shared: Arc::downgrade(&shared),
+            shared,
+            notices,
             itself: itself.clone(),
             process: OnceLock::new(),
             inbox,
             log: watch::Sender::default(),
             state: Lock::new(state),
         });
-        let (own, world, all) = (container.clone(), shared.world, shared.clone());
+        let (own, world) = (container.clone(), container.shared.world);
         let process = world.start(&container.pod.machine, &container.name, move |env| async move {
-            own.run(&all, &env, child, inputs).await
+            own.run(&env, child, inputs).await
         });
         container.process.get_or_init(|| process.clone());
         let own = container.clone();
@@ -111,12 +124,6 @@ impl Container {
             process.exited().await;
             own.release();
         });
-        shared
-            .state
-            .lock()
-            .runs
-            .insert(key, [container.clone()].into_iter().chain(previous).collect());
-        shared.on_start.get().inspect(|handler| handler(&container));
         Ok(container)
     }
 
@@ -146,16 +153,16 @@ impl Container {
     }
 
     /// Warns if the container has failed without running the command of its image.
-    fn explain(&self, shared: &Shared, exit: Exit) {
+    fn explain(&self, exit: Exit) {
         let program = self.state.lock().surroundings.as_ref().map(|(it, _)| it.clone());
         if let Some(name) =
             program.as_ref().filter(|_| exit != Exit::Status(0)).and_then(|it| it.displacer())
         {
-            shared.notify(Notice::Warning(format!(
+            self.shared.warn(format!(
                 "{} has not run the command for its image, because its own `command` begins with `{name}`, which \
                  exists here; remove that `command` from the manifest, or give the image as a folder or an archive",
                 self.label
-            )));
+            ));
         }
     }
 
@@ -166,25 +173,25 @@ impl Container {
 
     async fn run(
         self: Arc<Self>,
-        shared: &Shared,
         env: &Env,
         mut child: Child,
         inputs: UnboundedReceiver<Input>,
     ) -> Result<(), String> {
-        let mut run = Run { container: &self, shared, env, inputs, is_asked: false };
+        let shared = &self.shared;
+        let mut run = Run { container: &self, env, inputs, is_asked: false };
         let exit = match child.drive(shared.world, env, &mut run).await {
             Ok(exit) => exit,
             Err(error) => shared.fail(error).await,
         };
         self.state.lock().code = Some(code_of(exit));
         if !run.is_asked {
-            self.explain(shared, exit);
-            shared.notify(Notice::Exited(self.clone(), shared.world.now(), exit));
+            self.explain(exit);
+            let _ = self.notices.send(Notice::Exited(self.clone(), shared.world.now(), exit));
         }
         Ok(())
     }
 
-    fn write(self: &Arc<Self>, shared: &Shared, env: &Env, line: String) {
+    fn write(self: &Arc<Self>, env: &Env, line: String) {
         self.log.send_modify(|log| {
             log.lines.push_back((env.wall(), line.clone()));
             if log.lines.len() > LINES_MAX {
@@ -192,17 +199,32 @@ impl Container {
                 log.dropped += 1;
             }
         });
-        shared.notify(Notice::Line(self.clone(), shared.world.now(), line));
+        let _ = self.notices.send(Notice::Line(self.clone(), self.shared.world.now(), line));
+    }
+
+    async fn start_command(
+        self: Arc<Self>,
+        words: Vec<String>,
+        has_terminal: bool,
+    ) -> Result<Execution, String> {
+        let running = self.state.lock().surroundings.clone().filter(|_| self.process().is_alive());
+        let (program, interior) = running.ok_or("container is in CONTAINER_EXITED state")?;
+        let number = self.state.lock().members.len();
+        let stream = format!("command {number} of {} {}", self.name, self.incarnation);
+        let (shared, process) = (self.shared.clone(), self.process().clone());
+        let seed = shared.world.rng(&stream).bits();
+        let (mut launch, path) = program.launch(&program.substitute(&words), seed)?;
+        launch.inside(interior, path);
+        let mut command = exec::Command::spawn(shared, process, launch, has_terminal).await?;
+        self.state.lock().members.push(command.child.join(&self.pod.interface));
+        Ok(command.start(&self.pod.machine, &format!("{} exec", self.name)))
     }
 
     /// Frees the file system of a container that has ended, and keeps its termination message.
     fn release(&self) {
         let mut state = self.state.lock();
-        let Some(((program, _), shared)) = state.surroundings.take().zip(self.shared.upgrade())
-        else {
-            return;
-        };
-        let (path, mut bytes) = (shared.store.path(&program.message), Vec::new());
+        let Some((program, _)) = state.surroundings.take() else { return };
+        let (path, mut bytes) = (self.shared.store.path(&program.message), Vec::new());
         let _ =
             std::fs::File::open(&path).and_then(|it| it.take(MESSAGE_MAX).read_to_end(&mut bytes));
         let _ = std::fs::remove_file(path);
@@ -213,7 +235,6 @@ impl Container {
 /// A container around its program.
 struct Run<'a> {
     container: &'a Arc<Container>,
-    shared: &'a Shared,
     env: &'a Env,
     inputs: UnboundedReceiver<Input>,
     /// Whether the program was told to stop.
@@ -223,12 +244,12 @@ struct Run<'a> {
 impl Host for Run<'_> {
     async fn take(&mut self, event: Event) {
         if let Event::Line(line) = event {
-            self.container.write(self.shared, self.env, line);
+            self.container.write(self.env, line);
         }
     }
 
     fn doubt(&mut self, reason: &str) {
-        self.shared.notify(Notice::Warning(not_exact(reason)));
+        self.container.shared.warn(not_exact(reason));
     }
 
     async fn give(&mut self, child: &mut Child) {
@@ -253,7 +274,7 @@ impl Instance for Container {
     }
 
     fn kill(&self) {
-        self.shared.upgrade().inspect(|shared| shared.world.kill(self.process()));
+        self.shared.world.kill(self.process());
     }
 
     fn message(&self) -> String {
@@ -272,7 +293,9 @@ impl Instance for Container {
         command: Vec<String>,
         has_terminal: bool,
     ) -> BoxFuture<'static, Result<Execution, String>> {
-        Box::pin(exec::start(self.itself.upgrade().expect("it is borrowed"), command, has_terminal))
+        Box::pin(
+            self.itself.upgrade().expect("it is borrowed").start_command(command, has_terminal),
+        )
     }
 }
 
@@ -303,23 +326,6 @@ async fn spawn(
                 .await
         }
         Err(error) => shared.fail(error).await,
-    }
-}
-
-/// The warning for a run in which a spinning thread was preempted.
-pub const NOT_EXACT: &str = "a program has computed for long without waiting, so real time has decided when its other \
-                         threads ran, and two runs can differ";
-
-/// Returns the warning for a [doubt](Host::doubt).
-#[doc(hidden)]
-pub fn not_exact(reason: &str) -> String {
-    format!("a program {reason}, and two runs can differ")
-}
-
-pub(crate) fn code_of(exit: Exit) -> i64 {
-    match exit {
-        Exit::Status(status) => status.into(),
-        Exit::Signal(signal) => 128 + i64::from(signal),
     }
 }
 

@@ -6,15 +6,17 @@ use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use harness_vtime::{Child, Error, Event, Host, Rest};
+use harness_sim::Process;
+use harness_vtime::{Child, Error, Event, Exit, Host, Launch, Rest};
 use mini_apiserver::kubelet::engine::{Execution, Output};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
-use crate::container::{Container, KILLED, code_of, not_exact};
-use crate::runtime::{Notice, Shared};
+use crate::shared::{Shared, not_exact};
 
+/// The exit code after `SIGKILL`.
+pub(crate) const KILLED: i64 = 137;
 /// The capacity of a pipe.
 const BUFFER_SIZE: usize = 64 * 1024;
 /// The bytes that a command may write at one moment. More would fill the memory, as the clock stands still.
@@ -29,53 +31,69 @@ struct Pipes {
     outputs: Vec<File>,
 }
 
-/// Starts a command.
-pub(crate) async fn start(
-    container: Arc<Container>,
-    command: Vec<String>,
-    has_terminal: bool,
-) -> Result<Execution, String> {
-    let surroundings = container.state.lock().surroundings.clone();
-    let running =
-        surroundings.zip(container.shared.upgrade()).filter(|_| container.process().is_alive());
-    let ((program, interior), shared) = running.ok_or("container is in CONTAINER_EXITED state")?;
-    let number = container.state.lock().members.len();
-    let stream = format!("command {number} of {} {}", container.name, container.incarnation);
-    let seed = shared.world.rng(&stream).bits();
-    let (mut launch, path) = program.launch(&program.substitute(&command), seed)?;
-    let pipes = if has_terminal { Pipes::of_terminal() } else { Pipes::new() };
-    let (pipes, streams) = pipes.map_err(|error| format!("cannot create its streams: {error}"))?;
-    if has_terminal {
-        launch.env("TERM", "xterm");
+/// A command whose real process exists.
+pub(crate) struct Command {
+    shared: Arc<Shared>,
+    /// The process of its container.
+    container: Process,
+    pub child: Child,
+    pipes: Pipes,
+}
+
+impl Command {
+    /// An error is the reason why the command does not start.
+    pub async fn spawn(
+        shared: Arc<Shared>,
+        container: Process,
+        mut launch: Launch,
+        has_terminal: bool,
+    ) -> Result<Self, String> {
+        let pipes = if has_terminal { Pipes::of_terminal() } else { Pipes::new() };
+        let (pipes, streams) =
+            pipes.map_err(|error| format!("cannot create its streams: {error}"))?;
+        if has_terminal {
+            launch.env("TERM", "xterm");
+        }
+        launch.streams(streams);
+        match launch.spawn_in(shared.world).await {
+            Ok(child) => Ok(Command { shared, container, child, pipes }),
+            Err(error @ Error::Start { .. }) => Err(error.to_string()),
+            Err(error) if !container.is_alive() => Err(error.to_string()),
+            Err(error) => shared.fail(error).await,
+        }
     }
-    launch.inside(interior, path).streams(streams);
-    let mut child = match launch.spawn_in(shared.world).await {
-        Ok(child) => child,
-        Err(error @ Error::Start { .. }) => return Err(error.to_string()),
-        Err(error) if !container.process().is_alive() => return Err(error.to_string()),
-        Err(error) => shared.fail(error).await,
-    };
-    container.state.lock().members.push(child.join(&container.pod.interface));
-    let ((input, inputs), (outputs, output)) = (unbounded_channel(), unbounded_channel());
-    let (kill, killed) = oneshot::channel();
-    let (world, name) = (shared.world, format!("{} exec", container.name));
-    world.start(&container.pod.machine.clone(), &name, move |env| async move {
-        let mut run =
-            Run { shared: &shared, pipes, inputs: Some(inputs), outputs: &outputs, written: 0 };
-        let code = tokio::select! {
-            biased;
-            _ = container.process().exited() => KILLED,
-            Ok(()) = killed => KILLED,
-            exit = child.drive(world, &env, &mut run) => match exit {
-                Ok(exit) => code_of(exit),
-                Err(error) => shared.fail(error).await,
-            },
-        };
-        drop(child);
-        let _ = outputs.send(Output::Exit(code));
-        Ok(())
-    });
-    Ok(Execution { input, output, kill })
+
+    /// Starts its simulated process.
+    pub fn start(self, machine: &str, name: &str) -> Execution {
+        let Command { shared, container, mut child, pipes } = self;
+        let ((input, inputs), (outputs, output)) = (unbounded_channel(), unbounded_channel());
+        let (kill, killed) = oneshot::channel();
+        let world = shared.world;
+        world.start(machine, name, move |env| async move {
+            let mut run =
+                Run { shared: &shared, pipes, inputs: Some(inputs), outputs: &outputs, written: 0 };
+            let code = tokio::select! {
+                biased;
+                _ = container.exited() => KILLED,
+                Ok(()) = killed => KILLED,
+                exit = child.drive(world, &env, &mut run) => match exit {
+                    Ok(exit) => code_of(exit),
+                    Err(error) => shared.fail(error).await,
+                },
+            };
+            drop(child);
+            let _ = outputs.send(Output::Exit(code));
+            Ok(())
+        });
+        Execution { input, output, kill }
+    }
+}
+
+pub(crate) fn code_of(exit: Exit) -> i64 {
+    match exit {
+        Exit::Status(status) => status.into(),
+        Exit::Signal(signal) => 128 + i64::from(signal),
+    }
 }
 
 /// A container around a command.
@@ -93,7 +111,7 @@ impl Host for Run<'_> {
     async fn take(&mut self, _: Event) {}
 
     fn doubt(&mut self, reason: &str) {
-        self.shared.notify(Notice::Warning(not_exact(reason)));
+        self.shared.warn(not_exact(reason));
     }
 
     async fn inspect(&mut self, _: &mut Child, _: &Rest) -> bool {

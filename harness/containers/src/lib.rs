@@ -4,6 +4,8 @@
 //! A pod is a simulated process that holds its address (`pod`). Each `container` is another one, which owns a child
 //! of `harness-vtime`, so a fault that kills or pauses it, or strikes its node, does the same to the program. The
 //! `services` of the cluster give names and addresses their meaning. All files are in one store in memory.
+//!
+//! Each of these modules imports only later ones: `runtime`, `engine`, `container`, `exec`, `program`, `pod`, `shared`.
 
 mod archive;
 mod container;
@@ -14,9 +16,11 @@ mod pod;
 mod program;
 mod runtime;
 mod services;
+mod shared;
 mod volumes;
 mod zstd;
 
-pub use container::{Container, NOT_EXACT, not_exact};
+pub use container::{Container, Notice};
 pub use image::{Image, Selector};
-pub use runtime::{Notice, Runtime};
+pub use runtime::Runtime;
+pub use shared::{NOT_EXACT, not_exact};

@@ -10,7 +10,7 @@ use mini_apiserver::kubelet::engine::PodConfig;
 use mini_apiserver::rest_client::accessors;
 use tokio::sync::oneshot;
 
-use crate::runtime::Shared;
+use crate::shared::Shared;
 use crate::volumes;
 
 /// The files that all containers of a pod have, by their name in its folder.
@@ -32,19 +32,13 @@ impl Pod {
     /// The beginning of the name of its process.
     pub const PREFIX: &str = "pod ";
 
-    /// Returns the sandbox of a pod. After the loss of its node it is a new one, with the old volumes.
-    pub async fn find_or_create(
-        shared: &Arc<Shared>,
+    /// Creates the sandbox of a pod. It keeps the volumes of an earlier one.
+    pub async fn create(
+        shared: &Shared,
         machine: &str,
         config: &PodConfig,
     ) -> io::Result<Arc<Pod>> {
-        // Several containers of a pod start at the same time.
-        let _turn = shared.creation.lock().await;
         let uid = accessors::uid(&config.object);
-        let known = shared.state.lock().pods.get(uid).cloned();
-        if let Some(pod) = known.filter(|pod| pod.process.is_alive()) {
-            return Ok(pod);
-        }
         let folder = volumes::pod_folder(uid);
         shared.store.create_folder(folder.join("shm"), 0o1777)?;
         let contents = [&config.hosts, &config.resolver, &format!("{}\n", config.hostname)];
@@ -62,14 +56,12 @@ impl Pod {
             Ok(())
         });
         let interface = receiver.await.map_err(io::Error::other)?;
-        let pod = Arc::new(Pod {
+        Ok(Arc::new(Pod {
             config: config.clone(),
             machine: machine.to_owned(),
             process,
             interface,
-        });
-        shared.state.lock().pods.insert(uid.to_owned(), pod.clone());
-        Ok(pod)
+        }))
     }
 
     pub fn process_name(config: &PodConfig) -> String {

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::image::Image;
 use crate::pod::Pod;
-use crate::runtime::Shared;
+use crate::shared::Shared;
 use crate::volumes;
 
 /// The user of a command under `runAsNonRoot`: that of the distroless images.

@@ -13,10 +13,9 @@ use mini_apiserver::rest_client::accessors::{self, items, text};
 use mini_apiserver::rest_client::informer::{Informer, Store};
 use mini_apiserver::rest_client::{Client, Identity};
 use serde_json::Value;
-use tokio::sync::mpsc::UnboundedSender;
 
 use crate::image::Selector;
-use crate::runtime::Notice;
+use crate::shared::Report;
 
 const DOMAIN: &str = ".cluster.local";
 /// The address of the first host outside of the cluster, from the range for documentation.
@@ -26,7 +25,7 @@ pub(crate) struct Services {
     world: World,
     /// Those of the images that have programs.
     selectors: Vec<Selector>,
-    notices: UnboundedSender<Notice>,
+    warn: Report,
     objects: OnceLock<Objects>,
     /// The names outside of the cluster.
     hosts: Lock<BTreeMap<String, Ipv4Addr>>,
@@ -71,9 +70,9 @@ fn full_name(service: &Value) -> String {
 }
 
 impl Services {
-    pub fn new(world: World, selectors: Vec<Selector>, notices: UnboundedSender<Notice>) -> Self {
+    pub fn new(world: World, selectors: Vec<Selector>, warn: Report) -> Self {
         let (objects, hosts, redirections, connections) = Default::default();
-        Services { world, selectors, notices, objects, hosts, redirections, connections }
+        Services { world, selectors, warn, objects, hosts, redirections, connections }
     }
 
     pub async fn follow(&self, env: Env, apiserver: SocketAddr) {
@@ -126,9 +125,9 @@ impl Services {
             items(pod, "/spec/containers").iter().map(|it| text(it, "/image")).collect();
         if !images.iter().any(|image| self.selectors.iter().any(|it| it.matches(image))) {
             let name = Selector::of(images.first().unwrap_or(&""));
-            let _ = self.notices.send(Notice::Warning(format!(
+            (self.warn)(format!(
                 "a program connects to a pod of the image `{name}`, which has no program and never answers"
-            )));
+            ));
         }
     }
 }

@@ -1,0 +1,57 @@
+//! What all pods and containers of a run use: its files, its network, its images, and a way to report problems.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use harness_sim::World;
+use harness_vtime::{Network, Store};
+
+use crate::image::{Image, Selector};
+
+/// Takes a sentence for the user.
+pub(crate) type Report = Arc<dyn Fn(String) + Send + Sync>;
+
+pub(crate) struct Shared {
+    pub world: World,
+    pub store: Arc<Store>,
+    pub network: Network,
+    /// The first that matches counts.
+    pub images: Vec<(Selector, Arc<Image>)>,
+    /// Takes what differs from a real cluster.
+    pub on_warning: Report,
+    /// Takes why the run cannot go on.
+    pub on_failure: Report,
+    /// The last number in the name of a folder of the store.
+    pub folders: AtomicU64,
+}
+
+impl Shared {
+    pub fn image(&self, reference: &str) -> Option<Arc<Image>> {
+        let mut images = self.images.iter();
+        images.find(|(selector, _)| selector.matches(reference)).map(|(_, image)| image.clone())
+    }
+
+    pub fn warn(&self, text: String) {
+        (self.on_warning)(text);
+    }
+
+    /// Ends the run.
+    pub async fn fail<T>(&self, why: impl ToString) -> T {
+        (self.on_failure)(why.to_string());
+        std::future::pending().await
+    }
+
+    pub fn next_number(&self) -> u64 {
+        self.folders.fetch_add(1, Ordering::Relaxed) + 1
+    }
+}
+
+/// The warning for a run in which a spinning thread was preempted.
+pub const NOT_EXACT: &str = "a program has computed for long without waiting, so real time has decided when its other \
+                         threads ran, and two runs can differ";
+
+/// Returns the warning for a [doubt](Host::doubt).
+#[doc(hidden)]
+pub fn not_exact(reason: &str) -> String {
+    format!("a program {reason}, and two runs can differ")
+}
