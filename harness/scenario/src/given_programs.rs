@@ -40,6 +40,12 @@ impl Scenario {
         self.cluster.etcd_members > 0
     }
 
+    /// Whether its services call each other through the mesh. With manifests, they use kube-proxy.
+    #[doc(hidden)]
+    pub fn has_mesh(&self) -> bool {
+        !self.manifests.is_given
+    }
+
     /// Whether the members are a real program in a run with `settings`.
     pub fn has_real_etcd(&self, settings: &Settings) -> bool {
         self.has_etcd() && settings.program(ETCD).is_some()

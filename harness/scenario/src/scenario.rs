@@ -211,8 +211,7 @@ impl Scenario {
         let is_named = |name: &str| {
             self.versions.contains_key(name) || self.factors.iter().any(|f| f.name == name)
         };
-        let runs =
-            |name: &&str| self.has_etcd() && (*name != "linkerd" || !self.manifests.is_given);
+        let runs = |name: &&str| self.has_etcd() && (*name != "linkerd" || self.has_mesh());
         let unnamed = known_names::components(self.world).filter(runs).filter(|it| !is_named(it));
         unnamed.filter_map(|name| Some((name, *known_names::levels(name)?.first()?))).collect()
     }

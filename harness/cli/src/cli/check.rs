@@ -9,12 +9,13 @@ use harness_scenario::{Scenario, escape, known_names};
 /// Checks a scenario and settings, and prints what a run would simulate.
 pub fn check(args: &CheckArgs) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
+    args.json.check_summary()?;
     let request = request::request(&scenario, &args.options, None)?;
     harness_world::check_images(&scenario)
         .map_err(|why| CliError::Usage(format!("{}: {why}", args.scenario)))?;
     let (settings, commands) = (&request.settings, scenario.commands.all().count());
     let simulated = known_names::components(scenario.world)
-        .filter(|name| *name != "linkerd" || !scenario.manifests.is_given)
+        .filter(|name| *name != "linkerd" || scenario.has_mesh())
         .filter(|name| scenario.has_etcd() && settings.program(name).is_none());
     let versions: Vec<String> = simulated
         .map(|name| format!("{name} {}", scenario.version(settings, name)))
@@ -34,13 +35,23 @@ pub fn check(args: &CheckArgs) -> Result<u8, CliError> {
     for warning in &scenario.manifests.warnings {
         output::print_message(&format!("warning: {}\n", escape::terminal(warning)));
     }
-    output::print_result(&format!(
-        "{}: valid\n  {}\n  {}\n{assumed}  a run takes {}\n",
-        escape::terminal(&args.scenario),
-        extent(&scenario),
-        versions.join(", "),
-        RunCost::of(&request).describe(),
-    ));
+    let cost = RunCost::of(&request);
+    let summary = serde_json::json!({
+        "scenario": scenario.name,
+        "settings": settings,
+        "extent": extent(&scenario),
+        "versions": versions,
+        "estimated_seconds": cost.seconds,
+    });
+    args.json.print_summary(&summary, || {
+        format!(
+            "{}: valid\n  {}\n  {}\n{assumed}  a run takes {}\n",
+            escape::terminal(&args.scenario),
+            extent(&scenario),
+            versions.join(", "),
+            cost.describe(),
+        )
+    })?;
     Ok(0)
 }
 

@@ -79,7 +79,7 @@ const BANK_OPERATIONS: &[Generator] = &[
         name: "mesh restart",
         draw: |rng, scenario| {
             let within = Duration::from_secs(60 * (1 + rng.below(5)));
-            (!scenario.manifests.is_given).then(|| once(Action::RestartMesh { within }))
+            scenario.has_mesh().then(|| once(Action::RestartMesh { within }))
         },
     },
     Generator { name: "apiserver restart", draw: |_, _| Some(once(Action::RestartApiservers)) },

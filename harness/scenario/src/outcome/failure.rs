@@ -67,7 +67,7 @@ impl Failure {
 
     /// As [`Failure::describe`], without a proxy if the pods of `scenario` call each other directly.
     pub fn describe_in(&self, scenario: &Scenario) -> String {
-        self.describe_with(!scenario.manifests.is_given)
+        self.describe_with(scenario.has_mesh())
     }
 
     fn describe_with(&self, has_mesh: bool) -> String {

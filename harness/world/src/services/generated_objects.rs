@@ -57,13 +57,13 @@ pub fn applications(scenario: &Scenario, services: usize) -> Vec<Application> {
 /// The services of a run. A scenario with manifests has unnamed ones only if it declares their number.
 pub(crate) fn applications_with(scenario: &Scenario, settings: &Settings) -> Vec<Application> {
     let is_declared = scenario.numbers.iter().any(|number| number.name == "services");
-    let has_unnamed = is_declared || !scenario.manifests.is_given;
+    let has_unnamed = is_declared || scenario.has_mesh();
     applications(scenario, if has_unnamed { settings.number("services") as usize } else { 0 })
 }
 
 /// The services as their objects describe them. Without a mesh, a node port takes the place of a host port.
 pub(crate) fn as_deployed(scenario: &Scenario, applications: &[Application]) -> Vec<Application> {
-    let entry = |app: &Application| app.entry.filter(|_| !scenario.manifests.is_given);
+    let entry = |app: &Application| app.entry.filter(|_| scenario.has_mesh());
     applications.iter().map(|app| Application { entry: entry(app), ..app.clone() }).collect()
 }
 

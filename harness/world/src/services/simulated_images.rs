@@ -66,7 +66,7 @@ impl Images {
         applications: &Arc<Vec<Application>>,
     ) -> Self {
         let dns = scenario.platform.with_role(Role::Dns).next().map(str::to_owned);
-        let directory = scenario.manifests.is_given.then(|| Directory::of(scenario, topology));
+        let directory = (!scenario.has_mesh()).then(|| Directory::of(scenario, topology));
         let spec = |worker: &Worker| {
             let memory = NodeMemory::new(topology.nodes.as_ref().map(|nodes| nodes.memory));
             (
@@ -104,7 +104,7 @@ impl Images {
         let Some(service) = name.strip_prefix(BANK) else {
             return Err(format!("there is no image {}", sandbox.image));
         };
-        let has_mesh = !self.scenario.manifests.is_given;
+        let has_mesh = self.scenario.has_mesh();
         let own = self.applications.iter().find(|app| app.name == service && has_mesh);
         let port = own.and_then(|app| app.entry).unwrap_or(port::SERVICE);
         let spec = self.spec(worker, service, template::profile(sandbox), &sandbox.image);

@@ -20,9 +20,8 @@ pub(super) const TEMPLATE_BEFORE: &str = "bank/template-before";
 pub(super) type Changed = Result<Option<String>, String>;
 
 impl ClusterStaff {
-    pub(super) async fn change(&self, change: &ChangeAction, because: &str) -> Result<(), String> {
+    pub(super) async fn change(&self, change: &ChangeAction) -> Result<(), String> {
         let keyword = Action::Change(change.clone()).keyword();
-        tracing::info!(kind = format!("step.{keyword}"), because, "{}", self.describe(change));
         let context = &self.context;
         let idle = match change {
             ChangeAction::Configure(service, keys) => self.configure(service, keys).await?,
@@ -61,7 +60,7 @@ impl ClusterStaff {
         Ok(())
     }
 
-    fn describe(&self, change: &ChangeAction) -> String {
+    pub(super) fn describe(&self, change: &ChangeAction) -> String {
         let list = |keys: &Keys| {
             join_names(&Vec::from_iter(keys.iter().map(|(key, to)| format!("{key} = {to}"))))
         };
@@ -111,11 +110,8 @@ impl ClusterStaff {
         // Only the first answer decides: a later one may show this step's own change.
         let (path, was_same) = (self.workload_path(service), OnceLock::new());
         retry(RETRY_LIMIT, || async {
-            let mut workload = match self.api.get(&path).await {
-                Err(error) if error.is_not_found() => {
-                    return Ok(Ok(Some(format!("{service} is not deployed"))));
-                }
-                other => other?,
+            let Some(mut workload) = self.find(&path).await? else {
+                return Ok(Ok(Some(format!("{service} is not deployed"))));
             };
             let old = template::read(&workload["spec"]["template"]);
             let new: Keys = old.clone().into_iter().chain(keys.clone()).collect();
@@ -195,10 +191,7 @@ impl ClusterStaff {
         let object = webhooks.registration(service, &Webhook::of(keys));
         let (path, first) = (format!("{}/{service}", webhook::PATH), OnceLock::new());
         let installed = retry(RETRY_LIMIT, || async {
-            let found = match self.api.get(&path).await {
-                Err(error) if error.is_not_found() => Value::Null,
-                other => other?,
-            };
+            let found = self.find(&path).await?.unwrap_or_default();
             first.get_or_init(|| found["webhooks"].clone());
             match found {
                 Value::Null => self.api.create(webhook::PATH, &object).await,

@@ -14,7 +14,7 @@ use crate::record::telemetry;
 use crate::services::generated_objects::{self, Application, image};
 use crate::services::pods::template;
 use harness_scenario::platform::{ControlPlane, Schema};
-use harness_scenario::{Action, RolloutMode, Step};
+use harness_scenario::{Action, ChangeAction, RolloutMode, Step};
 
 /// How long pods may take to start.
 pub(super) const DEPLOY_MAX: Duration = Duration::from_secs(1200);
@@ -32,16 +32,14 @@ impl ClusterStaff {
         mode: RolloutMode,
         because: &str,
     ) -> Result<(), String> {
-        if let Some(service) = step.action.service().filter(|it| self.manifests().has_service(it)) {
-            return Box::pin(self.change_workloads(service, &step.action, because)).await;
-        }
         match &step.action {
             Action::Object(action) => Box::pin(self.change_objects(action, because)).await,
-            Action::Deploy { service, version, replicas } => {
-                self.deploy(service, version, *replicas, because).await
+            Action::Deploy { .. }
+            | Action::Rollback { .. }
+            | Action::Scale { .. }
+            | Action::Change(ChangeAction::Configure(..) | ChangeAction::Remove(_)) => {
+                Box::pin(self.change_service(&step.action, because)).await
             }
-            Action::Rollback { service } => self.rollback(service, because).await,
-            Action::Scale { service, replicas } => self.scale(service, *replicas, because).await,
             Action::RestartMesh { within } => self.restart_mesh(*within, mode, because).await,
             Action::RestartApiservers => {
                 tracing::info!(
@@ -62,9 +60,15 @@ impl ClusterStaff {
                 let listed = Some(self.context.listed_members);
                 self.context.machines.etcd.execute(&self.env, &step.action, listed, because).await
             }
-            Action::Change(change) => Box::pin(self.change(change, because)).await,
+            Action::Change(change) => {
+                let kind = format!("step.{}", step.action.keyword());
+                tracing::info!(kind, because, "{}", self.describe(change));
+                Box::pin(self.change(change)).await
+            }
             Action::Fault(fault) => self.context.faults.inject(fault, because).await,
-            Action::Etcdctl(command) => Err(format!("the bank has no action {}", command.name())),
+            Action::Etcdctl(command) => {
+                Err(format!("a cluster with Kubernetes has no action {}", command.name()))
+            }
         }
     }
 
@@ -96,19 +100,36 @@ impl ClusterStaff {
         .await
     }
 
-    async fn deploy(
-        &self,
-        service: &str,
-        version: &str,
-        replicas: u32,
-        because: &str,
-    ) -> Result<(), String> {
-        tracing::info!(kind = "step.deploy", because, "deploys {service} {version}");
-        if self.context.deployed.lock().contains_key(service) {
-            return self.set_image(service, Some(version)).await;
+    /// Changes a service, whether its objects come from manifests or are generated from its `[[service]]`.
+    async fn change_service(&self, action: &Action, because: &str) -> Result<(), String> {
+        let service = action.service().expect("the action has one");
+        let text = match action {
+            Action::Deploy { version, .. } => format!("deploys {service} {version}"),
+            Action::Scale { replicas, .. } => format!("scales {service} to {replicas}"),
+            Action::Change(change) => self.describe(change),
+            _ => format!("rolls {service} back"),
+        };
+        tracing::info!(kind = format!("step.{}", action.name()), because, "{text}");
+        if self.manifests().has_service(service) {
+            return self.change_workloads(service, action).await;
         }
-        let app = Application { name: service.to_owned(), replicas: Some(replicas), entry: None };
-        self.create_application(self.application(service).unwrap_or(&app), version).await
+        let is_deployed = self.context.deployed.lock().contains_key(service);
+        match action {
+            Action::Deploy { version, .. } if is_deployed => {
+                self.set_image(service, Some(version)).await
+            }
+            Action::Deploy { version, replicas, .. } => {
+                let app = Application {
+                    name: service.to_owned(),
+                    replicas: Some(*replicas),
+                    entry: None,
+                };
+                self.create_application(self.application(service).unwrap_or(&app), version).await
+            }
+            Action::Scale { replicas, .. } => self.scale(service, *replicas).await,
+            Action::Change(change) => self.change(change).await,
+            _ => self.set_image(service, None).await,
+        }
     }
 
     async fn create_application(&self, app: &Application, version: &str) -> Result<(), String> {
@@ -127,8 +148,7 @@ impl ClusterStaff {
         Ok(())
     }
 
-    async fn scale(&self, service: &str, replicas: u32, because: &str) -> Result<(), String> {
-        tracing::info!(kind = "step.scale", because, "scales {service} to {replicas}");
+    async fn scale(&self, service: &str, replicas: u32) -> Result<(), String> {
         // The number is unknown until the apiserver has answered.
         let before = self.context.deployed.lock().get_mut(service).and_then(Option::take);
         let path = format!("{}/{service}/scale", self.path("deployments"));
@@ -140,11 +160,6 @@ impl ClusterStaff {
             log_no_effect("scale", &format!("{service} has {replicas} replicas already"));
         }
         Ok(())
-    }
-
-    async fn rollback(&self, service: &str, because: &str) -> Result<(), String> {
-        tracing::info!(kind = "step.rollback", because, "rolls {service} back");
-        self.set_image(service, None).await
     }
 
     /// Sets the image of a version, or the previous image. Each change stores the image that it
@@ -224,7 +239,7 @@ impl ClusterStaff {
             self.create("/api/v1/namespaces", &namespace).await?;
         }
         let (scenario, workers) = (&self.context.scenario, self.context.workers.names().len());
-        let has_mesh = !scenario.manifests.is_given;
+        let has_mesh = scenario.has_mesh();
         if has_mesh {
             let config = generated_objects::mesh_config(&self.context.namespace, mesh_version);
             self.create(&self.path("configmaps"), &config).await?;

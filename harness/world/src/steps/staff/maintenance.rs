@@ -59,7 +59,7 @@ impl ClusterStaff {
 
     /// Deletes the pods of a node except those of DaemonSets, and waits for their end. Returns whether there were any.
     async fn evict(&self, node: &str) -> Result<bool, String> {
-        if self.manifests().is_given {
+        if !self.context.scenario.has_mesh() {
             return Box::pin(self.evict_within_budgets(node)).await;
         }
         let can_move = |pod: &&Value| {

@@ -40,9 +40,7 @@ impl ClusterStaff {
             ObjectAction::Patch(..) => "patches",
             ObjectAction::Delete(_) | ObjectAction::Withdraw(_) => "deletes",
         };
-        // The digest covers this text, so a cluster without manifests keeps the one that it had.
-        let what =
-            if self.manifests().is_given { action.describe_effect() } else { action.describe() };
+        let what = action.describe_effect();
         tracing::info!(kind = format!("step.{keyword}"), because, "{verb} {what}");
         let mut written = Vec::new();
         match action {
@@ -87,8 +85,7 @@ impl ClusterStaff {
     ) -> Result<(), String> {
         let why = match written.is_empty() {
             true => "no such object exists",
-            false if self.manifests().is_given => "its objects already have these values",
-            false => "its objects are so already",
+            false => "its objects already have these values",
         };
         written.retain(|(has_changed, _)| *has_changed);
         if written.is_empty() {

@@ -13,7 +13,6 @@ use super::ClusterStaff;
 use super::execute::{DEPLOY_MAX, POLL};
 use super::objects::{STRATEGIC, Written};
 use crate::base::retry::{RETRY_LIMIT, given_up, retry};
-use crate::base::wording::join_names;
 use crate::services::pods::model::settings_annotation;
 
 impl ClusterStaff {
@@ -22,19 +21,7 @@ impl ClusterStaff {
         &self,
         service: &str,
         action: &Action,
-        because: &str,
     ) -> Result<(), String> {
-        let text = match action {
-            Action::Deploy { version, .. } => format!("deploys {service} {version}"),
-            Action::Scale { replicas, .. } => format!("scales {service} to {replicas}"),
-            Action::Rollback { .. } => format!("rolls {service} back"),
-            Action::Change(ChangeAction::Configure(_, keys)) => {
-                let keys: Vec<_> = keys.iter().map(|(key, to)| format!("{key} = {to}")).collect();
-                format!("rolls out {} to {service}", join_names(&keys))
-            }
-            _ => format!("asks the API to remove {service}"),
-        };
-        tracing::info!(kind = format!("step.{}", action.name()), because, "{text}");
         let mut written = Vec::new();
         for workload in self.manifests().hosts(service) {
             written.extend(self.change_workload(workload, service, action).await?);
