@@ -24,11 +24,15 @@ struct Row {
     class: ActionClass,
     systems: &'static [SystemKind],
     keys: &'static [&'static str],
+    /// For each key: its default if it is optional, which can be empty.
+    defaults: &'static [&'static [&'static str]],
+    other_name: &'static [&'static str],
+    description: &'static str,
 }
 
 macro_rules! actions {
-    ($($kind:ident $keyword:literal $(as $event_name:literal)?,
-        $class:ident, [$($system:ident),+], [$($key:literal),*];)*) => {
+    ($($(#[doc = $line:literal])* $kind:ident $keyword:literal $(as $event_name:literal)? $(or $other:literal)?,
+        $class:ident, [$($system:ident),+], [$($key:literal $(= $default:literal)?),*];)*) => {
         /// An action without its arguments.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum ActionKind {
@@ -46,60 +50,114 @@ macro_rules! actions {
             class: ActionClass::$class,
             systems: &[$(SystemKind::$system),+],
             keys: &[$($key),*],
+            defaults: &[$(&[$($default)?]),*],
+            other_name: &[$($other)?],
+            description: concat!($($line),*),
         }),*];
     };
 }
 
-// Each row has the keyword, the class, the systems and the keys. `as` gives an older name, which
-// stays in events and results because the run digest covers it. Files may use that name too.
+// Each row has the description for users, the keyword, the class, the systems and the keys. A key with
+// `=` is optional. `as` gives an older name, which stays in events and results because the run digest
+// covers it, and `or` the name of the same fault in operator tests. Files may use these names too.
 // `verify --random` draws by the order of the rows.
 actions! {
-    Deploy "deploy", Operation, [Bank], ["service", "version", "replicas"];
-    Rollback "rollback", Operation, [Bank], ["service"];
-    Scale "scale", Operation, [Bank], ["service", "replicas"];
-    RestartMesh "restart-mesh", Operation, [Bank], ["within"];
-    RestartApiservers "restart-apiservers", Operation, [Bank], [];
-    Report "report", Operation, [Bank], [];
-    DeleteEmptyServices "delete-empty-services", Operation, [Bank], [];
-    EtcdUpgrade "etcd-upgrade", Operation, [Bank, Etcd], ["version"];
-    EtcdGrow "etcd-grow", Operation, [Bank, Etcd], ["members"];
-    EtcdRollingRestart "etcd-rolling-restart", Operation, [Bank, Etcd], [];
-    PowerOff "power-off", Fault, [Bank, Etcd], ["on"];
-    PowerOn "power-on", Repair, [Bank, Etcd], ["on"];
-    Kill "kill", Fault, [Bank, Etcd], ["on"];
-    Pause "pause", Fault, [Bank, Etcd], ["on", "duration"];
-    Partition "partition" as "cut", Fault, [Bank, Etcd], ["from", "to", "one-way", "duration"];
-    SlowLink "slow-link", Fault, [Bank, Etcd], ["from", "to", "amount", "duration"];
-    PacketLoss "packet-loss", Fault, [Bank, Etcd], ["from", "to", "amount", "duration"];
-    DropConnections "drop-connections", Fault, [Bank, Etcd], ["from", "to"];
-    SlowDisk "slow-disk", Fault, [Bank, Etcd], ["on", "amount", "duration"];
-    DiskFull "disk-full" as "full-disk", Fault, [Bank, Etcd], ["on", "duration"];
-    DiskError "disk-error" as "failing-disk", Fault, [Bank, Etcd], ["on", "duration"];
-    ClockSkew "clock-skew" as "skew", Fault, [Bank, Etcd], ["on", "amount", "duration"];
-    Heal "heal", Repair, [Bank, Etcd], [];
-    Configure "configure", Change, [Bank], ["service", "set"];
-    ConfigureControlPlane "configure-control-plane", Change, [Bank], ["set"];
-    Remove "remove", Change, [Bank], ["service"];
-    InstallWebhook "install-webhook", Change, [Bank], ["service", "set"];
-    RemoveWebhook "remove-webhook", Change, [Bank], ["service"];
-    Drain "drain", Change, [Bank], ["on"];
-    Uncordon "uncordon", Change, [Bank], ["on"];
-    UpgradeMasters "upgrade-masters", Change, [Bank], ["version", "duration"];
-    UpgradeNodes "upgrade-nodes", Change, [Bank], ["version", "duration"];
-    EtcdDefrag "etcd-defrag", Change, [Bank], [];
-    Surge "surge", Change, [Bank], ["journey", "rate", "duration"];
-    Apply "apply", Change, [Bank], ["manifest"];
-    Patch "patch", Change, [Bank], ["object", "namespace", "selector", "patch"];
-    Delete "delete", Change, [Bank], ["object", "namespace", "selector", "manifest"];
-    PullError "pull-error", Fault, [Bank], ["on", "image", "duration"];
-    Chaos "chaos", Fault, [Etcd], ["within"];
-    EtcdReplace "etcd-replace", Operation, [Etcd], ["on"];
-    RemoveSilentMembers "remove-silent-members", Operation, [Etcd], [];
-    ReplaceSilentMembers "replace-silent-members", Operation, [Etcd], [];
-    Put "put", Operation, [Etcd], ["member"];
-    Get "get", Operation, [Etcd], ["member", "serializable"];
-    Audit "audit", Operation, [Etcd], [];
-    Trap "trap", Fault, [Bank, Etcd], ["on", "function", "point"];
+    /// Deploys a version. If the service does not exist, creates it with `replicas` pods.
+    Deploy "deploy", Operation, [KUBERNETES], ["service", "version", "replicas" = "2"];
+    /// Restores the previous version.
+    Rollback "rollback", Operation, [KUBERNETES], ["service"];
+    /// Changes the number of pods, from 0 to 100.
+    Scale "scale", Operation, [KUBERNETES], ["service", "replicas"];
+    /// Deletes the proxies one by one, and the daemon set replaces them. `within` is the time from the first new
+    /// proxy to the last.
+    RestartMesh "restart-mesh", Operation, [KUBERNETES], ["within"];
+    /// Restarts the apiservers one by one.
+    RestartApiservers "restart-apiservers" or "apiserver-restart", Operation, [KUBERNETES], [];
+    /// Reports the `symptom` of the step, which is required, and changes nothing.
+    Report "report", Operation, [KUBERNETES], [];
+    /// Deletes all Services without endpoints.
+    DeleteEmptyServices "delete-empty-services", Operation, [KUBERNETES], [];
+    /// Restarts the members one by one with that version, which may also be an earlier one or the same.
+    EtcdUpgrade "etcd-upgrade", Operation, [KUBERNETES, STANDALONE], ["version"];
+    /// Adds members one by one until there are this many, up to 9. It cannot shrink the cluster.
+    EtcdGrow "etcd-grow", Operation, [KUBERNETES, STANDALONE], ["members"];
+    /// Restarts the initial members, which are the endpoints of the apiservers, one by one. Without Kubernetes,
+    /// restarts all members.
+    EtcdRollingRestart "etcd-rolling-restart", Operation, [KUBERNETES, STANDALONE], [];
+    /// Cuts the power of machines. Unsynced data is lost.
+    PowerOff "power-off", Fault, [KUBERNETES, STANDALONE], ["on"];
+    /// Restores the power of machines, whose programs then start again.
+    PowerOn "power-on", Repair, [KUBERNETES, STANDALONE], ["on"];
+    /// Kills the system programs of the machines, which start again after a second. Pods keep running.
+    Kill "kill", Fault, [KUBERNETES, STANDALONE], ["on"];
+    /// Pauses the system programs of the machines.
+    Pause "pause", Fault, [KUBERNETES, STANDALONE], ["on", "duration"];
+    /// Drops packets between two groups of machines; with `one-way = true`, only those sent by `from`.
+    Partition "partition" as "cut", Fault, [KUBERNETES, STANDALONE], ["from", "to", "one-way" = "", "duration" = ""];
+    /// Adds `amount` of latency between two groups.
+    SlowLink "slow-link", Fault, [KUBERNETES, STANDALONE], ["from", "to", "amount", "duration" = ""];
+    /// Drops a share of the packets between two groups, such as `"5%"`, at most 90 %. TCP retransmits them, so
+    /// programs see delays.
+    PacketLoss "packet-loss", Fault, [KUBERNETES, STANDALONE], ["from", "to", "amount", "duration" = ""];
+    /// Drops all further packets of the existing connections, without a reset. New connections work.
+    DropConnections "drop-connections" or "dropped-connections", Fault, [KUBERNETES, STANDALONE], ["from", "to"];
+    /// Adds `amount` of latency to each disk access.
+    SlowDisk "slow-disk", Fault, [KUBERNETES, STANDALONE], ["on", "amount", "duration" = ""];
+    /// Fails the writes that need more space.
+    DiskFull "disk-full" as "full-disk", Fault, [KUBERNETES, STANDALONE], ["on", "duration" = ""];
+    /// Fails every disk access.
+    DiskError "disk-error" as "failing-disk", Fault, [KUBERNETES, STANDALONE], ["on", "duration" = ""];
+    /// Sets the wall clock forward by `amount`.
+    ClockSkew "clock-skew" as "skew", Fault, [KUBERNETES, STANDALONE], ["on", "amount", "duration" = ""];
+    /// Ends all faults, and restores the power of all machines.
+    Heal "heal", Repair, [KUBERNETES, STANDALONE], [];
+    /// Changes keys of a service, with a rollout through the API.
+    Configure "configure", Change, [KUBERNETES], ["service", "set"];
+    /// Changes keys of `[control-plane]`.
+    ConfigureControlPlane "configure-control-plane", Change, [KUBERNETES], ["set"];
+    /// Deletes the Deployment or DaemonSet of a service, and `deploy` creates it again. Needs Kubernetes 1.35.
+    Remove "remove", Change, [KUBERNETES], ["service"];
+    /// Registers a webhook for a service whose role is `webhook`. Needs Kubernetes 1.35.
+    InstallWebhook "install-webhook", Change, [KUBERNETES], ["service", "set" = ""];
+    /// Deletes that registration. Needs Kubernetes 1.35.
+    RemoveWebhook "remove-webhook", Change, [KUBERNETES], ["service"];
+    /// Cordons workers and deletes their pods, except those of DaemonSets.
+    Drain "drain", Change, [KUBERNETES], ["on"];
+    /// Lets workers accept pods again.
+    Uncordon "uncordon", Change, [KUBERNETES], ["on"];
+    /// Stops each master in turn for `duration`.
+    UpgradeMasters "upgrade-masters", Change, [KUBERNETES], ["version" = "", "duration" = "1m"];
+    /// Drains each worker in turn, and cuts its power for `duration`.
+    UpgradeNodes "upgrade-nodes", Change, [KUBERNETES], ["version" = "", "duration" = "1m"];
+    /// Compacts and defragments etcd, and disarms its alarms.
+    EtcdDefrag "etcd-defrag", Change, [KUBERNETES], [];
+    /// Adds `rate` requests a second to a journey with the entry `app`.
+    Surge "surge", Change, [KUBERNETES], ["journey", "rate", "duration"];
+    /// Creates or updates objects. `manifest` has the same values as the key `manifests`.
+    Apply "apply", Change, [KUBERNETES], ["manifest"];
+    /// Merges the YAML of `patch` into objects, or applies it as a JSON patch if it is a list.
+    Patch "patch", Change, [KUBERNETES], ["object", "namespace" = "", "selector" = "", "patch"];
+    /// Deletes the objects that `object` selects, or those of `manifest`.
+    Delete "delete", Change, [KUBERNETES], ["object" = "", "namespace" = "", "selector" = "", "manifest" = ""];
+    /// The workers in `on` cannot pull the images that match `image`.
+    PullError "pull-error", Fault, [KUBERNETES], ["on" = "all nodes", "image" = "*", "duration" = ""];
+    /// Prints a schedule of random faults for this length of time, and then injects them.
+    Chaos "chaos", Fault, [STANDALONE], ["within"];
+    /// Removes a member and adds one on a new machine.
+    EtcdReplace "etcd-replace", Operation, [STANDALONE], ["on"];
+    /// Removes the members that do not answer, one by one, until etcd rejects a removal.
+    RemoveSilentMembers "remove-silent-members", Operation, [STANDALONE], [];
+    /// Removes the members that do not answer, and then adds as many in zones that have power.
+    ReplaceSilentMembers "replace-silent-members", Operation, [STANDALONE], [];
+    /// Sends one write to the target `member`, and reports the result.
+    Put "put", Operation, [STANDALONE], ["member"];
+    /// Sends one read to the target `member`, and reports the result.
+    Get "get", Operation, [STANDALONE], ["member", "serializable" = ""];
+    /// Compares the store with all acknowledged writes.
+    Audit "audit", Operation, [STANDALONE], [];
+    /// Stops a thread [inside a real Go program](real-programs.md#points-and-traps), and then kills the program. It
+    /// needs `point` or `function`.
+    Trap "trap", Fault, [KUBERNETES, STANDALONE], ["on", "function" = "", "point" = ""];
 }
 
 impl ActionKind {
@@ -111,9 +169,27 @@ impl ActionKind {
             .filter(move |kind| kind.is_in(system) && *kind != ActionKind::Trap)
     }
 
-    /// Returns the kind with this keyword or this name in events.
+    /// Returns the kind with one of its [`names`](Self::names).
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|kind| kind.keyword() == name || kind.event_name() == name)
+        Self::ALL.iter().copied().find(|kind| kind.names().any(|it| it == name))
+    }
+
+    /// Returns its keyword, and then the other names that a file can use.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        let Row { keyword, event_name, other_name, .. } = self.row();
+        let older = Some(event_name).filter(|name| *name != keyword);
+        [keyword].into_iter().chain(older).chain(*other_name).copied()
+    }
+
+    /// Returns its effect, in sentences of Markdown.
+    pub fn description(self) -> &'static str {
+        self.row().description.trim()
+    }
+
+    /// Returns its keys. An optional one has its default, which can be empty.
+    pub fn arguments(self) -> impl Iterator<Item = (&'static str, Option<&'static str>)> {
+        let defaults = self.row().defaults.iter().map(|default| default.first().copied());
+        self.keys().iter().copied().zip(defaults)
     }
 
     /// Returns the kind whose steps log events of the kind `event`: `step.cut`.

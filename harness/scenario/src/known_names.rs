@@ -48,14 +48,14 @@ pub const NUMBERS: &[(&str, f64, (f64, f64))] = &[
 /// Returns the switches of a system.
 pub fn switches(system: SystemKind) -> &'static [(&'static str, &'static [&'static str])] {
     match system {
-        SystemKind::Bank => SWITCHES,
-        SystemKind::Etcd => ETCD_SWITCHES,
+        SystemKind::KUBERNETES => SWITCHES,
+        SystemKind::STANDALONE => ETCD_SWITCHES,
     }
 }
 
 /// Returns the components of a system.
 pub fn components(system: SystemKind) -> impl Iterator<Item = &'static str> {
-    let has = move |name: &&str| system == SystemKind::Bank || *name == "etcd";
+    let has = move |name: &&str| system == SystemKind::KUBERNETES || *name == "etcd";
     COMPONENTS.iter().map(|(name, _)| *name).filter(has)
 }
 
@@ -84,7 +84,9 @@ pub fn levels_in(system: SystemKind, name: &str) -> Option<&'static [&'static st
 
 /// Returns the levels of `name` in any system.
 pub fn levels(name: &str) -> Option<&'static [&'static str]> {
-    [SystemKind::Bank, SystemKind::Etcd].into_iter().find_map(|system| levels_in(system, name))
+    [SystemKind::KUBERNETES, SystemKind::STANDALONE]
+        .into_iter()
+        .find_map(|system| levels_in(system, name))
 }
 
 /// Whether a run can report that `name` had no influence: the stand-in if the ledger was always

@@ -64,10 +64,10 @@ impl RunCost {
             clients.map(|one| f64::from(one.count) / one.pause.as_secs_f64().max(0.001)).sum();
         let requests = (journeys + clients) * simulated;
         let machines = match scenario.world {
-            SystemKind::Bank => {
+            SystemKind::KUBERNETES => {
                 WORKER * settings.number("workers") + SERVICE * settings.number("services")
             }
-            SystemKind::Etcd => 0.0,
+            SystemKind::STANDALONE => 0.0,
         };
         let members =
             if scenario.has_real_etcd(settings) { scenario.cluster.etcd_members } else { 0 };

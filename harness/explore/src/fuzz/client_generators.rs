@@ -30,15 +30,15 @@ const FAULTS: &[Generator] = &[
         draw: |rng, scenario| {
             let on = member(rng, scenario).into();
             let fault = match scenario.world {
-                SystemKind::Bank => {
+                SystemKind::KUBERNETES => {
                     FaultAction::DropConnections(ResolvedTarget::AllMasters.into(), on)
                 }
                 // The machine of the clients is no target. The member stays away, because it would
                 // reset the connections after a boot.
-                SystemKind::Etcd if scenario.cluster.etcd_members >= 3 => {
+                SystemKind::STANDALONE if scenario.cluster.etcd_members >= 3 => {
                     FaultAction::PowerOff(ResolvedTarget::Member(1).into())
                 }
-                SystemKind::Etcd => return None,
+                SystemKind::STANDALONE => return None,
             };
             Some(vec![(0.0, Action::Fault(fault))])
         },

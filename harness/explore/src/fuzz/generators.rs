@@ -34,9 +34,9 @@ impl Generator {
 /// Returns the generators for a scenario.
 pub fn of(scenario: &Scenario) -> Vec<&'static Generator> {
     let mut all: Vec<_> = match scenario.world {
-        SystemKind::Bank => BANK_OPERATIONS.iter().chain(MACHINE_FAULTS).collect(),
-        SystemKind::Etcd if !scenario.has_etcd() => return MACHINE_FAULTS.iter().collect(),
-        SystemKind::Etcd => MACHINE_FAULTS.iter().chain(ETCD_OPERATIONS).collect(),
+        SystemKind::KUBERNETES => KUBERNETES_OPERATIONS.iter().chain(MACHINE_FAULTS).collect(),
+        SystemKind::STANDALONE if !scenario.has_etcd() => return MACHINE_FAULTS.iter().collect(),
+        SystemKind::STANDALONE => MACHINE_FAULTS.iter().chain(ETCD_OPERATIONS).collect(),
     };
     all.extend(super::client_generators::of(scenario));
     all.extend(super::platform_generators::of(scenario));
@@ -45,7 +45,7 @@ pub fn of(scenario: &Scenario) -> Vec<&'static Generator> {
 }
 
 /// Operations on a bank. The ranges are estimates of usual values.
-const BANK_OPERATIONS: &[Generator] = &[
+const KUBERNETES_OPERATIONS: &[Generator] = &[
     Generator {
         name: "deploy",
         draw: |rng, scenario| {
@@ -220,7 +220,7 @@ pub(super) fn member(rng: &mut Rng, scenario: &Scenario) -> ResolvedTarget {
 
 /// Draws any machine of the cluster.
 fn machine(rng: &mut Rng, scenario: &Scenario) -> Target {
-    if scenario.world == SystemKind::Etcd {
+    if scenario.world == SystemKind::STANDALONE {
         return member(rng, scenario).into();
     }
     let cluster = &scenario.cluster;
@@ -236,8 +236,8 @@ fn machine(rng: &mut Rng, scenario: &Scenario) -> Target {
 /// cluster.
 fn with_all_machines(scenario: &Scenario, fault: impl Fn(Target) -> FaultAction) -> Steps {
     let groups = match scenario.world {
-        SystemKind::Etcd => vec![ResolvedTarget::All],
-        SystemKind::Bank => {
+        SystemKind::STANDALONE => vec![ResolvedTarget::All],
+        SystemKind::KUBERNETES => {
             scenario.cluster.zones.iter().cloned().map(ResolvedTarget::Zone).collect()
         }
     };

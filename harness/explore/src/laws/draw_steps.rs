@@ -8,7 +8,7 @@ use super::draw::{Draw, SERVICES, Window, clock};
 
 /// Whether both systems have an action.
 fn is_shared(kind: Kind) -> bool {
-    kind.is_in(SystemKind::Bank) && kind.is_in(SystemKind::Etcd)
+    kind.is_in(SystemKind::KUBERNETES) && kind.is_in(SystemKind::STANDALONE)
 }
 
 /// Whether an action injects or ends a fault of machines. `chaos`, which only etcd has, counts as an
@@ -195,7 +195,8 @@ impl Draw {
 
     /// Draws a target of a fault. Only the end of a path can be the load balancer.
     fn target(&mut self, is_path: bool) -> String {
-        let forms = if self.system == SystemKind::Bank { 17 + u64::from(is_path) * 2 } else { 10 };
+        let forms =
+            if self.system == SystemKind::KUBERNETES { 17 + u64::from(is_path) * 2 } else { 10 };
         match self.rng.below(forms) {
             0 => "all".to_owned(),
             1 => "all members".to_owned(),

@@ -27,9 +27,9 @@ fn drawn_cases_are_valid_and_have_every_action_key_and_target() {
             targets.extend(["on", "from", "to"].iter().filter_map(|key| step.get(*key)?.as_str()));
         }
     }
-    for system in [SystemKind::Bank, SystemKind::Etcd] {
+    for system in [SystemKind::KUBERNETES, SystemKind::STANDALONE] {
         for keyword in ActionKind::of(system).map(ActionKind::keyword) {
-            let action = (system == SystemKind::Etcd, keyword.to_owned());
+            let action = (system == SystemKind::STANDALONE, keyword.to_owned());
             assert!(actions.contains(&action), "{keyword} is never drawn for {system:?}");
         }
     }

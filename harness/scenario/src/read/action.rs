@@ -25,6 +25,11 @@ pub(super) fn resolve(
 ) -> Result<Action, Problem> {
     let written = step.action.get_ref().as_str();
     let Some(kind) = ActionKind::named(written).filter(|kind| inventory.allows(*kind)) else {
+        if written == "slow-clock" {
+            let message =
+                "`slow-clock` exists only in operator tests; `clock-skew` sets a clock forward";
+            return Err(problem(step.action.span(), message));
+        }
         let names =
             ActionKind::ALL.iter().filter(|it| inventory.allows(**it)).map(|it| it.keyword());
         return Err(not_among(step.action.span(), "the action", written, names));
@@ -217,7 +222,7 @@ mod tests {
 
     #[test]
     fn every_action_is_written_as_it_was_read() {
-        for system in [SystemKind::Bank, SystemKind::Etcd] {
+        for system in [SystemKind::KUBERNETES, SystemKind::STANDALONE] {
             let inventory = Inventory {
                 system,
                 zones: Vec::new(),
@@ -237,6 +242,26 @@ mod tests {
                 let action = resolve(&written, &Named::factors(&[]), &inventory);
                 let action = action.unwrap_or_else(|wrong| panic!("{text}{}", wrong.message));
                 assert_eq!(action.to_table(), step(kind));
+
+                let with = |key: &str, value: Option<Value>| {
+                    let mut keys = step(kind);
+                    keys.remove(key);
+                    keys.extend(value.map(|value| (key.to_owned(), value)));
+                    let text = format!("act = 'a'\nat = '+0s'\nactor = 'b'\n{keys}");
+                    let written = toml::from_str(&text).expect("the keys of a step");
+                    resolve(&written, &Named::factors(&[]), &inventory).ok()
+                };
+                for name in kind.names() {
+                    assert_eq!(with("action", Some(name.into())).as_ref(), Some(&action));
+                }
+                // `delete` needs one of two keys.
+                for (key, default) in kind.arguments().filter(|_| kind != ActionKind::Delete) {
+                    assert_eq!(with(key, None).is_some(), default.is_some(), "{kind:?}: {key}");
+                    if let Some(text) = default.filter(|text| !text.is_empty()) {
+                        let value = text.parse().map_or(text.into(), Value::Integer);
+                        assert_eq!(with(key, Some(value)), with(key, None), "{kind:?}: {key}");
+                    }
+                }
             }
         }
     }

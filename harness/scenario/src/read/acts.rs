@@ -103,7 +103,7 @@ fn members_min(file: &File, system: SystemKind) -> u32 {
         return 1;
     }
     let factor = file.factor.iter().find(|factor| factor.name.get_ref() == "members");
-    let factor = factor.filter(|_| system == SystemKind::Etcd);
+    let factor = factor.filter(|_| system == SystemKind::STANDALONE);
     let levels = factor.into_iter().flat_map(|factor| factor.levels.get_ref());
     // The level `drawn` can be one member.
     let sizes = levels.map(|level| level.get_ref().parse().unwrap_or(1));

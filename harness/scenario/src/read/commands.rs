@@ -12,7 +12,7 @@ use super::file::File;
 use super::values::{between, distinct, duration, label, unique, within};
 use crate::commands::{self, CLIENTS, Check, Client, Command, Commands, Machine, Points};
 use crate::error::{Problem, not_among, problem};
-use crate::{SystemKind, known_names};
+use crate::{SystemKind, known_names, tables};
 
 /// The most machines, and the most clients with a command. Each is a real process.
 const PROCESSES_MAX: u32 = 50;
@@ -23,38 +23,56 @@ pub(super) const COMMAND: &str = "command";
 
 type Patterns = Option<Spanned<Vec<String>>>;
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct WrittenMachine {
-    pub name: Spanned<String>,
-    count: Option<Spanned<u32>>,
-    zone: Option<Spanned<String>>,
-    user: Option<Spanned<String>>,
-    command: Option<Spanned<String>>,
-    points: Patterns,
-    pauses: Option<Spanned<f64>>,
-    #[serde(default, rename = "doc")]
-    _doc: String,
-}
+tables! {
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct WrittenMachine {
+        /// The host name.
+        pub name: Spanned<String>,
+        /// The number of machines, named `NAME-1`, `NAME-2` and so on. A scenario has at most 50.
+        count: Option<Spanned<u32>>,
+        /// The zone. By default, the machines of a table are spread over the zones in turn.
+        zone: Option<Spanned<String>>,
+        /// A name from your `/etc/passwd`, or a number. The default is root in the machine's own namespace.
+        user: Option<Spanned<String>>,
+        /// The program that anatomy [keeps running](real-programs.md#when-a-program-ends).
+        command: Option<Spanned<String>>,
+        /// The functions in which a Go program [can be stopped](real-programs.md#points-and-traps).
+        points: Patterns,
+        /// The probability that a thread pauses at each of the `points`.
+        pauses: Option<Spanned<f64>>,
+        /// A description.
+        #[serde(default, rename = "doc")]
+        _doc: String,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct WrittenCheck {
-    name: Spanned<String>,
-    command: Spanned<String>,
-    on: Option<Spanned<String>>,
-    within: Option<Spanned<String>>,
-    #[serde(default)]
-    data_loss: bool,
-    #[serde(default, rename = "doc")]
-    _doc: String,
-}
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct WrittenCheck {
+        /// The name of the check.
+        name: Spanned<String>,
+        /// A program that runs ten seconds after all faults have ended, and must exit with 0.
+        command: Spanned<String>,
+        /// The machine that runs the `command`. The default is `clients`.
+        on: Option<Spanned<String>>,
+        /// Its time limit. The default is 5 minutes.
+        within: Option<Spanned<String>>,
+        /// If `true`, the status 1 gives the run the severity `data-loss`. Other failures are only violations.
+        #[serde(default)]
+        data_loss: bool,
+        /// A description.
+        #[serde(default, rename = "doc")]
+        _doc: String,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct WrittenFile {
-    path: Spanned<String>,
-    pub text: Option<String>,
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct WrittenFile {
+        /// The path of a text file that every disk has at the start, relative to `/data`.
+        path: Spanned<String>,
+        /// Its content. The default is that of the file `path` in the folder of the scenario.
+        pub text: Option<String>,
+    }
 }
 
 /// Adds the keys that a table with a command, or a file with only machines, can leave out.
@@ -159,7 +177,7 @@ pub(super) fn read(file: &File, system: SystemKind) -> Result<Commands, Problem>
         .chain(journeys().filter_map(|it| Some(it.command.as_ref()?.span())))
         .next();
     match (first, &file.world) {
-        (Some(span), _) if system == SystemKind::Bank => {
+        (Some(span), _) if system == SystemKind::KUBERNETES => {
             return Err(problem(span, "commands need world = \"machines\" or world = \"etcd\""));
         }
         (_, Some(world)) if is_of_machines(file) && file.machine.is_empty() => {

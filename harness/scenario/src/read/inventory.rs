@@ -63,8 +63,10 @@ impl Inventory {
         let journeys = file.workload.journey.iter().map(|it| it.name.get_ref().clone()).collect();
         let masters = cluster.apiservers.as_ref().map_or(0, |count| *count.get_ref());
         let machines = match system {
-            SystemKind::Bank => vec![("etcd", MEMBERS_MAX), ("master", masters), ("node", workers)],
-            SystemKind::Etcd => vec![("etcd", 2 * MEMBERS_MAX)],
+            SystemKind::KUBERNETES => {
+                vec![("etcd", MEMBERS_MAX), ("master", masters), ("node", workers)]
+            }
+            SystemKind::STANDALONE => vec![("etcd", 2 * MEMBERS_MAX)],
         };
         Inventory {
             system,
@@ -90,7 +92,7 @@ impl Inventory {
         kind.is_in(self.system) && (self.has_etcd || is_of_machines && kind != ActionKind::Chaos)
     }
 
-    /// Returns the number of machines for members. Without a bank, each member has a spare one.
+    /// Returns the number of machines for members. Without Kubernetes, each member has a spare one.
     pub fn member_machines(&self) -> u32 {
         self.machines[0].1
     }

@@ -26,7 +26,7 @@ struct Located<'f> {
 /// Returns the manifests of a file.
 pub(super) fn read(file: &File, world: SystemKind) -> Result<Manifests, Problem> {
     let own = file.manifests.as_ref();
-    if let (SystemKind::Etcd, Some(written)) = (world, own) {
+    if let (SystemKind::STANDALONE, Some(written)) = (world, own) {
         return Err(problem(written.span(), "`manifests` is not allowed in this kind of scenario"));
     }
     let installed = own.map_or(Ok(Vec::new()), parse)?;

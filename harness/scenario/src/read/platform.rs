@@ -9,7 +9,7 @@ use crate::platform::{ControlPlane, Nodes, Platform, Profile, Role, Schema, desc
 use crate::{Action, ChangeAction, EntryPoint, Scenario, Settings, SystemKind};
 
 /// The keys that only the scheduler, kubelet and apiserver of 1.35 implement.
-const CURRENT_KEYS: [&str; 9] = [
+pub(super) const CURRENT_KEYS: [&str; 9] = [
     "cpu-request",
     "memory-request",
     "priority",
@@ -23,7 +23,7 @@ const CURRENT_KEYS: [&str; 9] = [
 
 /// Reads the keys of a file.
 pub(super) fn read(file: &File, world: SystemKind) -> Result<Platform, Problem> {
-    if let (SystemKind::Etcd, Some(table)) =
+    if let (SystemKind::STANDALONE, Some(table)) =
         (world, file.nodes.as_ref().or(file.control_plane.as_ref()))
     {
         return Err(problem(table.span(), "this table is not allowed in this kind of scenario"));

@@ -103,7 +103,10 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
     #[cfg(feature = "defects")]
     let factors = [
         factors,
-        (world == SystemKind::Etcd).then(crate::defect_factor::defect_factor).into_iter().collect(),
+        (world == SystemKind::STANDALONE)
+            .then(crate::defect_factor::defect_factor)
+            .into_iter()
+            .collect(),
     ]
     .concat();
     let scenario = Scenario {
@@ -145,20 +148,15 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
 
 fn world(file: &File) -> Result<SystemKind, Problem> {
     let world = match file.world.as_ref().map(|world| (world.get_ref().as_str(), world.span())) {
-        None | Some(("bank" | "kubernetes", _)) => SystemKind::Bank,
-        Some(("etcd" | "machines", _)) => SystemKind::Etcd,
+        None | Some(("bank" | "kubernetes", _)) => SystemKind::KUBERNETES,
+        Some(("etcd" | "machines", _)) => SystemKind::STANDALONE,
         Some((other, span)) => {
-            return Err(not_among(
-                span,
-                "the world",
-                other,
-                ["kubernetes", "bank", "etcd", "machines"],
-            ));
+            return Err(not_among(span, "the world", other, WORLDS));
         }
     };
     let unexpected = match world {
-        SystemKind::Bank => file.client.first().map(|client| ("client", client.kind.span())),
-        SystemKind::Etcd => {
+        SystemKind::KUBERNETES => file.client.first().map(|client| ("client", client.kind.span())),
+        SystemKind::STANDALONE => {
             let cluster = &file.cluster;
             let namespace = cluster.namespace.as_ref().map(|n| ("namespace", n.span()));
             let apiservers = cluster.apiservers.as_ref().map(|n| ("apiservers", n.span()));
@@ -195,13 +193,13 @@ fn cluster(
         (true, _) => 0,
     };
     let (namespace, apiservers) = match (world, &file.namespace, &file.apiservers) {
-        (SystemKind::Etcd, _, _) => (String::new(), 0),
-        (SystemKind::Bank, Some(namespace), Some(apiservers)) => {
+        (SystemKind::STANDALONE, _, _) => (String::new(), 0),
+        (SystemKind::KUBERNETES, Some(namespace), Some(apiservers)) => {
             label(namespace)?;
             (namespace.get_ref().clone(), within(apiservers, "apiservers", 1..=9)?)
         }
-        (SystemKind::Bank, None, _) => return Err(missing("namespace")),
-        (SystemKind::Bank, _, None) => return Err(missing("apiservers")),
+        (SystemKind::KUBERNETES, None, _) => return Err(missing("namespace")),
+        (SystemKind::KUBERNETES, _, None) => return Err(missing("apiservers")),
     };
     Ok(Cluster { zones, namespace, etcd_members, apiservers })
 }
@@ -257,7 +255,9 @@ fn workload(
     Ok(Workload { patience: duration(patience)?, journeys: journeys? })
 }
 
-const BANK_ENTRIES: [(&str, EntryPoint); 6] = [
+pub(super) const WORLDS: [&str; 4] = ["kubernetes", "bank", "etcd", "machines"];
+pub(super) const PHASES: [&str; 3] = ["partial", "total", "recovered"];
+pub(super) const BANK_ENTRIES: [(&str, EntryPoint); 6] = [
     ("app", EntryPoint::App),
     ("data-centre", EntryPoint::DataCentre),
     ("health-check", EntryPoint::HealthCheck),
@@ -265,7 +265,7 @@ const BANK_ENTRIES: [(&str, EntryPoint); 6] = [
     ("api-scale", EntryPoint::ApiScale),
     ("api-deploy", EntryPoint::ApiDeploy),
 ];
-const ETCD_ENTRIES: [(&str, EntryPoint); 4] = [
+pub(super) const ETCD_ENTRIES: [(&str, EntryPoint); 4] = [
     ("write", EntryPoint::Write),
     ("read", EntryPoint::Read),
     ("serializable-read", EntryPoint::SerializableRead),
@@ -279,10 +279,10 @@ fn journey(
     world: SystemKind,
 ) -> Result<Journey, Problem> {
     let (entries, needs, other) = match world {
-        SystemKind::Bank => {
+        SystemKind::KUBERNETES => {
             (&BANK_ENTRIES[..], &file.mesh, file.quorum.as_ref().map(|q| ("quorum", q)))
         }
-        SystemKind::Etcd => {
+        SystemKind::STANDALONE => {
             (&ETCD_ENTRIES[..], &file.quorum, file.mesh.as_ref().map(|m| ("mesh", m)))
         }
     };
@@ -296,7 +296,7 @@ fn journey(
         let names = entries.iter().map(|(name, _)| *name);
         return Err(not_among(file.entry.span(), "the entry", file.entry.get_ref(), names));
     };
-    if let (SystemKind::Etcd, Some(latency)) = (world, &file.latency) {
+    if let (SystemKind::STANDALONE, Some(latency)) = (world, &file.latency) {
         return Err(problem(latency.span(), "`latency` is not allowed in this kind of scenario"));
     }
     let rate_max = match entry {
@@ -309,16 +309,16 @@ fn journey(
         (_, Some(path)) if entry.is_api() => {
             return Err(problem(path.span(), "a journey to the apiservers has no `path`"));
         }
-        (SystemKind::Bank, Some(path)) => path.get_ref().as_slice(),
-        (SystemKind::Bank, None) => {
+        (SystemKind::KUBERNETES, Some(path)) => path.get_ref().as_slice(),
+        (SystemKind::KUBERNETES, None) => {
             return Err(problem(file.name.span(), "missing field `path`"));
         }
-        (SystemKind::Etcd, None) => &[],
-        (SystemKind::Etcd, Some(path)) => {
+        (SystemKind::STANDALONE, None) => &[],
+        (SystemKind::STANDALONE, Some(path)) => {
             return Err(problem(path.span(), "`path` is not allowed in this kind of scenario"));
         }
     };
-    if let (SystemKind::Bank, [], Some(written)) = (world, path, &file.path) {
+    if let (SystemKind::KUBERNETES, [], Some(written)) = (world, path, &file.path) {
         return Err(problem(written.span(), "`path` needs at least one service"));
     }
     for hop in path {
@@ -444,7 +444,7 @@ fn phases(file: &File, calendar: &Calendar) -> Result<Vec<RecordedPhase>, Proble
     unique("the phase", file.phase.iter().map(|phase| &phase.name))?;
     let mut phases: Vec<RecordedPhase> = Vec::new();
     for phase in &file.phase {
-        let names = ["partial", "total", "recovered"];
+        let names = PHASES;
         if !names.contains(&phase.name.get_ref().as_str()) {
             return Err(not_among(phase.name.span(), "the phase", phase.name.get_ref(), names));
         }

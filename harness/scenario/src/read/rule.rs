@@ -17,6 +17,9 @@ use crate::error::{Problem, not_among, problem};
 use crate::rule::RULE_VARIABLES;
 use crate::{Action, FaultAction, Rule, SystemKind, placeholder, suggest};
 
+/// The keys that only a rule can have.
+pub(super) const RULE_KEYS: [&str; 4] = ["when", "for", "for-each", "until"];
+
 /// Gives each rule the keys that only a step must have.
 pub(super) fn add_defaults(root: &mut DeTable<'_>) {
     let first = |acts: &Spanned<DeValue<'_>>| {
@@ -51,13 +54,8 @@ pub(super) fn add_defaults(root: &mut DeTable<'_>) {
 /// Moves the rules of a file behind its steps.
 pub(super) fn append_to_steps(file: &mut File) -> Result<(), Problem> {
     for step in &file.step {
-        let keys = [
-            ("when", &step.when),
-            ("for", &step.delay),
-            ("for-each", &step.for_each),
-            ("until", &step.until),
-        ];
-        if let Some((key, value)) = keys.iter().find_map(|(key, it)| Some((key, it.as_ref()?))) {
+        let mut keys = RULE_KEYS.iter().zip([&step.when, &step.delay, &step.for_each, &step.until]);
+        if let Some((key, value)) = keys.find_map(|(key, it)| Some((key, it.as_ref()?))) {
             return Err(problem(
                 value.span(),
                 format!("`{key}` belongs in a [[rule]], not in a [[step]]"),
@@ -158,7 +156,7 @@ impl<'i> Checker<'i> {
             ("machines", json!([machine])),
             ("etcd", json!({ "leader": "etcd-1", "term": 1, "idle": 0.0 })),
         ]);
-        if inventory.system == SystemKind::Bank {
+        if inventory.system == SystemKind::KUBERNETES {
             bound.insert("services", inventory.services.iter().map(service).collect());
             bound.insert("objects", json!({}));
         }

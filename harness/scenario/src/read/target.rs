@@ -107,15 +107,15 @@ fn unknown_target(text: &str, span: Range<usize>, inventory: &Inventory) -> Prob
     let machines = machines.filter(|_| inventory.has_etcd).chain(inventory.named.iter().cloned());
     let machines = machines.collect::<Vec<_>>().join(", ");
     let kinds = match inventory.system {
-        SystemKind::Bank => "\"all nodes\", \"all masters\", ",
-        SystemKind::Etcd => "",
+        SystemKind::KUBERNETES => "\"all nodes\", \"all masters\", ",
+        SystemKind::STANDALONE => "",
     };
     let forms = match inventory.has_etcd {
         true => format!("a machine's name, {kinds}{FORMS}"),
         false => "a machine's name, \"all\", \"zone NAME\", or several with commas".to_owned(),
     };
     let mut help = format!("machines: {machines}; {zones}");
-    if inventory.system == SystemKind::Bank {
+    if inventory.system == SystemKind::KUBERNETES {
         help += "; programs, also with \"on MACHINES\": apiservers, controller-managers, schedulers, \
                  kubelets, proxies, pods, service NAME, pod NAME";
     }

@@ -33,7 +33,7 @@ pub fn check_capacity(scenario: &Scenario, settings: &Settings) -> Result<(), St
     }
     let scenario = &scenario.with_settings(settings)?;
     crate::programs::member::check(scenario, settings)?;
-    if scenario.world == SystemKind::Etcd {
+    if scenario.world == SystemKind::STANDALONE {
         return Ok(());
     }
     let workers = settings.number("workers") as usize;

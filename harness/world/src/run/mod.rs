@@ -56,7 +56,7 @@ fn execute(request: &Request, family: Option<Family>) -> Result<Outcome, RunErro
     let (scenario, settings) = (&request.scenario, &request.settings);
     check_capacity(scenario, settings)?;
     actors::check_recipe(request).map_err(|error| error.to_string())?;
-    if scenario.world == SystemKind::Etcd {
+    if scenario.world == SystemKind::STANDALONE {
         let machines = Machines::of(scenario);
         let director = async move |world, request: &Request, programs| {
             Ok(standalone::run(world, request, machines, programs).await?)
@@ -89,7 +89,7 @@ fn simulate<T>(
         family::adopt(family);
         telemetry::begin(world, own.scenario.calendar.zero());
         // Real members of a cluster with Kubernetes get addresses, and resolve no names.
-        let has_names = own.scenario.world == SystemKind::Etcd;
+        let has_names = own.scenario.world == SystemKind::STANDALONE;
         let names = if has_names { actors::machines(&own) } else { Vec::new() };
         programs::around(world, &own, &names, async |it| director(world, &own, it).await).await
     };
@@ -100,8 +100,8 @@ fn simulate<T>(
 
 fn machines(request: &Request) -> Vec<MachineSpec> {
     match request.scenario.world {
-        SystemKind::Bank => Topology::of(&request.scenario, &request.settings).machines(),
-        SystemKind::Etcd => Machines::of(&request.scenario).specs().collect(),
+        SystemKind::KUBERNETES => Topology::of(&request.scenario, &request.settings).machines(),
+        SystemKind::STANDALONE => Machines::of(&request.scenario).specs().collect(),
     }
 }
 
@@ -110,7 +110,7 @@ fn config(request: &Request) -> Config {
     let begins = scenario.acts.first().map_or(scenario.calendar.zero(), |act| act.starts);
     // Real programs notice a jump of the clock.
     let is_real =
-        scenario.world == SystemKind::Etcd && scenario.has_real_programs(&request.settings);
+        scenario.world == SystemKind::STANDALONE && scenario.has_real_programs(&request.settings);
     let lead = if is_real { standalone::SETTLE_TIME } else { BOOT_LEAD_TIME };
     let epoch = harness_env::WallTime(begins.0 - lead.as_nanos() as i64);
     let mut config = Config::new(request.seed)
