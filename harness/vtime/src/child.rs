@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions};
+use rustix::process::{self, Signal};
 use tempfile::TempDir;
 
 use crate::clock::Clock;
@@ -27,13 +27,15 @@ const BUFFER_SIZE: usize = 64 * 1024;
 /// A program and its subprocesses, in virtual time.
 ///
 /// They are killed when this is dropped, when the first process ends, and when the thread that started them ends.
+/// One thread has to make all calls of [`Child::advance`], because it traces the program.
 pub struct Child {
-    // The processes are killed first: without the scheduler, their calls would fail.
-    pub(crate) life: Life,
+    // It kills the processes, whose files then go with `life`.
     pub(crate) scheduler: Scheduler,
+    pub(crate) life: Life,
     loopback: Loopback,
     output: Output,
     buffer: Vec<u8>,
+    lingers: bool,
 }
 
 /// The state of a program whose threads all wait.
@@ -42,11 +44,14 @@ pub struct Child {
 pub struct Rest {
     /// Its actions since the last rest.
     pub events: Vec<Event>,
+    /// The bytes that it has written since then, with [`Launch::keep_output`](crate::Launch::keep_output).
+    #[doc(hidden)]
+    pub output: Vec<u8>,
     /// The next [`Clock::elapsed`] at which a wait ends by itself.
     pub deadline: Option<Duration>,
     /// The end of the first process, if it has ended.
     pub exit: Option<Exit>,
-    /// Whether real time has decided nothing so far. It does when time passes for a thread that spins.
+    /// Whether real time has decided nothing so far. It does when a thread is preempted in a long computation.
     pub is_exact: bool,
     /// The [trap](Child::set_trap) that has sprung since the last rest, with the whole name of its function and the
     /// number of the entry of that function.
@@ -79,7 +84,7 @@ impl Child {
         loopback: Loopback,
         output: Output,
     ) -> Self {
-        Child { life, scheduler, loopback, output, buffer: vec![0; BUFFER_SIZE] }
+        Child { life, scheduler, loopback, output, buffer: vec![0; BUFFER_SIZE], lingers: false }
     }
 
     /// Sets the clock, delivers what was sent, and runs the program until all its threads wait.
@@ -98,15 +103,21 @@ impl Child {
                 break deadline;
             }
         };
-        let exit = if self.scheduler.has_first() { None } else { self.life.exit() };
+        let exit = self.scheduler.exit.filter(|_| !self.lingers || self.scheduler.is_empty());
         if exit.is_some() {
             self.output.end_line();
         }
         let lines = self.output.take_lines().map(Event::Line);
         let events = lines.chain(self.loopback.take_events()).collect();
         self.scheduler.end_moment();
-        let (is_exact, sprung) = (self.scheduler.is_exact, self.scheduler.sprung.take());
-        Ok(Rest { events, deadline, exit, is_exact, sprung })
+        let (is_exact, sprung) = (self.scheduler.doubt.is_none(), self.scheduler.sprung.take());
+        Ok(Rest { events, output: self.output.take_bytes(), deadline, exit, is_exact, sprung })
+    }
+
+    /// Lets no further [`Rest`] have an exit until the processes that the first one has left have ended too.
+    #[doc(hidden)]
+    pub fn linger(&mut self) {
+        self.lingers = true;
     }
 
     /// Sets a trap at the [points](crate::Launch::points) of the program, in place of the last one, or removes that.
@@ -135,6 +146,12 @@ impl Child {
                 None => std::future::pending().await,
             }
         }
+    }
+
+    /// Returns our end of the program's [terminal](crate::Launch::terminal), to write to, and a copy of the other end.
+    #[doc(hidden)]
+    pub fn take_terminal(&mut self) -> Option<[OwnedFd; 2]> {
+        self.life.terminal.take()
     }
 
     /// Returns the lines that no [`Rest`] has had, after an error.
@@ -171,7 +188,7 @@ impl Child {
     /// # Errors
     /// It has ended.
     pub fn interior(&self) -> io::Result<Interior> {
-        Interior::of(self.life.pid, self.life.site.as_ref())
+        Interior::of(self.life.pid, self.life.site.as_ref(), self.scheduler.shared())
     }
 
     /// Queues `SIGTERM` for the first process. In namespaces it has the number 1, as in a container, so the signal
@@ -183,52 +200,41 @@ impl Child {
     /// Queues a signal for the first process, as [`Child::terminate`] does.
     ///
     /// # Panics
-    /// If it is none of the standard signals, from 1 to 31.
+    /// If it is not from 1 to 31, or from 34 to 64.
     pub fn signal(&mut self, number: i32) {
-        self.scheduler
-            .signals
-            .push_back(Signal::from_named_raw(number).expect("a standard signal"));
+        self.scheduler.signals.push_back(kernel::signal(number).expect("a signal"));
     }
 }
 
-/// Kills the processes of a program when it is dropped.
+/// The first process of a program, and its files.
 pub(crate) struct Life {
     pid: i32,
     pub pidfd: OwnedFd,
-    /// Only without namespaces: with them, the kernel kills all processes with the first one.
+    /// Only without namespaces: the process that removes the folder of the program if this one is killed.
     guard: Option<(std::process::Child, TempDir)>,
     /// Its mounts would end with its root.
     pub site: Option<Site>,
+    pub terminal: Option<[OwnedFd; 2]>,
 }
 
 impl Life {
     /// `folder` has the files of a program that runs without namespaces.
     pub fn new(pid: i32, pidfd: OwnedFd, folder: Option<TempDir>) -> io::Result<Self> {
-        let mut life = Life { pid, pidfd, guard: None, site: None };
+        let mut life = Life { pid, pidfd, guard: None, site: None, terminal: None };
         if let Some(folder) = folder {
             // If this process dies, the input of the shell ends.
             let mut guard = Command::new("/bin/sh");
-            guard.args(["-c", r#"read -r _; kill -s KILL -- "-$0"; rm -rf -- "$1""#]);
-            guard.arg(pid.to_string()).arg(folder.path()).process_group(0);
+            guard.args(["-c", r#"read -r _; rm -rf -- "$0""#]);
+            guard.arg(folder.path()).process_group(0);
             guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
             life.guard = Some((guard.spawn()?, folder));
         }
         Ok(life)
     }
-
-    fn exit(&self) -> Option<Exit> {
-        // The number stays reserved for the group until this is dropped.
-        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        let status = process::waitid(WaitId::PidFd(self.pidfd.as_fd()), options).ok()??;
-        status.exit_status().map(Exit::Status).or(status.terminating_signal().map(Exit::Signal))
-    }
 }
 
 impl Drop for Life {
     fn drop(&mut self) {
-        if let Some(group) = Pid::from_raw(self.pid) {
-            let _ = process::kill_process_group(group, Signal::KILL);
-        }
         let _ = process::pidfd_send_signal(&self.pidfd, Signal::KILL);
         if let Some((guard, _)) = &mut self.guard {
             let _ = guard.kill().and_then(|()| guard.wait());

@@ -5,7 +5,7 @@ use std::ffi::{CStr, CString, OsStr, OsString};
 use std::fs::{self, File};
 use std::io;
 use std::net::{IpAddr, SocketAddrV4};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::loopback::Loopback;
 use crate::output::Output;
 use crate::points::Points;
 use crate::root::Root;
-use crate::scheduler::{Scheduler, Settings};
+use crate::scheduler::{JOURNAL_VARIABLE, Journal, Scheduler, Settings, Shared};
 use crate::site::{Interior, Site, mount_failure};
 use crate::vdso::Patch;
 
@@ -65,9 +65,19 @@ pub struct Launch {
     site: Option<(Site, PathBuf)>,
     address: Option<IpAddr>,
     streams: Option<[OwnedFd; 3]>,
+    input: Input,
+    keeps_output: bool,
     is_shuffled: bool,
     disk: Option<Disk>,
     points: Points,
+}
+
+/// The standard input of a program without [`Launch::streams`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Input {
+    Empty,
+    Endless,
+    Terminal,
 }
 
 impl Launch {
@@ -94,11 +104,13 @@ impl Launch {
             site: None,
             address: None,
             streams: None,
+            input: Input::Empty,
+            keeps_output: false,
             is_shuffled: false,
             disk: None,
             points: Points::default(),
         };
-        launch.env("TMPDIR", launch.temporary_folder());
+        launch.env("TMPDIR", launch.temporary_folder()).env_remove(JOURNAL_VARIABLE);
         Ok(launch)
     }
 
@@ -133,7 +145,7 @@ impl Launch {
         self
     }
 
-    /// As [`Launch::root`], in a container that runs. The program has process numbers of its own.
+    /// As [`Launch::root`], in a container that runs. The program sees the processes of that container, and ends with it.
     pub fn inside(&mut self, container: Interior, program: PathBuf) -> &mut Self {
         self.site = Some((Site::Running(container), program));
         self
@@ -142,6 +154,27 @@ impl Launch {
     /// Sets standard input, output and error. The program then has no [`Event::Line`](crate::Event::Line).
     pub fn streams(&mut self, streams: [OwnedFd; 3]) -> &mut Self {
         self.streams = Some(streams);
+        self
+    }
+
+    /// Lets a read of standard input wait forever.
+    #[doc(hidden)]
+    pub fn open_input(&mut self) -> &mut Self {
+        self.input = Input::Endless;
+        self
+    }
+
+    /// Makes a new terminal its controlling terminal and its three streams.
+    #[doc(hidden)]
+    pub fn terminal(&mut self) -> &mut Self {
+        self.input = Input::Terminal;
+        self
+    }
+
+    /// Gives each [`Rest`](crate::Rest) the unchanged bytes of the output, besides its lines.
+    #[doc(hidden)]
+    pub fn keep_output(&mut self) -> &mut Self {
+        self.keeps_output = true;
         self
     }
 
@@ -270,6 +303,8 @@ impl Launch {
     /// The program cannot be executed, or the kernel refuses a step.
     pub fn spawn(mut self) -> Result<Child, Error> {
         let patch = Patch::new()?;
+        kernel::watch_stops().to("handle SIGCHLD")?;
+        let journal = Journal::open().to("open the file of ANATOMY_CALLS")?;
         let (output, writer) = pipe_with(PipeFlags::CLOEXEC).to("create a pipe")?;
         rustix::io::ioctl_fionbio(&output, true).to("create a pipe")?;
         let null = File::open("/dev/null").to("open /dev/null")?;
@@ -282,13 +317,16 @@ impl Launch {
         let (container, mounted) = site.transpose()?.unzip();
         let own_streams = self.streams.as_ref().map(|it| it.each_ref().map(AsFd::as_fd));
         let input = self.site.as_ref().and_then(|(site, _)| site.empty_input());
-        let input = input.unwrap_or(null.as_fd());
+        let endless =
+            (self.input == Input::Endless).then(endless_pipe).transpose().to("create a pipe")?;
+        let input = endless.as_ref().map(AsFd::as_fd).or(input).unwrap_or(null.as_fd());
         let plan = Plan {
             program: self.c_string(self.find_program()?)?,
             arguments: self.command.iter().map(|it| self.c_string(it)).collect::<Result<_, _>>()?,
             environment: variables.collect::<Result<_, _>>()?,
             directory: self.directory.as_ref().map(|it| self.c_string(it)).transpose()?,
             streams: own_streams.unwrap_or([input, writer.as_fd(), writer.as_fd()]),
+            has_terminal: self.input == Input::Terminal,
             filter: calls::filter(calls::Equipment {
                 has_own_address: self.has_own_address,
                 has_disk: self.disk.is_some(),
@@ -297,7 +335,7 @@ impl Launch {
             namespaces: if container.is_some() { None } else { self.prepare_files()? },
             container,
         };
-        let Spawned { pid, pidfd, listener, sockets } =
+        let Spawned { pid, pidfd, listener, sockets, terminal } =
             kernel::spawn(&plan).or_else(|(stage, error)| match stage {
                 Stage::Namespaces => Err(error).needs(Requirement::NAMESPACES),
                 Stage::Mount(index) => mount_failure(&mounted.unwrap_or_default()[index], error),
@@ -314,9 +352,16 @@ impl Launch {
                 )),
                 Stage::Program => Err(self.cannot_start(error)),
             })?;
-        let keeps_group = self.shared.is_some();
+        let mut shared = Shared { hostname: self.hostname, ..Shared::default() };
+        self.site.iter().for_each(|(site, _)| site.share(&mut shared));
+        let is_guest = matches!(self.site, Some((Site::Running(_), _)));
         let mut life = Life::new(pid, pidfd, self.shared).to("start /bin/sh")?;
         life.site = self.site.map(|(site, _)| site);
+        let output = terminal
+            .as_ref()
+            .map_or(Ok(output), |[ours, _]| ours.try_clone())
+            .to("read the terminal")?;
+        life.terminal = terminal;
         let mut sockets = sockets.into_iter();
         let ports = self.ports.into_iter();
         let listeners =
@@ -326,7 +371,9 @@ impl Launch {
             patch,
             seed: self.seed,
             busy_limit: self.busy_limit,
-            keeps_group,
+            shared,
+            is_guest,
+            journal,
             is_shuffled: self.is_shuffled,
             disk: self.disk,
             points: self.points,
@@ -334,9 +381,9 @@ impl Launch {
         let root = life.pidfd.try_clone().to("watch the program")?;
         Ok(Child::new(
             life,
-            Scheduler::new(listener, pid, root, settings),
+            Scheduler::new(listener, pid, root, settings)?,
             loopback,
-            Output::new(output),
+            Output::new(output, self.keeps_output),
         ))
     }
 
@@ -376,4 +423,10 @@ impl Launch {
         let program = self.command.first().map(|it| it.to_string_lossy().into_owned());
         Error::Start { program: program.unwrap_or_default(), cause: cause.to_string() }
     }
+}
+
+/// Returns a pipe that is its own writer, and so has no end.
+fn endless_pipe() -> io::Result<File> {
+    let (reader, _writer) = io::pipe()?;
+    File::options().read(true).write(true).open(format!("/proc/self/fd/{}", reader.as_raw_fd()))
 }

@@ -2,10 +2,12 @@
 
 mod copies;
 mod helper;
+mod mapping;
 mod mounts;
 mod notification;
 mod point_stub;
 mod spawn;
+mod stops;
 mod stub;
 mod terminal;
 mod timer;
@@ -14,16 +16,29 @@ mod users;
 
 use std::os::fd::{AsRawFd, BorrowedFd};
 
+use rustix::process::Signal;
+
 pub(crate) use copies::has_copies;
+pub(crate) use mapping::Mapping;
 pub(crate) use mounts::{Mount, MountKind, STORE, create_store};
-pub(crate) use notification::{Listener, Notification, Reply};
+pub(crate) use notification::{Listener, Notification, Received, Reply};
 pub(crate) use point_stub::{PointEntry, point_stub};
 pub(crate) use spawn::{Container, NewContainer};
 pub(crate) use spawn::{Namespaces, Plan, Spawned, Stage, listen, reap, socket_beside, spawn, tcp};
-pub(crate) use stub::{STUB_ENTRIES, STUB_ENTRY_SIZE, stub};
+use stops::forget_stops;
+pub(crate) use stops::{await_stop, watch_stops};
+pub(crate) use stub::{STUB_ENTRIES, STUB_ENTRY_SIZE, TICK, stub};
 pub use terminal::open_terminal;
 pub(crate) use timer::{send_timer_signal, set_ticks};
-pub(crate) use trace::{HeldExit, end_call};
+pub(crate) use trace::{Registers, Stop, Tracee};
+
+/// Returns a standard signal, or one of those for real time that programs can use.
+pub(crate) fn signal(number: i32) -> Option<Signal> {
+    // SAFETY: the C library reserves none of these.
+    let real_time =
+        (34..=64).contains(&number).then(|| unsafe { Signal::from_raw_unchecked(number) });
+    real_time.or(Signal::from_named_raw(number))
+}
 
 /// Returns the number of bytes that a TCP socket has accepted and not sent yet.
 pub(crate) fn unsent_bytes(socket: BorrowedFd<'_>) -> i32 {

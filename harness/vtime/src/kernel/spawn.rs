@@ -24,6 +24,7 @@ use super::copies::Copies;
 use super::helper::{Stack, in_helper, on_stack};
 use super::mounts::{Mount, mount, mount_processes, show_read_only};
 use super::notification::install;
+use super::terminal::open_controlling;
 use super::users::with_all_users;
 
 const BACKLOG: i32 = 1024;
@@ -37,6 +38,8 @@ pub(crate) struct Plan<'a> {
     pub directory: Option<CString>,
     /// Standard input, output and error.
     pub streams: [BorrowedFd<'a>; 3],
+    /// Whether a new terminal replaces them.
+    pub has_terminal: bool,
     pub filter: Vec<libc::sock_filter>,
     pub namespaces: Option<Namespaces>,
     /// It replaces `namespaces`.
@@ -47,7 +50,7 @@ pub(crate) struct Plan<'a> {
 pub(crate) struct Container<'a> {
     /// The namespaces from which those of the program are made, in the order in which to enter them.
     pub entered: &'a [OwnedFd],
-    /// `None` if they are those of a running container. The program then has only its own process numbers.
+    /// `None` if they are those of a running container.
     pub new: Option<NewContainer>,
     /// Whether its root can neither mount nor unmount.
     pub is_confined: bool,
@@ -100,6 +103,8 @@ pub(crate) struct Spawned {
     pub listener: Listener,
     /// A socket for each of [`Namespaces::ports`].
     pub sockets: Vec<OwnedFd>,
+    /// Our end of its terminal, and a copy of the other end.
+    pub terminal: Option<[OwnedFd; 2]>,
 }
 
 /// The step that has failed.
@@ -127,6 +132,7 @@ pub(crate) fn spawn(plan: &Plan<'_>) -> Result<Spawned, (Stage, io::Error)> {
         .map_err(|error| (Stage::Process, error.into()))?;
     let mut sockets = Vec::with_capacity(plan.namespaces.as_ref().map_or(0, |it| it.ports.len()));
     let (mut listener, mut failure, mut copies) = (None, None, Copies::default());
+    let mut terminal = None;
     let mut start = || -> Result<(), (Stage, Errno)> {
         if let Some(namespaces) = &plan.namespaces {
             let mapped = if users.is_empty() { maps.write() } else { Ok(()) };
@@ -138,26 +144,34 @@ pub(crate) fn spawn(plan: &Plan<'_>) -> Result<Spawned, (Stage, io::Error)> {
             furnish_container(container, &maps)?;
         }
         detach(parent.as_fd()).map_err(|error| (Stage::Process, error))?;
+        let mut streams = plan.streams;
+        if plan.has_terminal {
+            let ends = open_controlling().map_err(|error| (Stage::Process, error))?;
+            streams = [terminal.insert(ends)[1].as_fd(); 3];
+        }
         if let Some(directory) = &plan.directory {
             process::chdir(directory.as_c_str()).map_err(|error| (Stage::Directory, error))?;
         }
         // A call that the filter reports would wait forever from here on, because its receiver is
-        // suspended. So the filter reports neither `execve` nor `exit`.
+        // suspended. So the filter reports neither `execve` nor the helper's `exit`.
         listener = Some(install(&plan.filter).map_err(|error| (Stage::Filter, error))?);
         // SAFETY: this is the helper, which next executes the program or ends.
         unsafe {
-            copies.keep_only(plan.streams).map_err(|error| (Stage::Process, error))?;
+            copies.keep_only(streams).map_err(|error| (Stage::Process, error))?;
             reset_signals();
         }
         // SAFETY: the arrays end with a null pointer, and `plan` has their strings.
         unsafe { libc::execve(plan.program.as_ptr(), arguments.as_ptr(), environment.as_ptr()) };
         Err((Stage::Program, last_error()))
     };
-    let inner = libc::CLONE_NEWPID | libc::CLONE_NEWNS;
-    let all = inner | libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWUTS;
+    let all = libc::CLONE_NEWPID
+        | libc::CLONE_NEWNS
+        | libc::CLONE_NEWUSER
+        | libc::CLONE_NEWNET
+        | libc::CLONE_NEWUTS;
     let (flags, stage) = match (&plan.container, &plan.namespaces) {
         (Some(Container { new: Some(_), .. }), _) => (all | libc::CLONE_NEWIPC, Stage::Namespaces),
-        (Some(_), _) => (inner, Stage::Namespaces),
+        (Some(_), _) => (0, Stage::Namespaces),
         (None, Some(_)) if users.is_empty() => (all, Stage::Namespaces),
         (None, Some(_)) => (all & !libc::CLONE_NEWUSER, Stage::Namespaces),
         (None, None) => (0, Stage::Process),
@@ -167,7 +181,9 @@ pub(crate) fn spawn(plan: &Plan<'_>) -> Result<Spawned, (Stage, io::Error)> {
     let started = unsafe { in_helper_within(entered, flags, &mut || failure = start().err()) };
     let (pid, pidfd) = started.map_err(|error| (stage, error))?;
     match (failure, listener) {
-        (None, Some(fd)) => Ok(Spawned { pid, pidfd, listener: Listener::new(fd), sockets }),
+        (None, Some(fd)) => {
+            Ok(Spawned { pid, pidfd, listener: Listener::new(fd), sockets, terminal })
+        }
         (failure, _) => {
             reap(pidfd.as_fd());
             // Without a failure, a filter around this process has killed the helper.
@@ -276,7 +292,7 @@ fn furnish_container(container: &Container<'_>, maps: &IdMaps) -> Result<(), (St
             .map_err(|error| (Stage::Namespaces, error))?;
     }
     let Some(NewContainer { hostname, address, mounts, .. }) = &container.new else {
-        return mount_processes(c"/proc", c"/proc").map_err(|error| (Stage::Namespaces, error));
+        return Ok(());
     };
     maps.write().and_then(|()| identify(hostname)).map_err(|error| (Stage::Namespaces, error))?;
     if let Some(IpAddr::V4(address)) = address {

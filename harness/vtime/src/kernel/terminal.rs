@@ -1,9 +1,10 @@
 //! Pseudoterminals.
 
-use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
-use std::os::unix::fs::OpenOptionsExt;
+
+use rustix::fs::{Mode, OFlags};
+use rustix::io::Errno;
 
 use super::spawn::check;
 
@@ -12,9 +13,18 @@ use super::spawn::check;
 /// # Errors
 /// The machine has no terminal left, or no `/dev/ptmx`.
 pub fn open_terminal() -> io::Result<(OwnedFd, OwnedFd)> {
-    let mut options = File::options();
-    options.read(true).write(true).custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK);
-    let ours = options.open("/dev/ptmx")?;
+    Ok(open()?.into())
+}
+
+/// The same in a [helper](super::helper) that leads a session. The terminal is one of its container, and controls it.
+pub(super) fn open_controlling() -> Result<[OwnedFd; 2], Errno> {
+    let ends = open()?;
+    rustix::process::ioctl_tiocsctty(&ends[1]).map(|()| ends)
+}
+
+fn open() -> Result<[OwnedFd; 2], Errno> {
+    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let ours = rustix::fs::open(c"/dev/ptmx", flags, Mode::empty())?;
     // SAFETY: the argument is a number.
     check(unsafe { libc::unlockpt(ours.as_raw_fd()) })?;
     let flags = libc::O_RDWR | libc::O_NOCTTY | libc::O_CLOEXEC;
@@ -22,5 +32,5 @@ pub fn open_terminal() -> io::Result<(OwnedFd, OwnedFd)> {
     let other = unsafe { libc::ioctl(ours.as_raw_fd(), libc::TIOCGPTPEER, flags) };
     check(other)?;
     // SAFETY: the descriptor is new.
-    Ok((ours.into(), unsafe { OwnedFd::from_raw_fd(other) }))
+    Ok([ours, unsafe { OwnedFd::from_raw_fd(other) }])
 }
