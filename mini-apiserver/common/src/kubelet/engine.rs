@@ -3,14 +3,16 @@
 //! It is cut as the Container Runtime Interface is: the kubelet reads the API and decides, and the engine gets
 //! finished arguments, variables and files. An engine outlives its kubelet.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use harness_env::Stream;
 use harness_env::host::BoxFuture;
-use harness_env::{Stream, WallTime};
 use tokio::sync::{mpsc, oneshot, watch};
+
+pub use super::log::Log;
 
 /// Runs the containers of one node. A pod is named by its uid.
 pub trait Engine: Send + Sync {
@@ -19,6 +21,12 @@ pub trait Engine: Send + Sync {
 
     /// Replaces the files of a volume of a pod, all at once.
     fn write_volume(&self, pod: &str, volume: &str, files: &Files);
+
+    /// Returns the reason and the message with which a container waits, if its image does not allow it to be created.
+    #[doc(hidden)]
+    fn obstacle(&self, _config: &ContainerConfig) -> Option<(&'static str, String)> {
+        None
+    }
 
     /// Starts a container, and before it the sandbox of its pod if there is none.
     ///
@@ -65,7 +73,7 @@ pub trait Instance: Send + Sync {
         None
     }
 
-    /// Sends `SIGTERM`.
+    /// Sends `SIGTERM`, or the signal that its image names for that.
     fn terminate(&self);
 
     /// Sends `SIGKILL`.
@@ -159,15 +167,6 @@ pub enum Volume {
     Persistent(String),
     /// A folder of the node, by its path.
     Node(String),
-}
-
-/// The end of the output of a container.
-#[derive(Debug, Default)]
-pub struct Log {
-    /// The number of earlier lines.
-    pub dropped: usize,
-    /// Each line with the time at which it was written.
-    pub lines: VecDeque<(WallTime, String)>,
 }
 
 /// A command in a container. It goes on if this is dropped.

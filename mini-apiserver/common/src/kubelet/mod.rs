@@ -13,6 +13,7 @@ mod addresses;
 mod current;
 #[doc(hidden)]
 pub mod engine;
+mod log;
 #[doc(hidden)]
 pub mod model;
 mod node;

@@ -45,8 +45,8 @@ enum End {
     Exit(i64, &'static str),
     /// The program of the runtime has ended by itself.
     ProgramExit,
-    /// It has failed a probe.
-    Unhealthy,
+    /// It has failed its `postStart`, or a probe, which can have a grace period of its own.
+    Unhealthy(Option<Duration>),
     /// Its spec has changed.
     Changed,
     PodStops,
@@ -73,7 +73,7 @@ impl<'a> Container<'a> {
             spec["image"] = record.status["image"].clone();
         }
         let runs = record.restarts().saturating_add(record.exit_code().is_some().into());
-        Container {
+        let container = Container {
             shared,
             index,
             role: record.role,
@@ -83,7 +83,12 @@ impl<'a> Container<'a> {
             effects: Effects::new(rules_of(&control, index), runs),
             target: None,
             pause: Duration::ZERO,
+        };
+        drop(control);
+        if !record.has_run() && container.has_hook("postStart") {
+            shared.control.send_modify(|control| _ = control.starting.insert(index));
         }
+        container
     }
 
     /// Runs the container until it has stopped for good.
@@ -105,6 +110,7 @@ impl<'a> Container<'a> {
                     is_started = self.start(wait.take()) => is_started,
                 };
                 if !is_started {
+                    self.end_start();
                     wait = (!self.is_done()).then(|| self.next_pause().max(RESTART_BACKOFF));
                     continue;
                 }
@@ -121,6 +127,7 @@ impl<'a> Container<'a> {
                 end = exit => end,
                 end = self.monitor(is_new) => end,
             };
+            self.end_start();
             if begun.elapsed() >= RESTART_RESET {
                 self.pause = Duration::ZERO;
             }
@@ -180,10 +187,12 @@ impl<'a> Container<'a> {
             tokio::select! {
                 biased;
                 is_fine = self.run_hook("postStart", "PostStart") => if !is_fine {
-                    return End::Unhealthy;
+                    self.event(false, "Killing", "FailedPostStartHook");
+                    return End::Unhealthy(None);
                 },
                 () = shared.until(|control| control.kill_at.is_some()) => {}
             }
+            self.end_start();
         }
         let (pod, record) = (shared.pod(), shared.record(index));
         let mut probes = Probes::new(&self.spec, &record, begun, self.target.as_ref());
@@ -195,9 +204,10 @@ impl<'a> Container<'a> {
             let now = Instant::now();
             let has_program_ended = {
                 let control = changes.borrow_and_update();
-                // Sidecars stop after the other containers, the last one first.
-                let is_next = self.role != Role::Sidecar || control.active.last() == Some(&index);
-                if control.kill_at.is_some() && is_next {
+                // The hook of a sidecar does not wait for its turn.
+                if control.kill_at.is_some()
+                    && (self.is_next_to_stop(&control) || self.has_hook("preStop"))
+                {
                     return End::PodStops;
                 }
                 if needs_restart(&self.spec, control.container(index)) {
@@ -226,6 +236,7 @@ impl<'a> Container<'a> {
             }
             if let Some(probe) = probes.fatal() {
                 self.log_failed_probe(&probes, probe.name, "is killed");
+                let grace = probe.spec["terminationGracePeriodSeconds"].as_i64().map(seconds);
                 let (name, probe) = (self.name(), probe.name.to_lowercase());
                 let more = if self.survives_probes() { ", will be restarted" } else { "" };
                 self.event(
@@ -233,7 +244,7 @@ impl<'a> Container<'a> {
                     "Killing",
                     &format!("Container {name} failed {probe} probe{more}"),
                 );
-                return End::Unhealthy;
+                return End::Unhealthy(grace);
             }
             if self.role == Role::Sidecar && new.0 && changes.borrow().initialized == index {
                 shared.control.send_modify(|control| control.initialized += 1);
@@ -249,6 +260,11 @@ impl<'a> Container<'a> {
                 () = sleep_if(due) => {}
             }
         }
+    }
+
+    /// Sidecars stop after the other containers, the last one first.
+    fn is_next_to_stop(&self, control: &Control) -> bool {
+        self.role != Role::Sidecar || control.active.last() == Some(&self.index)
     }
 
     fn probe(&self, probes: &mut Probes, now: Instant) -> Option<Instant> {
@@ -286,15 +302,15 @@ impl<'a> Container<'a> {
             }
             // A runtime reports no exit code.
             End::ProgramExit => (is_server.into(), ""),
-            End::Unhealthy => (self.kill(KILLED).await, ""),
+            End::Unhealthy(grace) => (self.kill(KILLED, grace).await, ""),
             End::Changed => {
                 let message = format!("Container {name} definition changed, will be restarted");
                 self.event(false, "Killing", &message);
-                (self.kill(on_signal).await, "")
+                (self.kill(on_signal, None).await, "")
             }
             End::PodStops => {
                 self.event(false, "Killing", &format!("Stopping container {name}"));
-                (self.kill(on_signal).await, "")
+                (self.kill(on_signal, None).await, "")
             }
         };
         let now = self.shared.now();
@@ -326,14 +342,15 @@ impl<'a> Container<'a> {
                 self.shared.control.send_modify(|control| control.has_program_ended = true);
                 None
             }
-            End::Exit(..) | End::Unhealthy => (!self.is_done()).then(|| self.next_pause()),
+            End::Exit(..) | End::Unhealthy(_) => (!self.is_done()).then(|| self.next_pause()),
         }
     }
 
-    /// Stops the container within its grace period. Returns `code`, or [`KILLED`] if that was too short.
-    async fn kill(&self, code: i64) -> i64 {
+    /// Stops the container within its grace period, or within `own`. Returns `code`, or [`KILLED`] if that was too
+    /// short.
+    async fn kill(&self, code: i64, own: Option<Duration>) -> i64 {
         if let Some(target) = &self.target {
-            let code = self.stop_gracefully(&*target.instance).await;
+            let code = self.stop_gracefully(&*target.instance, own).await;
             self.stop_program(Duration::ZERO).await;
             return code;
         }
@@ -341,10 +358,10 @@ impl<'a> Container<'a> {
         let hook = accessors::number(&self.spec, "/lifecycle/preStop/sleep/seconds").unwrap_or(0);
         let needed = seconds(hook).saturating_add(self.effects.stop_time());
         loop {
-            let grace = {
-                let control = changes.borrow_and_update();
-                control.kill_at.map_or(control.grace(), |end| end.saturating_duration_since(begun))
-            };
+            let grace = changes
+                .borrow_and_update()
+                .end_of_grace(begun, own)
+                .saturating_duration_since(begun);
             let left = needed.min(grace).saturating_sub(begun.elapsed());
             if left.is_zero() {
                 self.stop_program(grace.saturating_sub(needed)).await;

@@ -101,6 +101,7 @@ fn adopt(node: Arc<Node>, events: Recorder, pod: Arc<Value>) -> Shared {
     let control = Control {
         rules: Vec::new(),
         initialized: initialized.count().min(init_count),
+        starting: Default::default(),
         active: (0..records.len()).collect(),
         kill_at: None,
         has_program_ended: false,
@@ -111,6 +112,7 @@ fn adopt(node: Arc<Node>, events: Recorder, pod: Arc<Value>) -> Shared {
         host_ip: node.env.ip(),
         pod_ip: address.as_ref().map(Address::ip).or(ip),
         start_time: pod["status"]["startTime"].as_str().map_or(now, str::to_string),
+        in_hook: Default::default(),
         is_overdue: false,
         has_ended: false,
     };
@@ -177,7 +179,7 @@ async fn follow(shared: &Shared, desired: &mut watch::Receiver<PodState>, last: 
     loop {
         let pod = shared.pod();
         let status = shared.facts.lock().status(&pod, last, &shared.now());
-        if status != *last && !is_gone {
+        if status != *last && !is_gone && shared.facts.lock().in_hook.is_empty() {
             shared.node.statuses.set(&pod, status.clone(), false);
             *last = status;
         }

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::super::rules::Effect;
-use super::program::actions::Target;
+use super::program::actions::{Failure, Target};
 use super::record::Record;
 
 /// Converts seconds of the API, which can be negative or too many for a clock.
@@ -37,10 +37,10 @@ pub(super) struct Probe {
     /// The program that answers it.
     target: Option<Target>,
     /// Its action on the program, until that has a result.
-    action: Option<BoxFuture<'static, Result<(), String>>>,
-    result: Option<Result<(), String>>,
+    action: Option<BoxFuture<'static, Result<(), Failure>>>,
+    result: Option<Result<(), Failure>>,
     /// Why the last action has failed.
-    error: Option<String>,
+    error: Option<Failure>,
 }
 
 impl Probe {
@@ -60,6 +60,9 @@ impl Probe {
     fn run(&mut self, now: Instant, mut is_failing: bool) -> bool {
         if let Some(result) = self.result.take() {
             self.error = result.err();
+            if matches!(self.error, Some(Failure::NotRun(_))) && !is_failing {
+                return true;
+            }
             is_failing |= self.error.is_some();
         } else {
             if now < self.next || self.action.is_some() || self.is_idle(is_failing) {
@@ -87,15 +90,14 @@ impl Probe {
 
     /// Returns the message of the Event `Unhealthy`.
     pub(super) fn failure(&self, ip: IpAddr) -> String {
-        if let Some(port) = &self.unknown_port {
-            return format!(
-                "{} probe errored and resulted in unknown state: strconv.Atoi: parsing {port:?}: \
-                 invalid syntax",
-                self.name
-            );
-        }
-        let output = if let Some(error) = &self.error {
-            error.clone()
+        let errored =
+            |why: &str| format!("{} probe errored and resulted in unknown state: {why}", self.name);
+        let output = if let Some(port) = &self.unknown_port {
+            return errored(&format!("strconv.Atoi: parsing {port:?}: invalid syntax"));
+        } else if let Some(Failure::NotRun(why)) = &self.error {
+            return errored(why);
+        } else if let Some(error) = &self.error {
+            error.message().to_owned()
         } else if self.spec["httpGet"].is_object() {
             "HTTP probe failed with statuscode: 500".to_string()
         } else if let Some(port) = self.spec["tcpSocket"].get("port") {
@@ -192,7 +194,7 @@ impl Probes {
     /// Returns why the last action of a probe has failed.
     pub(super) fn error(&self, name: &str) -> Option<&str> {
         let mut all = [&self.startup, &self.liveness, &self.readiness].into_iter();
-        all.find(|probe| probe.name == name)?.error.as_deref()
+        all.find(|probe| probe.name == name)?.error.as_ref().map(Failure::message)
     }
 
     pub(super) fn is_started(&self) -> bool {

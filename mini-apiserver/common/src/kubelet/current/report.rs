@@ -22,6 +22,8 @@ pub(super) struct Facts {
     pub(super) host_ip: IpAddr,
     pub(super) pod_ip: Option<IpAddr>,
     pub(super) start_time: String,
+    /// The programs whose `postStart` runs. The status is not written meanwhile.
+    pub(super) in_hook: std::collections::BTreeSet<usize>,
     pub(super) is_overdue: bool,
     /// Whether all containers have stopped for good.
     pub(super) has_ended: bool,

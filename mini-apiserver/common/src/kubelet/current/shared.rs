@@ -46,6 +46,8 @@ pub(super) struct Control {
     pub(super) rules: Vec<Rule>,
     /// The number of init containers that have let the next container start.
     pub(super) initialized: usize,
+    /// The programs whose first `postStart` has yet to end. The containers behind them wait for that.
+    pub(super) starting: BTreeSet<usize>,
     /// The containers that have not stopped for good.
     pub(super) active: BTreeSet<usize>,
     /// When the grace period ends; `None` while the pod does not stop.
@@ -71,6 +73,12 @@ impl Control {
         let grace = accessors::number(&self.pod, "/metadata/deletionGracePeriodSeconds")
             .or_else(|| accessors::number(&self.pod, "/spec/terminationGracePeriodSeconds"));
         seconds(grace.unwrap_or(GRACE_SECONDS))
+    }
+
+    /// Returns when a container is killed whose stop has `begun`. A failed probe can have its `own` grace period.
+    pub(super) fn end_of_grace(&self, begun: Instant, own: Option<Duration>) -> Instant {
+        let own = own.map(|grace| begun + grace);
+        self.kill_at.into_iter().chain(own).min().unwrap_or(begun + self.grace())
     }
 
     /// Stops the pod. A later call can only shorten its grace period.

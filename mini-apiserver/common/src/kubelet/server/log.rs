@@ -29,12 +29,13 @@ pub(super) fn answer(call: &Call) -> Result<Response, Refusal> {
     };
     let (now, age) = (call.env.wall(), number("sinceSeconds").map(Duration::from_secs));
     let (follows, has_times, log) = (call.flag("follow"), call.flag("timestamps"), instance.log());
-    let total = log.borrow().dropped + log.borrow().lines.len();
+    let total = log.borrow().end();
     let first = number("tailLines").map_or(0, |count| total.saturating_sub(count as usize));
-    let format = move |(at, line): &(WallTime, String)| {
-        let is_wanted = *at >= since && age.is_none_or(|age| now.since(*at) <= age);
+    let format = move |(at, line): (WallTime, Vec<u8>)| {
+        let is_wanted = at >= since && age.is_none_or(|age| now.since(at) <= age);
         let time = jiff::Timestamp::from_nanosecond(at.0.into()).ok().filter(|_| has_times);
-        is_wanted.then(|| time.map_or(format!("{line}\n"), |time| format!("{time:.9} {line}\n")))
+        let prefix = time.map_or(String::new(), |time| format!("{time:.9} "));
+        is_wanted.then(|| [prefix.into_bytes(), line].concat())
     };
     let state = (log, first, number("limitBytes").map_or(usize::MAX, |it| it as usize), false);
     let parts = stream::unfold(Some(state), move |state| {
@@ -50,8 +51,7 @@ pub(super) fn answer(call: &Call) -> Result<Response, Refusal> {
                     };
             let (text, next) = {
                 let log = log.borrow_and_update();
-                let new = log.lines.iter().skip(next.saturating_sub(log.dropped));
-                (new.filter_map(format).collect::<String>(), log.dropped + log.lines.len())
+                (Vec::from_iter(log.read(next).filter_map(format)).concat(), log.end())
             };
             let part = Bytes::from(text);
             let part = part.slice(..part.len().min(room));

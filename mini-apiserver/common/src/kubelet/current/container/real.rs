@@ -64,27 +64,57 @@ impl Container<'_> {
         instance.map(|instance| self.follow_program(instance)).is_some()
     }
 
+    /// Whether the container has a program, and this hook.
+    pub(super) fn has_hook(&self, name: &str) -> bool {
+        self.spec["lifecycle"].get(name).is_some() && self.engine().is_some()
+    }
+
+    /// Lets the later containers start, and the status show this one. The kubelet does both only after `postStart`.
+    pub(super) fn end_start(&self) {
+        self.shared.control.send_if_modified(|control| control.starting.remove(&self.index));
+        if self.shared.facts.lock().in_hook.remove(&self.index) {
+            self.shared.changed.notify_one();
+        }
+    }
+
     /// Executes the hook `postStart` or `preStop` of a program, and returns whether it has succeeded.
-    pub(super) async fn run_hook(&self, name: &str, failure: &str) -> bool {
+    pub(super) async fn run_hook(&self, name: &str, title: &str) -> bool {
         let (Some(target), Some(hook)) = (&self.target, self.spec["lifecycle"].get(name)) else {
             return true;
         };
-        let result = target.perform(name, hook, HOOK_LIMIT).await;
-        result.inspect_err(|why| self.event(true, &format!("Failed{failure}Hook"), why)).is_ok()
+        let Err(failure) = target.perform(name, hook, HOOK_LIMIT).await else { return true };
+        // The Event does not have the cause, which can be a secret.
+        self.event(true, &format!("Failed{title}Hook"), &format!("{title}Hook failed"));
+        let pod = accessors::key(&self.shared.pod());
+        tracing::info!(kind = "pod.hook-failed", %pod, "the hook {name} of {pod} fails: {}", failure.message());
+        false
     }
 
-    /// Stops a program within its grace period, and returns its exit code.
-    pub(super) async fn stop_gracefully(&self, instance: &dyn Instance) -> i64 {
+    /// Stops a program within its grace period, or within `own`, and returns its exit code.
+    pub(super) async fn stop_gracefully(
+        &self,
+        instance: &dyn Instance,
+        own: Option<Duration>,
+    ) -> i64 {
         let begun = Instant::now();
+        let prepare = async {
+            self.run_hook("preStop", "PreStop").await;
+            self.shared
+                .until(|control| control.kill_at.is_none() || self.is_next_to_stop(control))
+                .await;
+        };
         let stop = async {
-            tokio::select! {
-                biased;
-                _ = self.run_hook("preStop", "PreStop") => {}
-                () = self.await_end_of_grace(begun) => {}
+            // Without a grace period, the hook does not begin.
+            if self.shared.control.borrow().end_of_grace(begun, own) > begun {
+                tokio::select! {
+                    biased;
+                    () = prepare => {}
+                    () = self.await_end_of_grace(begun, own) => {}
+                }
             }
             instance.terminate();
             let earliest = Instant::now() + GRACE_MIN;
-            self.await_end_of_grace(begun).await;
+            self.await_end_of_grace(begun, own).await;
             sleep_until(earliest).await;
             instance.kill();
             std::future::pending().await
@@ -97,13 +127,10 @@ impl Container<'_> {
     }
 
     /// A deletion can shorten the grace period of a stop that has `begun`.
-    async fn await_end_of_grace(&self, begun: Instant) {
+    async fn await_end_of_grace(&self, begun: Instant, own: Option<Duration>) {
         let mut changes = self.shared.control.subscribe();
         loop {
-            let end = {
-                let control = changes.borrow_and_update();
-                control.kill_at.unwrap_or(begun + control.grace())
-            };
+            let end = changes.borrow_and_update().end_of_grace(begun, own);
             tokio::select! {
                 biased;
                 () = sleep_until(end) => return,
@@ -120,9 +147,9 @@ impl Container<'_> {
             return message;
         }
         let log = instance.log();
-        let lines = &log.borrow().lines;
-        let last = lines.iter().skip(lines.len().saturating_sub(MESSAGE_LINES));
-        let text: String = last.map(|(_, line)| format!("{line}\n")).collect();
-        String::from_utf8_lossy(&text.as_bytes()[text.len().saturating_sub(MESSAGE_BYTES)..]).into()
+        let log = log.borrow();
+        let last = log.read(log.end().saturating_sub(MESSAGE_LINES));
+        let text = Vec::from_iter(last.flat_map(|(_, line)| line));
+        String::from_utf8_lossy(&text[text.len().saturating_sub(MESSAGE_BYTES)..]).into()
     }
 }

@@ -20,6 +20,7 @@ const START_ERROR: i64 = 128;
 impl Container<'_> {
     /// Shows why the container cannot start.
     fn refuse(&self, reason: &str, message: &str) {
+        self.end_start();
         self.event(true, "Failed", &format!("Error: {reason}"));
         self.change(|record| record.wait(reason, message));
     }
@@ -38,6 +39,7 @@ impl Container<'_> {
             self.back_off(wait).await;
         }
         shared.until(|control| control.initialized >= index.min(control.init_count())).await;
+        shared.until(|control| control.starting.first().is_none_or(|first| *first >= index)).await;
         let (ip, files) = shared.sandbox().await;
         let (mut pause, node) = (RESTART_BACKOFF, &shared.node);
         let config = loop {
@@ -58,12 +60,16 @@ impl Container<'_> {
                 Ok(()) => self.configure(*ip).await,
                 Err(why) => Err(why),
             };
-            let why = match config {
-                Ok(config) => break config,
-                Err(why) => why,
+            let (reason, why) = match config {
+                Ok(config) => match config.as_ref().and_then(|it| self.engine()?.obstacle(it)) {
+                    Some(obstacle) => obstacle,
+                    None => break config,
+                },
+                Err(why) => ("CreateContainerConfigError", why),
             };
+            self.end_start();
             self.event(true, "Failed", &format!("Error: {why}"));
-            self.change(|record| record.wait("CreateContainerConfigError", &why));
+            self.change(|record| record.wait(reason, &why));
             self.rest(RESTART_BACKOFF).await;
         };
         self.event(false, "Created", "Container created");
@@ -85,6 +91,9 @@ impl Container<'_> {
         }
         if let Some((engine, config)) = self.engine().zip(config).filter(|_| result.is_ok()) {
             result = engine.start(config).await.map(|instance| self.follow_program(instance));
+        }
+        if result.is_ok() && self.has_hook("postStart") {
+            shared.facts.lock().in_hook.insert(index);
         }
         let now = shared.now();
         self.change(|record| record.start(&pod, accessors::text(&self.spec, "/image"), &now));

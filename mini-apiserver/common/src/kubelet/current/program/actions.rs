@@ -11,8 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use harness_env::host::BoxFuture;
 use harness_env::{Env, Stream};
-use http::header::{ACCEPT, CONTENT_TYPE, HOST, USER_AGENT};
-use http::{HeaderName, HeaderValue, Request};
+use http::header::{ACCEPT, CONTENT_TYPE, HOST, LOCATION, USER_AGENT};
+use http::{HeaderName, HeaderValue, Request, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
@@ -26,7 +26,11 @@ use crate::kubelet::engine::{Execution, Instance, Output};
 use crate::rest_client::accessors::{items, text};
 use crate::tls::Connector;
 
+const HOOKS: [&str; 2] = ["postStart", "preStop"];
 const DEADLINE_EXCEEDED: &str = "context deadline exceeded";
+const NOT_TLS: &str = "http: server gave HTTP response to HTTPS client";
+/// The requests of one action that is redirected.
+const REQUESTS_MAX: usize = 10;
 /// The bytes of a command's output that a probe keeps.
 const OUTPUT_MAX: usize = 10 << 10;
 /// The names of the statuses of `grpc.health.v1`.
@@ -43,28 +47,43 @@ pub(in super::super) struct Target {
     pub(in super::super) instance: Arc<dyn Instance>,
 }
 
+/// Why an action has not succeeded, with the message of its Event.
+pub(in super::super) enum Failure {
+    Failed(String),
+    /// Its command could not start. A probe then has no result.
+    NotRun(String),
+}
+
+impl Failure {
+    pub(in super::super) fn message(&self) -> &str {
+        let (Failure::Failed(message) | Failure::NotRun(message)) = self;
+        message
+    }
+}
+
 impl Target {
-    /// Executes the action of a probe or a hook. An error is the message of its Event.
+    /// Executes the action of a probe or a hook.
     pub(in super::super) fn perform(
         &self,
         name: &str,
         action: &Value,
         limit: Duration,
-    ) -> BoxFuture<'static, Result<(), String>> {
+    ) -> BoxFuture<'static, Result<(), Failure>> {
         if let Some(answer) = self.instance.answer(name, action) {
-            return Box::pin(async move {
-                timeout(limit, answer).await.unwrap_or(Err(DEADLINE_EXCEEDED.to_owned()))
-            });
+            return Box::pin(within(limit, answer));
         }
-        let (target, action) = (self.clone(), action.clone());
+        let (target, action, is_hook) = (self.clone(), action.clone(), HOOKS.contains(&name));
         Box::pin(async move {
             if action["exec"].is_object() {
-                return target.run_command(&action["exec"], limit).await;
+                return target.run_command(&action["exec"], limit, is_hook).await;
             }
             let request = async {
                 if let Some(get) = action.get("httpGet") {
-                    target.get(get).await
+                    if is_hook { target.notify(get).await } else { target.probe(get).await }
                 } else if let Some(socket) = action.get("tcpSocket") {
+                    if is_hook {
+                        return Err("invalid handler: tcpSocket".to_owned());
+                    }
                     target.connect(target.address(socket)?).await.map(drop)
                 } else if let Some(call) = action.get("grpc") {
                     target.check_health(call).await
@@ -73,18 +92,28 @@ impl Target {
                     Ok(())
                 }
             };
-            timeout(limit, request).await.unwrap_or(Err(DEADLINE_EXCEEDED.to_owned()))
+            within(limit, request).await
         })
     }
 
-    async fn run_command(&self, spec: &Value, limit: Duration) -> Result<(), String> {
+    /// Only a probe gets variables in its words, and only those with a literal value.
+    async fn run_command(
+        &self,
+        spec: &Value,
+        limit: Duration,
+        is_hook: bool,
+    ) -> Result<(), Failure> {
         let variables = items(&self.container, "/env").iter();
         let variables: BTreeMap<_, _> =
             variables.map(|it| (text(it, "/name"), text(it, "/value").to_owned())).collect();
         let words = items(spec, "/command").iter().filter_map(Value::as_str);
-        let words: Vec<_> = words.map(|word| expand(word, |name| variables.get(name))).collect();
+        let words: Vec<_> = match is_hook {
+            true => words.map(str::to_owned).collect(),
+            false => words.map(|word| expand(word, |name| variables.get(name))).collect(),
+        };
         let name = words.join(" ");
-        let Execution { input, mut output, kill } = self.instance.exec(words, false).await?;
+        let Execution { input, mut output, kill } =
+            self.instance.exec(words, false).await.map_err(Failure::NotRun)?;
         drop(input);
         let result = async {
             let mut written = Vec::new();
@@ -98,10 +127,11 @@ impl Target {
                 }
             }
         };
-        timeout(limit, result).await.unwrap_or_else(|_| {
+        let result = timeout(limit, result).await.unwrap_or_else(|_| {
             let _ = kill.send(());
             Err(format!("command timed out: {name:?} timed out after {}s", limit.as_secs()))
-        })
+        });
+        result.map_err(Failure::Failed)
     }
 
     fn address(&self, spec: &Value) -> Result<SocketAddr, String> {
@@ -128,42 +158,85 @@ impl Target {
         })
     }
 
-    async fn get(&self, spec: &Value) -> Result<(), String> {
-        let (address, is_secure) = (self.address(spec)?, spec["scheme"] == "HTTPS");
-        let path = format!("/{}", text(spec, "/path").trim_start_matches('/'));
-        let url = format!("http{}://{address}{path}", if is_secure { "s" } else { "" });
-        let status = async {
-            let mut request =
-                Request::get(&path).body(Full::<Bytes>::default()).map_err(as_text)?;
-            let headers = request.headers_mut();
-            for header in items(spec, "/httpHeaders") {
-                let name: HeaderName = text(header, "/name").parse().map_err(as_text)?;
-                headers.append(name, text(header, "/value").parse().map_err(as_text)?);
-            }
-            let host = address.to_string();
-            for (name, value) in [(HOST, &*host), (USER_AGENT, "kube-probe/1.35"), (ACCEPT, "*/*")]
-            {
-                headers.entry(name).or_insert(HeaderValue::from_str(value).map_err(as_text)?);
-            }
-            headers.insert(http::header::CONNECTION, HeaderValue::from_static("close"));
-            let mut stream = self.connect(address).await?;
-            if is_secure {
-                stream = Connector::connect_unverified(stream).await.map_err(as_text)?;
-            }
-            let (mut sender, connection) =
-                http1::handshake(TokioIo::new(stream)).await.map_err(as_text)?;
-            let tasks = self.env.tasks();
-            tasks.spawn(async move { drop(connection.await) });
-            let response = sender.send_request(request).await.map_err(as_text)?;
-            let status = response.status().as_u16();
-            // A server logs an error if its answer is not read.
-            let _ = http_body_util::Limited::new(response.into_body(), OUTPUT_MAX).collect().await;
-            Ok::<_, String>(status)
-        };
-        match status.await.map_err(|why| format!("Get {url:?}: {why}"))? {
+    async fn probe(&self, spec: &Value) -> Result<(), String> {
+        match self.get(spec, spec["scheme"] == "HTTPS", "kube-probe/1.35").await? {
             200..400 => Ok(()),
             status => Err(format!("HTTP probe failed with statuscode: {status}")),
         }
+    }
+
+    /// A hook succeeds with any answer, and also if its server for HTTPS speaks only HTTP.
+    async fn notify(&self, spec: &Value) -> Result<(), String> {
+        let (is_secure, agent) = (spec["scheme"] == "HTTPS", "kube-lifecycle/1.35");
+        match self.get(spec, is_secure, agent).await {
+            Err(why) if is_secure && why.ends_with(NOT_TLS) => {
+                self.get(spec, false, agent).await.map(drop)
+            }
+            result => result.map(drop),
+        }
+    }
+
+    /// Follows the redirects to the same host, and returns the last status.
+    async fn get(&self, spec: &Value, is_secure: bool, agent: &'static str) -> Result<u16, String> {
+        let address = self.address(spec)?;
+        let (scheme, path) = (if is_secure { "https" } else { "http" }, text(spec, "/path"));
+        let mut url =
+            parse_url(&format!("{scheme}://{address}/{}", path.strip_prefix('/').unwrap_or(path)))?;
+        for _ in 0..REQUESTS_MAX {
+            let answer = self.request(spec, address.ip(), &url, agent).await;
+            let (status, location) = answer.map_err(|why| format!("Get \"{url}\": {why}"))?;
+            let location = location.filter(|_| matches!(status, 301..=303 | 307 | 308));
+            match location.map(|it| resolve(&url, &it)).transpose()? {
+                Some(next) if next.host() == url.host() => url = next,
+                _ => return Ok(status),
+            }
+        }
+        Err(format!("Get \"{url}\": stopped after {REQUESTS_MAX} redirects"))
+    }
+
+    /// Returns the status and the `Location` of an answer.
+    async fn request(
+        &self,
+        spec: &Value,
+        ip: IpAddr,
+        url: &Uri,
+        agent: &'static str,
+    ) -> Result<(u16, Option<String>), String> {
+        let request = Request::get(url.path_and_query().map_or("/", |it| it.as_str()));
+        let mut request = request.body(Full::<Bytes>::default()).map_err(as_text)?;
+        let headers = request.headers_mut();
+        for header in items(spec, "/httpHeaders") {
+            let name: HeaderName = text(header, "/name").parse().map_err(as_text)?;
+            headers.append(name, text(header, "/value").parse().map_err(as_text)?);
+        }
+        let is_secure = url.scheme_str() == Some("https");
+        let address =
+            SocketAddr::new(ip, url.port_u16().unwrap_or(if is_secure { 443 } else { 80 }));
+        let host = address.to_string();
+        for (name, value) in [(HOST, &*host), (USER_AGENT, agent), (ACCEPT, "*/*")] {
+            let value = HeaderValue::from_str(value).map_err(as_text)?;
+            // An empty value removes the header.
+            if headers.entry(&name).or_insert(value).is_empty() && name != HOST {
+                headers.remove(name);
+            }
+        }
+        headers.insert(http::header::CONNECTION, HeaderValue::from_static("close"));
+        let mut stream = self.connect(address).await?;
+        if is_secure {
+            stream = Connector::connect_unverified(stream).await.map_err(as_text)?;
+        }
+        let (mut sender, connection) =
+            http1::handshake(TokioIo::new(stream)).await.map_err(as_text)?;
+        let tasks = self.env.tasks();
+        tasks.spawn(async move { drop(connection.await) });
+        let (head, body) = sender.send_request(request).await.map_err(as_text)?.into_parts();
+        // A server logs an error if its answer is not read.
+        let _ = http_body_util::Limited::new(body, OUTPUT_MAX).collect().await;
+        let location = head
+            .headers
+            .get(LOCATION)
+            .map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
+        Ok((head.status.as_u16(), location))
     }
 
     async fn check_health(&self, spec: &Value) -> Result<(), String> {
@@ -191,6 +264,55 @@ impl Target {
     }
 }
 
+fn parse_url(text: &str) -> Result<Uri, String> {
+    text.replace(' ', "%20").parse().map_err(|error| format!("parse {text:?}: {error}"))
+}
+
+/// Returns the URL that a `Location` means.
+fn resolve(base: &Uri, location: &str) -> Result<Uri, String> {
+    let (scheme, path) = (base.scheme_str().unwrap_or_default(), base.path());
+    let site = format!("{scheme}://{}", base.authority().map_or("", |it| it.as_str()));
+    parse_url(&match location.split(['/', '?']).next().unwrap_or_default() {
+        first if first.ends_with(':') => location.to_owned(),
+        "" if location.starts_with("//") => format!("{scheme}:{location}"),
+        "" if location.starts_with('/') => format!("{site}{location}"),
+        "" => format!("{site}{path}{location}"),
+        _ => {
+            let mut steps = Vec::from_iter(path.split('/').skip(1));
+            steps.pop();
+            for step in location.split('/').filter(|it| *it != ".") {
+                if step == ".." { _ = steps.pop() } else { steps.push(step) }
+            }
+            format!("{site}/{}", steps.join("/"))
+        }
+    })
+}
+
+async fn within(
+    limit: Duration,
+    action: impl Future<Output = Result<(), String>>,
+) -> Result<(), Failure> {
+    timeout(limit, action)
+        .await
+        .unwrap_or(Err(DEADLINE_EXCEEDED.to_owned()))
+        .map_err(Failure::Failed)
+}
+
 fn as_text(error: impl ToString) -> String {
     error.to_string()
+}
+
+#[test]
+fn location_is_a_url_or_a_path() {
+    let base = Uri::from_static("http://10.0.0.1:81/a/b?c");
+    for (location, expected) in [
+        ("https://other/x", "https://other/x"),
+        ("//other/x", "http://other/x"),
+        ("/x y?to=http://z", "http://10.0.0.1:81/x%20y?to=http://z"),
+        ("?d", "http://10.0.0.1:81/a/b?d"),
+        ("./x/", "http://10.0.0.1:81/a/x/"),
+        ("../../x", "http://10.0.0.1:81/x"),
+    ] {
+        assert_eq!(resolve(&base, location).map(|it| it.to_string()).as_deref(), Ok(expected));
+    }
 }
