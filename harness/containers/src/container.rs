@@ -1,13 +1,13 @@
 //! One run of a container: the simulated process that drives its program.
 
-use std::io::Read;
+use std::io::{Read, Seek, SeekFrom};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use harness_env::host::BoxFuture;
-use harness_env::{Env, Lock};
+use harness_env::{Env, Lock, WallTime};
 use harness_sim::Process;
-use harness_vtime::{Child, Error, Event, Exit, Host, Interior};
+use harness_vtime::{Child, Error, Event, Exit, Host, Interior, Rest};
 use mini_apiserver::kubelet::engine::{ContainerConfig, Execution, Instance, Log};
 use mini_apiserver::rest_client::accessors;
 use serde_json::Value;
@@ -16,14 +16,12 @@ use tokio::sync::watch;
 
 use crate::exec::{self, KILLED, code_of};
 use crate::pod::Pod;
-use crate::program::Program;
+use crate::program::{self, Program};
 use crate::shared::{Shared, not_exact};
 
 /// The exit code of a container that was lost with its machine.
 const LOST: i64 = 255;
-/// The number of lines that a container keeps for `pods/log`.
-const LINES_MAX: usize = 2_000;
-/// The bytes of a termination message (`MaxContainerTerminationMessageLength`).
+/// The bytes that count at the end of a termination message (`MaxContainerTerminationMessageLength`).
 const MESSAGE_MAX: u64 = 4096;
 
 /// Something that has happened to the containers of a run.
@@ -53,6 +51,7 @@ pub struct Container {
     pod: Arc<Pod>,
     shared: Arc<Shared>,
     notices: UnboundedSender<Notice>,
+    stop_signal: i32,
     itself: Weak<Container>,
     process: OnceLock<Process>,
     inbox: UnboundedSender<Input>,
@@ -66,6 +65,8 @@ struct State {
     surroundings: Option<(Arc<Program>, Interior)>,
     /// Its program and its commands, as the network knows them.
     members: Vec<u64>,
+    /// The time of its latest output.
+    written_at: WallTime,
     code: Option<i64>,
     message: String,
 }
@@ -79,6 +80,10 @@ pub(crate) fn name_of(config: &ContainerConfig) -> String {
     format!("{}/{}", accessors::key(&config.pod.object), config.name)
 }
 
+pub(crate) fn warn_of_start(shared: &Shared, config: &ContainerConfig, why: &str) {
+    shared.warn(format!("the container {} does not start: {why}", name_of(config)));
+}
+
 impl Container {
     /// Starts a container. An error is a mistake of its pod.
     pub(crate) async fn start(
@@ -90,9 +95,9 @@ impl Container {
     ) -> Result<Arc<Self>, String> {
         let name = name_of(&config);
         let spawned = spawn(&shared, &pod, &config, incarnation).await;
-        let (program, mut child) = spawned.inspect_err(|why| {
-            shared.warn(format!("the container {name} does not start: {why}"))
-        })?;
+        let (program, mut child) =
+            spawned.inspect_err(|why| warn_of_start(&shared, &config, why))?;
+        let stop_signal = program.image.stop_signal;
         let (inbox, inputs) = unbounded_channel();
         let state = State {
             surroundings: child.interior().ok().map(|interior| (Arc::new(program), interior)),
@@ -108,6 +113,7 @@ impl Container {
             pod,
             shared,
             notices,
+            stop_signal,
             itself: itself.clone(),
             process: OnceLock::new(),
             inbox,
@@ -191,17 +197,6 @@ impl Container {
         Ok(())
     }
 
-    fn write(self: &Arc<Self>, env: &Env, line: String) {
-        self.log.send_modify(|log| {
-            log.lines.push_back((env.wall(), line.clone()));
-            if log.lines.len() > LINES_MAX {
-                log.lines.pop_front();
-                log.dropped += 1;
-            }
-        });
-        let _ = self.notices.send(Notice::Line(self.clone(), self.shared.world.now(), line));
-    }
-
     async fn start_command(
         self: Arc<Self>,
         words: Vec<String>,
@@ -215,18 +210,29 @@ impl Container {
         let seed = shared.world.rng(&stream).bits();
         let (mut launch, path) = program.launch(&program.substitute(&words), seed)?;
         launch.inside(interior, path);
+        if has_terminal {
+            launch.env("TERM", program::TERMINAL);
+        }
         let mut command = exec::Command::spawn(shared, process, launch, has_terminal).await?;
         self.state.lock().members.push(command.child.join(&self.pod.interface));
         Ok(command.start(&self.pod.machine, &format!("{} exec", self.name)))
     }
 
+    fn end_log(&self) {
+        let at = self.state.lock().written_at;
+        self.log.send_modify(|log| log.end_line(at));
+    }
+
     /// Frees the file system of a container that has ended, and keeps its termination message.
     fn release(&self) {
+        self.end_log();
         let mut state = self.state.lock();
         let Some((program, _)) = state.surroundings.take() else { return };
         let (path, mut bytes) = (self.shared.store.path(&program.message), Vec::new());
-        let _ =
-            std::fs::File::open(&path).and_then(|it| it.take(MESSAGE_MAX).read_to_end(&mut bytes));
+        let _ = std::fs::File::open(&path).and_then(|mut file| {
+            file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(MESSAGE_MAX)))?;
+            file.read_to_end(&mut bytes)
+        });
         let _ = std::fs::remove_file(path);
         state.message = String::from_utf8_lossy(&bytes).into_owned();
     }
@@ -244,8 +250,20 @@ struct Run<'a> {
 impl Host for Run<'_> {
     async fn take(&mut self, event: Event) {
         if let Event::Line(line) = event {
-            self.container.write(self.env, line);
+            let now = self.container.shared.world.now();
+            let _ = self.container.notices.send(Notice::Line(self.container.clone(), now, line));
         }
+    }
+
+    async fn inspect(&mut self, _: &mut Child, rest: &Rest) -> bool {
+        if !rest.output.is_empty() {
+            self.container.state.lock().written_at = self.env.wall();
+            self.container.log.send_modify(|log| log.append(self.env.wall(), &rest.output));
+        }
+        if rest.exit.is_some() {
+            self.container.end_log();
+        }
+        false
     }
 
     fn doubt(&mut self, reason: &str) {
@@ -255,7 +273,7 @@ impl Host for Run<'_> {
     async fn give(&mut self, child: &mut Child) {
         if let Input::Terminate = self.inputs.recv().await.expect("the container has a sender") {
             self.is_asked = true;
-            child.terminate();
+            child.signal(self.container.stop_signal);
         }
     }
 }
@@ -314,7 +332,14 @@ async fn spawn(
     launch
         .root(program.root.clone(), program.ids, path)
         .hostname(&pod.config.hostname)
-        .address(pod.config.ip);
+        .address(pod.config.ip)
+        .keep_output();
+    let spec = program::spec_of(config);
+    if spec["tty"] == true {
+        launch.terminal();
+    } else if spec["stdin"] == true {
+        launch.open_input();
+    }
     match launch.spawn_in(shared.world).await {
         Ok(child) => Ok((program, child)),
         Err(error @ Error::Start { .. }) if !is_machine => Err(error.to_string()),

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::container::{self, Container, Notice};
 use crate::pod::Pod;
 use crate::shared::Shared;
-use crate::volumes;
+use crate::{program, volumes};
 
 /// The longest sleep for a time that can be endless.
 const SLEEP_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -82,6 +82,8 @@ impl NodeEngine {
         };
         let (registry, key) = (self.registry, (pod.uid().to_owned(), config.name.clone()));
         let previous = registry.state.lock().runs.get(&key).and_then(|runs| runs.first().cloned());
+        // A kubelet that has ended during `postStart` has not reported its container.
+        previous.iter().filter(|it| it.process().is_alive()).for_each(|it| it.kill());
         let incarnation = previous.as_ref().map_or(0, |previous| previous.incarnation + 1);
         let container =
             Container::start(self.shared, registry.notices.clone(), pod, config, incarnation)
@@ -139,6 +141,11 @@ impl Engine for NodeEngine {
         }
         // A program can wait for the change.
         self.containers(pod).iter().for_each(|container| container.wake());
+    }
+
+    fn obstacle(&self, config: &ContainerConfig) -> Option<(&'static str, String)> {
+        let obstacle = program::find_obstacle(&self.shared, config);
+        obstacle.inspect(|(_, why)| container::warn_of_start(&self.shared, config, why))
     }
 
     fn start(

@@ -6,6 +6,7 @@ use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
+use harness_env::Env;
 use harness_sim::Process;
 use harness_vtime::{Child, Error, Event, Exit, Host, Launch, Rest};
 use mini_apiserver::kubelet::engine::{Execution, Output};
@@ -27,7 +28,7 @@ struct Pipes {
     /// With a copy of the other end, so that a write never raises `SIGPIPE`.
     input: Option<(OwnedFd, File)>,
     queue: VecDeque<u8>,
-    /// Standard output and error, or only a terminal. The input of that has no end.
+    /// Standard output and error. The child reads a terminal itself, whose input has no end.
     outputs: Vec<File>,
 }
 
@@ -48,15 +49,18 @@ impl Command {
         mut launch: Launch,
         has_terminal: bool,
     ) -> Result<Self, String> {
-        let pipes = if has_terminal { Pipes::of_terminal() } else { Pipes::new() };
-        let (pipes, streams) =
-            pipes.map_err(|error| format!("cannot create its streams: {error}"))?;
-        if has_terminal {
-            launch.env("TERM", "xterm");
-        }
-        launch.streams(streams);
+        let pipes = (!has_terminal).then(Pipes::new).transpose();
+        let pipes = pipes.map_err(|error| format!("cannot create its streams: {error}"))?;
+        let (pipes, streams) = pipes.unzip();
+        match streams {
+            Some(streams) => launch.streams(streams),
+            None => launch.terminal().keep_output(),
+        };
         match launch.spawn_in(shared.world).await {
-            Ok(child) => Ok(Command { shared, container, child, pipes }),
+            Ok(mut child) => {
+                let pipes = pipes.unwrap_or_else(|| Pipes::of_terminal(&mut child));
+                Ok(Command { shared, container, child, pipes })
+            }
             Err(error @ Error::Start { .. }) => Err(error.to_string()),
             Err(error) if !container.is_alive() => Err(error.to_string()),
             Err(error) => shared.fail(error).await,
@@ -70,19 +74,24 @@ impl Command {
         let (kill, killed) = oneshot::channel();
         let world = shared.world;
         world.start(machine, name, move |env| async move {
-            let mut run =
-                Run { shared: &shared, pipes, inputs: Some(inputs), outputs: &outputs, written: 0 };
-            let code = tokio::select! {
+            let mut run = Run { shared: &shared, pipes, inputs: Some(inputs), outputs, written: 0 };
+            let exit = tokio::select! {
                 biased;
-                _ = container.exited() => KILLED,
-                Ok(()) = killed => KILLED,
-                exit = child.drive(world, &env, &mut run) => match exit {
-                    Ok(exit) => code_of(exit),
-                    Err(error) => shared.fail(error).await,
-                },
+                _ = container.exited() => None,
+                Ok(()) = killed => None,
+                exit = run.drive(&env, &mut child) => Some(exit),
             };
-            drop(child);
-            let _ = outputs.send(Output::Exit(code));
+            let _ = run.outputs.send(Output::Exit(exit.map_or(KILLED, code_of)));
+            if exit.is_some() {
+                // What the command has started in the background stays in the container.
+                (run.inputs, run.outputs) = (None, unbounded_channel().0);
+                child.linger();
+                tokio::select! {
+                    biased;
+                    _ = container.exited() => {}
+                    _ = run.drive(&env, &mut child) => {}
+                }
+            }
             Ok(())
         });
         Execution { input, output, kill }
@@ -102,9 +111,18 @@ struct Run<'a> {
     pipes: Pipes,
     /// `None` after the end of the input.
     inputs: Option<UnboundedReceiver<Vec<u8>>>,
-    outputs: &'a UnboundedSender<Output>,
+    outputs: UnboundedSender<Output>,
     /// The bytes that the command has written at this moment.
     written: usize,
+}
+
+impl Run<'_> {
+    async fn drive(&mut self, env: &Env, child: &mut Child) -> Exit {
+        match child.drive(self.shared.world, env, self).await {
+            Ok(exit) => exit,
+            Err(error) => self.shared.fail(error).await,
+        }
+    }
 }
 
 impl Host for Run<'_> {
@@ -114,9 +132,12 @@ impl Host for Run<'_> {
         self.shared.warn(not_exact(reason));
     }
 
-    async fn inspect(&mut self, _: &mut Child, _: &Rest) -> bool {
+    async fn inspect(&mut self, _: &mut Child, rest: &Rest) -> bool {
+        if !rest.output.is_empty() {
+            let _ = self.outputs.send(Output::Standard(rest.output.clone()));
+        }
         let (length, has_input) =
-            (self.pipes.read(self.outputs), self.pipes.write(self.inputs.is_some()));
+            (self.pipes.read(&self.outputs), self.pipes.write(self.inputs.is_some()));
         let has_moved = length > 0 || has_input;
         self.written = if has_moved { self.written + length } else { 0 };
         if self.written > OUTPUT_MAX {
@@ -151,12 +172,9 @@ impl Pipes {
         Ok((Pipes { input, queue: VecDeque::new(), outputs }, streams))
     }
 
-    /// The same for a terminal.
-    fn of_terminal() -> io::Result<(Self, [OwnedFd; 3])> {
-        let (ours, other) = harness_vtime::open_terminal()?;
-        let streams = [other.try_clone()?, other.try_clone()?, other.try_clone()?];
-        let outputs = vec![ours.try_clone()?.into()];
-        Ok((Pipes { input: Some((other, ours.into())), queue: VecDeque::new(), outputs }, streams))
+    fn of_terminal(child: &mut Child) -> Self {
+        let input = child.take_terminal().map(|[ours, other]| (other, ours.into()));
+        Pipes { input, queue: VecDeque::new(), outputs: Vec::new() }
     }
 
     /// Passes on what the command has written, and returns its length.
@@ -175,7 +193,7 @@ impl Pipes {
     fn write(&mut self, is_open: bool) -> bool {
         let Some((other, pipe)) = &mut self.input else { return false };
         if self.queue.is_empty() {
-            return !is_open && self.outputs.len() > 1 && self.input.take().is_some();
+            return !is_open && !self.outputs.is_empty() && self.input.take().is_some();
         }
         let length = pipe.write(self.queue.as_slices().0).unwrap_or(0);
         // A terminal passes its input on in real time, and this waits for that.

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use harness_vtime::{Base, Isolation, Launch, Store};
 use mini_apiserver::kubelet::{matches_pattern, repository};
-use mini_apiserver::rest_client::accessors::{items, text};
 
-use crate::archive;
+use crate::archive::{self, Archive};
+use crate::signal;
 
 /// The `PATH` of a container whose image has none.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -55,15 +55,18 @@ pub struct Image {
     /// They replace those of the pod. `None` removes one.
     pub(crate) overrides: Vec<(OsString, Option<OsString>)>,
     pub(crate) directory: PathBuf,
-    /// `USER[:GROUP]`, by name or number.
+    /// By name or number. Only an archive has one.
     pub(crate) user: Option<String>,
+    /// The folders that each container gets as volumes of its own.
+    pub(crate) volumes: Vec<PathBuf>,
+    pub(crate) stop_signal: i32,
     pub(crate) busy_limit: Option<Duration>,
 }
 
 impl Image {
     /// Returns the image for a command, whose paths refer to `directory`. Its first word is a program of this
-    /// machine, or else a folder with a root file system or an archive of an image, which an entry point can follow.
-    /// `overrides` replace variables.
+    /// machine, or else a folder with a root file system or a saved image, which an entry point can follow.
+    /// `PATH:NAME` selects one of several saved images. `overrides` replace variables.
     ///
     /// # Errors
     /// A sentence on why there is no such image.
@@ -76,10 +79,10 @@ impl Image {
         let directory = directory.map_err(|error| format!("the working directory: {error}"))?;
         let (first, rest) = command.split_first().ok_or("the command is empty")?;
         let (path, is_path) = (directory.join(first), first.as_encoded_bytes().contains(&b'/'));
-        let mut image = match is_path && path.is_dir() {
-            true => Image::of_folder(&path, rest)?,
-            false if archive::is_archive(&path) => Image::of_archive(&path, rest)?,
-            false => Image::of_machine(command, directory, overrides)?,
+        let mut image = match Archive::at(&path).filter(|it| is_path || it.path.is_file()) {
+            Some(archive) => Image::of_archive(&archive, rest)?,
+            None if is_path && path.is_dir() => Image::of_folder(&path, rest)?,
+            None => Image::of_machine(command, directory, overrides)?,
         };
         image.overrides = overrides.to_vec();
         // Python would hold back the lines of a pipe, which then have the wrong time.
@@ -112,6 +115,8 @@ impl Image {
             overrides: Vec::new(),
             directory: "/".into(),
             user: None,
+            volumes: Vec::new(),
+            stop_signal: signal::TERMINATE,
             busy_limit: None,
         }
     }
@@ -149,29 +154,43 @@ impl Image {
         })
     }
 
-    fn of_archive(path: &Path, entry_point: &[OsString]) -> Result<Self, String> {
+    fn of_archive(archive: &Archive, entry_point: &[OsString]) -> Result<Self, String> {
         let store = Store::new().map_err(|error| error.to_string())?;
-        let config = archive::unpack(path, &store);
-        let config =
-            config.map_err(|error| format!("cannot unpack {}: {error}", path.display()))?;
-        let texts = |field| items(&config, field).iter().filter_map(|it| it.as_str());
-        let variables = texts("/Env").filter_map(|variable| variable.split_once('='));
-        let (entry_point, default_args) = match entry_point {
-            [] => (
-                texts("/Entrypoint").map(Into::into).collect(),
-                texts("/Cmd").map(Into::into).collect(),
-            ),
+        let path: PathBuf = archive.path.components().collect();
+        let explain = |why: String| format!("cannot unpack {}: {why}", path.display());
+        let config = archive.unpack(&store.path("")).map_err(|error| explain(error.to_string()))?;
+        let words = |list: Option<Vec<String>>| {
+            Vec::from_iter(list.into_iter().flatten().map(OsString::from))
+        };
+        let (mut entry_point, default_args) = match entry_point {
+            [] => (words(config.entrypoint), words(config.cmd)),
             own => (own.to_vec(), Vec::new()),
         };
+        // With this, a Dockerfile removes the entry point of its base.
+        if entry_point == [""] {
+            entry_point.clear();
+        }
+        let stop_signal = match config.stop_signal.as_deref() {
+            None | Some("") => signal::TERMINATE,
+            Some(name) => signal::parse(name)
+                .ok_or_else(|| explain(format!("its StopSignal {name:?} is no signal")))?,
+        };
+        let variables = config.env.iter().flatten().filter_map(|variable| variable.split_once('='));
+        // The kubelet passes only the user on to containerd, so a group behind it has no effect.
+        let user =
+            config.user.as_deref().and_then(|it| it.split(':').next()).filter(|it| !it.is_empty());
+        let volumes =
+            config.volumes.unwrap_or_default().into_keys().map(|it| Path::new("/").join(it));
         let base = Base::of_store(&store, archive::FILES);
         Ok(Image {
             _store: Some(Arc::new(store)),
             entry_point,
             default_args,
             variables: variables.map(|(name, value)| (name.into(), value.into())).collect(),
-            directory: Path::new("/").join(text(&config, "/WorkingDir")),
-            user: Some(text(&config, "/User"))
-                .map(|it| if it.is_empty() { "0" } else { it }.to_owned()),
+            directory: Path::new("/").join(config.working_dir.unwrap_or_default()),
+            user: Some(user.unwrap_or("0").to_owned()),
+            volumes: volumes.filter(|it| it.parent().is_some()).collect(),
+            stop_signal,
             ..Image::with_base(base)
         })
     }

@@ -17,8 +17,9 @@ mod program;
 mod runtime;
 mod services;
 mod shared;
+mod signal;
+mod users;
 mod volumes;
-mod zstd;
 
 pub use container::{Container, Notice};
 pub use image::{Image, Selector};

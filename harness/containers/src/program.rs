@@ -16,14 +16,14 @@ use serde_json::Value;
 use crate::image::Image;
 use crate::pod::Pod;
 use crate::shared::Shared;
-use crate::volumes;
+use crate::{users, volumes};
 
-/// The user of a command under `runAsNonRoot`: that of the distroless images.
-const NON_ROOT: u32 = 65532;
+/// The variable `TERM` of a program with a terminal.
+pub(crate) const TERMINAL: &str = "xterm";
 
 /// What the programs of a container have in common.
 pub(crate) struct Program {
-    image: Arc<Image>,
+    pub image: Arc<Image>,
     pub root: Arc<Root>,
     /// The user and the group.
     pub ids: [u32; 2],
@@ -46,12 +46,13 @@ impl Program {
     ) -> Result<Self, String> {
         let number = shared.next_number();
         let message = volumes::pod_folder(pod.uid()).join(format!("message-{number}"));
-        let root = Root::new(shared.store.clone(), format!("containers/{number}"), &image.base);
-        let mut root = root.map_err(|error| format!("cannot create its file system: {error}"))?;
+        let mut root = create_root(shared, &image, number)?;
+        let ids = users::find_ids(&root, &image, config)?;
+        grant_privileges(shared, pod, config, ids[0] == 0, &mut root)?;
         let kept = Kept::new(&mut root, &image, config).map_err(|error| error.to_string())?;
         let directory = config.directory.as_ref().map(|it| Path::new("/").join(it));
         let directory = directory.unwrap_or_else(|| kept.path(&image.directory));
-        mount_all(shared, pod, config, &mut root, &message)?;
+        mount_all(shared, pod, &image, config, &mut root, &message)?;
         let created = root.create_folder(&directory);
         if root.find(&directory).is_none() {
             created.map_err(|error| format!("mkdir {}: {error}", directory.display()))?;
@@ -59,8 +60,7 @@ impl Program {
         if config.is_read_only {
             root.freeze();
         }
-        let (ids, home) = find_user(&root, &image, config)?;
-        grant_privileges(shared, pod, config, ids[0] == 0, &mut root)?;
+        let home = users::find_home(&root, ids[0]);
         if image.is_machine {
             let folder = volumes::pod_folder(pod.uid()).join(format!("user-{number}"));
             adapt_machine(shared, &mut root, &folder, ids, &home)
@@ -68,11 +68,16 @@ impl Program {
         }
         let mut variables = image.variables.clone();
         variables.entry("PATH".into()).and_modify(|list| *list = kept.list(list));
-        variables.entry("HOME".into()).or_insert(home.into());
-        variables.insert("HOSTNAME".into(), (&pod.config.hostname).into());
+        variables.entry("HOSTNAME".into()).or_insert((&pod.config.hostname).into());
+        if spec_of(config)["tty"] == true {
+            variables.entry("TERM".into()).or_insert(TERMINAL.into());
+        }
         variables.extend(
             config.variables.iter().map(|(name, it)| (OsString::from(name), OsString::from(it))),
         );
+        if variables.get(OsStr::new("HOME")).is_none_or(|it| it.is_empty()) {
+            variables.insert("HOME".into(), home.into());
+        }
         if let Some((name, _)) = config.variables.iter().find(|(_, it)| it.contains('\0')) {
             return Err(format!("the variable {name} contains a null byte"));
         }
@@ -154,6 +159,39 @@ impl Program {
     }
 }
 
+/// Returns the reason and the message with which the kubelet or containerd would refuse to create a container.
+pub(crate) fn find_obstacle(
+    shared: &Shared,
+    config: &ContainerConfig,
+) -> Option<(&'static str, String)> {
+    let image = shared.image(&config.image)?;
+    if let Some(why) = users::find_violation(&image, config) {
+        return Some(("CreateContainerConfigError", why));
+    }
+    let lengths = [
+        config.command.len(),
+        config.args.len(),
+        image.entry_point.len(),
+        image.default_args.len(),
+    ];
+    let why = if lengths == [0; 4] {
+        "failed to generate spec: no command specified".to_owned()
+    } else {
+        image.user.as_ref()?;
+        let root = create_root(shared, &image, shared.next_number()).ok()?;
+        format!(
+            "failed to create containerd container: {}",
+            users::find_ids(&root, &image, config).err()?
+        )
+    };
+    Some(("CreateContainerError", why))
+}
+
+fn create_root(shared: &Shared, image: &Image, number: u64) -> Result<Root, String> {
+    let root = Root::new(shared.store.clone(), format!("containers/{number}"), &image.base);
+    root.map_err(|error| format!("cannot create its file system: {error}"))
+}
+
 /// Returns the manifest of a container.
 pub(crate) fn spec_of(config: &ContainerConfig) -> &Value {
     let lists = ["/spec/initContainers", "/spec/containers"].into_iter();
@@ -185,31 +223,39 @@ fn grant_privileges(
     copied.map_err(|error| format!("cannot copy the settings of the kernel: {error}"))
 }
 
+/// Mounts the volumes of the pod and of the image, and the files that every container has.
 fn mount_all(
     shared: &Shared,
     pod: &Pod,
+    image: &Image,
     config: &ContainerConfig,
     root: &mut Root,
     message: &Path,
 ) -> Result<(), String> {
-    let mut mount = |source: io::Result<PathBuf>, path: &str, is_read_only| {
-        let mounted = source.and_then(|source| root.mount(&source, Path::new(path), is_read_only));
-        mounted.map_err(|error| format!("error mounting a volume at {path:?}: {error}"))
-    };
+    let mut mounts = Vec::new();
     for volume in &config.mounts {
         let source = volumes::source(&shared.store, &pod.machine, pod.uid(), volume);
-        mount(source, &volume.path, volume.is_read_only)?;
+        mounts.push((source, Path::new(&volume.path), volume.is_read_only));
     }
-    let is_free =
-        |path: &str| !config.mounts.iter().any(|it| Path::new(&it.path) == Path::new(path));
-    for (source, path) in pod.files().filter(|(_, path)| is_free(path)) {
-        mount(Ok(source), path, false)?;
+    let is_free = |path: &Path| !config.mounts.iter().any(|it| Path::new(&it.path) == path);
+    for path in image.volumes.iter().filter(|path| is_free(path)) {
+        mounts.push((root.copy_folder(path), path, false));
     }
-    if config.message_path.is_empty() {
-        return Ok(());
+    for (source, path) in pod.files().filter(|(_, path)| is_free(Path::new(path))) {
+        // containerd mounts these two, and the kubelet mounts `/etc/hosts`.
+        let is_read_only =
+            config.is_read_only && ["/etc/hostname", "/etc/resolv.conf"].contains(&path);
+        mounts.push((Ok(source), Path::new(path), is_read_only));
     }
-    let created = shared.store.write(message, "", 0o666);
-    mount(created.map(|()| message.to_owned()), &config.message_path, false)
+    if !config.message_path.is_empty() {
+        let created = shared.store.write(message, "", 0o666);
+        mounts.push((created.map(|()| message.to_owned()), Path::new(&config.message_path), false));
+    }
+    mounts.sort_by_key(|(_, path, _)| Path::new("/").join(path).iter().count());
+    mounts.into_iter().try_for_each(|(source, path, is_read_only)| {
+        let mounted = source.and_then(|source| root.mount(&source, path, is_read_only));
+        mounted.map_err(|error| format!("error mounting a volume at {path:?}: {error}"))
+    })
 }
 
 /// Makes the files of this machine those of an image for the container's user. Many programs need a name for that
@@ -235,7 +281,7 @@ fn adapt_machine(
     ];
     for (name, number, line) in lines {
         let path = Path::new("/etc").join(name);
-        if is_own(root, &path) && find_entry(root, &path, &number.to_string()).is_none() {
+        if is_own(root, &path) && users::find_entry(root, &path, &number.to_string()).is_none() {
             shared.store.write(folder.join(name), line + &fs::read_to_string(&path)?, 0o644)?;
             root.mount(&folder.join(name), &path, false)?;
         }
@@ -289,37 +335,4 @@ impl Kept {
         };
         self.path(path).into()
     }
-}
-
-/// Returns the fields of a line of `/etc/passwd` or `/etc/group`. They begin with a name, a password and a number.
-fn find_entry(root: &Root, file: &Path, name: &str) -> Option<Vec<String>> {
-    let text = fs::read_to_string(root.find(file)?).ok()?;
-    let mut lines = text.lines().map(|line| line.split(':').map(str::to_owned).collect::<Vec<_>>());
-    lines.find(|it| it[0] == name || it.get(2).is_some_and(|number| number == name))
-}
-
-/// Returns the numbers of the container's user and group, and its home.
-fn find_user(
-    root: &Root,
-    image: &Image,
-    config: &ContainerConfig,
-) -> Result<([u32; 2], String), String> {
-    let find = |file: &str, name: &str| find_entry(root, Path::new(file), name);
-    let number = |file, name: &str| -> Result<u32, String> {
-        let number = name.parse().ok().or_else(|| find(file, name)?.get(2)?.parse().ok());
-        number.ok_or_else(|| format!("unable to find {name} in {file}"))
-    };
-    let is_guessed = config.is_non_root && image.user.is_none();
-    let default = if is_guessed { format!("{NON_ROOT}:{NON_ROOT}") } else { "0".to_owned() };
-    let own = config.user.map(|user| user.to_string()).or(image.user.clone()).unwrap_or(default);
-    let (user, group) =
-        own.split_once(':').map_or((&*own, None), |(user, group)| (user, Some(group)));
-    let (user, entry) =
-        (number("/etc/passwd", user)?, find("/etc/passwd", user).unwrap_or_default());
-    if config.is_non_root && user == 0 {
-        return Err("container has runAsNonRoot and image will run as root".to_owned());
-    }
-    let group = group.or(entry.get(3).map(String::as_str)).unwrap_or("0");
-    let group = config.group.map_or_else(|| number("/etc/group", group), Ok)?;
-    Ok(([user, group], entry.get(5).cloned().unwrap_or_else(|| "/".to_owned())))
 }

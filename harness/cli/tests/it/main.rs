@@ -8,6 +8,7 @@ mod editors;
 mod examples;
 mod files;
 mod harm;
+mod hosts;
 mod laws;
 mod manifests;
 mod manual;
@@ -25,6 +26,7 @@ mod test_command;
 mod test_containers;
 mod test_findings;
 mod test_images;
+mod test_saved_images;
 mod workers;
 
 /// The allocator of the program `anatomy`.

@@ -92,6 +92,23 @@ fn real_members_elect_a_leader_meet_a_trap_and_repeat() {
 }
 
 #[test]
+fn machine_changes_only_a_copy_of_the_kernel_settings() {
+    if !can_run() {
+        return;
+    }
+    // The command writes nothing unless the file is a copy.
+    let check = r#"
+        [[check]]
+        name = "settings"
+        on = "store"
+        command = "cd /proc/sys/vm && [ $(stat -f -c %T .) = overlayfs ] && echo 7 > max_map_count && grep -x 7 max_map_count"
+    "#;
+    let folder = Folder::new("real-settings");
+    let (status, outcome) = run(&[&file(&folder, &format!("{WRITER}{check}"), &[])]);
+    assert_eq!((status, &outcome["violations"]), (0, &Value::Array(Vec::new())));
+}
+
+#[test]
 fn power_loss_takes_the_lines_that_were_not_synced() {
     if !can_run() {
         return;

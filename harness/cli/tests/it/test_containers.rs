@@ -102,3 +102,148 @@ fn folder_of_another_user_appears_empty_and_takes_files() {
         .assert(0, &["| found member\n"]);
     assert!(!folder.join("member").exists());
 }
+
+/// Returns the option that checks a condition on the status `s` of the first container.
+pub fn check_status(condition: &str) -> String {
+    format!(
+        "--check \"objects.pods[0].status.containerStatuses.exists(s, s.name == 'c0' && {condition})\""
+    )
+}
+
+/// Writes the rights of the pod to read logs and to execute commands.
+const RIGHTS: &str = r#"cat > rights.json <<'END'
+{ "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": { "name": "edit" },
+  "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "edit" },
+  "subjects": [{ "kind": "ServiceAccount", "name": "default", "namespace": "default" }] }
+END"#;
+
+#[test]
+fn log_has_the_bytes_of_its_program_and_exec_a_terminal_of_the_container() {
+    if !test_support::requires("kubectl") {
+        return;
+    }
+    let write =
+        r"seq 12000; head -c 70000 /dev/zero | tr '\0' y; printf '\na\r\n\n\377\0b\nno end'";
+    let read = format!(
+        "sleep 5; ({write}) > /tmp/expected; kubectl logs p -c c0 | cmp - /tmp/expected && echo same bytes; \
+         echo last: $(kubectl logs p -c c0 --tail 1); \
+         echo 'tty; echo own > /dev/tty; exit' | script -qc 'kubectl exec -it p -c c2 -- sh' /dev/null"
+    );
+    let scripts = [write, &read, "sleep 20"];
+    let spec = json!({ "containers": scripts.map(|it| script(it, json!({}))) });
+    run_pod(RIGHTS, "sh", spec, "--install rights.json")
+        .assert(0, &["| same bytes\n", "| last: no end\n", "/dev/pts/0\n", "| own\n"]);
+}
+
+#[test]
+fn container_opens_terminals_and_has_the_input_of_its_manifest() {
+    let open = "python3 -c 'import os; a, b = os.openpty(); os.write(b, b\"x\"); print(os.ttyname(b), os.read(a, 1))'";
+    let input = "echo $(tty) term=$TERM; timeout 2 cat; echo cat $?";
+    let terminal = "echo $(tty) term=$TERM > /dev/tty; timeout --foreground 2 cat; echo cat $?";
+    let containers = [
+        script(open, json!({})),
+        script(input, json!({})),
+        script(input, json!({ "stdin": true })),
+        script(terminal, json!({ "tty": true })),
+    ];
+    let lines =
+        ["c0 | /dev/pts/0 b'x'\n", "c1 | not a tty term=\n", "c1 | cat 0\n", "c2 | cat 124\n"];
+    let more = ["c3 | /dev/pts/0 term=xterm\n", "c3 | cat 124\n"];
+    run_pod("", "sh", json!({ "containers": containers }), "")
+        .assert(0, &[&lines[..], &more].concat());
+}
+
+#[test]
+fn hook_gets_its_words_unchanged_and_holds_later_containers_back() {
+    let command =
+        |file| json!(["sh", "-c", format!("echo \"$0 $1\" > /tmp/{file}; sleep 5"), "$(A)", "$$"]);
+    let fields = json!({
+        "env": [{ "name": "A", "value": "one" }],
+        "lifecycle": { "postStart": { "exec": { "command": command("hook") } } },
+        "readinessProbe": { "exec": { "command": command("probe") }, "timeoutSeconds": 9 },
+        "volumeMounts": [{ "name": "v", "mountPath": "/v" }],
+    });
+    let first = script(
+        "sleep 4; touch /v/early; sleep 4; echo hook $(cat /tmp/hook), probe $(cat /tmp/probe)",
+        fields,
+    );
+    let second = script(
+        "echo sees $(ls /v)",
+        json!({ "volumeMounts": [{ "name": "v", "mountPath": "/v" }] }),
+    );
+    let spec =
+        json!({ "containers": [first, second], "volumes": [{ "name": "v", "emptyDir": {} }] });
+    // During the hook, the container runs and has not started. The status never shows that.
+    let is_hidden = "!has(p.status.containerStatuses) || !has(p.status.containerStatuses[0].state.running) || \
+                     p.status.containerStatuses[0].started";
+    run_pod("", "sh", spec, &format!("--always 'objects.pods.all(p, {is_hidden})'"))
+        .assert(0, &["| hook $(A) $$, probe one $\n", "| sees early\n"]);
+}
+
+#[test]
+fn failed_probe_has_its_own_grace_period_and_a_missing_command_no_result() {
+    let text = "trap 'echo asked' TERM; for at in 10 20; do sleep 10 & wait; wait; echo alive at $at; done";
+    let probe = |command, grace| json!({ "exec": { "command": [command] }, "failureThreshold": 1, "initialDelaySeconds": 1, "terminationGracePeriodSeconds": grace });
+    let containers = [
+        script(text, json!({ "livenessProbe": probe("false", 3) })),
+        script(text, json!({ "startupProbe": probe("false", 15) })),
+        script(text, json!({ "livenessProbe": probe("missing", 3) })),
+    ];
+    let spec = json!({ "containers": containers, "terminationGracePeriodSeconds": 600 });
+    let ended = run_pod("", "sh", spec, &check_status("s.state.terminated.exitCode == 137"));
+    ended.assert(0, &["c0 | asked\n", "c1 | alive at 10\n", "c2 | alive at 20\n"]);
+    for line in ["c0 | alive", "c1 | alive at 20", "c2 | asked"] {
+        assert!(!ended.output.contains(line), "{}", ended.output);
+    }
+}
+
+#[test]
+fn probe_follows_redirects_and_a_hook_accepts_any_answer() {
+    let server = "import http.server as web
+class Handler(web.BaseHTTPRequestHandler):
+    def do_GET(self):
+        print(self.path, self.headers['User-Agent'], self.headers['Accept'])
+        self.send_response(302 if self.path == '/a/old' else 500)
+        self.send_header('Location', 'new')
+        self.end_headers()
+web.HTTPServer(('', 80), Handler).serve_forever()";
+    let probe = json!({ "httpGet": { "port": 80, "path": "/a/old", "httpHeaders": [{ "name": "Accept", "value": "" }] } });
+    let hook = json!({ "postStart": { "httpGet": { "port": 80, "path": "hook" } } });
+    let wait = json!({ "postStart": { "sleep": { "seconds": 2 } } });
+    let containers = [
+        script(server, json!({ "readinessProbe": probe, "lifecycle": wait })),
+        script("import time; time.sleep(10); print('not killed')", json!({ "lifecycle": hook })),
+    ];
+    let spec = json!({ "containers": containers, "terminationGracePeriodSeconds": 2 });
+    run_pod("", "python3", spec, &check_status("!s.ready && has(s.state.running)")).assert(
+        0,
+        &["| /a/new kube-probe/1.35 None\n", "| /hook kube-lifecycle/1.35 */*\n", "| not killed\n"],
+    );
+}
+
+#[test]
+fn sidecar_runs_its_hook_at_once_and_gets_its_signal_last() {
+    let mounts = json!([{ "name": "v", "mountPath": "/v" }]);
+    let hook = json!({ "preStop": { "exec": { "command": ["touch", "/v/hook"] } } });
+    let sidecar = json!({ "restartPolicy": "Always", "lifecycle": hook, "volumeMounts": mounts });
+    let spec = json!({
+        "initContainers": [script("trap 'echo sidecar sees $(ls /v); exit' TERM; sleep 1000 & wait", sidecar)],
+        "containers": [script(
+            "trap 'sleep 5; echo main sees $(ls /v); touch /v/main; exit' TERM; sleep 1000 & wait",
+            json!({ "volumeMounts": mounts }),
+        )],
+        "volumes": [{ "name": "v", "emptyDir": {} }],
+    });
+    run_pod("", "sh", spec, "--delete pod.json")
+        .assert(0, &["| main sees hook\n", "| sidecar sees hook main\n"]);
+}
+
+#[test]
+fn termination_message_is_the_end_of_its_file() {
+    let text = "(echo first; seq 2000; printf last) > /dev/termination-log";
+    let check = check_status(
+        "size(s.state.terminated.message) == 4096 && s.state.terminated.message.endsWith('last')",
+    );
+    run_pod("", "sh", json!({ "containers": [script(text, json!({}))] }), &check)
+        .assert(0, &["no violation"]);
+}

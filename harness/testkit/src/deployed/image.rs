@@ -9,8 +9,8 @@ use crate::Executable;
 /// What runs for the containers of an image, for [`deployed`](crate::deployed()).
 ///
 /// The command is the image's entry point. It also stands for the first word of a container's `command`, unless that
-/// program exists. In place of a program, its first word can be a folder with a root file system or an archive of
-/// `docker save`. The variables of an [`Executable`] replace those of the pod.
+/// program exists. In place of a program, its first word can be a folder with a root file system, or an image that
+/// docker, podman or skopeo has saved. The variables of an [`Executable`] replace those of the pod.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Image {

@@ -23,8 +23,9 @@ pub(super) fn find(words: &[OsString], directory: &Path, variable: Variables<'_>
     let parts = words.iter().map(PathBuf::from).chain(texts.into_iter().map(PathBuf::from));
     let parts: BTreeSet<_> = parts.filter(|it| !it.as_os_str().is_empty()).collect();
     let mut paths = Vec::from_iter(parts.iter().map(|it| directory.join(it)));
-    // The folder of a `cd`, or that of an image.
+    // The folder of a `cd`, or that of an image. A saved one has the digests of all its files in one of these two.
     for folder in paths.clone().into_iter().filter(|it| it.is_dir()) {
+        paths.extend(["index.json", "manifest.json"].map(|it| folder.join(it)));
         paths.extend(parts.iter().map(|it| folder.join(it.strip_prefix("/").unwrap_or(it))));
     }
     let search = variable("PATH").unwrap_or_default();

@@ -1,0 +1,31 @@
+//! The names of signals in the `StopSignal` of an image.
+
+pub(crate) const TERMINATE: i32 = 15;
+/// The signals from 1 on, as Linux numbers them on x86-64.
+const NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP \
+                     TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
+const ALIASES: [(&str, &str); 3] = [("IOT", "ABRT"), ("CLD", "CHLD"), ("POLL", "IO")];
+const REAL_TIME_MIN: i32 = 34;
+const REAL_TIME_MAX: i32 = 64;
+
+/// Returns the number for a text such as `SIGQUIT`, `quit`, `3` or `SIGRTMIN+3`.
+pub(crate) fn parse(text: &str) -> Option<i32> {
+    let name = text.to_uppercase();
+    let name = name.strip_prefix("SIG").unwrap_or(&name);
+    let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |it| it.1);
+    let real_time = |prefix, base: i32| {
+        let offset = name.strip_prefix(prefix)?;
+        base.checked_add(if offset.is_empty() { 0 } else { offset.parse().ok()? })
+    };
+    let number = (1..).zip(NAMES.split(' ')).find(|(_, it)| *it == name).map(|it| it.0);
+    let number = number.or(real_time("RTMIN", REAL_TIME_MIN)).or(real_time("RTMAX", REAL_TIME_MAX));
+    number.or(text.parse().ok()).filter(|it| matches!(it, 1..32 | REAL_TIME_MIN..=REAL_TIME_MAX))
+}
+
+#[test]
+fn signal_has_a_name_or_a_number() {
+    let known =
+        ["SIGQUIT", "int", "28", "SIGWINCH", "SYS", "SIGPOLL", "SIGRTMIN+3", "RTMAX-1", "SIGRTMAX"];
+    assert_eq!(known.map(parse), [3, 2, 28, 28, 31, 29, 37, 63, 64].map(Some));
+    assert_eq!(["", "0", "65", "SIG3", "SIGNONE", "RTMAX+1"].map(parse), [None; 6]);
+}

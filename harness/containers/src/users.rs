@@ -1,0 +1,75 @@
+//! The user of a container. Follows `verifyRunAsNonRoot` of the kubelet, and `WithUser` of containerd.
+
+use std::fs;
+use std::path::Path;
+
+use harness_vtime::Root;
+use mini_apiserver::kubelet::engine::ContainerConfig;
+use mini_apiserver::rest_client::accessors;
+
+use crate::image::Image;
+
+/// The user of a command under `runAsNonRoot`: that of the distroless images.
+const NON_ROOT: u32 = 65532;
+pub(crate) const USERS: &str = "/etc/passwd";
+
+/// Returns why `runAsNonRoot` does not allow the user of an image. The kubelet does not look names up.
+pub(crate) fn find_violation(image: &Image, config: &ContainerConfig) -> Option<String> {
+    let user = image.user.as_ref().filter(|_| config.is_non_root && config.user.is_none())?;
+    let what = match user.parse::<i64>() {
+        Ok(0) => "will run as root".to_owned(),
+        Ok(_) => return None,
+        Err(_) => format!("has non-numeric user ({user}), cannot verify user is non-root"),
+    };
+    let pod = &config.pod.object;
+    let (name, namespace, uid) =
+        (accessors::name(pod), accessors::namespace(pod), accessors::uid(pod));
+    Some(format!(
+        "container has runAsNonRoot and image {what} (pod: \"{name}_{namespace}({uid})\", container: {})",
+        config.name
+    ))
+}
+
+/// Returns the numbers of the container's user and group. `root` has no volumes yet.
+pub(crate) fn find_ids(
+    root: &Root,
+    image: &Image,
+    config: &ContainerConfig,
+) -> Result<[u32; 2], String> {
+    let name = match (config.user, &image.user) {
+        (Some(user), _) => user.to_string(),
+        (None, Some(user)) => user.clone(),
+        (None, None) if config.is_non_root => {
+            return Ok([NON_ROOT, config.group.unwrap_or(NON_ROOT)]);
+        }
+        (None, None) => "0".to_owned(),
+    };
+    let entry = find_entry(root, Path::new(USERS), &name).unwrap_or_default();
+    let field = |index: usize| entry.get(index).and_then(|it| it.parse().ok());
+    let user = match name.parse::<i64>() {
+        Ok(number) => i32::try_from(number).ok().and_then(|it| it.try_into().ok()),
+        Err(_) => {
+            Some(field(2).ok_or(format!("no users found: {USERS} of the image lacks {name}"))?)
+        }
+    };
+    let user = user.ok_or(format!("invalid USER value {name:?}: uid out of range"))?;
+    Ok([user, config.group.or(field(3)).unwrap_or(0)])
+}
+
+/// Returns the home of a user. A volume can have replaced the list of users.
+pub(crate) fn find_home(root: &Root, user: u32) -> String {
+    let entry = find_entry(root, Path::new(USERS), &user.to_string()).unwrap_or_default();
+    entry.into_iter().nth(5).unwrap_or_else(|| "/".to_owned())
+}
+
+/// Returns the fields of a line of `/etc/passwd` or `/etc/group`, by its first field or by the number in its third.
+pub(crate) fn find_entry(root: &Root, file: &Path, name: &str) -> Option<Vec<String>> {
+    let bytes = fs::read(root.find(file).filter(|it| it.is_file())?).ok()?;
+    let (text, number) = (String::from_utf8_lossy(&bytes), name.parse::<u32>().ok());
+    let mut lines =
+        text.lines().map(|line| Vec::from_iter(line.trim().split(':').map(str::to_owned)));
+    lines.find(|it| match number {
+        Some(_) => it.get(2).and_then(|own| own.parse().ok()) == number,
+        None => it[0] == name,
+    })
+}
