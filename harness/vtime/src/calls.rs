@@ -8,6 +8,7 @@ use seccompiler::{
     TargetArch,
 };
 
+const RETURN: u16 = (libc::BPF_RET | libc::BPF_K) as u16;
 /// The operation of `arch_prctl` that sets the thread pointer.
 const ARCH_SET_FS: u64 = 0x1002;
 /// The options `SO_RCVTIMEO` and `SO_SNDTIMEO`, each with its old and its new number.
@@ -16,6 +17,15 @@ pub(crate) const SEND_TIMEOUTS: [i32; 2] = [21, 67];
 /// An `open` without any of these flags can be one of `/dev/urandom` for reading.
 pub(crate) const NOT_READING: i32 =
     libc::O_ACCMODE | libc::O_CREAT | libc::O_DIRECTORY | libc::O_PATH;
+/// The commands of `fcntl` for locks of files.
+const LOCK_COMMANDS: [i32; 6] = [
+    libc::F_GETLK,
+    libc::F_SETLK,
+    libc::F_SETLKW,
+    libc::F_OFD_GETLK,
+    libc::F_OFD_SETLK,
+    libc::F_OFD_SETLKW,
+];
 /// The requests of `ioctl` that `netdevice(7)` lists, without their last four bits.
 const DEVICE_REQUESTS: [u64; 3] = [0x8910, 0x8920, 0x8930];
 
@@ -56,12 +66,14 @@ calls! {
     epoll_wait = 232, epoll_pwait = 281, epoll_pwait2 = 441, poll = 7, ppoll = 271, select = 23, pselect6 = 270,
     // Inputs that would differ between runs.
     clock_gettime = 228, gettimeofday = 96, time = 201, getrandom = 318, sched_getaffinity = 204,
-    open = 2, openat = 257,
-    // The first call of a new thread: of Go and of the C library.
-    gettid = 186, set_robust_list = 273,
-    // Changes to threads and processes.
-    clone = 56, clone3 = 435, fork = 57, vfork = 58, arch_prctl = 158,
-    exit_group = 231, setsid = 112, setpgid = 109, prctl = 157,
+    open = 2, openat = 257, utimensat = 280, times = 100, getrusage = 98, sysinfo = 99, adjtimex = 159,
+    clock_adjtime = 305, getcpu = 309, rseq = 334, sched_setaffinity = 203,
+    stat = 4, fstat = 5, lstat = 6, newfstatat = 262, statx = 332, statfs = 137, fstatfs = 138,
+    // Reads, and other calls that can block in the kernel.
+    read = 0, readv = 19, wait4 = 61, waitid = 247, pause = 34, rt_sigsuspend = 130,
+    flock = 73, fcntl = 72, semop = 65, msgsnd = 69, msgrcv = 70,
+    // Changes to threads and processes. Every program calls `arch_prctl` before it reads a clock.
+    arch_prctl = 158, exit = 60, prctl = 157, ptrace = 101,
     // Signals, which end the waits of other threads.
     kill = 62, tkill = 200, tgkill = 234, rt_sigqueueinfo = 129, rt_tgsigqueueinfo = 297, pidfd_send_signal = 424,
     // Signals that a thread waits for.
@@ -82,8 +94,8 @@ calls! {
     creat = 85, openat2 = 437, mkdir = 83, mkdirat = 258, link = 86, linkat = 265, symlink = 88, symlinkat = 266,
     unlink = 87, unlinkat = 263, rmdir = 84, rename = 82, renameat = 264, renameat2 = 316,
     fsync = 74, fdatasync = 75, sync = 162, syncfs = 306,
-    // The entry of a function of Go. Linux has no such call.
-    point = 1000,
+    // Linux has neither: the entry of a function of Go, and a number of readings of the clock.
+    point = 1000, tick = 1001,
     // Sockets.
     setsockopt = 54, getsockopt = 55, socket = 41, bind = 49, listen = 50, accept = 43, accept4 = 288, connect = 42,
     getsockname = 51, getpeername = 52, sendto = 44, recvfrom = 45, sendmsg = 46, recvmsg = 47, ioctl = 16,
@@ -117,13 +129,41 @@ impl Call {
         use Call::*;
         matches!(
             self,
-            kill | tkill
-                | tgkill
-                | rt_sigqueueinfo
-                | rt_tgsigqueueinfo
-                | pidfd_send_signal
-                | exit_group
+            kill | tkill | tgkill | rt_sigqueueinfo | rt_tgsigqueueinfo | pidfd_send_signal
         )
+    }
+
+    /// Returns whether the call describes a file or its file system.
+    pub fn describes_file(self) -> bool {
+        use Call::*;
+        matches!(self, stat | fstat | lstat | newfstatat | statx | statfs | fstatfs)
+    }
+
+    pub fn receives(self) -> bool {
+        use Call::*;
+        matches!(self, read | readv | recvfrom | recvmsg | recvmmsg | accept | accept4)
+    }
+
+    pub fn sends(self) -> bool {
+        use Call::*;
+        matches!(self, write | writev | sendto | sendmsg | sendfile)
+    }
+
+    /// Returns whether the call changes the time of a file in another way than [`Call::sends`].
+    fn changes_time(self) -> bool {
+        use Call::*;
+        matches!(
+            self,
+            pwrite64 | pwritev | ftruncate | truncate | creat | mkdir | mkdirat | link | linkat
+        ) || matches!(self, unlink | unlinkat | rmdir | rename | renameat | renameat2)
+    }
+
+    /// Returns whether the filter stops the thread for `ptrace`, so that we can see the end of the call.
+    fn is_followed(self) -> bool {
+        use Call::*;
+        self.sends_signal()
+            || self.describes_file()
+            || matches!(self, wait4 | waitid | pause | rt_sigsuspend | exit)
     }
 
     /// Returns the conditions under which the scheduler gets the call, or `None` if it never does. Without any, it gets
@@ -137,9 +177,12 @@ impl Call {
             |index, comparison, value| condition(index, SeccompCmpArgLen::Dword, comparison, value);
         let rules = match self {
             Call::epoll_wait | Call::epoll_pwait if has_points => Vec::new(),
-            // With a time limit of zero, these do not wait.
+            // With a time limit of zero, these do not wait, and Go calls them often.
             Call::epoll_wait | Call::epoll_pwait => vec![vec![int(3, Ne, 0)]],
-            Call::poll => vec![vec![int(2, Ne, 0)]],
+            // A helper ends with another status, before it has a tracer.
+            Call::exit => vec![vec![int(0, Eq, 0)]],
+            Call::fcntl => LOCK_COMMANDS.map(|it| vec![int(1, Eq, it as u64)]).into(),
+            _ if self.receives() || self.sends() || self.changes_time() => Vec::new(),
             Call::arch_prctl => vec![vec![int(0, Eq, ARCH_SET_FS)]],
             Call::prctl => vec![vec![int(0, Eq, libc::PR_SET_DUMPABLE as u64), int(1, Eq, 0)]],
             _ if self.is_about_files() && !has_disk => return None,
@@ -148,9 +191,6 @@ impl Call {
                 let sharing = MaskedEq(shared | libc::MAP_ANONYMOUS as u64);
                 vec![vec![int(2, MaskedEq(writable), writable), int(3, sharing, shared)]]
             }
-            Call::open | Call::openat if has_disk => Vec::new(),
-            Call::open => vec![vec![int(1, MaskedEq(NOT_READING as u64), 0)]],
-            Call::openat => vec![vec![int(2, MaskedEq(NOT_READING as u64), 0)]],
             Call::setsockopt | Call::getsockopt if !has_own_address => {
                 let options = RECEIVE_TIMEOUTS.into_iter().chain(SEND_TIMEOUTS);
                 options
@@ -164,10 +204,6 @@ impl Call {
             Call::socket => {
                 [libc::AF_INET, libc::AF_INET6].map(|it| vec![int(0, Eq, it as u64)]).into()
             }
-            // Only with an address.
-            Call::sendto | Call::recvfrom => {
-                vec![vec![condition(4, SeccompCmpArgLen::Qword, Ne, 0)]]
-            }
             Call::ioctl => DEVICE_REQUESTS.map(|it| vec![int(1, MaskedEq(0xffff_fff0), it)]).into(),
             _ => Vec::new(),
         };
@@ -177,18 +213,32 @@ impl Call {
 
 /// Returns the filter.
 pub(crate) fn filter(equipment: Equipment) -> Vec<libc::sock_filter> {
-    // `seccompiler` has no action for user notification, so another action stands in for it.
-    let stand_in = SeccompAction::Trace(0);
-    let rules = Call::ALL.iter().filter_map(|call| Some((*call as i64, call.rules(equipment)?)));
-    let rules: BTreeMap<_, _> = rules.collect();
-    let program: BpfProgram =
-        SeccompFilter::new(rules, SeccompAction::Allow, stand_in.clone(), TargetArch::x86_64)
-            .and_then(TryInto::try_into)
-            .expect("the filter is valid");
-    let stand_in = ((libc::BPF_RET | libc::BPF_K) as u16, u32::from(stand_in));
-    let convert = |seccompiler::sock_filter { code, jt, jf, k }| {
-        let k = if (code, k) == stand_in { libc::SECCOMP_RET_USER_NOTIF } else { k };
-        libc::sock_filter { code, jt, jf, k }
+    // `seccompiler` compiles one action for each program, and has none for user notification.
+    let compile = |is_followed, action| {
+        let calls = Call::ALL.iter().filter(|call| call.is_followed() == is_followed);
+        let rules: BTreeMap<_, _> =
+            calls.filter_map(|call| Some((*call as i64, call.rules(equipment)?))).collect();
+        let program: BpfProgram = SeccompFilter::new(
+            rules,
+            SeccompAction::Allow,
+            SeccompAction::Trap,
+            TargetArch::x86_64,
+        )
+        .and_then(TryInto::try_into)
+        .expect("the filter is valid");
+        let convert = |seccompiler::sock_filter { code, jt, jf, k }| {
+            let k = if (code, k) == (RETURN, libc::SECCOMP_RET_TRAP) { action } else { k };
+            libc::sock_filter { code, jt, jf, k }
+        };
+        Vec::from_iter(program.into_iter().map(convert))
     };
-    program.into_iter().map(convert).collect()
+    // The second program decides what the first one allows.
+    let mut filter = compile(true, libc::SECCOMP_RET_TRACE);
+    for (left, instruction) in (0..).zip(filter.iter_mut().rev()) {
+        if (instruction.code, instruction.k) == (RETURN, libc::SECCOMP_RET_ALLOW) {
+            (instruction.code, instruction.k) = ((libc::BPF_JMP | libc::BPF_JA) as u16, left);
+        }
+    }
+    filter.extend(compile(false, libc::SECCOMP_RET_USER_NOTIF));
+    filter
 }

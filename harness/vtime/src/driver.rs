@@ -75,11 +75,7 @@ impl Child {
                     return Err(error);
                 }
             };
-            if !rest.is_exact {
-                host.doubt(
-                    "has computed for long without waiting, so real time has decided when its other threads ran",
-                );
-            }
+            self.scheduler.doubt.into_iter().for_each(|reason| host.doubt(reason));
             for event in std::mem::take(&mut rest.events) {
                 host.take(event).await;
             }

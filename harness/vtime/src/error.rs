@@ -36,7 +36,15 @@ pub enum Error {
         /// The system call.
         call: String,
     },
-    /// The program waits for the clock in a loop.
+    /// The program does something that the scheduler cannot follow.
+    #[error("`{program}` {action}, which virtual time cannot follow")]
+    Unfollowed {
+        /// The name of the process.
+        program: String,
+        /// What it does.
+        action: String,
+    },
+    /// The program waits for the clock in a loop. No call returns this, because time passes for such a loop.
     #[error(
         "`{program}` spins on the clock: it has read the time {reads} times without waiting, and virtual \
          time passes only while every thread waits"
@@ -125,13 +133,11 @@ impl Requirement {
         remedy: "in Docker, add `--cap-add SYS_PTRACE`; elsewhere, run `sysctl \
                  kernel.yama.ptrace_scope=1`",
     };
-    pub const THREADS: Self = Self {
-        feature: "the files `children` and `syscall` in /proc/PID/task",
-        remedy: "mount /proc, with a kernel that has CONFIG_PROC_CHILDREN",
-    };
+    pub const THREADS: Self =
+        Self { feature: "the file `syscall` in /proc/PID/task", remedy: "mount /proc" };
     pub const PTRACE: Self = Self {
-        feature: "ptrace for the time limit of a socket",
-        remedy: "end the debugger or tracer of the program; in Docker, add `--cap-add SYS_PTRACE`",
+        feature: "ptrace of its child",
+        remedy: "run it without a tracer that follows its children; in Docker, add `--cap-add SYS_PTRACE`",
     };
     pub const TIMERFD: Self = Self {
         feature: "the request TFD_IOC_SET_TICKS for a timerfd",

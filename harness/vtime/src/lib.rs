@@ -50,6 +50,7 @@ mod scheduler;
 mod site;
 mod sockets;
 mod store;
+mod task;
 mod vdso;
 
 pub use base::Base;

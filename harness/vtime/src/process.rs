@@ -1,4 +1,4 @@
-//! Processes and threads of a child as /proc shows them. Any of them can end at any moment.
+//! A process of a child: its memory, its descriptors and its files in /proc. It can end at any moment.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -17,57 +17,95 @@ use rustix::process::{
 };
 
 use crate::go::{Counter, Sites};
+use crate::kernel::PointEntry;
+use crate::task::{fields, read, ticks};
 use crate::vdso::Patch;
+
+/// `PIDFD_THREAD`, from Linux 6.9 on.
+const OF_THREAD: PidfdFlags = PidfdFlags::from_bits_retain(libc::O_EXCL as u32);
+/// The number that a user or a group has in a namespace that lacks it.
+const OVERFLOW_ID: u32 = 65_534;
 
 /// A process of the program.
 pub(crate) struct Process {
+    /// The thread whose files in /proc stand for it: the first one, while that lives.
     pid: i32,
     pidfd: OwnedFd,
+    /// A pidfd of that thread, if it is another one.
+    stand_in: Option<OwnedFd>,
+    /// The number that the program sees.
+    pub number: i32,
+    /// The virtual time of its start.
+    pub began: Duration,
     /// The memory of its current program.
     memory: Option<File>,
-    /// The address of the words of its clock.
-    words: Option<u64>,
-    /// In a Go program, the address of the word that replaces the counter of the processor, and its first value.
-    counter: Option<(u64, u64)>,
-    /// In a Go program, its points and the address of its entry point.
-    sites: Option<(Arc<Sites>, u64)>,
+    pub image: Image,
+    /// The number of the clock that it has, or zero.
+    pub clock: u64,
     /// The descriptor that was an `epoll` at the last look, or -1. A `Cell` would take `Sync` from `Child`.
     pub epoll: AtomicI32,
 }
 
+/// What we have added to the memory of a process. `fork` copies it.
+#[derive(Clone, Default)]
+pub(crate) struct Image {
+    /// The address of the words of its clock.
+    words: Option<u64>,
+    /// The address of the counter of its readings.
+    readings: u64,
+    /// In a Go program, the address of the word that replaces the counter of the processor, and its first value.
+    counter: Option<(u64, u64)>,
+    /// In a Go program, its points and the address of its entry point.
+    sites: Option<(Arc<Sites>, u64)>,
+}
+
 impl Process {
     /// Returns `None` if the process has ended.
-    pub fn open(pid: i32) -> Option<Self> {
+    pub fn open(pid: i32, number: i32, began: Duration) -> Option<Self> {
         let pidfd = pidfd_open(Pid::from_raw(pid)?, PidfdFlags::empty()).ok()?;
+        let (image, epoll) = (Image::default(), AtomicI32::new(-1));
         Some(Process {
             pid,
             pidfd,
+            stand_in: None,
+            number,
+            began,
             memory: None,
-            words: None,
-            counter: None,
-            sites: None,
-            epoll: AtomicI32::new(-1),
+            image,
+            clock: 0,
+            epoll,
         })
     }
 
-    /// Opens the memory of the current program, and replaces its clock by one that shows `words`.
-    pub fn attach(&mut self, patch: &Patch, words: &[u8]) -> io::Result<()> {
-        (self.words, self.counter, self.sites) = (None, None, None);
-        let path = format!("/proc/{}/mem", self.pid);
-        self.memory = Some(File::options().read(true).write(true).open(path)?);
-        let base = self.auxiliary(libc::AT_SYSINFO_EHDR).ok_or(io::ErrorKind::NotFound)?;
-        // The process may be running: the stub must have the time before anything jumps to it.
+    /// Opens the memory of a new process, which is that of its parent or a copy.
+    pub fn inherit(&mut self, image: Image) {
+        (self.image, self.memory) = (image, self.open_memory().ok());
+    }
+
+    /// Reaches the process through another thread than its first, which has ended.
+    pub fn look_through(&mut self, tid: i32) {
+        self.pid = tid;
+        self.stand_in = Pid::from_raw(tid).and_then(|tid| pidfd_open(tid, OF_THREAD).ok());
+    }
+
+    /// Opens the memory of a new program, and replaces its clock. `pid` is its only thread, and is stopped.
+    pub fn attach(&mut self, pid: i32, patch: &Patch, words: &[u8]) -> io::Result<()> {
+        (self.pid, self.stand_in, self.image, self.clock) = (pid, None, Image::default(), 0);
+        self.memory = Some(self.open_memory()?);
+        let auxiliary = |key| self.auxiliary(key).ok_or(io::ErrorKind::NotFound);
+        let (base, name) = (auxiliary(libc::AT_SYSINFO_EHDR)?, auxiliary(libc::AT_EXECFN)?);
+        // The stack ends with the path of the program and a word that nothing uses.
+        let readings = name + self.read_path(name)?.as_os_str().len() as u64 + 1;
         for (offset, bytes) in &patch.pieces {
-            let skipped = if *offset == patch.words { words.len() } else { 0 };
-            self.write(base + offset + skipped as u64, &bytes[skipped..])?;
-            self.write(base + patch.words, words)?;
+            self.write(base + offset, bytes)?;
         }
-        self.words = Some(base + patch.words);
+        self.write(base + patch.words, &[words, &readings.to_le_bytes()].concat())?;
+        (self.image.words, self.image.readings) = (Some(base + patch.words), readings);
         Ok(())
     }
 
-    pub fn is_attached(&self) -> bool {
-        self.words.is_some()
+    fn open_memory(&self) -> io::Result<File> {
+        File::options().read(true).write(true).open(format!("/proc/{}/mem", self.pid))
     }
 
     /// Lets a Go program count nanoseconds from `start` in place of the cycles of the processor, from the next
@@ -76,52 +114,71 @@ impl Process {
         let counter = Counter::find(&File::open(format!("/proc/{}/exe", self.pid)).ok()?)?;
         let entry = self.auxiliary(libc::AT_ENTRY)?;
         self.write(entry.wrapping_add(counter.code), &counter.load()).ok()?;
-        self.counter = Some((entry.wrapping_add(counter.word), start()));
+        self.image.counter = Some((entry.wrapping_add(counter.word), start()));
         Some(())
     }
 
     /// Gives the functions of a Go program that the patterns select a point each, before any of them runs.
     pub fn add_points(&mut self, patterns: &[String]) -> Option<()> {
-        self.counter?;
+        self.image.counter?;
         let sites = Sites::find(&File::open(format!("/proc/{}/exe", self.pid)).ok()?, patterns)?;
         let entry = self.auxiliary(libc::AT_ENTRY)?;
         for (address, bytes) in &sites.patches {
             self.write(entry.wrapping_add(*address), bytes).ok()?;
         }
-        self.sites = Some((sites, entry));
+        let counting = sites.counting.map_or(0, |it| entry.wrapping_add(it));
+        let slot = entry.wrapping_add(sites.stub) + PointEntry::COUNT_SLOT;
+        self.write_words(slot, [counting, self.image.readings]).ok()?;
+        self.image.sites = Some((sites, entry));
         Some(())
     }
 
     /// Decides whether its points make their call.
     pub fn switch_points(&self, is_on: bool) {
-        if let Some((sites, entry)) = &self.sites {
+        if let Some((sites, entry)) = &self.image.sites {
             let _ = self.write(entry.wrapping_add(sites.stub), &[is_on.into()]);
         }
     }
 
     /// Returns the functions that have a point.
     pub fn functions(&self) -> impl Iterator<Item = &str> {
-        self.sites.iter().flat_map(|(sites, _)| sites.names.values().map(String::as_str))
+        self.image.sites.iter().flat_map(|(sites, _)| sites.names.values().map(String::as_str))
     }
 
     /// Returns the function of the point that returns to an address.
     pub fn function_at(&self, address: u64) -> Option<&str> {
-        let (sites, entry) = self.sites.as_ref()?;
+        let (sites, entry) = self.image.sites.as_ref()?;
         sites.names.get(&address.wrapping_sub(*entry)).map(String::as_str)
     }
 
     /// Stores the words of the clock. This fails only if the program has ended.
     pub fn set_clock(&self, words: &[u8], elapsed: Duration) {
-        if let Some(address) = self.words {
+        if let Some(address) = self.image.words {
             let _ = self.write(address, words);
         }
-        if let Some((address, start)) = self.counter {
+        if let Some((address, start)) = self.image.counter {
             let _ = self.write_words(address, [start + elapsed.as_nanos() as u64]);
         }
     }
 
     pub fn signal(&self, signal: Signal) {
         let _ = pidfd_send_signal(&self.pidfd, signal);
+    }
+
+    /// Returns the lines of its `uid_map` or `gid_map`: the first number inside, that outside, and their count.
+    pub fn id_ranges(&self, map: &str) -> Vec<[u32; 3]> {
+        let range = |line: &str| {
+            Vec::from_iter(line.split_whitespace().filter_map(|it| it.parse().ok())).try_into().ok()
+        };
+        self.file(map).lines().filter_map(range).collect()
+    }
+
+    /// Returns the number that it sees for one of our users or groups.
+    pub fn inner_id(&self, map: &str, id: u32) -> u32 {
+        let inside = |[inner, outer, count]: [u32; 3]| {
+            Some(inner + id.checked_sub(outer).filter(|it| *it < count)?)
+        };
+        self.id_ranges(map).into_iter().find_map(inside).unwrap_or(OVERFLOW_ID)
     }
 
     /// Returns a value of the auxiliary vector.
@@ -189,7 +246,17 @@ impl Process {
 
     /// Returns a copy of one of its descriptors.
     pub fn descriptor(&self, number: i32) -> Result<OwnedFd, Errno> {
-        pidfd_getfd(&self.pidfd, number, PidfdGetfdFlags::empty())
+        pidfd_getfd(self.stand_in.as_ref().unwrap_or(&self.pidfd), number, PidfdGetfdFlags::empty())
+    }
+
+    /// Returns the path of one of its descriptors, or its kind with a number in brackets.
+    pub fn descriptor_path(&self, number: i32) -> Option<String> {
+        Some(
+            fs::read_link(format!("/proc/{}/fd/{number}", self.pid))
+                .ok()?
+                .to_string_lossy()
+                .into_owned(),
+        )
     }
 
     /// Returns the first word of each line with this name in the `fdinfo` of a descriptor.
@@ -200,15 +267,7 @@ impl Process {
     }
 
     pub fn descriptors(&self) -> impl Iterator<Item = i32> {
-        self.numbers("fd")
-    }
-
-    pub fn threads(&self) -> Vec<i32> {
-        self.numbers("task").collect()
-    }
-
-    fn numbers(&self, folder: &str) -> impl Iterator<Item = i32> + use<> {
-        let entries = fs::read_dir(format!("/proc/{}/{folder}", self.pid)).into_iter().flatten();
+        let entries = fs::read_dir(format!("/proc/{}/fd", self.pid)).into_iter().flatten();
         entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
     }
 
@@ -224,174 +283,5 @@ impl Process {
     /// Returns its CPU time, with that of the children that it has waited for.
     pub fn cpu_time(&self) -> Duration {
         ticks(fields(&self.file("stat"), 14..=17))
-    }
-}
-
-/// A thread in /proc.
-pub(crate) struct Task {
-    pub tid: i32,
-    status: File,
-}
-
-/// The state of a thread.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Status {
-    /// The letter of `ps`.
-    pub state: char,
-    pub pid: i32,
-    /// How often it has left its core. If the number is the same later, the thread has not run in between.
-    pub switches: u64,
-    /// The signals that wait for it or its process.
-    pub pending: u64,
-    pub blocked: u64,
-    /// Whether it is ending, and has given up its memory.
-    pub is_exiting: bool,
-}
-
-impl Task {
-    /// Returns `None` if the thread has ended.
-    pub fn open(tid: i32) -> Option<Self> {
-        Some(Task { tid, status: File::open(format!("/proc/{tid}/task/{tid}/status")).ok()? })
-    }
-
-    /// Returns only [`Status::state`], which costs less. It follows the name, in which a line feed is escaped.
-    pub fn state(&self) -> Option<char> {
-        const FIELD: &[u8] = b"\nState:\t";
-        let mut text = [0; 256];
-        let length = self.status.read_at(&mut text, 0).ok()?;
-        let start = text[..length].windows(FIELD.len()).position(|it| it == FIELD)?;
-        text[..length].get(start + FIELD.len()).copied().map(char::from)
-    }
-
-    /// Returns `None` if the thread has ended.
-    pub fn status(&self) -> Option<Status> {
-        let mut text = [0; 8192];
-        let length = self.status.read_at(&mut text, 0).ok()?;
-        let mut status =
-            Status { state: 'X', pid: 0, switches: 0, pending: 0, blocked: 0, is_exiting: true };
-        let text = String::from_utf8_lossy(&text[..length]);
-        for (name, value) in text.lines().filter_map(|line| line.split_once(':')) {
-            let value = value.trim_ascii_start();
-            match name {
-                "State" => status.state = value.chars().next()?,
-                "VmSize" => status.is_exiting = false,
-                "Tgid" => status.pid = value.parse().ok()?,
-                "SigPnd" | "ShdPnd" => status.pending |= u64::from_str_radix(value, 16).ok()?,
-                "SigBlk" => status.blocked = u64::from_str_radix(value, 16).ok()?,
-                "voluntary_ctxt_switches" | "nonvoluntary_ctxt_switches" => {
-                    status.switches += value.parse::<u64>().ok()?;
-                }
-                _ => {}
-            }
-        }
-        // Any other thread is about to disappear, and only then can the parent of its process be woken.
-        Some(status).filter(|status| (status.state, status.pid) != ('Z', self.tid))
-    }
-
-    /// Returns the system call in which the thread is blocked, and its first argument. The state alone does not tell: a
-    /// thread shows `S` already while it checks whether it has to sleep.
-    pub fn blocking_call(&self) -> io::Result<Option<(i32, u64)>> {
-        let text = self.read("syscall")?;
-        let mut words = text.split_whitespace();
-        let number = words.next().and_then(|number| number.parse().ok());
-        Ok(number
-            .zip(words.next().and_then(|it| u64::from_str_radix(it.strip_prefix("0x")?, 16).ok())))
-    }
-
-    /// Returns whether nothing has woken the thread since it had the status `before`.
-    pub fn has_slept_since(&self, before: Status) -> bool {
-        has_slept_since(before, || self.status(), || matches!(self.blocking_call(), Ok(Some(_))))
-    }
-
-    /// Returns its CPU time and the number of its page faults.
-    pub fn usage(&self) -> (Duration, u64) {
-        let stat = self.read("stat").unwrap_or_default();
-        (ticks(fields(&stat, 14..=15)), fields(&stat, 10..=10) + fields(&stat, 12..=12))
-    }
-
-    /// Returns its number in its own namespace.
-    pub fn own_number(&self) -> Option<i32> {
-        self.field("NSpid")?.split_whitespace().last()?.parse().ok()
-    }
-
-    /// Returns the name of its namespace of process numbers.
-    pub fn namespace(&self) -> Option<PathBuf> {
-        fs::read_link(format!("/proc/{}/ns/pid", self.tid)).ok()
-    }
-
-    /// Returns a line of its status, without the name.
-    pub fn field(&self, name: &str) -> Option<String> {
-        let status = self.read("status").ok()?;
-        status
-            .lines()
-            .find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(":\t")?.to_owned()))
-    }
-
-    /// Returns the processes that it has started.
-    pub fn children(&self) -> io::Result<Vec<i32>> {
-        Ok(self.read("children")?.split_whitespace().filter_map(|pid| pid.parse().ok()).collect())
-    }
-
-    fn read(&self, file: &str) -> io::Result<String> {
-        read(&format!("/proc/{0}/task/{0}/{file}", self.tid))
-    }
-}
-
-/// No single reading tells whether a thread has woken. While it waits for an idle core to take it, it shows `R`, but
-/// is still in its call. Once it runs, it can show `S` again before it has left the core.
-fn has_slept_since(
-    before: Status,
-    status: impl Fn() -> Option<Status>,
-    is_in_call: impl Fn() -> bool,
-) -> bool {
-    let is_same =
-        || status().is_some_and(|it| (it.state, it.switches) == (before.state, before.switches));
-    is_same() && is_in_call() && is_same()
-}
-
-/// Returns the sum of some fields of a file `stat`, by their numbers in proc_pid_stat(5).
-fn fields(stat: &str, numbers: std::ops::RangeInclusive<usize>) -> u64 {
-    // The second one is the name, in parentheses.
-    let fields = (3..).zip(stat.rsplit(')').next().unwrap_or_default().split_whitespace());
-    fields
-        .filter(|(number, _)| numbers.contains(number))
-        .filter_map(|(_, it)| it.parse::<u64>().ok())
-        .sum()
-}
-
-fn ticks(count: u64) -> Duration {
-    Duration::from_millis(count * 1000 / rustix::param::clock_ticks_per_second())
-}
-
-/// Reads a file that can contain the name of a program, which need not be UTF-8.
-fn read(path: &str) -> io::Result<String> {
-    Ok(String::from_utf8_lossy(&fs::read(path)?).into_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-
-    use super::*;
-
-    /// The state, the switches and whether /proc shows a call, from a wake-up to the next sleep.
-    const PHASES: [(char, u64, bool); 4] =
-        [('R', 7, true), ('R', 7, false), ('S', 7, false), ('S', 8, true)];
-
-    fn status((state, switches, _): (char, u64, bool)) -> Status {
-        Status { state, pid: 1, switches, pending: 0, blocked: 0, is_exiting: false }
-    }
-
-    #[test]
-    fn woken_thread_is_seen_in_whichever_phases_the_readings_fall() {
-        let before = status(('S', 7, true));
-        assert!(has_slept_since(before, || Some(before), || true));
-        for number in 0..PHASES.len().pow(3) {
-            let mut phases = [0, 1, 2].map(|it| number / PHASES.len().pow(it) % PHASES.len());
-            phases.sort_unstable();
-            let count = Cell::new(0);
-            let read = || PHASES[phases[count.replace(count.get() + 1)]];
-            assert!(!has_slept_since(before, || Some(status(read())), || read().2), "{phases:?}");
-        }
     }
 }

@@ -10,21 +10,23 @@ use std::sync::Arc;
 use crate::error::{Context, Error, Requirement};
 use crate::kernel::{Container, NewContainer};
 use crate::root::Root;
+use crate::scheduler::Shared;
 
 /// The namespaces of a running container, for [`Launch::inside`](crate::Launch::inside).
 #[derive(Clone)]
 pub struct Interior {
     namespaces: Arc<[OwnedFd]>,
     is_confined: bool,
+    shared: Shared,
 }
 
 impl Interior {
-    pub(crate) fn of(pid: i32, site: Option<&Site>) -> io::Result<Self> {
+    pub(crate) fn of(pid: i32, site: Option<&Site>, shared: Shared) -> io::Result<Self> {
         let open = |kind| File::open(format!("/proc/{pid}/ns/{kind}")).map(OwnedFd::from);
         // The first gives the right to enter the others.
-        let namespaces = ["user", "net", "uts", "ipc", "mnt"].into_iter().map(open);
+        let namespaces = ["user", "net", "uts", "ipc", "pid", "mnt"].into_iter().map(open);
         let is_confined = site.is_some_and(Site::is_confined);
-        Ok(Interior { namespaces: namespaces.collect::<io::Result<_>>()?, is_confined })
+        Ok(Interior { namespaces: namespaces.collect::<io::Result<_>>()?, is_confined, shared })
     }
 }
 
@@ -64,6 +66,14 @@ impl Site {
         match self {
             Site::New(root, _) => Some(root.store.null_device()),
             Site::Running(_) => None,
+        }
+    }
+
+    /// Gives a new program what it shares with others.
+    pub fn share(&self, shared: &mut Shared) {
+        match self {
+            Site::New(root, _) => shared.dates = root.store.dates.clone(),
+            Site::Running(interior) => *shared = interior.shared.clone(),
         }
     }
 

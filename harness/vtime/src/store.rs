@@ -11,6 +11,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::error::{Context, Error, Requirement};
+use crate::scheduler::Dates;
 use crate::{files, kernel};
 
 /// The descriptors of [`kernel::create_store`]. A process has only one file system, because a container can
@@ -23,6 +24,7 @@ static STORES: AtomicU64 = AtomicU64::new(0);
 pub struct Store {
     file_system: &'static [OwnedFd; 4],
     name: String,
+    pub(crate) dates: Dates,
 }
 
 impl Store {
@@ -39,8 +41,11 @@ impl Store {
             }
         };
         // A program can read the name in its list of mounts, whose length is thus the same in every run.
-        let store =
-            Store { file_system, name: format!("{:012}", STORES.fetch_add(1, Ordering::Relaxed)) };
+        let store = Store {
+            file_system,
+            name: format!("{:012}", STORES.fetch_add(1, Ordering::Relaxed)),
+            dates: Dates::default(),
+        };
         fs::create_dir(store.path("")).to("create a folder in memory")?;
         Ok(store)
     }

@@ -15,7 +15,7 @@ use crate::error::{Context, Error, Requirement};
 use crate::kernel::{STUB_ENTRIES, STUB_ENTRY_SIZE, stub};
 
 /// The size of the words with which the stub begins.
-const WORDS_SIZE: usize = 24;
+const WORDS_SIZE: usize = 32;
 /// The instruction `jmp` with a distance of 32 bits.
 const JUMP: u8 = 0xe9;
 const JUMP_SIZE: u64 = 5;
@@ -52,7 +52,7 @@ impl Patch {
     }
 }
 
-/// Returns the words of the stub. If `is_traced`, each reading of the clock is a system call.
+/// Returns the first three words of the stub. If `is_traced`, each reading of the clock is a system call.
 pub(crate) fn words(clock: Clock, is_traced: bool) -> Vec<u8> {
     let nanos = [UPTIME + clock.elapsed, clock.wall].map(|time| time.as_nanos() as u64);
     nanos.into_iter().chain([is_traced.into()]).flat_map(u64::to_le_bytes).collect()

@@ -2,10 +2,12 @@
 //!
 //! Nearly every function begins by comparing its stack pointer with a limit. We replace a part of that by a call of a
 //! stub, which makes a system call that Linux does not have, and then does what we have replaced.
+//!
+//! Every program gets such a call in the runtime's `select`, which only counts. A goroutine that spins in a `select`
+//! draws random numbers, so the scheduler could not preempt it exactly in another way.
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Read;
 use std::sync::Arc;
 
 use harness_env::Lock;
@@ -15,8 +17,9 @@ use object::read::elf::{FileHeader, ProgramHeader, SectionHeader};
 
 use super::functions::{self, Function};
 use super::{Version, version};
-use crate::kernel::{PointEntry, point_stub};
+use crate::kernel::{Mapping, PointEntry, point_stub};
 
+const COUNTING: &str = "runtime.selectgo";
 const PAGE_SIZE: u64 = 4096;
 const CALL: u8 = 0xe8;
 const CALL_SIZE: u64 = 5;
@@ -43,17 +46,15 @@ pub(crate) struct Sites {
     pub patches: Vec<(u64, Vec<u8>)>,
     /// The name of each function, by the address to which its call of the stub returns.
     pub names: BTreeMap<u64, String>,
+    /// The same address for the function that only counts.
+    pub counting: Option<u64>,
 }
 
 impl Sites {
-    /// Returns `None` if the program has no function that one of the patterns selects.
-    pub fn find(mut program: &File, patterns: &[String]) -> Option<Arc<Sites>> {
+    /// Returns `None` if the functions of a running program cannot be found.
+    pub fn find(program: &File, patterns: &[String]) -> Option<Arc<Sites>> {
         let key = (version(program)?, patterns.to_vec());
-        let read = || {
-            let mut file = Vec::new();
-            program.read_to_end(&mut file).ok()?;
-            search(&file, patterns).map(Arc::new)
-        };
+        let read = || search(Mapping::of_program(program).ok()?.bytes(), patterns).map(Arc::new);
         FOUND.lock().entry(key).or_insert_with(read).clone()
     }
 }
@@ -61,12 +62,20 @@ impl Sites {
 fn search(file: &[u8], patterns: &[String]) -> Option<Sites> {
     let endian = LittleEndian;
     let header = FileHeader64::<LittleEndian>::parse(file).ok()?;
-    let (_, section) = header.sections(endian, file).ok()?.section_by_name(endian, b".text")?;
-    let (text, functions) = (section.data(endian, file).ok()?, functions::read(file)?);
+    let sections = header.sections(endian, file).ok()?;
+    let (_, section) = sections.section_by_name(endian, b".text")?;
+    let table = sections
+        .section_by_name(endian, b".gopclntab")
+        .and_then(|(_, it)| it.data(endian, file).ok());
+    let (text, functions) =
+        (section.data(endian, file).ok()?, functions::read(table.unwrap_or(file))?);
     let code = |start: u64, it: &Function| text.get(start.checked_add(it.offset)? as usize..);
     let sample: Vec<_> = functions.iter().step_by(functions.len().div_ceil(SAMPLES)).collect();
     let matches = |start: &u64| sample.iter().filter_map(|it| prologue(code(*start, it)?)).count();
-    let start = (0..FOREIGN_CODE_MAX).step_by(ALIGNMENT).max_by_key(matches)?;
+    let start = (0..FOREIGN_CODE_MAX)
+        .step_by(ALIGNMENT)
+        .max_by_key(matches)
+        .filter(|it| matches(it) >= sample.len() / 2)?;
     let first = section.sh_addr(endian).wrapping_add(start).wrapping_sub(header.e_entry(endian));
 
     // The stub lies in the rest of the last page of the code, or else replaces a function for debuggers.
@@ -84,10 +93,13 @@ fn search(file: &[u8], patterns: &[String]) -> Option<Sites> {
     };
 
     let (mut patches, mut names, mut load) = (Vec::new(), BTreeMap::new(), None);
+    let mut counting = None;
     for function in &functions {
         // The runtime calls its own functions where a thread cannot wait.
         let is_runtime = ["runtime", "internal/"].iter().any(|it| function.name.starts_with(it));
-        if is_runtime || !patterns.iter().any(|it| functions::is_selected(it, function.name)) {
+        let is_point =
+            !is_runtime && patterns.iter().any(|it| functions::is_selected(it, function.name));
+        if !is_point && function.name != COUNTING {
             continue;
         }
         let Some(code) = code(start, function) else { continue };
@@ -101,12 +113,15 @@ fn search(file: &[u8], patterns: &[String]) -> Option<Sites> {
         let mut call = [&[CALL][..], &distance.to_le_bytes()].concat();
         call.resize(length, NOP);
         patches.push((site, call));
-        names.insert(next, function.name.to_owned());
+        match is_point {
+            true => drop(names.insert(next, function.name.to_owned())),
+            false => counting = Some(next),
+        }
     }
     let load = load.unwrap_or_default();
     stub[PointEntry::LOAD_SLOT..][..load.len()].copy_from_slice(load);
     patches.insert(0, (address, stub));
-    (!names.is_empty()).then_some(Sites { stub: address, patches, names })
+    Some(Sites { stub: address, patches, names, counting })
 }
 
 /// Returns where the call goes in a function, the entry of the stub for it, and how many bytes it replaces.

@@ -66,8 +66,8 @@ pub(super) unsafe fn on_stack(
     extern "C" fn enter(work: *mut c_void) -> c_int {
         // SAFETY: this is the pointer from below, whose owner is suspended.
         unsafe { (*work.cast::<&mut dyn FnMut()>())() };
-        // The C library then calls `exit` of the kernel, which runs no destructor.
-        0
+        // The C library then calls `exit` of the kernel, which runs no destructor. The filter has the status 0.
+        1
     }
     let shared = libc::CLONE_VM | libc::CLONE_VFORK | libc::CLONE_FILES | libc::CLONE_PIDFD;
     let top = stack.0.wrapping_byte_add(GUARD_SIZE + STACK_SIZE);

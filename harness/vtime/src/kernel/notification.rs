@@ -1,12 +1,13 @@
 //! The descriptor on which the calls of filtered threads arrive: `seccomp_unotify(2)`.
 
-use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
 use super::spawn::last_error;
+use super::stops::{Woken, wait};
 
 /// `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP`: both sides wake each other on the same core.
 const SYNC_WAKE_UP: u64 = 1;
@@ -28,6 +29,14 @@ pub(crate) enum Reply {
     Fail(Errno),
     /// The kernel executes the call.
     Continue,
+}
+
+/// What has ended the wait for a call.
+pub(crate) enum Received {
+    Call(Notification),
+    /// A traced thread may have stopped.
+    Stop,
+    Nothing,
 }
 
 /// Puts this thread under a filter, and returns the descriptor for a [`Listener`]. It only makes system calls.
@@ -57,11 +66,23 @@ impl Listener {
         Listener(fd)
     }
 
-    /// Returns the next call, if one arrives within `timeout` of real time.
-    pub fn receive(&self, timeout: Duration) -> Option<Notification> {
+    /// Waits for the next call, at most for `timeout` of real time.
+    pub fn receive(&self, timeout: Duration) -> Received {
+        match wait(Some(self.0.as_fd()), timeout) {
+            Woken::Readable => self.take().map_or(Received::Stop, Received::Call),
+            Woken::Stop => Received::Stop,
+            Woken::Limit => Received::Nothing,
+        }
+    }
+
+    /// Returns a call that has arrived.
+    pub fn receive_now(&self) -> Option<Notification> {
         let mut fds = [PollFd::new(&self.0, PollFlags::IN)];
-        poll(&mut fds, Some(&Timespec::try_from(timeout).unwrap_or_default())).ok()?;
-        fds[0].revents().contains(PollFlags::IN).then_some(())?;
+        rustix::io::retry_on_intr(|| poll(&mut fds, Some(&Timespec::default()))).ok()?;
+        fds[0].revents().contains(PollFlags::IN).then(|| self.take())?
+    }
+
+    fn take(&self) -> Option<Notification> {
         // SAFETY: the structure has only integers, and the kernel demands that they are zero.
         let mut call: libc::seccomp_notif = unsafe { std::mem::zeroed() };
         // SAFETY: the request writes one structure of this type.
@@ -71,7 +92,7 @@ impl Listener {
         if result != 0 {
             // A signal has ended that call, but there can be others.
             let is_withdrawn = last_error() == Errno::NOENT;
-            return is_withdrawn.then(|| self.receive(Duration::ZERO)).flatten();
+            return is_withdrawn.then(|| self.receive_now()).flatten();
         }
         let (id, tid) = (call.id, call.pid as i32);
         Some(Notification { id, tid, number: call.data.nr, arguments: call.data.args })
@@ -85,10 +106,7 @@ impl Listener {
             Reply::Continue => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
         };
         let response = libc::seccomp_notif_resp { id, val, error, flags };
-        // SAFETY: the request reads one structure of this type.
-        unsafe {
-            libc::ioctl(self.0.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw const response)
-        };
+        self.request(libc::SECCOMP_IOCTL_NOTIF_SEND, &response).ok();
     }
 
     /// Gives the process of a call a copy of a descriptor, and returns its number there.
@@ -101,20 +119,19 @@ impl Listener {
         let (srcfd, newfd_flags) =
             (fd.as_raw_fd() as u32, if is_closed_by_exec { libc::O_CLOEXEC as u32 } else { 0 });
         let addition = libc::seccomp_notif_addfd { id, flags: 0, srcfd, newfd: 0, newfd_flags };
-        let request = libc::SECCOMP_IOCTL_NOTIF_ADDFD;
-        // SAFETY: the request reads one structure of this type.
-        rustix::io::retry_on_intr(|| {
-            match unsafe { libc::ioctl(self.0.as_raw_fd(), request, &raw const addition) } {
-                ..0 => Err(last_error()),
-                number => Ok(number),
-            }
-        })
+        self.request(libc::SECCOMP_IOCTL_NOTIF_ADDFD, &addition)
     }
 
     /// Returns whether the thread of a call still waits for the reply.
     pub fn is_waiting(&self, id: u64) -> bool {
-        let request = libc::SECCOMP_IOCTL_NOTIF_ID_VALID;
-        // SAFETY: the request reads one `u64`.
-        unsafe { libc::ioctl(self.0.as_raw_fd(), request, &raw const id) == 0 }
+        self.request(libc::SECCOMP_IOCTL_NOTIF_ID_VALID, &id).is_ok()
+    }
+
+    /// Makes a request that reads one `T`.
+    fn request<T>(&self, request: libc::Ioctl, value: &T) -> Result<i32, Errno> {
+        // SAFETY: none of these requests writes to this process.
+        let call =
+            || unsafe { libc::ioctl(self.0.as_raw_fd(), request, std::ptr::from_ref(value)) };
+        rustix::io::retry_on_intr(|| Some(call()).filter(|it| *it >= 0).ok_or_else(last_error))
     }
 }

@@ -1,14 +1,22 @@
 //! The machine code that replaces the functions of a child's vDSO. It is data in this process.
 //!
-//! It begins with three words that the scheduler stores: the monotonic time and the wall time in nanoseconds, and
-//! whether each reading has to be a system call. Entries follow, one jump for each function.
+//! It begins with four words that the scheduler stores: the monotonic time and the wall time in nanoseconds, whether
+//! each reading has to be a system call, and the address of a counter of the readings. Entries follow, one jump for
+//! each function.
 
+/// Each reading with this number is a call, so that the scheduler sees a loop that only reads the clock.
+pub(crate) const TICK: u32 = 1024;
 /// The functions in the order of their entries.
-pub(crate) const STUB_ENTRIES: [&str; 4] =
-    ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time", "__vdso_getrandom"];
+pub(crate) const STUB_ENTRIES: [&str; 5] = [
+    "__vdso_clock_gettime",
+    "__vdso_gettimeofday",
+    "__vdso_time",
+    "__vdso_getcpu",
+    "__vdso_getrandom",
+];
 /// The size of an entry. The first one begins after the words.
 pub(crate) const STUB_ENTRY_SIZE: usize = 8;
-const SIZE: usize = 320;
+const SIZE: usize = 400;
 
 #[cfg(target_arch = "x86_64")]
 std::arch::global_asm!(
@@ -20,16 +28,24 @@ std::arch::global_asm!(
     ".Lvtime_monotonic: .quad 0",
     ".Lvtime_wall: .quad 0",
     ".Lvtime_is_traced: .quad 0",
+    ".Lvtime_counter: .quad 0",
     "jmp .Lvtime_clock_gettime; .balign 8",
     "jmp .Lvtime_gettimeofday; .balign 8",
     "jmp .Lvtime_time; .balign 8",
+    "mov $309, %eax; syscall; ret; .balign 8",
     // getrandom: ENOSYS makes the caller use the system call.
     "mov $-38, %rax; ret",
+    //
+    ".Lvtime_count:",
+    "mov .Lvtime_counter(%rip), %rax; incl (%rax); testl ${mask}, (%rax); jnz 2f",
+    "mov ${tick}, %eax; syscall",
+    "2: ret",
     //
     ".Lvtime_clock_gettime:",
     "cmpq $0, .Lvtime_is_traced(%rip); jne 3f",
     // Clocks 2 and 3 count CPU time, and those after 7 are rare.
     "cmp $7, %edi; ja 3f; cmp $2, %edi; je 3f; cmp $3, %edi; je 3f",
+    "call .Lvtime_count",
     "mov .Lvtime_wall(%rip), %rax; test %edi, %edi; je 2f; cmp $5, %edi; je 2f",
     "mov .Lvtime_monotonic(%rip), %rax",
     "2: xor %edx, %edx; mov $1000000000, %ecx; div %rcx",
@@ -38,6 +54,7 @@ std::arch::global_asm!(
     //
     ".Lvtime_gettimeofday:",
     "cmpq $0, .Lvtime_is_traced(%rip); jne 3f; test %rsi, %rsi; jne 3f; test %rdi, %rdi; je 3f",
+    "call .Lvtime_count",
     "mov .Lvtime_wall(%rip), %rax; xor %edx, %edx; mov $1000, %ecx; div %rcx",
     "xor %edx, %edx; mov $1000000, %ecx; div %rcx",
     "mov %rax, (%rdi); mov %rdx, 8(%rdi); xor %eax, %eax; ret",
@@ -45,6 +62,7 @@ std::arch::global_asm!(
     //
     ".Lvtime_time:",
     "cmpq $0, .Lvtime_is_traced(%rip); jne 3f",
+    "call .Lvtime_count",
     "mov .Lvtime_wall(%rip), %rax; xor %edx, %edx; mov $1000000000, %ecx; div %rcx",
     "test %rdi, %rdi; je 2f; mov %rax, (%rdi)",
     "2: ret",
@@ -53,6 +71,8 @@ std::arch::global_asm!(
     ".org harness_vtime_stub + {size}",
     ".popsection",
     size = const SIZE,
+    mask = const TICK - 1,
+    tick = const crate::calls::Call::tick as i32,
     options(att_syntax),
 );
 

@@ -1,64 +1,215 @@
-//! The two uses of `ptrace(2)`. Each lasts for one step of the scheduler, on its thread.
+//! `ptrace(2)`, with which the scheduler sees threads begin, get signals, return from the kernel and end.
+//!
+//! Only the thread that has [seized](Tracee::seize) the first process can use the requests.
 
 use std::ffi::{c_int, c_long};
-use std::ptr::null_mut;
+use std::io;
 
-use rustix::io::Errno;
+use super::Notification;
+use crate::child::Exit;
 
-/// The offset of `rax` in the registers of x86-64.
-const RESULT: usize = 80;
-/// The results with which the kernel repeats a call, from `ERESTART_RESTARTBLOCK` to `ERESTARTSYS`.
-const RESTARTS: std::ops::RangeInclusive<c_long> = -516..=-512;
+// From linux/ptrace.h and asm/ptrace-abi.h. `libc` has some of them only for x86-64.
+const GET_REGISTERS: c_int = 12;
+const SET_REGISTERS: c_int = 13;
+const GET_FLOAT_REGISTERS: c_int = 14;
+const GET_SIGNAL_MASK: c_int = 0x420a;
+const SET_SIGNAL_MASK: c_int = 0x420b;
+const GET_CALL: c_int = 0x420e;
+const EVENT_STOP: c_int = 128;
+const OPTIONS: c_int = libc::PTRACE_O_TRACESYSGOOD
+    | libc::PTRACE_O_TRACECLONE
+    | libc::PTRACE_O_TRACEFORK
+    | libc::PTRACE_O_TRACEVFORK
+    | libc::PTRACE_O_TRACEEXEC
+    | libc::PTRACE_O_TRACESECCOMP
+    | libc::PTRACE_O_EXITKILL;
+/// The size of the instruction `syscall`.
+const CALL_SIZE: u64 = 2;
 
-/// A process that is about to end. Its parent does not learn of the end until this is dropped.
-pub(crate) struct HeldExit(i32);
+/// The registers of x86-64, as `struct user_regs_struct`.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+#[repr(C)]
+pub(crate) struct Registers {
+    others: [u64; 10],
+    pub rax: u64,
+    pub rcx: u64,
+    pub rdx: u64,
+    pub rsi: u64,
+    pub rdi: u64,
+    /// The number of the system call in which the thread has stopped, or -1.
+    pub call: u64,
+    pub rip: u64,
+    code_segment: u64,
+    pub flags: u64,
+    rest: [u64; 8],
+}
 
-impl HeldExit {
-    /// Returns `None` if the process cannot be traced. It must be no child of ours.
-    pub fn new(pid: i32) -> Option<Self> {
-        (trace(libc::PTRACE_SEIZE as _, pid, 0, 0) == 0).then(|| HeldExit(pid))
+impl Registers {
+    /// Lets the thread make its system call again.
+    pub fn repeat_call(&mut self) {
+        (self.rax, self.call, self.rip) = (self.call, u64::MAX, self.rip - CALL_SIZE);
     }
 }
 
-impl Drop for HeldExit {
-    fn drop(&mut self) {
-        while let Some(signal) = wait_for_stop(self.0) {
-            trace(libc::PTRACE_CONT as _, self.0, 0, signal as usize);
+/// Why a traced thread has stopped.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Stop {
+    /// It has ended. The exit is unknown if another scheduler has taken it.
+    Ended(Option<Exit>),
+    /// It begins a call. The identifier of the notification has no meaning.
+    Enters(Notification),
+    /// The filter has stopped it before a call.
+    Filtered(Notification),
+    /// A call has ended with this result.
+    Returns(i64),
+    /// It has created this thread or process, for whose `exec` it waits or not.
+    Created { tid: i32, is_suspended: bool },
+    /// It is about to run a new program.
+    Executed,
+    /// A stop signal has stopped its process.
+    Suspended,
+    /// It is new, [interrupted](Tracee::interrupt), or has got `SIGCONT`.
+    Interrupted,
+    /// It is about to handle this signal.
+    Signal(i32),
+}
+
+/// A traced thread. A request fails only if the thread was killed, which its next [`Stop`] shows.
+#[derive(Clone, Copy)]
+pub(crate) struct Tracee(pub i32);
+
+impl Tracee {
+    /// Traces a process and all that it starts. They are killed when the calling thread ends.
+    pub fn seize(self) -> io::Result<()> {
+        match self.request(libc::PTRACE_SEIZE as _, 0, OPTIONS as usize) {
+            0 => Ok(()),
+            _ => Err(io::Error::last_os_error()),
         }
     }
-}
 
-/// Ends the call in which a thread is blocked, as a time limit does: with its result so far, or else with `error`.
-pub(crate) fn end_call(tid: i32, error: Errno) -> Result<(), std::io::Error> {
-    if trace(libc::PTRACE_SEIZE as _, tid, 0, 0) != 0 {
-        return Err(std::io::Error::last_os_error());
+    /// Returns its new stop, if it has one. The parent of a process learns of its end only after this has returned it.
+    pub fn poll(self) -> Option<Stop> {
+        self.stop(libc::WNOHANG)
     }
-    trace(libc::PTRACE_INTERRUPT as _, tid, 0, 0);
-    if let Some(signal) = wait_for_stop(tid) {
-        if RESTARTS.contains(&trace(libc::PTRACE_PEEKUSER as _, tid, RESULT, 0)) {
-            let result = -c_long::from(error.raw_os_error());
-            trace(libc::PTRACE_POKEUSER as _, tid, RESULT, result as usize);
+
+    /// Waits for its next stop.
+    pub fn wait(self) -> Stop {
+        let stop = self.stop(0).unwrap_or(Stop::Ended(None));
+        super::forget_stops();
+        stop
+    }
+
+    /// Lets it go on with a signal, or with 0. If `sees_calls`, it stops when a call begins or ends.
+    pub fn resume(self, signal: i32, sees_calls: bool) {
+        let request = if sees_calls { libc::PTRACE_SYSCALL } else { libc::PTRACE_CONT };
+        self.request(request as _, 0, signal as usize);
+    }
+
+    /// Lets it execute one instruction.
+    pub fn step(self) -> Stop {
+        self.request(libc::PTRACE_SINGLESTEP as _, 0, 0);
+        self.wait()
+    }
+
+    /// Leaves it [suspended](Stop::Suspended) until it gets `SIGCONT`.
+    pub fn listen(self) {
+        self.request(libc::PTRACE_LISTEN as _, 0, 0);
+    }
+
+    /// Makes it stop soon. A call in which it sleeps ends as for a signal.
+    pub fn interrupt(self) {
+        self.request(libc::PTRACE_INTERRUPT as _, 0, 0);
+    }
+
+    pub fn registers(self) -> Registers {
+        // SAFETY: the request writes one structure of this type.
+        unsafe { self.get(GET_REGISTERS, 0, Registers::default()) }
+    }
+
+    pub fn set_registers(self, registers: Registers) {
+        self.set(SET_REGISTERS, 0, &registers);
+    }
+
+    pub fn float_registers(self) -> [u64; 64] {
+        // SAFETY: the request writes the 512 bytes of `struct user_fpregs_struct`.
+        unsafe { self.get(GET_FLOAT_REGISTERS, 0, [0; 64]) }
+    }
+
+    /// Sets the signals that it blocks, and returns those from before.
+    pub fn change_mask(self, change: impl FnOnce(u64) -> u64) -> u64 {
+        // SAFETY: the request writes as many bytes as it is told.
+        let before = unsafe { self.get(GET_SIGNAL_MASK, size_of::<u64>(), 0) };
+        self.set(SET_SIGNAL_MASK, size_of::<u64>(), &change(before));
+        before
+    }
+
+    /// Returns whether the processor has caused its [signal](Stop::Signal), and no process.
+    pub fn has_fault(self) -> bool {
+        // SAFETY: the request writes the 128 bytes of a `siginfo_t`, whose third number is the code.
+        let information = unsafe { self.get(libc::PTRACE_GETSIGINFO as _, 0, [0_i32; 32]) };
+        information[2] > 0
+    }
+
+    fn stop(self, options: c_int) -> Option<Stop> {
+        let mut status = 0;
+        loop {
+            // SAFETY: the call writes one `int`.
+            match unsafe { libc::waitpid(self.0, &raw mut status, libc::__WALL | options) } {
+                0 => return None,
+                1.. => break,
+                _ if io::Error::last_os_error().kind() == io::ErrorKind::Interrupted => {}
+                _ => return Some(Stop::Ended(None)),
+            }
         }
-        trace(libc::PTRACE_DETACH as _, tid, 0, signal as usize);
+        if libc::WIFEXITED(status) {
+            return Some(Stop::Ended(Some(Exit::Status(libc::WEXITSTATUS(status)))));
+        } else if libc::WIFSIGNALED(status) {
+            return Some(Stop::Ended(Some(Exit::Signal(libc::WTERMSIG(status)))));
+        }
+        Some(match (status >> 16, libc::WSTOPSIG(status)) {
+            (0, signal) if signal == libc::SIGTRAP | 0x80 => self.call(),
+            (0, signal) => Stop::Signal(signal),
+            (libc::PTRACE_EVENT_SECCOMP, _) => self.call(),
+            (libc::PTRACE_EVENT_EXEC, _) => Stop::Executed,
+            (EVENT_STOP, libc::SIGTRAP) => Stop::Interrupted,
+            (EVENT_STOP, _) => Stop::Suspended,
+            (event, _) => {
+                // SAFETY: the request writes one `long`.
+                let tid = unsafe { self.get(libc::PTRACE_GETEVENTMSG as _, 0, 0_u64) };
+                Stop::Created { tid: tid as i32, is_suspended: event == libc::PTRACE_EVENT_VFORK }
+            }
+        })
     }
-    Ok(())
-}
 
-/// Returns the signal that a traced thread has to get after its stop, or zero. Returns `None` if it has ended.
-fn wait_for_stop(tid: i32) -> Option<c_int> {
-    let mut status = 0;
-    // SAFETY: the call writes one `int`.
-    while unsafe { libc::waitpid(tid, &raw mut status, libc::__WALL) } < 0 {
-        if std::io::Error::last_os_error().raw_os_error() != Some(libc::EINTR) {
-            return None;
+    fn call(self) -> Stop {
+        let words = [0_u64; 10];
+        // SAFETY: the request writes at most as many bytes of a `struct ptrace_syscall_info` as it is told.
+        let [kind, _, _, first, arguments @ ..] =
+            unsafe { self.get(GET_CALL, size_of_val(&words), words) };
+        let call = Notification { id: 0, tid: self.0, number: first as i32, arguments };
+        match kind as u8 {
+            1 => Stop::Enters(call),
+            2 => Stop::Returns(first as i64),
+            3 => Stop::Filtered(call),
+            _ => Stop::Interrupted,
         }
     }
-    let is_event = status >> 16 != 0;
-    libc::WIFSTOPPED(status).then(|| if is_event { 0 } else { libc::WSTOPSIG(status) })
-}
 
-fn trace(request: c_int, tid: i32, offset: usize, value: usize) -> c_long {
-    let [offset, value] = [offset, value].map(|it| null_mut::<u8>().wrapping_add(it));
-    // SAFETY: none of our requests takes an address in this process.
-    unsafe { libc::ptrace(request as _, tid, offset, value) }
+    /// # Safety
+    /// The request writes at most one `T`, for which any bytes are valid.
+    unsafe fn get<T>(self, request: c_int, size: usize, mut value: T) -> T {
+        // SAFETY: the caller's promise.
+        unsafe { libc::ptrace(request as _, self.0, size, &raw mut value) };
+        value
+    }
+
+    fn set<T>(self, request: c_int, size: usize, value: &T) {
+        // SAFETY: these requests only read from this process.
+        unsafe { libc::ptrace(request as _, self.0, size, std::ptr::from_ref(value)) };
+    }
+
+    fn request(self, request: c_int, first: usize, second: usize) -> c_long {
+        // SAFETY: none of these requests takes an address in this process.
+        unsafe { libc::ptrace(request as _, self.0, first, second) }
+    }
 }

@@ -1,78 +1,131 @@
-//! Follows the changes of threads that no call announces: they begin, block in the kernel, wake there, and end.
+//! Waits for the running thread, and finds the changes that no event announces: a thread blocks in the kernel, wakes
+//! there, or is chosen for a signal.
 
-use std::collections::btree_map::Entry;
-use std::os::fd::AsFd;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use rustix::process::{WaitId, WaitIdOptions, waitid};
-
 use super::Scheduler;
-use super::thread::{State, Thread};
-use crate::calls::Call;
-use crate::kernel::{Notification, Reply, has_copies};
-use crate::process::{Process, Task};
+use super::thread::{Parked, State, Thread};
+use crate::error::Error;
+use crate::kernel::{Received, Tracee, await_stop, has_copies};
 
-/// The real time after which we look why a running thread has made no call.
-const PATIENCE: Duration = Duration::from_millis(2);
-/// The same for a thread that is likely to block. It is doubled up to [`PATIENCE`].
-const PATIENCE_MIN: Duration = Duration::from_micros(50);
+/// The real time after which we look why a running thread has had no event.
+const PATIENCE: Duration = Duration::from_millis(10);
+/// The same for a thread that is likely to stop or to block. It is doubled up to [`PATIENCE`].
+pub(super) const PATIENCE_MIN: Duration = Duration::from_micros(80);
+/// The same for a thread that has just been in an endless loop.
+const PATIENCE_IN_LOOP: Duration = Duration::from_micros(600);
 
 impl Scheduler {
-    /// Returns the index of a thread, and adds it if it is new. Returns `None` if it has ended.
-    pub(super) fn register(&mut self, tid: i32) -> Option<usize> {
-        if let Some(index) = self.index(tid) {
-            return Some(index);
-        }
-        let task = Task::open(tid)?;
-        let pid = task.status()?.pid;
-        if let Entry::Vacant(entry) = self.processes.entry(pid) {
-            entry.insert(Process::open(pid)?);
-            // The first process may still have our own memory: `execve` resumes us before it replaces that.
-            if pid != self.first {
-                self.give_clock(pid);
+    /// Waits a little for an event of a running thread.
+    pub(super) fn wait_for_event(&mut self) -> Result<(), Error> {
+        let Some(thread) = self.threads.iter().find(|it| it.is_running()) else { return Ok(()) };
+        let longest = if thread.loops > 0 { PATIENCE_IN_LOOP } else { PATIENCE };
+        let mut patience = if thread.haste > 0 { PATIENCE_MIN } else { longest };
+        loop {
+            match self.listener.receive(patience) {
+                Received::Call(call) => return self.accept(call),
+                Received::Stop if self.collect(Thread::is_running)? => return Ok(()),
+                // The thread can wait for the end of others.
+                Received::Stop => patience = PATIENCE_MIN,
+                Received::Nothing if self.collect(|_| true)? || self.inspect()? => return Ok(()),
+                Received::Nothing if patience < longest => patience *= 2,
+                Received::Nothing => return self.check_slice(),
             }
-        }
-        self.threads.push(Thread::new(task, pid));
-        Some(self.threads.len() - 1)
-    }
-
-    /// Gives a process a clock of its own, unless it has one. In the middle of an `exec` this fails, and the new
-    /// program gets its clock at `arch_prctl`.
-    fn give_clock(&mut self, pid: i32) {
-        if !self.processes[&pid].is_attached() {
-            let words = self.words();
-            let process = self.processes.get_mut(&pid).expect("a thread has a process");
-            let _ = process.attach(&self.settings.patch, &words);
         }
     }
 
-    /// Waits a little for a call of a running thread. Without one, finds those that have blocked or ended.
-    pub(super) fn wait_for_call(&mut self) {
-        let may_block = self.threads.iter().any(|thread| thread.is_running() && thread.may_block);
-        let mut timeout = if may_block { PATIENCE_MIN } else { PATIENCE };
-        while timeout <= PATIENCE && self.threads.iter().any(Thread::is_running) {
-            if let Some(call) = self.listener.receive(timeout) {
-                return self.accept(call);
+    /// Handles the stops of some threads. Returns whether there were any.
+    fn collect(&mut self, is_meant: impl Fn(&Thread) -> bool) -> Result<bool, Error> {
+        let mut has_found = false;
+        // The first thread of a process ends last.
+        for index in (0..self.threads.len()).rev() {
+            let thread = &self.threads[index];
+            if let Some(stop) = is_meant(thread).then(|| thread.tracee().poll()).flatten() {
+                self.handle(index, stop)?;
+                has_found = true;
             }
-            for index in (0..self.threads.len()).rev() {
-                if self.threads[index].is_running() {
-                    self.inspect(index);
+        }
+        Ok(has_found)
+    }
+
+    /// Looks at the running threads. Returns whether one of them does not run.
+    fn inspect(&mut self) -> Result<bool, Error> {
+        for index in 0..self.threads.len() {
+            let thread = &self.threads[index];
+            let Some(status) = thread.is_running().then(|| thread.task.status()).flatten() else {
+                continue;
+            };
+            let (tid, pid) = (thread.task.tid, thread.pid);
+            if (status.state, tid) == ('Z', pid) && self.replace_leader(pid) {
+                self.threads[index].state = State::Zombie;
+                self.note_end(self.threads[index].is_leaving);
+                return Ok(true);
+            } else if status.is_exiting {
+                // The first process of a namespace waits here for the end of all others.
+                if status.state == 'S' && pid == self.first {
+                    self.reap_guests();
                 }
+            } else if status.state == 'S'
+                && self.is_traced
+                && self.threads[index].task.has_slept_since(status)
+            {
+                // A thread whose call we have not received yet looks the same.
+                match self.listener.receive_now() {
+                    Some(call) => self.accept(call)?,
+                    None => self.block(index, status)?,
+                }
+                return Ok(true);
             }
-            timeout *= 2;
         }
+        Ok(false)
+    }
+
+    /// Lets another thread stand in for the first one of a process. Returns whether there is one.
+    pub(super) fn replace_leader(&mut self, pid: i32) -> bool {
+        let other = self.threads.iter().find(|it| it.pid == pid && it.task.tid != pid);
+        let process = self.processes.get_mut(&pid).expect("a thread has a process");
+        other.inspect(|other| process.look_through(other.task.tid)).is_some()
+    }
+
+    /// Notes the end of a thread, which has either left alone or can have taken others with it.
+    pub(super) fn note_end(&mut self, is_alone: bool) {
+        match is_alone {
+            true => self.wake_changed_futexes(),
+            false => self.note_signal(),
+        }
+    }
+
+    /// Takes the ends of the commands that have run among the processes of this container, which is ending.
+    pub(super) fn reap_guests(&self) {
+        if !self.settings.is_guest {
+            let has_ended = |tid| matches!(Tracee(tid).poll(), Some(crate::kernel::Stop::Ended(_)));
+            self.settings.shared.guests.lock().retain(|tid| !has_ended(*tid));
+        }
+    }
+
+    /// Returns whether a thread can have woken or got a signal since the last census.
+    pub(super) fn needs_census(&self) -> bool {
+        self.is_disturbed
+            || self.addressee.is_some()
+            || has_copies()
+            || self.threads.iter().any(Thread::sleeps_lightly)
     }
 
     /// Returns whether every thread still waits. Otherwise marks those that run.
     pub(super) fn take_census(&mut self) -> bool {
         let (mut is_quiet, mut is_changing) = (true, has_copies());
-        let is_disturbed = std::mem::take(&mut self.is_disturbed);
         for thread in &mut self.threads {
+            let is_disturbed = self.is_disturbed || self.addressee == Some(thread.task.tid);
+            if is_disturbed {
+                thread.has_no_signal.store(false, Relaxed);
+            }
             let has_woken = match &thread.state {
-                State::Blocked { since, .. } => !thread.task.has_slept_since(*since),
-                State::Calling(call) | State::Parked(super::Parked { call, .. })
-                    if is_disturbed =>
-                {
+                State::Blocked(since) if is_disturbed || thread.sleeps_lightly() => {
+                    !thread.task.has_slept_since(*since)
+                }
+                _ if !is_disturbed => false,
+                State::Calling(call) | State::Parked(Parked { call: Some(call), .. }) => {
                     // The state comes first: a thread that has woken withdraws its call before it sleeps again.
                     let state = thread.task.state();
                     let is_waiting = self.listener.is_waiting(call.id);
@@ -81,106 +134,23 @@ impl Scheduler {
                     is_changing |= is_waiting && !matches!(state, Some('S' | 'D'));
                     !is_waiting
                 }
-                _ => false,
+                State::Entering(_) | State::Parked(_) => thread.task.state() != Some('t'),
+                State::Running | State::Blocked(_) | State::Zombie => false,
             };
             if has_woken {
                 thread.interrupt(State::Running);
-                thread.may_block = true;
+                thread.hasten();
                 (is_quiet, self.has_run) = (false, true);
             }
         }
-        // A thread whose call we have not received yet looks blocked too.
-        let is_unseen =
-            |it: &Thread| matches!(it.state, State::Blocked { .. } | State::Spinning(_));
-        if is_quiet
-            && (is_changing || self.threads.iter().any(is_unseen))
-            && let Some(call) =
-                self.listener.receive(if is_changing { PATIENCE_MIN } else { Duration::ZERO })
-        {
-            self.accept(call);
-            is_quiet = false;
-        }
-        if !is_quiet || is_changing {
-            self.is_disturbed |= is_disturbed;
-            return false;
-        }
-        if is_disturbed {
-            self.wake_changed_futexes();
-        }
-        let count = self.threads.len();
-        for creator in std::mem::take(&mut self.creators) {
-            let Some(index) = self.index(creator) else { continue };
-            let mut tids = self.process(index).threads();
-            tids.extend(self.threads[index].task.children().unwrap_or_default());
-            for tid in tids {
-                self.register(tid);
+        if is_quiet && is_changing {
+            await_stop(PATIENCE_MIN / 4);
+        } else if is_quiet {
+            self.addressee = None;
+            if std::mem::take(&mut self.is_disturbed) {
+                self.wake_changed_futexes();
             }
         }
-        self.threads.len() == count
-    }
-
-    fn accept(&mut self, call: Notification) {
-        let Some(index) = self.register(call.tid) else {
-            self.has_lost_thread |= self.listener.is_waiting(call.id);
-            return;
-        };
-        self.give_clock(self.threads[index].pid);
-        self.threads[index].children = None;
-        self.threads[index].interrupt(State::Calling(call));
-        if call.number == Call::point as i32 {
-            return self.reach_point(index, call);
-        }
-        // Whether a reading of the clock is a call depends on real time, so it must not change the order.
-        if let Some(reply) = self.read_clock(index, call) {
-            if matches!(reply, Reply::Return(0))
-                && let Some((wait, deadline)) = self.interrupt_polling(index)
-            {
-                return self.park(index, call, wait, deadline);
-            }
-            self.threads[index].state = State::Running;
-            self.listener.reply(call.id, reply);
-        }
-    }
-
-    /// Looks at a running thread that has made no call.
-    fn inspect(&mut self, index: usize) {
-        let thread = &self.threads[index];
-        let Some(status) = thread.task.status() else { return self.remove(index) };
-        let call = || thread.task.blocking_call().ok().flatten();
-        let blocked = match status.state {
-            // The first process of a namespace waits here for the end of all others.
-            _ if status.is_exiting => {
-                (status.state == 'S' && self.held_exit.is_some()).then(call).flatten()
-            }
-            'S' | 'T' => call(),
-            // This is usually a wait for a disk, which ends by itself. After `vfork`, it is one for the child.
-            'D' => thread.children.as_ref().and_then(|before| {
-                call().filter(|(number, _)| {
-                    matches!(
-                        Call::from_number(*number),
-                        Some(Call::vfork | Call::clone | Call::clone3)
-                    ) && thread.task.children().is_ok_and(|now| now != *before)
-                })
-            }),
-            _ => None,
-        };
-        if let Some(call) = blocked {
-            let deadline = self.deadline_in_kernel(index, call).filter(|_| status.state == 'S');
-            let thread = &mut self.threads[index];
-            thread.interrupt(State::Blocked { since: status, deadline });
-            thread.may_block = true;
-        }
-    }
-
-    fn remove(&mut self, index: usize) {
-        let pid = self.threads.remove(index).pid;
-        if self.threads.iter().all(|thread| thread.pid != pid) {
-            self.processes.remove(&pid);
-            self.remove_timers(pid, true);
-        }
-        // The kernel marks a process as ended before it wakes the parent, under a lock that `waitid` takes.
-        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        let _ = waitid(WaitId::PidFd(self.root.as_fd()), options);
-        self.is_disturbed = true;
+        is_quiet && !is_changing
     }
 }

@@ -12,6 +12,7 @@ use rustix::io::Errno;
 
 use super::Scheduler;
 use super::dispatch::{CONTINUE, Effect, MICROS, NANOS, SIGNAL_SET_SIZE};
+use super::spins::EXPIRED;
 use super::thread::Wait;
 use super::waits::{Cause, RESTART, RESTART_WITH_DEADLINE, RESTART_WITHOUT_HANDLER};
 use crate::calls::Call;
@@ -51,8 +52,12 @@ enum Form {
     Poll(u64, Vec<[u8; POLLFD_SIZE]>),
     /// The addresses of the sets, and their size.
     Select([u64; 3], usize),
-    /// A call on a socket, which is repeated when that is ready, and fails with this error after a time limit.
-    Socket(Errno),
+    /// A blocking call on one descriptor, which fails with this error after a time limit. When that is ready, either we
+    /// repeat the call or the kernel executes it.
+    Transfer {
+        on_timeout: Errno,
+        is_repeated: bool,
+    },
 }
 
 /// A call before its descriptors are copied.
@@ -67,14 +72,25 @@ struct Request {
 }
 
 impl Descriptors {
-    /// Returns the wait of a blocking call on a socket.
-    pub fn socket(number: i32, copy: OwnedFd, events: PollFlags, on_timeout: Errno) -> Self {
+    /// Returns the wait of a blocking call on one descriptor.
+    pub fn transfer(
+        number: i32,
+        copy: OwnedFd,
+        events: PollFlags,
+        on_timeout: Errno,
+        is_repeated: bool,
+    ) -> Self {
         let interests = vec![Interest { number, copy, events: events | ALWAYS, place: 0 }];
-        Descriptors { interests, form: Form::Socket(on_timeout), left: None, blocked: None }
+        Descriptors {
+            interests,
+            form: Form::Transfer { on_timeout, is_repeated },
+            left: None,
+            blocked: None,
+        }
     }
 
     pub fn is_repeated(&self) -> bool {
-        matches!(self.form, Form::Socket(_))
+        matches!(self.form, Form::Transfer { is_repeated: true, .. })
     }
 }
 
@@ -201,13 +217,15 @@ impl Scheduler {
         }
         let mut count = 0;
         match (&wait.form, cause) {
-            (_, Cause::Admitted) | (Form::Epoll, Cause::Ready) => return Ok(Reply::Continue),
+            (_, Cause::Admitted) | (Form::Epoll | Form::Transfer { .. }, Cause::Ready) => {
+                return Ok(Reply::Continue);
+            }
             (Form::Epoll, Cause::Signal) => return Err(Errno::INTR),
-            (Form::Epoll, Cause::Timeout) => {}
-            (Form::Socket(_), Cause::Signal) => {
+            (Form::Epoll, _) => {}
+            (Form::Transfer { .. }, Cause::Signal) => {
                 return Err(if left.is_some() { Errno::INTR } else { RESTART });
             }
-            (Form::Socket(error), _) => return Err(*error),
+            (Form::Transfer { on_timeout, .. }, _) => return Err(*on_timeout),
             (Form::Select(..), Cause::Signal) => return Err(RESTART_WITHOUT_HANDLER),
             (Form::Poll(address, entries), _) => {
                 let mut entries = entries.clone();
@@ -260,8 +278,13 @@ impl Scheduler {
 
     /// Returns the pending signals of a thread, if the program has a `signalfd`.
     fn signals_to_read(&self, index: usize) -> u64 {
-        let status = self.has_signalfd.then(|| self.threads[index].task.status()).flatten();
+        let status = self.has_signalfd.then(|| self.threads[index].pending()).flatten();
         status.map_or(0, |status| status.pending)
+    }
+
+    /// Returns whether a descriptor is a `signalfd` from which a thread can read.
+    pub(super) fn has_signal_to_read(&self, index: usize, number: i32) -> bool {
+        self.reads_signal(index, number, self.signals_to_read(index))
     }
 
     /// Returns whether a descriptor is a `signalfd` for a pending signal, or an `epoll` with one. A poll of ours would
@@ -280,7 +303,9 @@ impl Scheduler {
 
     fn wait_for(&self, index: usize, request: Request) -> Result<Effect, Errno> {
         let Request { interests, form, limit, left, mask: [mask, size] } = request;
-        if limit == Some(Duration::ZERO) || mask != 0 && size != SIGNAL_SET_SIZE {
+        if limit == Some(Duration::ZERO) {
+            return Ok(Effect::Poll(EXPIRED, Reply::Continue));
+        } else if mask != 0 && size != SIGNAL_SET_SIZE {
             return Ok(CONTINUE);
         }
         let process = self.process(index);
@@ -307,7 +332,7 @@ impl Scheduler {
 }
 
 /// Returns whether any descriptor has an event.
-fn poll_now(fds: &mut [PollFd<'_>]) -> bool {
+pub(super) fn poll_now(fds: &mut [PollFd<'_>]) -> bool {
     rustix::io::retry_on_intr(|| poll(fds, Some(&Timespec::default()))) != Ok(0)
 }
 

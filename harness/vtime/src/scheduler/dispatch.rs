@@ -6,10 +6,11 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 use super::Scheduler;
+use super::spins::{ATTEMPT, EXPIRED, READINGS};
 use super::thread::{State, Wait};
 use crate::calls::{Call, NOT_READING};
 use crate::clock::has_timers;
-use crate::error::{Context, Error, Requirement};
+use crate::error::Error;
 use crate::kernel::{Notification, Reply};
 
 /// The units of the fraction in a `timespec` and in a `timeval`.
@@ -27,6 +28,10 @@ const YIELD_SLEEP: Duration = Duration::from_millis(1);
 /// The effect of a call on its thread.
 pub(super) enum Effect {
     Reply(Reply),
+    /// The same for a call that a loop can repeat, with its [strain](super::spins).
+    Poll(u32, Reply),
+    /// The kernel executes a call that can block, at most until the deadline.
+    Follow(Option<Duration>),
     /// The thread waits, at most until the deadline.
     Park(Wait, Option<Duration>),
     /// The call returns a copy of this descriptor.
@@ -45,22 +50,55 @@ impl Scheduler {
     /// Executes the call of a thread.
     pub(super) fn dispatch(&mut self, index: usize) -> Result<(), Error> {
         let thread = &mut self.threads[index];
-        let State::Calling(mut call) = thread.state else { return Ok(()) };
+        let mut call = match thread.state {
+            State::Calling(call) => call,
+            State::Entering(call) => return self.begin_call(index, call),
+            _ => return Ok(()),
+        };
         let suspended =
             thread.suspended.take().filter(|_| call.number == Call::restart_syscall as i32);
         if let Some((before, _)) = suspended {
             call = Notification { id: call.id, ..before };
         }
-        let effect = match Call::from_number(call.number) {
-            Some(Call::arch_prctl) => self.begin_program(index).map(|()| Ok(CONTINUE))?,
-            Some(name) => self.execute(index, name, call.arguments),
-            None => Ok(CONTINUE),
+        // A call that is restarted after a signal must not wait its whole time again.
+        let is_same = |(before, _): &mut (Notification, _)| {
+            (before.number, before.arguments) == (call.number, call.arguments)
+        };
+        let before =
+            thread.withdrawn.take_if(is_same).or(suspended).and_then(|(_, deadline)| deadline);
+        let (is_followed, name) = (thread.followed.is_some(), Call::from_number(call.number));
+        thread.loops = 0;
+        self.observe_changes();
+        let effect = match name {
+            Some(Call::point) => {
+                self.reach_point(index, call);
+                return Ok(());
+            }
+            Some(Call::tick) => Ok(Effect::Poll(READINGS, Reply::Return(0))),
+            Some(Call::ptrace) => {
+                self.current = call.tid;
+                return Err(self.unfollowed("traces a process with ptrace"));
+            }
+            Some(name) if !is_followed => self.execute(index, name, call.arguments),
+            _ => Ok(CONTINUE),
         };
         match effect {
             Err(error) => self.release(index, Reply::Fail(error)),
             Ok(Effect::Reply(reply)) => self.release(index, reply),
+            Ok(Effect::Poll(amount, reply)) => match self.strain(index, amount, reply) {
+                Some((wait, deadline)) => self.park(index, call, wait, deadline),
+                None => self.release(index, reply),
+            },
+            Ok(Effect::Follow(deadline)) => self.follow(index, call, deadline)?,
             Ok(Effect::Park(wait, deadline)) => {
-                self.park(index, call, wait, suspended.map_or(deadline, |(_, before)| before));
+                let mut deadline = deadline.map(|it| before.map_or(it, |before| before.min(it)));
+                // A thread that repeats an expired wait for long sleeps a little longer than it has asked for.
+                if deadline.is_some_and(|it| it <= self.clock.elapsed) {
+                    let longer =
+                        self.strain(index, EXPIRED, Reply::Continue).and_then(|(_, end)| end);
+                    deadline = longer.or(deadline);
+                }
+                self.park(index, call, wait, deadline);
             }
             Ok(Effect::Descriptor { fd, is_closed_by_exec }) => {
                 let added = self.listener.add_descriptor(call.id, fd.as_fd(), is_closed_by_exec);
@@ -75,32 +113,6 @@ impl Scheduler {
         Ok(())
     }
 
-    /// Executes a call that reads a clock. Returns `None` for other calls.
-    pub(super) fn read_clock(&mut self, index: usize, call: Notification) -> Option<Reply> {
-        let (process, wall) = (self.process(index), self.clock.wall);
-        let [first, second, ..] = call.arguments;
-        let result = match Call::from_number(call.number) {
-            Some(Call::clock_gettime) => match self.clock.read(first as i32) {
-                Some(_) if second == 0 => Err(Errno::FAULT),
-                Some(time) => process.write_time(second, time, NANOS).map(|()| Reply::Return(0)),
-                None => return Some(Reply::Continue),
-            },
-            Some(Call::gettimeofday) => process
-                .write_time(first, wall, MICROS)
-                .and_then(|()| process.write_words(second, [0]))
-                .map(|()| Reply::Return(0)),
-            Some(Call::time) => process
-                .write_words(first, [wall.as_secs()])
-                .map(|()| Reply::Return(wall.as_secs() as i64)),
-            _ => {
-                (self.watch.reads, self.preemption.reads) = (0, 0);
-                return None;
-            }
-        };
-        self.watch.reads += 1;
-        Some(result.unwrap_or_else(Reply::Fail))
-    }
-
     /// Returns the end of a time limit that begins now.
     pub(super) fn after(&self, limit: Option<Duration>) -> Option<Duration> {
         limit.filter(|limit| *limit < FOREVER).map(|limit| self.clock.elapsed + limit)
@@ -113,6 +125,14 @@ impl Scheduler {
 
     fn execute(&mut self, index: usize, call: Call, arguments: [u64; 6]) -> Result<Effect, Errno> {
         let [first, second, third, fourth, ..] = arguments;
+        if let Some(reply) = self.read_clock(index, call, arguments) {
+            return Ok(match self.waits_for_stopped_thread() {
+                Some(deadline) => Effect::Park(Wait::Pause(reply), Some(deadline)),
+                None => Effect::Poll(ATTEMPT, reply),
+            });
+        }
+        self.preemption.reads = 0;
+        self.note_change(index, call, arguments);
         if let Some(effect) = self.interrupt_polls(index, call, arguments) {
             return Ok(effect);
         }
@@ -137,11 +157,12 @@ impl Scheduler {
                 }
             }
             Call::rt_sigtimedwait => match process.read_time(third, NANOS)? {
-                Some(limit) if !limit.is_zero() && fourth == SIGNAL_SET_SIZE => Effect::Park(
+                _ if fourth != SIGNAL_SET_SIZE => CONTINUE,
+                Some(Duration::ZERO) => Effect::Poll(EXPIRED, Reply::Continue),
+                limit => Effect::Park(
                     Wait::Signals(process.read_words::<1>(first)?[0]),
-                    self.after(Some(limit)),
+                    self.after(limit),
                 ),
-                _ => CONTINUE,
             },
             Call::sched_yield => self.yield_turn(index),
             Call::epoll_wait | Call::epoll_pwait | Call::epoll_pwait2 => {
@@ -151,37 +172,34 @@ impl Scheduler {
             Call::select | Call::pselect6 => self.select(index, call, arguments)?,
             Call::getrandom => self.getrandom(index, arguments)?,
             Call::open if second as i32 & NOT_READING == 0 => {
-                self.open(index, first, second as i32)?
+                self.open(index, (libc::AT_FDCWD, first), second as i32)?
             }
             Call::openat if third as i32 & NOT_READING == 0 => {
-                self.open(index, second, third as i32)?
+                self.open(index, (first as i32, second), third as i32)?
             }
             Call::open | Call::openat => self.file(index, call, arguments)?,
             Call::chown | Call::fchown | Call::lchown => self.change_owner(index, [second, third]),
             Call::fchownat => self.change_owner(index, [third, fourth]),
-            // One core: runtimes then start the same threads on every machine, and none of them spins.
-            Call::sched_getaffinity if second as u32 >= 8 && second.is_multiple_of(8) => {
-                process.write(third, &1_u64.to_le_bytes())?;
-                Effect::Reply(Reply::Return(8))
-            }
-            Call::clone | Call::clone3 | Call::fork | Call::vfork => {
-                let flags = match call {
-                    Call::clone => first,
-                    Call::clone3 => process.read_words::<1>(first)?[0],
-                    _ => 0,
-                };
-                let thread = &mut self.threads[index];
-                if flags & libc::CLONE_THREAD as u64 == 0 {
-                    thread.children = thread.task.children().ok();
-                    thread.may_block = true;
-                }
-                self.creators.push(thread.task.tid);
+            Call::getrusage
+            | Call::sysinfo
+            | Call::adjtimex
+            | Call::clock_adjtime
+            | Call::getcpu
+            | Call::sched_getaffinity
+            | Call::sched_setaffinity => self.describe_machine(index, call, arguments)?,
+            // These can block. The census before them has found the threads that an earlier one has woken.
+            Call::flock | Call::fcntl | Call::semop | Call::msgsnd | Call::msgrcv => {
+                self.threads[index].hasten();
                 CONTINUE
             }
-            Call::setsid | Call::setpgid if self.settings.keeps_group => DONE,
+            Call::pwrite64 | Call::pwritev | Call::ftruncate => {
+                let file = process.descriptor(first as i32).and_then(rustix::fs::fstat);
+                file.iter().for_each(|file| self.note_write(file));
+                self.threads[index].strain.relieve();
+                self.file(index, call, arguments)?
+            }
             // Without `PR_SET_DUMPABLE`, an ordinary user could no longer read the memory and the descriptors.
             Call::prctl => DONE,
-            _ if call.sends_signal() => self.send_signal(index, call, arguments),
             Call::signalfd | Call::signalfd4 => {
                 self.has_signalfd = true;
                 CONTINUE
@@ -196,14 +214,19 @@ impl Scheduler {
             | Call::timer_gettime
             | Call::timer_getoverrun
             | Call::timer_delete => self.timer(index, call, arguments)?,
-            Call::io_uring_setup | Call::futex_waitv | Call::futex_wait => {
+            // `rseq` would show the real core.
+            Call::rseq | Call::io_uring_setup | Call::futex_waitv | Call::futex_wait => {
                 return Err(Errno::NOSYS);
             }
-            _ if call.is_about_sockets() => self.socket(index, call, arguments)?,
-            _ if call.is_about_files() => self.file(index, call, arguments)?,
             _ if self.has_real_time_limit(index, call, arguments)? => {
                 Effect::Refuse(format!("{call:?}"))
             }
+            _ if call.is_about_sockets() => match self.socket(index, call, arguments)? {
+                Effect::Reply(Reply::Continue) => self.transfer(index, call, arguments)?,
+                effect => effect,
+            },
+            _ if call.receives() || call.sends() => self.transfer(index, call, arguments)?,
+            _ if call.is_about_files() => self.file(index, call, arguments)?,
             _ => CONTINUE,
         })
     }
@@ -223,38 +246,13 @@ impl Scheduler {
         Ok(address != 0 && self.process(index).read_words(address)? != [0, 0])
     }
 
-    /// Gives a new program its clock. Go and the C libraries set up their first thread before they read one.
-    fn begin_program(&mut self, index: usize) -> Result<(), Error> {
-        let (pid, words) = (self.threads[index].pid, self.words());
-        if self.threads[index].task.tid != pid {
-            return Ok(());
-        }
-        // `exec` has ended the other threads.
-        self.is_disturbed = true;
-        self.remove_timers(pid, false);
-        let process = self.processes.get_mut(&pid).expect("a thread has a process");
-        let result = process.attach(&self.settings.patch, &words);
-        if process.replace_counter(|| self.random.u32(..).into()).is_some() {
-            process.set_clock(&words, self.clock.elapsed);
-        }
-        // The seed of Go's maps and of its `select`.
-        if let Some(address) = process.auxiliary(libc::AT_RANDOM) {
-            let _ = self.write_random(index, address, 16);
-        }
-        self.add_points(pid);
-        let has_ended = || self.threads[index].task.status().is_none();
-        result
-            .or_else(|error| if has_ended() { Ok(()) } else { Err(error) })
-            .needs(Requirement::MEMORY)
-    }
-
     fn yield_turn(&mut self, index: usize) -> Effect {
         let (moment, count) = &mut self.threads[index].yields;
         *count = if *moment == self.clock.elapsed { *count + 1 } else { 1 };
         *moment = self.clock.elapsed;
         match *count > YIELDS_MAX {
-            true => Effect::Park(Wait::Pause, self.after(Some(YIELD_SLEEP))),
-            false => Effect::Park(Wait::Yield, None),
+            true => Effect::Park(Wait::Pause(Reply::Return(0)), self.after(Some(YIELD_SLEEP))),
+            false => Effect::Park(Wait::Yield(Reply::Return(0)), None),
         }
     }
 }

@@ -1,40 +1,55 @@
 //! Runs the threads of a program one at a time, until all of them wait.
 //!
 //! The current thread runs until a call parks it. The next one is then chosen from a queue, and only after every
-//! other thread is known to wait (`census`). So the order does not depend on which call arrives first. A thread that
-//! the kernel wakes, from `read` for example, runs beside the current one until its next call.
+//! other thread is known to wait (`census`). No other thread runs its own code meanwhile: a read or a write that would
+//! block parks its thread (`transfers`), a thread that does block in the kernel stops when it wakes (`followed`), and so
+//! does a new one (`life`). A thread that polls lets time pass after a count (`spins`, `loops`).
 
 mod census;
+mod dates;
 mod descriptors;
 mod dispatch;
 mod files;
+mod followed;
 mod futex;
+mod inputs;
+mod journal;
+mod life;
+mod loops;
 mod owners;
 mod points;
 mod random;
 mod signals;
 mod sockets;
+mod spins;
 mod thread;
 mod timers;
+mod transfers;
+mod usage;
 mod waits;
 mod watch;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use harness_env::Lock;
 use rustix::io::Errno;
 use rustix::process::{Signal, pidfd_send_signal};
 
-use crate::calls::Call;
+use crate::child::Exit;
 use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::error::{Context, Error, Requirement};
-use crate::kernel::{HeldExit, Listener, Reply};
+use crate::kernel::{Listener, Reply};
 use crate::points::{Points, Trap};
 use crate::process::Process;
 use crate::sockets::Member;
 use crate::vdso::{self, Patch};
+pub(crate) use dates::Dates;
+pub(crate) use journal::{Journal, VARIABLE as JOURNAL_VARIABLE};
 use points::Preemption;
 use random::Device;
 use sockets::Direction;
@@ -42,14 +57,25 @@ use thread::{Parked, State, Thread};
 use timers::Timer;
 use watch::Watch;
 
+/// What a container shares with its commands.
+#[derive(Clone, Default)]
+pub(crate) struct Shared {
+    pub hostname: String,
+    pub dates: Dates,
+    /// The threads of the commands.
+    pub guests: Arc<Lock<BTreeSet<i32>>>,
+}
+
 /// The settings of a [`Scheduler`].
 pub(crate) struct Settings {
     pub patch: Patch,
     pub seed: u64,
     /// The CPU time that the program may use at one moment.
     pub busy_limit: Duration,
-    /// Whether all processes have to stay in the group of the first one, so that one signal kills them.
-    pub keeps_group: bool,
+    pub shared: Shared,
+    /// Whether it is a command among the processes of a container.
+    pub is_guest: bool,
+    pub journal: Option<Journal>,
     /// Whether the seed chooses among the threads that can run. Otherwise the one that has waited longest runs.
     pub is_shuffled: bool,
     pub disk: Option<Disk>,
@@ -65,27 +91,31 @@ pub(crate) struct Scheduler {
     settings: Settings,
     random: fastrand::Rng,
     clock: Clock,
+    /// Counts the changes of what a process reads as its clock.
+    clock_number: u64,
+    /// The last result of `rdtsc`.
+    cycles: u64,
     processes: BTreeMap<i32, Process>,
     /// In the order of their creation.
     threads: Vec<Thread>,
     /// The thread that got the last reply.
     current: i32,
     turns: u64,
-    /// The threads that may have created a thread or a process since the last census.
-    creators: Vec<i32>,
+    /// Whether the first process has made its first call, at which we begin to trace it.
+    is_traced: bool,
+    /// The end of the first process, and the fault for which we have killed it.
+    pub exit: Option<Exit>,
+    crash: Option<i32>,
     /// Whether a signal or the end of a thread may have ended waits since the last census.
     is_disturbed: bool,
-    /// Whether a thread lives whose files in /proc cannot be opened.
-    has_lost_thread: bool,
+    /// The same for a signal to one thread.
+    addressee: Option<i32>,
     watch: Watch,
-    /// Whether no thread has been preempted.
-    pub is_exact: bool,
+    /// The first reason why another run can differ.
+    pub doubt: Option<&'static str>,
     /// Whether a thread has run at this moment, and whether a signal was sent.
     has_run: bool,
     has_signalled: bool,
-    /// The end of a process closes its pipes and then signals its parent. The signal waits here until the threads that
-    /// the pipes have woken wait again.
-    held_exit: Option<HeldExit>,
     /// The signals from outside that the first process has yet to get.
     pub signals: VecDeque<Signal>,
     has_signalfd: bool,
@@ -94,6 +124,8 @@ pub(crate) struct Scheduler {
     /// The time limits of sockets, by their inodes.
     time_limits: BTreeMap<(u64, Direction), Duration>,
     devices: Vec<Device>,
+    /// The files that the last call may have changed, each with its folder.
+    changes: Vec<(OwnedFd, PathBuf)>,
     pub member: Option<Member>,
     preemption: Preemption,
     /// The trap that has sprung at this moment.
@@ -101,7 +133,12 @@ pub(crate) struct Scheduler {
 }
 
 impl Scheduler {
-    pub fn new(listener: Listener, pid: i32, root: OwnedFd, settings: Settings) -> Self {
+    pub fn new(
+        listener: Listener,
+        pid: i32,
+        root: OwnedFd,
+        settings: Settings,
+    ) -> Result<Self, Error> {
         let mut scheduler = Scheduler {
             listener,
             first: pid,
@@ -115,14 +152,18 @@ impl Scheduler {
             threads: Vec::new(),
             current: pid,
             turns: 0,
-            creators: Vec::new(),
+            clock_number: 1,
+            cycles: 0,
+            is_traced: false,
+            exit: None,
+            crash: None,
+            changes: Vec::new(),
             is_disturbed: false,
-            has_lost_thread: false,
+            addressee: None,
             watch: Watch::new(),
-            is_exact: true,
+            doubt: None,
             has_run: false,
             has_signalled: false,
-            held_exit: None,
             signals: VecDeque::new(),
             has_signalfd: false,
             timers: BTreeMap::new(),
@@ -131,32 +172,41 @@ impl Scheduler {
             devices: Vec::new(),
             member: None,
         };
-        scheduler.register(pid);
-        scheduler
+        scheduler.register(pid, None).map(|()| scheduler)
     }
 
     /// Begins a moment.
     pub fn set_clock(&mut self, mut clock: Clock) {
         clock.wall += self.member.as_ref().map_or(Duration::ZERO, |member| member.skew);
         self.settings.disk.iter().for_each(|disk| disk.set_time(clock.elapsed));
-        let was_traced = self.watch.is_traced;
-        self.renew_watch(clock.elapsed);
+        self.watch.renew(clock.elapsed);
+        if !self.is_traced {
+            self.processes.values_mut().for_each(|process| process.began = clock.elapsed);
+        }
         let before = std::mem::replace(&mut self.clock, clock);
         if before.wall + clock.elapsed != clock.wall + before.elapsed {
             self.follow_jump(before);
         }
-        if before != clock || was_traced {
-            self.store_clock();
+        if before != clock {
+            self.clock_number += 1;
         }
         if let Some(member) = &self.member {
             member.pump();
             self.is_disturbed |= member.has_missed_signals();
         }
+        // The end of a container ends its commands.
+        let guests = self.settings.shared.guests.lock();
+        self.is_disturbed |=
+            self.settings.is_guest && self.threads.iter().any(|it| !guests.contains(&it.task.tid));
     }
 
-    /// Returns whether a thread of the first process is left.
-    pub fn has_first(&self) -> bool {
-        self.processes.contains_key(&self.first)
+    pub fn shared(&self) -> Shared {
+        self.settings.shared.clone()
+    }
+
+    /// Returns whether all processes have ended.
+    pub fn is_empty(&self) -> bool {
+        self.threads.is_empty()
     }
 
     /// Ends a moment.
@@ -170,8 +220,8 @@ impl Scheduler {
 
     /// Runs the threads until all of them wait. Returns the earliest deadline.
     pub fn settle(&mut self) -> Result<Option<Duration>, Error> {
-        // A namespace cannot end while we hold one of its processes.
-        self.run_threads().inspect_err(|_| self.held_exit = None)?;
+        self.run_threads().inspect_err(|_| self.halt())?;
+        self.observe_changes();
         let timers = self.timers.values().filter_map(|timer| timer.due);
         Ok(self.threads.iter().filter_map(Thread::deadline).chain(timers).min())
     }
@@ -194,27 +244,15 @@ impl Scheduler {
         loop {
             self.check_progress()?;
             if self.threads.iter().any(Thread::is_running) {
-                self.wait_for_call();
+                self.wait_for_event()?;
                 continue;
             }
-            let call = |thread: &Thread| match thread.state {
-                State::Calling(call) => Some(Call::from_number(call.number)),
-                _ => None,
-            };
-            let current = self
-                .index(self.current)
-                .and_then(|index| Some((index, call(&self.threads[index])?)));
-            // The usual case needs no census: the current thread goes on.
-            let is_calm = self.creators.is_empty() && !self.is_disturbed;
-            let goes_on =
-                is_calm && current.is_some_and(|(_, call)| !call.is_some_and(Call::sends_signal));
-            if !goes_on && !self.take_census() {
+            if self.needs_census() && !self.take_census() {
                 continue;
             }
-            let calling = || self.threads.iter().position(|thread| call(thread).is_some());
-            if self.held_exit.take().is_some() {
-                self.note_signal();
-            } else if let Some(index) = current.map(|(index, _)| index).or_else(calling) {
+            let is_calling =
+                |it: &Thread| matches!(it.state, State::Calling(_) | State::Entering(_));
+            if let Some(index) = self.threads.iter().position(is_calling) {
                 self.dispatch(index)?;
             } else if let Some(signal) = self.signals.pop_front() {
                 let _ = pidfd_send_signal(&self.root, signal);
@@ -225,7 +263,7 @@ impl Scheduler {
                 self.end_wait(index, cause)?;
             } else if !(self.member.as_ref().is_some_and(Member::pump)
                 || self.fill_devices()
-                || self.expire_blocked_call()?)
+                || self.expire_blocked_call())
             {
                 return Ok(());
             }
@@ -236,26 +274,30 @@ impl Scheduler {
     pub fn probe(&mut self) -> Result<(), Error> {
         while self.threads.iter().any(Thread::is_running) {
             self.check_progress()?;
-            self.wait_for_call();
+            self.wait_for_event()?;
         }
         let thread = self.threads.first().ok_or(Errno::SRCH).needs(Requirement::SECCOMP)?;
-        let process = self.processes.get_mut(&thread.pid).expect("a thread has a process");
-        let words = vdso::words(self.clock, false);
-        process.attach(&self.settings.patch, &words).needs(Requirement::MEMORY)?;
-        process.descriptor(0).needs(Requirement::DESCRIPTORS)?;
-        thread.task.children().and(thread.task.blocking_call()).needs(Requirement::THREADS)?;
+        self.process(0).descriptor(0).needs(Requirement::DESCRIPTORS)?;
+        thread.task.is_asleep().needs(Requirement::THREADS)?;
         Ok(())
     }
 
     /// Ends the call of a thread, which becomes the current one.
     fn release(&mut self, index: usize, reply: Reply) {
+        self.show_clock(index);
         let thread = &mut self.threads[index];
         let State::Calling(call) = thread.state else { unreachable!("the thread is in no call") };
-        // Its signal can stop or kill other threads.
-        self.is_disturbed |= thread.is_signalled;
+        if thread.is_signalled {
+            thread.hasten();
+        }
         thread.interrupt(State::Running);
         (self.current, self.has_run) = (call.tid, true);
         self.listener.reply(call.id, reply);
+    }
+
+    /// Notes why another run can differ, in a sentence without its subject.
+    fn doubt(&mut self, reason: &'static str) {
+        self.doubt.get_or_insert(reason);
     }
 
     fn next_turn(&mut self) -> u64 {
@@ -278,11 +320,17 @@ impl Scheduler {
     }
 
     fn words(&self) -> Vec<u8> {
-        vdso::words(self.clock, self.watch.is_traced || self.has_stopped_thread())
+        vdso::words(self.clock, self.has_stopped_thread())
     }
 
-    fn store_clock(&self) {
-        let words = self.words();
-        self.processes.values().for_each(|process| process.set_clock(&words, self.clock.elapsed));
+    /// Gives the process of a thread the present time, before that runs.
+    fn show_clock(&mut self, index: usize) {
+        if self.process(index).clock != self.clock_number {
+            let words = self.words();
+            let process =
+                self.processes.get_mut(&self.threads[index].pid).expect("a thread has a process");
+            process.set_clock(&words, self.clock.elapsed);
+            process.clock = self.clock_number;
+        }
     }
 }

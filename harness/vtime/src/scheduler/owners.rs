@@ -24,8 +24,6 @@ impl Scheduler {
 
 /// Returns whether a number exists in the user namespace of a process.
 fn is_mapped(process: &Process, map: &str, id: u32) -> bool {
-    process.file(map).lines().any(|line| {
-        let numbers: Vec<u32> = line.split_whitespace().filter_map(|it| it.parse().ok()).collect();
-        matches!(numbers[..], [first, _, count] if id.checked_sub(first).is_some_and(|it| it < count))
-    })
+    let has = |[first, _, count]: [u32; 3]| id.checked_sub(first).is_some_and(|it| it < count);
+    process.id_ranges(map).into_iter().any(has)
 }

@@ -1,15 +1,15 @@
 //! The calls of [points](crate::Points).
 //!
 //! Go's collector and its scheduler wait for a goroutine that runs by reading the clock in a loop. So while a thread
-//! is stopped at a point, each reading is a call, and a thread that only reads the clock sleeps. Unlike in `watch`,
-//! real time decides nothing here.
+//! is stopped at a point, each reading is a call, and a thread that only reads the clock sleeps. It does so much sooner
+//! than in `spins`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Scheduler;
 use super::dispatch::{CONTINUE, Effect};
-use super::thread::{State, Wait};
+use super::thread::Wait;
 use crate::calls::Call;
 use crate::go::is_selected;
 use crate::kernel::{Notification, Reply};
@@ -57,10 +57,8 @@ impl Scheduler {
     /// Gives a new program its points.
     pub(super) fn add_points(&mut self, pid: i32) {
         let process = self.processes.get_mut(&pid).expect("a thread has a process");
-        if !self.preemption.points.patterns.is_empty() {
-            process.add_points(&self.preemption.points.patterns);
-            process.switch_points(self.preemption.is_on());
-        }
+        process.add_points(&self.preemption.points.patterns);
+        process.switch_points(self.preemption.is_on());
     }
 
     /// Sets or removes the trap.
@@ -83,15 +81,14 @@ impl Scheduler {
         let pause = (random.f64() < points.chance).then(|| Points::PAUSE_MAX.mul_f64(random.f64()));
         let sprung = function.and_then(|function| self.preemption.enter(function));
         if sprung.is_none() && pause.is_none() {
-            self.threads[index].state = State::Running;
-            return self.listener.reply(call.id, Reply::Return(0));
+            return self.release(index, Reply::Return(0));
         }
         self.park(index, call, Wait::Point, self.after(pause.filter(|_| sprung.is_none())));
         if sprung.is_some() {
             self.sprung = sprung;
             self.set_trap(None);
         }
-        self.store_clock();
+        self.clock_number += 1;
     }
 
     /// Returns the effect of an `epoll` without a wait. With two processors, Go's scheduler repeats that call while
@@ -109,8 +106,10 @@ impl Scheduler {
         match *polls {
             0 => None,
             polls if !polls.is_multiple_of(POLLS_PER_TURN) => Some(CONTINUE),
-            polls if polls <= POLLS_PER_TURN * TURNS_MAX => Some(Effect::Park(Wait::Yield, None)),
-            _ => Some(Effect::Park(Wait::Pause, self.after(Some(SLEEP)))),
+            polls if polls <= POLLS_PER_TURN * TURNS_MAX => {
+                Some(Effect::Park(Wait::Yield(Reply::Return(0)), None))
+            }
+            _ => Some(Effect::Park(Wait::Pause(Reply::Return(0)), self.after(Some(SLEEP)))),
         }
     }
 
@@ -124,7 +123,7 @@ impl Scheduler {
     pub(super) fn waits_for_stopped_thread(&mut self) -> Option<Duration> {
         self.preemption.reads += u32::from(self.has_stopped_thread());
         (self.preemption.reads >= READS_MAX).then(|| {
-            (self.preemption.reads, self.watch.reads) = (0, 0);
+            self.preemption.reads = 0;
             self.clock.elapsed + SLEEP
         })
     }

@@ -8,12 +8,11 @@ use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SendFlags, SocketFlags, SocketType, sockopt};
 
 use super::Scheduler;
-use super::dispatch::{CONTINUE, Effect};
+use super::dispatch::Effect;
 use crate::kernel::Reply;
 
 /// The most bytes that one `getrandom` returns.
 const RANDOM_MAX: u64 = 1 << 20;
-const DEVICES: [&[u8]; 2] = [b"/dev/urandom\0", b"/dev/random\0"];
 const CHUNK_SIZE: usize = 16 * 1024;
 /// The kernel doubles this size of a socket's buffer.
 const BUFFER_SIZE: usize = 32 * 1024;
@@ -72,21 +71,15 @@ impl Scheduler {
         self.process(index).write(address, &bytes)
     }
 
-    /// Executes an `open` for reading.
-    pub(super) fn open(&mut self, index: usize, path: u64, flags: i32) -> Result<Effect, Errno> {
-        let mut start = [0; DEVICES[0].len()];
-        // A short path can end where the memory does.
-        let _ = self.process(index).read(path, &mut start);
-        if !DEVICES.iter().any(|device| start.starts_with(device)) {
-            return Ok(CONTINUE);
-        }
+    /// Returns a descriptor that stands for one of the devices.
+    pub(super) fn open_device(&mut self) -> Result<OwnedFd, Errno> {
         let (ours, fd) =
             net::socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
         sockopt::set_socket_send_buffer_size(&ours, BUFFER_SIZE)?;
         let mut device = Device { ours, random: self.random.fork(), chunk: Vec::new() };
         device.fill();
         self.devices.push(device);
-        Ok(Effect::Descriptor { fd, is_closed_by_exec: flags & libc::O_CLOEXEC != 0 })
+        Ok(fd)
     }
 
     /// Replaces the bytes that the program has read. Returns whether that can have woken it.

@@ -9,16 +9,10 @@ use rustix::io::Errno;
 use super::Scheduler;
 use super::descriptors::Descriptors;
 use super::dispatch::{CONTINUE, DONE, Effect, MICROS, TIME_SIZE};
-use super::thread::{State, Wait};
+use super::thread::Wait;
 use crate::calls::{Call, RECEIVE_TIMEOUTS, SEND_TIMEOUTS};
-use crate::error::{Context, Error, Requirement};
-use crate::kernel::{self, Reply};
+use crate::kernel::Reply;
 use crate::sockets::Outcome;
-
-/// The numbers of `read`, `readv`, `accept`, `recvfrom`, `recvmsg`, `accept4` and `recvmmsg`.
-const RECEIVING: [i32; 7] = [0, 19, 43, 45, 47, 288, 299];
-/// The numbers of `write`, `writev`, `sendfile`, `sendto`, `sendmsg` and `sendmmsg`.
-const SENDING: [i32; 6] = [1, 20, 40, 44, 46, 307];
 
 /// The direction that a time limit applies to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,44 +48,19 @@ impl Scheduler {
                     PollFlags::IN => (Direction::Receive, Errno::AGAIN),
                     _ => (Direction::Send, Errno::INPROGRESS),
                 };
-                let deadline = self.after(self.time_limit(index, descriptor, direction));
+                let deadline = self.after(self.time_limit(fstat(&copy)?.st_ino, direction));
                 Effect::Park(
-                    Wait::Descriptors(Descriptors::socket(descriptor, copy, events, on_timeout)),
+                    Wait::Descriptors(Descriptors::transfer(
+                        descriptor, copy, events, on_timeout, true,
+                    )),
                     deadline,
                 )
             }
         })
     }
 
-    /// Returns the deadline of a thread that has blocked in a call of the kernel.
-    pub(super) fn deadline_in_kernel(
-        &self,
-        index: usize,
-        (call, first): (i32, u64),
-    ) -> Option<Duration> {
-        let receives = RECEIVING.contains(&call).then_some(Direction::Receive);
-        let direction = receives.or(SENDING.contains(&call).then_some(Direction::Send))?;
-        self.after(self.time_limit(index, first as i32, direction))
-    }
-
-    /// Ends one call in the kernel whose time is up. Returns whether there was one.
-    pub(super) fn expire_blocked_call(&mut self) -> Result<bool, Error> {
-        let now = self.clock.elapsed;
-        let due = self
-            .threads
-            .iter_mut()
-            .find(|it| it.is_blocked() && it.deadline().is_some_and(|it| it <= now));
-        let Some(thread) = due else { return Ok(false) };
-        kernel::end_call(thread.task.tid, Errno::AGAIN).needs(Requirement::PTRACE)?;
-        (thread.state, self.has_run) = (State::Running, true);
-        Ok(true)
-    }
-
-    fn time_limit(&self, index: usize, descriptor: i32, direction: Direction) -> Option<Duration> {
-        if self.time_limits.is_empty() {
-            return None;
-        }
-        self.time_limits.get(&(self.socket_inode(index, descriptor).ok()?, direction)).copied()
+    pub(super) fn time_limit(&self, inode: u64, direction: Direction) -> Option<Duration> {
+        self.time_limits.get(&(inode, direction)).copied()
     }
 
     fn time_limit_option(

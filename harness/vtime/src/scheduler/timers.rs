@@ -20,6 +20,7 @@ use crate::process::Process;
 
 /// The number of our first timer. Lower ones are those of the kernel, which keeps the timers of CPU time.
 pub(super) const FIRST: i32 = 1 << 20;
+const REAL_TIMER: &str = "has a timer of CPU time, which is real";
 const SIGNAL_MAX: i32 = 64;
 
 pub(super) struct Timer {
@@ -63,6 +64,12 @@ impl Scheduler {
         };
         match call {
             Call::setitimer | Call::getitimer if first as i32 != libc::ITIMER_REAL => {
+                if call == Call::setitimer
+                    && read_setting(process, second, MICROS)
+                        .is_ok_and(|[_, first]| !first.is_zero())
+                {
+                    self.doubt(REAL_TIMER);
+                }
                 return Ok(CONTINUE);
             }
             Call::alarm => {
@@ -183,6 +190,10 @@ impl Scheduler {
         result: u64,
     ) -> Result<Effect, Errno> {
         if !has_timers(clock) {
+            if matches!(clock, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID | ..0)
+            {
+                self.doubt(REAL_TIMER);
+            }
             return Ok(CONTINUE);
         }
         let pid = self.threads[index].pid;
@@ -195,9 +206,9 @@ impl Scheduler {
             (_, libc::SIGEV_NONE) => (0, None),
             (signal @ 1..=SIGNAL_MAX, libc::SIGEV_SIGNAL | libc::SIGEV_THREAD) => (signal, None),
             (signal @ 1..=SIGNAL_MAX, libc::SIGEV_THREAD_ID) => {
-                let mut tasks = self.threads.iter().filter(|it| it.pid == pid).map(|it| &it.task);
-                let task = tasks.find(|task| task.own_number() == Some(thread as i32));
-                (signal, Some(task.ok_or(Errno::INVAL)?.tid))
+                let found =
+                    self.threads.iter().find(|it| (it.pid, it.number) == (pid, thread as i32));
+                (signal, Some(found.ok_or(Errno::INVAL)?.task.tid))
             }
             _ => return Err(Errno::INVAL),
         };

@@ -30,6 +30,8 @@ pub(super) enum Cause {
     Timeout,
     /// The thread [is signalled](super::thread::Thread::is_signalled).
     Signal,
+    /// The same for a signal that Linux would not have kept.
+    Ignored,
     /// A signal is pending that the call admits, so the kernel can execute it without waiting.
     Admitted,
 }
@@ -43,13 +45,8 @@ impl Scheduler {
         deadline: Option<Duration>,
     ) {
         let turn = self.next_turn();
-        let thread = &mut self.threads[index];
-        // A call that is restarted after a signal must not wait its whole time again.
-        let before = thread.withdrawn.take().and_then(|(before, deadline)| {
-            deadline.filter(|_| (before.number, before.arguments) == (call.number, call.arguments))
-        });
-        let deadline = deadline.map(|deadline| before.map_or(deadline, |it| it.min(deadline)));
-        thread.state = State::Parked(Parked { call, wait, deadline, turn });
+        self.threads[index].state =
+            State::Parked(Parked { call: Some(call), wait, deadline, turn });
     }
 
     /// Returns the thread that runs next.
@@ -62,13 +59,21 @@ impl Scheduler {
                 .min_by_key(|(turn, ..)| self.place_in_queue(*turn))
                 .map(|(_, index, cause)| (index, cause))
         };
-        let woken = first(&|index, parked| match parked.wait {
+        // Any thread that goes on could take a signal that the kernel has meant for another.
+        let signalled = first(&|index, parked| match &parked.wait {
+            _ if !self.threads[index].is_signalled => None,
             Wait::Over(_) => Some(Cause::Ready),
-            Wait::Disk(ref synced) => synced.get().map(|_| Cause::Ready),
             // Descriptors that are ready come before a signal.
-            Wait::Descriptors(_) => None,
-            _ => self.threads[index].is_signalled.then(|| self.signal_cause(index, parked))?,
+            Wait::Descriptors(_) if self.ready_descriptors().contains(&index) => Some(Cause::Ready),
+            _ => self.signal_cause(index, parked),
         });
+        let woken = || {
+            first(&|_, parked| match parked.wait {
+                Wait::Over(_) => Some(Cause::Ready),
+                Wait::Disk(ref synced) => synced.get().map(|_| Cause::Ready),
+                _ => None,
+            })
+        };
         let outside = || {
             let ready = self.ready_descriptors();
             first(&|index, parked| {
@@ -80,8 +85,8 @@ impl Scheduler {
             })
         };
         let yielded =
-            || first(&|_, parked| matches!(parked.wait, Wait::Yield).then_some(Cause::Ready));
-        woken.or_else(outside).or_else(yielded)
+            || first(&|_, parked| matches!(parked.wait, Wait::Yield(_)).then_some(Cause::Ready));
+        signalled.or_else(woken).or_else(outside).or_else(yielded)
     }
 
     fn place_in_queue(&self, turn: u64) -> u64 {
@@ -96,14 +101,26 @@ impl Scheduler {
         let Some(&Parked { call, deadline, .. }) = self.threads[index].parked() else {
             return Ok(());
         };
+        let Some(call) = call else {
+            self.current = self.threads[index].task.tid;
+            self.resume(index, 0);
+            return Ok(());
+        };
         let state = std::mem::replace(&mut self.threads[index].state, State::Calling(call));
         let State::Parked(Parked { wait, .. }) = state else { return Ok(()) };
         let left = deadline.map(|deadline| deadline.saturating_sub(self.clock.elapsed));
         let reply = match (wait, cause) {
-            (Wait::Over(reply), _) => Ok(reply),
+            (Wait::Over(reply) | Wait::Yield(reply) | Wait::Pause(reply), _) => Ok(reply),
+            (_, Cause::Ignored) => {
+                self.threads[index].withdrawn = Some((call, deadline));
+                Err(RESTART_WITHOUT_HANDLER)
+            }
+            (_, Cause::Signal | Cause::Timeout) if self.threads[index].written > 0 => {
+                Ok(Reply::Return(std::mem::take(&mut self.threads[index].written) as i64))
+            }
             (Wait::Disk(synced), _) => synced.get().unwrap_or(&Ok(())).map(|()| Reply::Continue),
             (Wait::Point, _) => {
-                self.store_clock();
+                self.clock_number += 1;
                 Ok(Reply::Return(0))
             }
             (Wait::Descriptors(wait), Cause::Ready) if wait.is_repeated() => {
@@ -115,7 +132,7 @@ impl Scheduler {
                 let left = left.unwrap_or(FOREVER);
                 self.process(index).write_time(address, left, NANOS).and(Err(RESTART_WITH_DEADLINE))
             }
-            (Wait::Yield | Wait::Pause | Wait::Sleep(_), _) => Ok(Reply::Return(0)),
+            (Wait::Sleep(_) | Wait::Child(_), _) => Ok(Reply::Return(0)),
             // The fourth argument is the time limit.
             (Wait::Futex(_), Cause::Signal) if call.arguments[3] == 0 => Err(RESTART),
             (Wait::Futex(_), Cause::Signal) => Err(RESTART_WITH_DEADLINE),
@@ -135,10 +152,15 @@ impl Scheduler {
         let thread = &self.threads[index];
         let ordinary = thread.is_signalled.then_some(Cause::Signal);
         match parked.wait {
-            Wait::Disk(_) | Wait::Point => None,
-            Wait::Signals(set) if thread.task.status()?.pending & set != 0 => Some(Cause::Admitted),
+            Wait::Disk(_) | Wait::Point | Wait::Child(_) => None,
+            Wait::Signals(set) if thread.pending().is_some_and(|it| it.pending & set != 0) => {
+                Some(Cause::Admitted)
+            }
+            _ if thread.is_signalled && self.has_only_ignored_signals(index) => {
+                Some(Cause::Ignored)
+            }
             Wait::Descriptors(Descriptors { blocked: Some(mask), .. }) => {
-                let status = thread.task.status()?;
+                let Some(status) = thread.pending() else { return ordinary };
                 // A signal that the thread does not block itself can be meant for another thread.
                 let own =
                     status.pending & if thread.is_signalled { u64::MAX } else { status.blocked };

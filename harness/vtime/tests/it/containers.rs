@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_vtime::{Base, Launch, Root, Store};
+use harness_vtime::{Base, Exit, Launch, Root, Store};
 
 use crate::driver::{finish, has_namespaces, launch, run};
 
@@ -74,6 +74,40 @@ fn command_inside_a_container_has_its_files_and_its_user() {
     command.inside(container.interior().unwrap(), "/bin/sh".into());
     assert_eq!(run(command).unwrap(), ["5 private 1000 box"]);
     assert!(finish(&mut container, Duration::ZERO).unwrap().1.is_some());
+}
+
+#[test]
+fn command_signals_the_processes_of_its_container_and_ends_with_them() {
+    if !has_namespaces() {
+        return;
+    }
+    let root = root(&Arc::new(Store::new().unwrap()), "only", Path::new("/"));
+    let mut container = shell(root, "sleep 60; echo late").spawn().unwrap();
+    let start = crate::driver::at(Duration::ZERO);
+    container.advance(start).unwrap();
+    let inside = |script: &str| {
+        let mut command = launch(&["sh", "-c", script]);
+        command.inside(container.interior().unwrap(), "/bin/sh".into());
+        command
+    };
+    assert_eq!(run(inside("kill -0 2 && cat /proc/2/comm")).unwrap(), ["0 sleep"]);
+    for has_ended_itself in [true, false] {
+        let root = self::root(&Arc::new(Store::new().unwrap()), "only", Path::new("/"));
+        let mut container = shell(root, "sleep 60").spawn().unwrap();
+        container.advance(start).unwrap();
+        let mut command = launch(&["sh", "-c", "sleep 1000 | cat"]);
+        command.inside(container.interior().unwrap(), "/bin/sh".into());
+        let mut command = command.spawn().unwrap();
+        command.advance(start).unwrap();
+        if has_ended_itself {
+            assert_eq!(finish(&mut container, Duration::ZERO).unwrap().1, Some(Exit::Status(0)));
+        }
+        drop(container);
+        assert_eq!(
+            finish(&mut command, Duration::ZERO).unwrap().1,
+            Some(Exit::Signal(libc::SIGKILL))
+        );
+    }
 }
 
 #[test]

@@ -42,6 +42,11 @@ pub fn source(name: &str) -> String {
     format!("{}/tests/programs/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
+pub fn kernel_release() -> Vec<u32> {
+    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
+    release.split(['.', '-']).map_while(|it| it.parse().ok()).collect()
+}
+
 pub fn has_namespaces() -> bool {
     test_support::is_met(
         harness_vtime::probe().unwrap() == Isolation::Namespaces,

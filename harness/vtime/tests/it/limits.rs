@@ -14,8 +14,8 @@ fn error(launch: Launch) -> String {
 }
 
 #[test]
-fn spin_on_the_clock_is_named() {
-    assert!(error(python("spin")).starts_with("`python3` spins on the clock"));
+fn spin_on_the_clock_ends_at_its_time() {
+    assert_eq!(run(python("spin")).unwrap(), ["1 done"]);
 }
 
 #[test]

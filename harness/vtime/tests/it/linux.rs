@@ -72,9 +72,7 @@ fn waits_are_as_on_linux() {
 
 #[test]
 fn signals_are_as_on_linux() {
-    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
-    let version: Vec<u32> = release.split(['.', '-']).map_while(|it| it.parse().ok()).collect();
-    if test_support::is_met(version >= vec![5, 19], "Linux 5.19") {
+    if test_support::is_met(kernel_release() >= vec![5, 19], "Linux 5.19") {
         compare_as_each_user("signals");
     }
 }

@@ -5,6 +5,7 @@ mod cluster;
 mod containers;
 mod disk;
 mod driver;
+mod exact;
 mod limits;
 mod linux;
 mod network;

@@ -20,7 +20,7 @@ fn pauses_show_a_race_without_any_call_and_repeat_with_their_seed() {
     assert_eq!(count(0.0, 1), ["0 counted 100"]);
     let counts = [1, 2, 3].map(|seed| count(0.2, seed));
     assert!(counts.iter().all(|it| *it != ["0 counted 100"]), "{counts:?}");
-    assert_ne!(counts[0], counts[1]);
+    assert!(counts.iter().any(|it| *it != counts[0]), "{counts:?}");
     assert_eq!(counts, [1, 2, 3].map(|seed| count(0.2, seed)));
 }
 

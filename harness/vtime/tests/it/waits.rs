@@ -83,18 +83,6 @@ fn counter_of_go_follows_the_seed_and_virtual_time() {
 }
 
 #[test]
-fn spinning_goroutine_is_preempted_and_the_run_is_not_exact() {
-    let Some(program) = go() else { return };
-    for (function, last, is_exact) in [("ticks", "1 1000000000", true), ("spin", "120 done", false)]
-    {
-        let mut child = launch(&[program, function]).spawn().unwrap();
-        let (lines, exit) = finish(&mut child, Duration::ZERO).unwrap();
-        assert_eq!((lines[1].as_str(), exit), (last, Some(Exit::Status(0))));
-        assert_eq!(child.advance(at(Duration::from_secs(200))).unwrap().is_exact, is_exact);
-    }
-}
-
-#[test]
 fn end_of_a_child_fails_no_call_of_python_or_the_shell() {
     assert_eq!(run(python("children")).unwrap(), ["0 done"]);
     let script = r#"mkfifo "$TMPDIR/p"; for n in $(seq 30); do (sleep 1; echo $n) > "$TMPDIR/p" &

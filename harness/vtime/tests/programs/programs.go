@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"math/rand"
 	"net"
 	"os"
 	"runtime"
@@ -44,16 +45,24 @@ func names() {
 	fmt.Println(strings.TrimSuffix(must(net.LookupAddr("10.2.0.1"))[0], "."))
 }
 
-// spin waits in a loop for a goroutine that sleeps, first without any call, and then with readings of the clock.
+// spin waits in a loop for a goroutine that sleeps: without any call, with readings of the clock, and in a select.
 func spin() {
-	for _, step := range []func(){func() {}, runtime.Gosched} {
+	closed, never := make(chan bool), make(chan bool)
+	close(closed)
+	choose := func() {
+		select {
+		case <-closed:
+		case <-never:
+		}
+	}
+	for _, step := range []func(){func() {}, runtime.Gosched, choose} {
 		var isDone atomic.Bool
 		time.AfterFunc(30*time.Millisecond, func() { isDone.Store(true) })
 		for !isDone.Load() {
 			step()
 		}
 		time.Sleep(time.Minute)
-		fmt.Println("done")
+		fmt.Println(time.Now().UnixMicro(), rand.Int())
 	}
 }
 

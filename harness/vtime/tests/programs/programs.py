@@ -126,6 +126,7 @@ def spin() -> None:
     end = time.time() + 1
     while time.time() < end:
         pass
+    print("done")
 
 
 def real_time() -> None:

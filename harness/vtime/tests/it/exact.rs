@@ -1,0 +1,110 @@
+//! Real time decides nothing, and no real input reaches a program.
+
+use std::process::Command;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use harness_vtime::{Exit, Launch};
+
+use crate::driver::*;
+
+/// Prepares a function of `exact.c`.
+fn program(function: &str) -> Launch {
+    static PROGRAM: LazyLock<&str> = LazyLock::new(|| {
+        let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/exact");
+        let arguments = ["-Wall", "-Wextra", "-Werror", "-pthread", &source("exact.c"), "-o", path];
+        assert!(Command::new("cc").args(arguments).status().unwrap().success());
+        path
+    });
+    launch(&[*PROGRAM, function])
+}
+
+/// Returns the lines of a program, and whether its run was exact.
+fn with_seed(mut launch: Launch, seed: u64) -> (Vec<String>, bool) {
+    launch.seed(seed).shuffle_threads();
+    let mut child = launch.spawn().unwrap();
+    let (lines, exit) = finish(&mut child, Duration::ZERO).unwrap();
+    assert_eq!(exit, Some(Exit::Status(0)), "{lines:#?}");
+    (lines, child.advance(at(Duration::from_secs(1000))).unwrap().is_exact)
+}
+
+/// Returns the lines of a program, which have to be the same in three exact runs.
+fn repeated(launch: impl Fn() -> Launch) -> Vec<String> {
+    let first = with_seed(launch(), 1);
+    assert!(first.1, "the run is not exact");
+    (0..2).for_each(|_| assert_eq!(with_seed(launch(), 1), first));
+    first.0
+}
+
+#[test]
+fn seed_decides_the_order_of_threads_that_block_in_the_kernel() {
+    for function in ["reads", "writes", "accepts", "locks", "children"] {
+        let lines = repeated(|| program(function));
+        assert!(lines[1].ends_with(" 120"), "{function}: {lines:?}");
+        assert_ne!(with_seed(program(function), 2).0, lines, "{function}");
+    }
+}
+
+#[test]
+fn each_kind_of_spin_ends_after_a_count() {
+    assert_eq!(repeated(|| program("spins")).len(), 6);
+}
+
+#[test]
+fn spinning_goroutine_is_preempted_exactly() {
+    let Some(program) = go() else { return };
+    assert_eq!(repeated(|| launch(&[program, "spin"])).len(), 3);
+}
+
+#[test]
+fn spin_that_counts_its_passes_ends_and_is_not_exact() {
+    assert_eq!(with_seed(program("counts"), 1), (vec![], false));
+}
+
+#[test]
+fn computation_that_does_not_spin_takes_no_time() {
+    assert_eq!(with_seed(program("works"), 1), (vec!["0 0".to_owned()], true));
+}
+
+#[test]
+fn usage_and_the_state_of_the_machine_follow_the_virtual_clock() {
+    if has_namespaces() {
+        let lines = repeated(|| program("inputs"));
+        assert_eq!(lines.last().unwrap(), "100 CPU 1010 ms, up 100100 s, core 0 of 1");
+    }
+}
+
+#[test]
+fn file_has_the_virtual_time_of_its_last_change() {
+    let ages = [
+        "folder 120 120 120",
+        "folder/empty 120 120 120",
+        "folder/written 110 110 110",
+        "touched 100 100 100",
+        "old 100000121 100 100000121",
+    ];
+    // Before, two changes within a few milliseconds of real time get the same time.
+    if test_support::is_met(kernel_release() >= vec![6, 13], "Linux 6.13") {
+        assert_eq!(repeated(|| program("dates")), ages.map(|it| format!("121 {it}")));
+    }
+}
+
+#[test]
+fn thread_can_outlive_or_replace_the_first_one() {
+    assert_eq!(run(program("replaces")).unwrap(), ["2 replaced"]);
+    if test_support::is_met(kernel_release() >= vec![6, 9], "Linux 6.9") {
+        assert_eq!(run(program("outlives")).unwrap(), ["1 1 1"]);
+    }
+}
+
+#[test]
+fn fault_ends_the_first_process_of_a_namespace() {
+    let (_, exit) = finish(&mut program("crashes").spawn().unwrap(), Duration::ZERO).unwrap();
+    assert_eq!(exit, Some(Exit::Signal(libc::SIGSEGV)));
+}
+
+#[test]
+fn traced_child_is_refused_by_name() {
+    let error = run(program("traces")).unwrap_err().to_string();
+    assert_eq!(error, "`exact` traces a process with ptrace, which virtual time cannot follow");
+}
