@@ -10,7 +10,7 @@ use harness_explore::sweep::RunKey;
 use harness_scenario::Calendar;
 use harness_scenario::outcome::Event;
 use harness_scenario::outcome::digest_trace::TraceFile;
-use harness_scenario::{Outcome, escape};
+use harness_scenario::{Outcome, Request, escape};
 
 /// Repeats a run and compares its digest. If it differs, prints the first event that differs from
 /// the stored trace.
@@ -37,7 +37,7 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     let mut page =
         format!("a different run: digest {}, expected {}\n", outcome.digest, args.digest);
     let key = RunKey::of(&request, &request::program_hash());
-    page += &why_different(stored, &key, &scenario.calendar, &outcome);
+    page += &why_different(stored, &key, &request, &outcome);
     if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {
         page += &format!("note: the digest trace is not stored: {error}\n");
     }
@@ -49,7 +49,7 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
 fn why_different(
     stored: Result<Option<TraceFile<Header>>, String>,
     key: &RunKey,
-    calendar: &Calendar,
+    request: &Request,
     outcome: &Outcome,
 ) -> String {
     const RULE: &str = "a digest holds only for the build that printed it";
@@ -71,16 +71,15 @@ fn why_different(
         let other = escape::terminal(&header.key.build);
         page +=
             &format!("the builds differ: this is {build}, the expected run had {other}\n{RULE}\n");
-    } else if page.is_empty() && outcome.real_programs.is_some() {
-        let others = "a real program has read something that differs: another file, the time of a file, or its CPU time";
-        page += &format!(
-            "the build and the settings are the same, but {}\n",
-            outcome.not_exact().unwrap_or(others)
-        );
+    } else if let Some(why) = outcome.not_exact().filter(|_| page.is_empty()) {
+        page += &format!("the build and the settings are the same, but {why}\n");
+    } else if page.is_empty() && super::verify::runs_real_programs(request) {
+        page += "the build and the settings are the same; real programs and their files were not compared\n\
+                 `anatomy verify` shows whether two runs differ now, and in which system call\n";
     } else if page.is_empty() {
         page += "the build and all inputs are the same, so determinism is broken\n";
     }
-    page + &first_difference(calendar, outcome)
+    page + &first_difference(&request.scenario.calendar, outcome)
 }
 
 /// Lists the inputs in which the stored run differs from this one.
@@ -139,12 +138,7 @@ mod tests {
         let outcome = fixtures::outcome(&request);
         digest_store::save(&folder, &RunKey::of(&request, "one"), &outcome).expect("a trace");
         let why = |digest: &str, key: RunKey| {
-            why_different(
-                digest_store::find(&folder, digest),
-                &key,
-                &request.scenario.calendar,
-                &outcome,
-            )
+            why_different(digest_store::find(&folder, digest), &key, &request, &outcome)
         };
         let mut fewer = RunKey::of(&request, "one");
         fewer.settings.set(&request.scenario, "step.1=off").expect("a step");

@@ -5,6 +5,7 @@
 //! one of them changes the digest.
 
 mod against;
+mod calls;
 mod random;
 
 use std::collections::BTreeMap;
@@ -38,7 +39,11 @@ pub fn verify(args: &VerifyArgs, runner: Runner, spawn: &Execute<'_>) -> Result<
     let request = request::request(&scenario, &args.options, None)?;
     let (seeds, jobs) =
         (args.seeds.clone().unwrap_or_default().collect(), args.workers.jobs().max(2));
-    let pairs = compare(&request, seeds, jobs, runner, spawn);
+    let mut pairs = compare(&request, seeds, jobs, runner, spawn);
+    if let Some(pair) = pairs.iter_mut().find(|pair| pair.needs_calls) {
+        let request = Request { seed: pair.seed, ..request };
+        pair.text += &calls::difference(&request, args.workers.timeout);
+    }
     let page = || pairs.iter().map(|pair| pair.text.as_str()).collect();
     args.json.print_summary(&serde_json::json!({ "seeds": pairs }), page)?;
     Ok(u8::from(pairs.iter().any(|pair| !pair.equal)))
@@ -52,6 +57,9 @@ pub(super) struct Pair {
     /// That of the run in this process, unless it has failed.
     digest: Option<String>,
     pub text: String,
+    /// Whether real programs have made the runs differ for an unknown reason.
+    #[serde(skip)]
+    needs_calls: bool,
 }
 
 /// Compares the two runs of every seed.
@@ -80,7 +88,7 @@ pub(super) fn compare(
 
     let mut pairs = Vec::new();
     for seed in seeds {
-        let (mut page, mut equal) = (String::new(), false);
+        let (mut page, mut equal, mut needs_calls) = (String::new(), false, false);
         let here =
             outcomes.remove(&(seed, ProcessKind::SameProcess)).expect("every run has a result");
         let there =
@@ -104,7 +112,10 @@ pub(super) fn compare(
                     here.digest, there.digest
                 );
                 let request = Request { seed, ..request.clone() };
-                page += &difference(&request, &here, &there, runner, spawn);
+                needs_calls = runs_real_programs(&request);
+                if !needs_calls {
+                    page += &difference(&request, &here, &there, runner, spawn);
+                }
             }
             (here, there) => {
                 for error in [here.err(), there.err()].into_iter().flatten() {
@@ -112,9 +123,15 @@ pub(super) fn compare(
                 }
             }
         }
-        pairs.push(Pair { seed, equal, digest, text: page });
+        pairs.push(Pair { seed, equal, digest, text: page, needs_calls });
     }
     pairs
+}
+
+/// Returns whether machines or pods of a run have real programs.
+pub(super) fn runs_real_programs(request: &Request) -> bool {
+    let scenario = &request.scenario;
+    scenario.has_real_programs(&request.settings) || !scenario.manifests.images.is_empty()
 }
 
 fn execute(
