@@ -133,12 +133,6 @@ impl Call {
         )
     }
 
-    /// Returns whether the call describes a file or its file system.
-    pub fn describes_file(self) -> bool {
-        use Call::*;
-        matches!(self, stat | fstat | lstat | newfstatat | statx | statfs | fstatfs)
-    }
-
     pub fn receives(self) -> bool {
         use Call::*;
         matches!(self, read | readv | recvfrom | recvmsg | recvmmsg | accept | accept4)
@@ -162,7 +156,7 @@ impl Call {
     fn is_followed(self) -> bool {
         use Call::*;
         self.sends_signal()
-            || self.describes_file()
+            || matches!(self, statfs | fstatfs)
             || matches!(self, wait4 | waitid | pause | rt_sigsuspend | exit)
     }
 

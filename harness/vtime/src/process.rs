@@ -23,6 +23,7 @@ use crate::vdso::Patch;
 
 /// `PIDFD_THREAD`, from Linux 6.9 on.
 const OF_THREAD: PidfdFlags = PidfdFlags::from_bits_retain(libc::O_EXCL as u32);
+const SHORT_PATH: usize = 128;
 /// The number that a user or a group has in a namespace that lacks it.
 const OVERFLOW_ID: u32 = 65_534;
 
@@ -203,11 +204,13 @@ impl Process {
 
     /// Reads a path, which ends with a zero.
     pub fn read_path(&self, address: u64) -> Result<PathBuf, Errno> {
-        let (memory, mut bytes) = (self.memory.as_ref(), [0; libc::PATH_MAX as usize]);
-        // A short path can end where the memory does.
-        let length = memory.and_then(|it| it.read_at(&mut bytes, address).ok()).unwrap_or(0);
-        let end = memchr::memchr(0, &bytes[..length]).ok_or(Errno::FAULT)?;
-        Ok(OsStr::from_bytes(&bytes[..end]).into())
+        let mut bytes = [0; libc::PATH_MAX as usize];
+        // Most paths are short, and one can end where the memory does.
+        let end = [SHORT_PATH, bytes.len()].into_iter().find_map(|size| {
+            let length = self.memory.as_ref()?.read_at(&mut bytes[..size], address).ok()?;
+            memchr::memchr(0, &bytes[..length])
+        });
+        Ok(OsStr::from_bytes(&bytes[..end.ok_or(Errno::FAULT)?]).into())
     }
 
     pub fn read_u32(&self, address: u64) -> Result<u32, Errno> {

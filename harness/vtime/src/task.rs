@@ -107,11 +107,16 @@ impl Task {
 
     /// Finds a file by such a path.
     pub fn look_up(&self, path: &Path) -> Option<OwnedFd> {
+        self.open_path(path, OFlags::empty())
+    }
+
+    /// The same with further flags.
+    pub fn open_path(&self, path: &Path, more: OFlags) -> Option<OwnedFd> {
         let (flags, mode) = (OFlags::PATH | OFlags::CLOEXEC, Mode::empty());
         let root = rustix::fs::open(format!("/proc/{}/root", self.tid), flags, mode).ok()?;
         // The kernel gives up if anything on the machine is renamed or mounted during a look-up with `..`.
         let attempts = std::iter::repeat_with(|| {
-            openat2(root.as_fd(), path, flags, mode, ResolveFlags::IN_ROOT)
+            openat2(root.as_fd(), path, flags | more, mode, ResolveFlags::IN_ROOT)
         });
         attempts.take(1000).find(|it| !matches!(it, Err(Errno::AGAIN)))?.ok()
     }

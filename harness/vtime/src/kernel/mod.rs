@@ -1,6 +1,7 @@
 //! The system calls that no library wraps, behind safe functions. The crate has no other `unsafe` code.
 
 mod copies;
+mod description;
 mod helper;
 mod mapping;
 mod mounts;
@@ -19,6 +20,7 @@ use std::os::fd::{AsRawFd, BorrowedFd};
 use rustix::process::Signal;
 
 pub(crate) use copies::has_copies;
+pub(crate) use description::{stat_words, statx_words};
 pub(crate) use mapping::Mapping;
 pub(crate) use mounts::{Mount, MountKind, STORE, create_store};
 pub(crate) use notification::{Listener, Notification, Received, Reply};

@@ -1,27 +1,26 @@
-//! The times of files, and the free space of file systems.
+//! The times of files.
 //!
 //! The kernel gives a file the real time of each change. We replace each such time, in the result of `stat`, by the
 //! virtual time at which we have first seen it. Times from before this process began, and those that a program has
-//! set, stay as they are.
+//! set, stay as they are, and the kernel answers for a file that has no other.
 
 use std::collections::BTreeMap;
+use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use harness_env::Lock;
-use rustix::fs::{AtFlags, Stat};
+use rustix::fs::{AtFlags, OFlags, Stat};
 use rustix::io::Errno;
 use rustix::time::{ClockId, clock_gettime};
 
 use super::Scheduler;
+use super::dispatch::{CONTINUE, DONE, Effect};
+use super::spins::ATTEMPT;
 use crate::calls::Call;
+use crate::kernel::{Reply, stat_words, statx_words};
 use crate::task::age_of_this_process;
-
-/// The size of each file system that a program can write, and its free part, in bytes.
-const DISK: u64 = 100 << 30;
-const FREE_DISK: u64 = 80 << 30;
-const INODES: u64 = 1 << 22;
 
 /// The real time at which this process began, or a little earlier.
 static BEGINNING: LazyLock<Duration> =
@@ -124,45 +123,66 @@ impl Scheduler {
         }
     }
 
-    /// Replaces the real inputs in the result of a call that [describes a file](Call::describes_file).
-    pub(super) fn revise_description(
+    /// Executes `stat` or one of its variants.
+    pub(super) fn describe_file(
         &self,
         index: usize,
         call: Call,
         arguments: [u64; 6],
-    ) -> Result<(), Errno> {
-        let process = self.process(index);
-        match call {
-            Call::statfs | Call::fstatfs => {
-                let mut words: [u64; 8] = process.read_words(arguments[1])?;
-                // The type and the size of a block come first, and the identity last. /proc has no blocks.
-                if let [_, block @ (1..), (1..), ..] = words {
-                    words[2..7].copy_from_slice(&[
-                        DISK / block,
-                        FREE_DISK / block,
-                        FREE_DISK / block,
-                        INODES,
-                        INODES / 2,
-                    ]);
-                }
-                words[7] = 0;
-                process.write_words(arguments[1], words)
-            }
-            Call::statx => {
-                let mut words: [u64; 18] = process.read_words(arguments[4])?;
-                let device = rustix::fs::makedev(words[17] as u32, (words[17] >> 32) as u32);
-                let places = [(14, Kind::Modified), (12, Kind::Changed), (10, Kind::Created)];
-                let has_changed = self.revise_times([device, words[4]], &mut words, &places, 8);
-                if has_changed { process.write_words(arguments[4], words) } else { Ok(()) }
-            }
-            _ => {
-                let address = arguments[if call == Call::newfstatat { 2 } else { 1 }];
-                let mut words: [u64; 15] = process.read_words(address)?;
-                let places = [(11, Kind::Modified), (13, Kind::Changed)];
-                let has_changed = self.revise_times([words[0], words[1]], &mut words, &places, 9);
-                if has_changed { process.write_words(address, words) } else { Ok(()) }
-            }
+    ) -> Result<Effect, Errno> {
+        let [first, second, third, fourth, fifth, _] = arguments;
+        let (folder, path, flags, address) = match call {
+            Call::stat => (libc::AT_FDCWD, first, 0, second),
+            Call::lstat => (libc::AT_FDCWD, first, libc::AT_SYMLINK_NOFOLLOW, second),
+            Call::fstat => (first as i32, 0, libc::AT_EMPTY_PATH, second),
+            Call::newfstatat => (first as i32, second, fourth as i32, third),
+            _ => (first as i32, second, third as i32, fifth),
+        };
+        let Some(file) = self.find_file(index, (folder, path), flags).filter(|_| address != 0)
+        else {
+            return Ok(Effect::Poll(ATTEMPT, Reply::Continue));
+        };
+        // The places of the times, and that of the user and the group in half words.
+        let (mut words, inode, places, access, owner): (_, _, &[_], _, _) = if call == Call::statx {
+            let words = statx_words(file.as_fd(), fourth as u32)?;
+            let inode = [rustix::fs::makedev(words[17] as u32, (words[17] >> 32) as u32), words[4]];
+            (words, inode, &[(14, Kind::Modified), (12, Kind::Changed), (10, Kind::Created)], 8, 5)
+        } else {
+            let words = stat_words(file.as_fd())?;
+            let inode = [words[0], words[1]];
+            (words, inode, &[(11, Kind::Modified), (13, Kind::Changed)], 9, 7)
+        };
+        if !self.revise_times(inode, &mut words, places, access) {
+            return Ok(CONTINUE);
         }
+        let (process, mut bytes) =
+            (self.process(index), Vec::from_iter(words.into_iter().flat_map(u64::to_le_bytes)));
+        for (id, map) in bytes.as_chunks_mut().0[owner..].iter_mut().zip(["uid_map", "gid_map"]) {
+            *id = process.inner_id(map, u32::from_le_bytes(*id)).to_le_bytes();
+        }
+        process.write(address, &bytes).map(|()| DONE)
+    }
+
+    /// Finds the file that such a call names, unless only the kernel can.
+    fn find_file(
+        &self,
+        index: usize,
+        (folder, address): (i32, u64),
+        flags: i32,
+    ) -> Option<OwnedFd> {
+        let (task, process) = (&self.threads[index].task, self.process(index));
+        let path = if address == 0 { PathBuf::new() } else { process.read_path(address).ok()? };
+        if path.as_os_str().is_empty() {
+            return process.descriptor(folder).ok().filter(|_| flags & libc::AT_EMPTY_PATH != 0);
+        }
+        // These links would lead to our own process.
+        let path = task.absolute(folder, &path).filter(|it| {
+            !["/proc/self", "/proc/thread-self"].iter().any(|own| it.starts_with(own))
+        })?;
+        task.open_path(
+            &path,
+            if flags & libc::AT_SYMLINK_NOFOLLOW == 0 { OFlags::empty() } else { OFlags::NOFOLLOW },
+        )
     }
 
     /// Replaces the times at some places of a structure, of which the first is that of the last modification, and the
@@ -188,9 +208,7 @@ impl Scheduler {
                 [words[place], words[place + 1]] = [date.as_secs(), date.subsec_nanos().into()];
             }
         }
-        // Linux changes this time once a day, also for a file that is older than the run.
-        let recently = BEGINNING.saturating_sub(Duration::from_secs(24 * 3600));
-        if (recently..=real_date()).contains(&time(access)) {
+        if (*BEGINNING..=real_date()).contains(&time(access)) {
             words.copy_within(modified..modified + 2, access);
         }
         before != words

@@ -52,7 +52,10 @@ impl Scheduler {
         let thread = &mut self.threads[index];
         let mut call = match thread.state {
             State::Calling(call) => call,
-            State::Entering(call) => return self.begin_call(index, call),
+            State::Entering(call) => {
+                self.begin_call(index, call);
+                return Ok(());
+            }
             _ => return Ok(()),
         };
         let suspended =
@@ -187,6 +190,9 @@ impl Scheduler {
             | Call::getcpu
             | Call::sched_getaffinity
             | Call::sched_setaffinity => self.describe_machine(index, call, arguments)?,
+            Call::stat | Call::lstat | Call::fstat | Call::newfstatat | Call::statx => {
+                self.describe_file(index, call, arguments)?
+            }
             // These can block. The census before them has found the threads that an earlier one has woken.
             Call::flock | Call::fcntl | Call::semop | Call::msgsnd | Call::msgrcv => {
                 self.threads[index].hasten();

@@ -20,7 +20,7 @@ const INTERRUPTED: i64 = -(libc::EINTR as i64);
 
 impl Scheduler {
     /// Lets the kernel execute the call before which the filter has stopped a thread.
-    pub(super) fn begin_call(&mut self, index: usize, call: Notification) -> Result<(), Error> {
+    pub(super) fn begin_call(&mut self, index: usize, call: Notification) {
         use Call::*;
         self.observe_changes();
         let name = Call::from_number(call.number);
@@ -28,17 +28,12 @@ impl Scheduler {
         (self.current, thread.loops) = (call.tid, 0);
         if name == Some(exit) {
             thread.is_leaving = true;
-            self.resume(index, 0);
-            return Ok(());
+            return self.resume(index, 0);
         }
         let is_deep = matches!(name, Some(wait4 | waitid | pause | rt_sigsuspend));
         let turn = name.is_some_and(Call::sends_signal).then(|| self.next_turn());
         self.threads[index].followed = Some(Followed { call, turn, deadline: None, is_deep });
         self.resume(index, 0);
-        match name.is_some_and(Call::describes_file) {
-            true => self.handle(index, self.threads[index].tracee().wait()),
-            false => Ok(()),
-        }
     }
 
     /// Stops a thread before a call that we have received, so that it makes the call again.
@@ -187,9 +182,7 @@ impl Scheduler {
         let mut is_fruitless = false;
         match call {
             _ if call.sends_signal() => self.note_sent_signal(index, call, arguments),
-            _ if call.describes_file() && result == 0 => {
-                let _ = self.revise_description(index, call, arguments);
-            }
+            Call::statfs | Call::fstatfs if result == 0 => self.revise_space(index, arguments[1]),
             Call::wait4 | Call::waitid => {
                 self.revise_usage(
                     index,
@@ -198,7 +191,7 @@ impl Scheduler {
                 );
                 is_fruitless = result == 0;
             }
-            _ => is_fruitless = call.describes_file(),
+            _ => {}
         }
         is_fruitless.then(|| self.strain(index, super::spins::ATTEMPT, Reply::Continue)).flatten()
     }

@@ -13,8 +13,6 @@ use super::dispatch::{CONTINUE, Effect};
 use super::usage::{FREE_MEMORY, GIGAHERTZ, MEMORY, RESIDENT, cpu_time, ticks};
 use crate::clock::UPTIME;
 
-/// No path of such a file is longer.
-const PATH_MAX: usize = 128;
 const PAGE_SIZE: u64 = 4096;
 /// The names of those files that programs open relative to a folder.
 const NAMES: [&str; 12] = [
@@ -30,11 +28,8 @@ impl Scheduler {
         (folder, address): (i32, u64),
         flags: i32,
     ) -> Result<Effect, Errno> {
-        let mut start = [0; PATH_MAX];
-        // A short path can end where the memory does.
-        let _ = self.process(index).read(address, &mut start);
-        let given = memchr::memchr(0, &start).and_then(|end| str::from_utf8(&start[..end]).ok());
-        let path = match given.unwrap_or_default() {
+        let given = self.process(index).read_path(address).unwrap_or_default();
+        let path = match given.to_str().unwrap_or_default() {
             path if path.starts_with('/') => path.to_owned(),
             path if NAMES.contains(&path.rsplit('/').next().unwrap_or_default()) => {
                 let path = self.threads[index].task.absolute(folder, path.as_ref());

@@ -15,6 +15,10 @@ use crate::kernel::Reply;
 pub(super) const MEMORY: u64 = 16 << 30;
 pub(super) const FREE_MEMORY: u64 = 12 << 30;
 pub(super) const RESIDENT: u64 = 64 << 20;
+/// The size of each file system, and its free part, in bytes.
+const DISK: u64 = 100 << 30;
+const FREE_DISK: u64 = 80 << 30;
+const INODES: u64 = 1 << 22;
 /// The unit of `times` and of the files in /proc (`USER_HZ`).
 const CLOCK_TICK: Duration = Duration::from_millis(10);
 /// A process has used this much CPU time at its start, and then uses one part in a hundred of its age.
@@ -150,6 +154,24 @@ impl Scheduler {
         if result >= 0 {
             let _ = self.process(index).write_words(address, usage(FIRST_CPU_TIME));
         }
+    }
+
+    /// Replaces the space and the identity of a file system, which `statfs` has written to an address.
+    pub(super) fn revise_space(&self, index: usize, address: u64) {
+        let process = self.process(index);
+        let Ok(mut words) = process.read_words::<8>(address) else { return };
+        // The type and the size of a block come first, and the identity last. /proc has no blocks.
+        if let [_, block @ (1..), (1..), ..] = words {
+            words[2..7].copy_from_slice(&[
+                DISK / block,
+                FREE_DISK / block,
+                FREE_DISK / block,
+                INODES,
+                INODES / 2,
+            ]);
+        }
+        words[7] = 0;
+        let _ = process.write_words(address, words);
     }
 
     /// Executes `rdtsc` for a thread that has got `SIGSEGV`. Returns whether that was the cause.
