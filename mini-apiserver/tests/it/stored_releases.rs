@@ -36,6 +36,11 @@ async fn objects_of_earlier_versions_are_served_whole() {
         ("1ebddd0d-1.8", Version::V1_8, Version::V1_8),
         ("1ebddd0d-1.10", Version::V1_10, Version::V1_10),
         ("1ebddd0d-1.35", Version::V1_35, Version::V1_35),
+        ("4fa67815-1.5", Version::V1_5, Version::V1_5),
+        ("4fa67815-1.7", Version::V1_7, Version::V1_7),
+        ("4fa67815-1.8", Version::V1_8, Version::V1_8),
+        ("4fa67815-1.10", Version::V1_10, Version::V1_10),
+        ("4fa67815-1.35", Version::V1_35, Version::V1_35),
     ] {
         let (rig, objects) = load(name).await;
         assert_eq!(rig.claim(None).await, Ok(recognised), "{name}");
@@ -54,21 +59,24 @@ async fn objects_of_earlier_versions_are_served_whole() {
 
 #[tokio::test(start_paused = true)]
 async fn stored_token_keeps_its_account_and_its_permissions() {
-    let (rig, objects) = load("1ebddd0d-1.35").await;
-    let _apiserver = rig.apiserver(Version::V1_35).await;
-    let token = objects["/api/v1/namespaces/shop/secrets/clerk"]["data"]["token"].as_str();
-    let token = STANDARD.decode(token.expect("a token")).expect("base64");
-    let token = String::from_utf8(token).expect("text");
-    let review = json!({ "spec": { "token": token } });
-    let review = rig.client.create("/apis/authentication.k8s.io/v1/tokenreviews", &review).await;
-    let user = review.expect("an answer")["status"]["user"]["username"].take();
-    assert_eq!(user, "system:serviceaccount:shop:clerk");
-    for (resource, is_allowed) in [("configmaps", true), ("secrets", false)] {
-        let request = json!({ "namespace": "shop", "verb": "get", "resource": resource });
-        let review = json!({ "spec": { "user": user, "resourceAttributes": request } });
-        let path = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
-        let review = rig.client.create(path, &review).await.expect("an answer");
-        assert_eq!(review["status"]["allowed"], is_allowed, "{resource}");
+    for name in ["1ebddd0d-1.35", "4fa67815-1.35"] {
+        let (rig, objects) = load(name).await;
+        let _apiserver = rig.apiserver(Version::V1_35).await;
+        let token = objects["/api/v1/namespaces/shop/secrets/clerk"]["data"]["token"].as_str();
+        let token = STANDARD.decode(token.expect("a token")).expect("base64");
+        let token = String::from_utf8(token).expect("text");
+        let review = json!({ "spec": { "token": token } });
+        let review =
+            rig.client.create("/apis/authentication.k8s.io/v1/tokenreviews", &review).await;
+        let user = review.expect("an answer")["status"]["user"]["username"].take();
+        assert_eq!(user, "system:serviceaccount:shop:clerk");
+        for (resource, is_allowed) in [("configmaps", true), ("secrets", false)] {
+            let request = json!({ "namespace": "shop", "verb": "get", "resource": resource });
+            let review = json!({ "spec": { "user": user, "resourceAttributes": request } });
+            let path = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
+            let review = rig.client.create(path, &review).await.expect("an answer");
+            assert_eq!(review["status"]["allowed"], is_allowed, "{resource}");
+        }
     }
 }
 

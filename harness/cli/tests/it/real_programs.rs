@@ -55,7 +55,7 @@ fn texts<'o>(outcome: &'o Value, kind: &str) -> Vec<&'o str> {
     entries.filter(|it| it["kind"] == kind).filter_map(|it| it["text"].as_str()).collect()
 }
 
-fn can_run() -> bool {
+pub fn can_run() -> bool {
     test_support::is_met(
         harness_vtime::probe().ok() == Some(harness_vtime::Isolation::Namespaces),
         "user namespaces",

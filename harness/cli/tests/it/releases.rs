@@ -11,7 +11,15 @@ use serde_json::Value;
 use super::program::anatomy;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
-const RELEASES: [&str; 3] = ["761d643", "c2033d1", "1ebddd0d"];
+const RELEASES: [&str; 4] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815"];
+
+/// Returns the scenarios of all releases, without their ending.
+fn scenarios() -> impl Iterator<Item = String> {
+    let all = RELEASES
+        .iter()
+        .flat_map(|of| ["bank", "etcd", "shop", "machines"].map(|it| format!("{of}/{it}")));
+    all.filter(|name| std::fs::exists(format!("{FOLDER}/{name}.toml")).expect("a folder"))
+}
 
 fn read(file: &str) -> String {
     std::fs::read_to_string(format!("{FOLDER}/{file}")).expect(file)
@@ -33,9 +41,8 @@ fn assert_contains(new: &Value, old: &Value, path: &str) {
 
 #[test]
 fn outcomes_of_earlier_releases_open_whole() {
-    for file in
-        RELEASES.iter().flat_map(|of| [format!("{of}/bank.json"), format!("{of}/etcd.json")])
-    {
+    assert_eq!(scenarios().count(), 10);
+    for file in scenarios().map(|name| name + ".json") {
         let text = read(&file);
         let outcome = Outcome::from_json(&text).expect(&file);
         let mut old: Value = serde_json::from_str(&text).expect("JSON");
@@ -49,7 +56,9 @@ fn outcomes_of_earlier_releases_open_whole() {
 
 #[test]
 fn scenario_files_of_earlier_releases_have_the_same_result() {
-    for name in RELEASES.iter().flat_map(|of| [format!("{of}/bank"), format!("{of}/etcd")]) {
+    for name in
+        scenarios().filter(|it| !it.ends_with("machines") || super::real_programs::can_run())
+    {
         let output = anatomy(&["run", &format!("{FOLDER}/{name}.toml"), "--json", "-"]);
         let text = String::from_utf8_lossy(&output.stdout);
         assert!(text.starts_with("{\n  \"format\": 1,"), "{output:?}");

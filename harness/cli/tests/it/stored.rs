@@ -21,7 +21,7 @@ use harness_report::incident_report::analysis_files::{Analyses, AnalysisDirs};
 use harness_report::incident_report::{read_maps, read_sealing};
 use harness_scenario::{Outcome, Scenario};
 
-const RELEASES: [&str; 3] = ["761d643", "c2033d1", "1ebddd0d"];
+const RELEASES: [&str; 4] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815"];
 
 fn stored(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(path)
@@ -81,7 +81,7 @@ fn results_of_earlier_releases_open_whole_and_give_a_report() {
         let text = |name: &str| read(stored(release).join(name));
         let mut explanation = serde_json::to_value(&found.explanation).expect("JSON");
         let sealing = read_sealing(&stored(release)).expect(release);
-        assert_eq!(sealing.is_some(), release == "1ebddd0d");
+        assert_eq!(sealing.is_some(), RELEASES[2..].contains(&release));
         explanation["sealing"] = serde_json::to_value(sealing).expect("JSON");
         assert_whole(&text("explanation.json"), &explanation);
         assert_whole(&text("lattice-total.json"), &found.cut_sets[0]);
@@ -167,42 +167,58 @@ fn finds_policies_and_questions_of_earlier_releases_open_whole() {
 
 #[test]
 fn stored_recipe_has_the_same_changes_and_steps() {
-    let (file, scenario) = tiny();
-    let old = Outcome::from_json(&read(stored("1ebddd0d/answer.json"))).expect("an outcome");
-    let changes = old.settings.recipe(&scenario).expect("a recipe");
-    let texts: Vec<_> = changes.iter().map(|change| change.text(&scenario)).collect();
-    assert!(texts.len() == 4 && old.settings.recipe_texts().eq(&texts), "{texts:?}");
-    let mut run = vec!["run", &file, "--seed", "1", "--json", "-"];
-    run.extend(texts.iter().flat_map(|text| ["--then", text]));
-    let new = Outcome::from_json(&succeed(&run).0).expect("an outcome");
-    let steps = |outcome: &Outcome| -> Vec<_> {
-        outcome.steps.iter().map(|step| (step.action.clone(), step.due, step.taken)).collect()
-    };
-    assert_eq!((&new.settings, steps(&new)), (&old.settings, steps(&old)));
+    for release in &RELEASES[2..] {
+        let (file, scenario) = tiny();
+        let old = Outcome::from_json(&read(stored(&format!("{release}/answer.json"))))
+            .expect("an outcome");
+        let changes = old.settings.recipe(&scenario).expect("a recipe");
+        let texts: Vec<_> = changes.iter().map(|change| change.text(&scenario)).collect();
+        assert!(texts.len() == 4 && old.settings.recipe_texts().eq(&texts), "{texts:?}");
+        let mut run = vec!["run", &file, "--seed", "1", "--json", "-"];
+        run.extend(texts.iter().flat_map(|text| ["--then", text]));
+        let new = Outcome::from_json(&succeed(&run).0).expect("an outcome");
+        let steps = |outcome: &Outcome| -> Vec<_> {
+            outcome.steps.iter().map(|step| (step.action.clone(), step.due, step.taken)).collect()
+        };
+        assert_eq!((&new.settings, steps(&new)), (&old.settings, steps(&old)));
+    }
 }
 
 #[test]
 fn stored_rows_of_a_range_open_whole_and_give_a_map() {
-    let file = stored("../releases/1ebddd0d/bank.toml");
-    let scenario = harness_scenario::find(&file.to_string_lossy()).expect("a valid scenario");
-    let rows = stored("1ebddd0d/map.rows");
-    for line in read(&rows).lines() {
-        assert_whole(line, &serde_json::from_str::<SweepLine>(line).expect("a row"));
+    for release in &RELEASES[2..] {
+        let file = stored(&format!("../releases/{release}/bank.toml"));
+        let scenario = harness_scenario::find(&file.to_string_lossy()).expect("a valid scenario");
+        let rows = stored(&format!("{release}/map.rows"));
+        for line in read(&rows).lines() {
+            assert_whole(line, &serde_json::from_str::<SweepLine>(line).expect("a row"));
+        }
+        let (maps, remarks) = read_maps(&rows, &scenario, "another").expect("a map");
+        assert_eq!((maps.len(), maps[0].cells.len()), (1, 2));
+        assert!(matches!(&remarks[..], [one] if one.contains("program build")), "{remarks:?}");
     }
-    let (maps, remarks) = read_maps(&rows, &scenario, "another").expect("a map");
-    assert_eq!((maps.len(), maps[0].cells.len()), (1, 2));
-    assert!(matches!(&remarks[..], [one] if one.contains("program build")), "{remarks:?}");
 }
 
 #[test]
 fn stored_odds_are_replaced_by_a_result_with_all_their_keys() {
-    let (folder, old) = (Folder::new("old-odds"), read(stored("1ebddd0d/odds.json")));
-    std::fs::write(folder.path("odds.json"), &old).expect("a file");
-    let (file, cache) = (stored("../releases/1ebddd0d/etcd.toml"), folder.path(""));
-    succeed(&["fuzz", &file.to_string_lossy(), "--odds", "--seeds", "0..20", "--cache", &cache]);
-    let new = read(folder.path("odds.json"));
-    assert_ne!(old, new);
-    assert_same_keys(&parse(&old), &parse(&new), "odds");
+    for release in &RELEASES[2..] {
+        let (folder, old) =
+            (Folder::new("old-odds"), read(stored(&format!("{release}/odds.json"))));
+        std::fs::write(folder.path("odds.json"), &old).expect("a file");
+        let (file, cache) = (stored(&format!("../releases/{release}/etcd.toml")), folder.path(""));
+        succeed(&[
+            "fuzz",
+            &file.to_string_lossy(),
+            "--odds",
+            "--seeds",
+            "0..20",
+            "--cache",
+            &cache,
+        ]);
+        let new = read(folder.path("odds.json"));
+        assert_ne!(old, new);
+        assert_same_keys(&parse(&old), &parse(&new), "odds");
+    }
 }
 
 #[test]

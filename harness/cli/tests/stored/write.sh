@@ -3,7 +3,8 @@
 #
 # Stores what a release of anatomy writes, for the tests of later releases, in the folders RELEASE
 # here and in ../releases. They must already have the inputs, with the keys that are new in the
-# release: anatomy.toml and roles.yaml here, and bank.toml and etcd.toml there. Needs jq and python3.
+# release: anatomy.toml, image.toml and their manifests here, and the scenarios bank, etcd, shop and
+# machines there. Needs curl, jq and python3.
 set -eu
 here=$(dirname "$(realpath "$0")")
 stored=$here/$2 releases=$here/../releases/$2 root=$here/../../../..
@@ -13,10 +14,10 @@ trap 'rm -r "$work"' EXIT
 mkdir "$work/bin" && ln -s "$(realpath "$1")" "$work/bin/anatomy"
 export PATH=$work/bin:$PATH ANATOMY_STATE=$work/state ANATOMY_JOBS=1
 cd "$work"
-cp -r "$here/tiny.toml" "$stored"/{anatomy.toml,roles.yaml} "$releases"/*.toml "$root"/tests/executables/{python,manifests} .
+cp -r "$here/tiny.toml" "$stored"/{anatomy.toml,image.toml,*.yaml} "$releases"/*.{toml,yaml} "$root"/tests/executables/{python,manifests} .
 cp "$root/harness/scenario/builtin/policies/zone-loss-9.toml" "$stored/policies.toml"
 
-for name in bank etcd; do anatomy run $name.toml --quiet --json "$releases/$name.json"; done
+for name in bank etcd shop machines; do anatomy run $name.toml --quiet --json "$releases/$name.json" || [ $? = 1 ]; done
 cp "state/$(jq -r .digest "$releases/etcd.json").trail" "$releases/../traces"
 
 anatomy explain tiny.toml --sealed=4 --cache explained
@@ -32,7 +33,7 @@ anatomy cover tiny.toml --cache results --out cover.rows
 anatomy sweep bank.toml --seeds 0..1 --range workers=2,3 --out map.rows
 cp ./*.rows "$stored"
 
-anatomy fuzz tiny.toml --seeds 0..2 --set first=off --set second=off --target degraded --cache finds
+anatomy fuzz tiny.toml --seeds 2..4 --set first=off --set second=off --target degraded --cache finds
 cp finds/tiny.json "$stored/finds.json"
 cp "$(jq -r '.[-1].file' finds/tiny.json)" "$stored/find.toml"
 
@@ -45,7 +46,16 @@ anatomy test --json "$stored/test-failed.json" || [ $? = 1 ]
 anatomy test --json "$stored/test-error.json" --check 'objects.widget.all(it, true)' || [ $? = 2 ]
 anatomy test --json "$stored/test-passed.json" --schedules 1 --faults server-error -- python3 python/buckets.py
 anatomy test --json "$stored/test-replayed.json" --replay "server-error@POST cloud/buckets/sky"
+anatomy test --json "$stored/test-image.json" --config image.toml
+mkdir -p "$stored/cache" && cp cache/*/without-faults.json "$stored/cache" && cp cache/*/passed.jsonl "$stored/cache/passed.rows"
+anatomy test --json "$stored/test-accepted.json" --accept
+mv anatomy.accepted.toml "$stored"
 # The schedules that the release plans, as it sends them to a worker.
 sed -i '/^faults = /,/^]/d' anatomy.toml
-anatomy test --schedules 100 --through "sh -c 'cat > question; exit 2'" || [ $? = 2 ]
-jq -r '.schedules[]' question > "$stored/schedules.txt"
+cat > launcher <<'END'
+cat > question
+jq -er '.tasks[]?.schedule' question >> schedules.txt || exec "$@" < question
+exit 2
+END
+anatomy test --schedules 100 --through "sh launcher" || [ $? = 2 ]
+cp schedules.txt "$stored"

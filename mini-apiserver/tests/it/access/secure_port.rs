@@ -102,21 +102,29 @@ async fn kubeconfig_outlasts_a_restart_with_the_same_certificate_folder() {
 /// The stored certificates are valid until the year 4096.
 #[tokio::test]
 async fn certificate_folder_of_an_earlier_release_is_used_unchanged() {
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/1ebddd0d-certificates");
-    let names =
-        ["apiserver.crt", "apiserver.key", "mini-apiserver-admin.crt", "mini-apiserver-admin.key"];
-    let read = |dir: &Path| names.map(|name| std::fs::read_to_string(dir.join(name)).expect(name));
-    let dir = tempfile::tempdir().expect("a folder");
-    for (name, text) in names.iter().zip(read(&stored)) {
-        write(dir.path(), name, text);
+    for release in ["1ebddd0d", "4fa67815"] {
+        let stored = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join(format!("tests/stored/{release}-certificates"));
+        let names = [
+            "apiserver.crt",
+            "apiserver.key",
+            "mini-apiserver-admin.crt",
+            "mini-apiserver-admin.key",
+        ];
+        let read =
+            |dir: &Path| names.map(|name| std::fs::read_to_string(dir.join(name)).expect(name));
+        let dir = tempfile::tempdir().expect("a folder");
+        for (name, text) in names.iter().zip(read(&stored)) {
+            write(dir.path(), name, text);
+        }
+        let folder = dir.path().display().to_string();
+        let program = Program::start("kept-stored", &["--no-nodes", "--cert-dir", &folder]);
+        let [server, _, certificate, key] = read(&stored);
+        let tls = Connector::new(server.as_bytes()).expect("a bundle");
+        let admin = KeyPair::new(certificate, key).expect("a pair");
+        assert_eq!(get(&program, &tls, Some(&admin), SECRETS).await.0, 200);
+        assert_eq!(read(dir.path()), read(&stored));
     }
-    let folder = dir.path().display().to_string();
-    let program = Program::start("kept-stored", &["--no-nodes", "--cert-dir", &folder]);
-    let [server, _, certificate, key] = read(&stored);
-    let tls = Connector::new(server.as_bytes()).expect("a bundle");
-    let admin = KeyPair::new(certificate, key).expect("a pair");
-    assert_eq!(get(&program, &tls, Some(&admin), SECRETS).await.0, 200);
-    assert_eq!(read(dir.path()), read(&stored));
 }
 
 #[test]

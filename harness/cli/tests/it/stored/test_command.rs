@@ -3,29 +3,40 @@
 use std::process::Command;
 
 use serde_json::Value;
+use tempfile::TempDir;
 
-use super::{assert_same_keys, read, stored};
+use super::{RELEASES, assert_same_keys, read, stored};
 use crate::small::parse;
 
 const EXECUTABLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/executables");
 
-fn result(verdict: &str) -> String {
-    read(stored(&format!("1ebddd0d/test-{verdict}.json")))
+fn result(release: &str, verdict: &str) -> String {
+    read(stored(&format!("{release}/test-{verdict}.json")))
 }
 
-/// Runs `anatomy test` with the stored settings. Returns what it writes over the stored result.
-fn repeat(verdict: &str, options: &[&str]) -> Value {
+/// Returns a folder with the programs, and with these stored files.
+fn prepare(release: &str, files: &[&str]) -> TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     let path = |name: &str| folder.path().join(name);
     for name in ["python", "manifests"] {
         std::os::unix::fs::symlink(format!("{EXECUTABLES}/{name}"), path(name)).expect("a link");
     }
-    for name in ["anatomy.toml", "roles.yaml"] {
-        std::fs::copy(stored("1ebddd0d").join(name), path(name)).expect("a copy");
+    for name in ["anatomy.toml", "roles.yaml"].iter().chain(files) {
+        std::fs::copy(stored(release).join(name), path(name)).expect("a copy");
     }
-    std::fs::write(path("result.json"), result(verdict)).expect("a file");
+    folder
+}
+
+fn repeat(release: &str, verdict: &str, options: &[&str]) -> Value {
+    repeat_in(&prepare(release, &[]), &result(release, verdict), options)
+}
+
+/// Runs `anatomy test` with the stored settings. Returns what it writes over the stored result.
+fn repeat_in(folder: &TempDir, result: &str, options: &[&str]) -> Value {
+    let path = |name: &str| folder.path().join(name);
+    std::fs::write(path("result.json"), result).expect("a file");
     let mut command = Command::new(env!("CARGO_BIN_EXE_anatomy"));
-    command.args(["test", "--json", "result.json"]).args(options).current_dir(&folder);
+    command.args(["test", "--json", "result.json"]).args(options).current_dir(folder);
     for name in ["ANATOMY_SEED", "ANATOMY_JOBS", "ANATOMY_SCHEDULES"] {
         command.env_remove(name);
     }
@@ -40,36 +51,91 @@ fn repeat(verdict: &str, options: &[&str]) -> Value {
 
 #[test]
 fn stored_settings_give_the_stored_verdicts_with_all_their_keys() {
-    for (verdict, options) in [
-        ("failed", &[][..]),
-        ("error", &["--check", "objects.widget.all(it, true)"]),
-        (
-            "passed",
-            &["--schedules", "1", "--faults", "server-error", "--", "python3", "python/buckets.py"],
-        ),
-        ("replayed", &["--replay", "server-error@POST cloud/buckets/sky"]),
-    ] {
-        let (old, new) = (parse(&result(verdict)), repeat(verdict, options));
-        assert_eq!((&old["verdict"], &new["verdict"]), (&verdict.into(), &verdict.into()), "{new}");
-        assert_same_keys(&old, &new, verdict);
+    for release in &RELEASES[2..] {
+        for (verdict, options) in [
+            ("failed", &[][..]),
+            ("error", &["--check", "objects.widget.all(it, true)"]),
+            (
+                "passed",
+                &[
+                    "--schedules",
+                    "1",
+                    "--faults",
+                    "server-error",
+                    "--",
+                    "python3",
+                    "python/buckets.py",
+                ],
+            ),
+            ("replayed", &["--replay", "server-error@POST cloud/buckets/sky"]),
+        ] {
+            let (old, new) = (parse(&result(release, verdict)), repeat(release, verdict, options));
+            assert_eq!(
+                (&old["verdict"], &new["verdict"]),
+                (&verdict.into(), &verdict.into()),
+                "{new}"
+            );
+            assert_same_keys(&old, &new, verdict);
+        }
     }
 }
 
 #[test]
 fn stored_schedule_replays_its_failure() {
-    let old = &parse(&result("failed"))["failure"];
-    let schedule = old["schedule"].as_str().expect("a schedule");
-    let new = &repeat("failed", &["--replay", schedule])["failure"];
-    for key in ["check", "schedule", "faults"] {
-        assert_eq!(old[key], new[key], "{new}");
+    for release in &RELEASES[2..] {
+        let old = &parse(&result(release, "failed"))["failure"];
+        let schedule = old["schedule"].as_str().expect("a schedule");
+        let new = &repeat(release, "failed", &["--replay", schedule])["failure"];
+        for key in ["check", "schedule", "faults"] {
+            assert_eq!(old[key], new[key], "{new}");
+        }
     }
 }
 
 #[test]
 fn every_stored_schedule_is_accepted() {
-    let schedules = read(stored("1ebddd0d/schedules.txt"));
-    let all = schedules.lines().collect::<Vec<_>>().join(", ");
-    // An invalid schedule gives no result. A program that ends at once saves the run.
-    let new = repeat("failed", &["--replay", &all, "--", "false"]);
-    assert_eq!(new["failure"]["check"], "exits", "{new}");
+    for release in &RELEASES[2..] {
+        let schedules = read(stored(&format!("{release}/schedules.txt")));
+        let all = schedules.lines().collect::<Vec<_>>().join(", ");
+        // An invalid schedule gives no result. A program that ends at once saves the run.
+        let new = repeat(release, "failed", &["--replay", &all, "--", "false"]);
+        assert_eq!(new["failure"]["check"], "exits", "{new}");
+    }
+}
+
+#[test]
+fn stored_accepted_finding_is_still_accepted() {
+    for release in &RELEASES[3..] {
+        let (folder, old) =
+            (prepare(release, &["anatomy.accepted.toml"]), result(release, "accepted"));
+        let new = repeat_in(
+            &folder,
+            &old,
+            &["--faults", "lost-answer", "--without-faults", "server-error", "--schedules", "5"],
+        );
+        assert_eq!(new["verdict"], "passed", "{new}");
+        assert_eq!(new["accepted"][0]["differences"], parse(&old)["accepted"][0]["differences"]);
+    }
+}
+
+#[test]
+fn stored_settings_of_an_image_pass_and_leave_the_stored_cache_unchanged() {
+    if !crate::real_programs::can_run() || !test_support::requires("curl") {
+        return;
+    }
+    for release in &RELEASES[3..] {
+        let (folder, old) =
+            (prepare(release, &["image.toml", "image.yaml"]), result(release, "image"));
+        // The name of a test's folder is a hash that covers the build.
+        let cache = folder.path().join("cache/0123456789abcdef");
+        std::fs::create_dir_all(&cache).expect("a folder");
+        let files =
+            [("without-faults.json", "without-faults.json"), ("passed.rows", "passed.jsonl")]
+                .map(|(from, to)| (read(stored(release).join("cache").join(from)), cache.join(to)));
+        files.iter().for_each(|(text, path)| std::fs::write(path, text).expect("a file"));
+        let new = repeat_in(&folder, &old, &["--config", "image.toml"]);
+        assert_eq!(new["verdict"], "passed", "{new}");
+        assert_same_keys(&parse(&old), &new, "image");
+        files.iter().for_each(|(text, path)| assert_eq!(&read(path), text));
+    }
 }
