@@ -7,6 +7,7 @@
 //!
 //! Each of these modules imports only later ones: `runtime`, `engine`, `container`, `exec`, `program`, `pod`, `shared`.
 
+mod api_certificate;
 mod archive;
 mod container;
 mod engine;
@@ -21,6 +22,8 @@ mod signal;
 mod users;
 mod volumes;
 
+#[doc(hidden)]
+pub use api_certificate::api_certificate;
 pub use container::{Container, Notice};
 pub use image::{Image, Selector};
 pub use runtime::Runtime;

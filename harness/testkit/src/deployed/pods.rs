@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_containers::{Image, Notice, Runtime, Selector};
+use harness_containers::{Image, Notice, Runtime, Selector, api_certificate};
 use harness_sim::World;
 use mini_apiserver::cluster::Description;
-use mini_apiserver::tls::{Acceptor, Authority};
+use mini_apiserver::tls::Acceptor;
 use tokio::sync::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -16,13 +16,6 @@ use crate::search::GATEWAY;
 
 /// The port of the gateway that pods take for the apiserver.
 pub(crate) const APISERVER_PORT: u16 = 6443;
-/// The names of the apiserver in the certificate of kubeadm.
-const NAMES: [&str; 4] = [
-    "kubernetes",
-    "kubernetes.default",
-    "kubernetes.default.svc",
-    "kubernetes.default.svc.cluster.local",
-];
 
 /// What runs for the images of a cluster.
 pub(crate) type Images = Vec<(Selector, Arc<Image>)>;
@@ -47,13 +40,8 @@ impl Pods {
         });
         let service =
             std::net::Ipv4Addr::from(cluster.settings.service_range.first().to_bits() + 1);
-        let addresses = [service.to_string(), apiserver.ip().to_string()];
-        let hosts: Vec<_> = NAMES.into_iter().chain(addresses.iter().map(String::as_str)).collect();
-        // With the name of the server, OpenSSL would take the certificate for self-signed.
-        let authority = Authority::new("kubernetes-ca").map_err(|error| error.to_string())?;
-        let acceptor = authority.server(&hosts).and_then(|pair| Acceptor::new(&pair));
-        let acceptor = acceptor.map_err(|error| error.to_string())?;
-        cluster.root_certificate = Some(authority.certificate().to_owned());
+        let (acceptor, root) = api_certificate(&[service.into(), apiserver.ip()])?;
+        cluster.root_certificate = Some(root);
         Ok(Pods { runtime, notices: notices.into(), acceptor })
     }
 }

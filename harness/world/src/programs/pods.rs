@@ -7,13 +7,13 @@ use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use harness_containers::{Container, Image, Notice, Runtime, Selector};
+use harness_containers::{Container, Image, Notice, Runtime, Selector, api_certificate};
 use harness_env::Env;
 use harness_scenario::outcome::event_kind::{PROGRAM_EXITED, PROGRAM_WARNING};
 use harness_scenario::{Action, ObjectAction, Scenario};
 use harness_sim::World;
 use mini_apiserver::rest_client::accessors;
-use mini_apiserver::tls::{Acceptor, Authority};
+use mini_apiserver::tls::Acceptor;
 use serde_json::Value;
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -97,16 +97,11 @@ impl ImagePrograms {
             services.follow_services(env, api).await;
             Ok(())
         });
-        let names = ["kubernetes", "kubernetes.default", "kubernetes.default.svc"];
-        let names = [&names[..], &["kubernetes.default.svc.cluster.local", "10.96.0.1"]].concat();
-        let authority = Authority::new("kubernetes-ca").map_err(|error| error.to_string())?;
-        let acceptor = authority.server(&names).and_then(|pair| Acceptor::new(&pair));
-        let acceptor = acceptor.map_err(|error| error.to_string())?;
+        let (acceptor, root_certificate) = api_certificate(&[[10, 96, 0, 1].into()])?;
         let clients = (runtime.clone(), scenario.clone());
         world.start(&topology.api_balancer.name, "elb-tls", move |env| {
             end_tls(env, acceptor, api, clients)
         });
-        let root_certificate = authority.certificate().to_owned();
         Ok((ImagePrograms { runtime, root_certificate }, notices))
     }
 
