@@ -35,6 +35,18 @@ pub async fn stop_requested(stop_signal: &mut StopSignal) {
     }
 }
 
+/// Runs a program, and drops it at the stop signal.
+pub(crate) async fn unless_stopped(
+    mut stop_signal: StopSignal,
+    program: impl Future<Output = Result<(), String>>,
+) -> Result<(), String> {
+    tokio::select! {
+        biased;
+        () = stop_requested(&mut stop_signal) => Ok(()),
+        result = program => result,
+    }
+}
+
 /// A machine with its units.
 #[derive(Clone)]
 pub struct SupervisedMachine {

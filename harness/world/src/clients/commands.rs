@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use harness_checkers::Violation;
 use harness_env::Env;
+use harness_scenario::Scenario;
 use harness_scenario::commands::{Check, Client, Commands};
 use harness_scenario::outcome::{self, FailureReason};
-use harness_scenario::{Journey, Scenario};
 use harness_sim::World;
 use harness_vtime::Exit;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::client_history::ClientHistory;
-use super::journeys::{Health, log_health_change};
+use super::journeys::send_at_rate;
 use super::operations::Operations;
-use super::session::Failure;
-use crate::base::unit::{Program, Unit, stop_requested};
+use crate::base::unit::{Program, Unit, stop_requested, unless_stopped};
 use crate::programs::{Programs, Spec};
+use crate::record::telemetry::Located;
 
 /// The name of the violation if a client fails.
 const CLIENT: &str = "client";
@@ -58,15 +58,12 @@ pub(crate) fn start_clients(
         let spec = Arc::new(Spec::of(&journey.name, command));
         let shared =
             (programs.clone(), journey.clone(), spec, scenario.workload.patience, history.clone());
-        let program: Program = Arc::new(move |env, mut stop_signal| {
+        let program: Program = Arc::new(move |env, stop_signal| {
             let (programs, journey, spec, patience, history) = shared.clone();
-            Box::pin(async move {
-                tokio::select! {
-                    biased;
-                    () = stop_requested(&mut stop_signal) => Ok(()),
-                    () = run_journey(programs, env, (journey, spec, patience), history) => Ok(()),
-                }
-            })
+            Box::pin(unless_stopped(stop_signal, async move {
+                let request = |_| request(programs.clone(), env.clone(), spec.clone(), patience);
+                send_at_rate(&env, &journey, history.samples, request).await
+            }))
         });
         units.push(Unit::started(world, &command.machine, &journey.name, program));
     }
@@ -86,50 +83,29 @@ async fn run_client(
     programs.check_started(&label, &ended).await;
     if ended.exit != Exit::Status(0) && !ended.is_asked {
         let text = format!("{label} ends with {}", ended.describe());
-        programs.record_violation(
-            Violation { checker: CLIENT.to_owned(), text, data_loss: false },
-            &label,
-            Some(&ended),
-        );
+        let violation = Violation { checker: CLIENT.to_owned(), text, data_loss: false };
+        programs.record_violation(violation, &label, Some(&ended));
     }
 }
 
-/// Starts the command once for each request.
-async fn run_journey(
+/// Starts the command of a journey for one request.
+async fn request(
     programs: Programs,
     env: Env,
-    (journey, spec, patience): (Journey, Arc<Spec>, Duration),
-    history: ClientHistory,
-) {
-    let (mut gaps, requests, health) = (env.rng("arrivals"), env.tasks(), Health::new());
-    let name: Arc<str> = journey.name.as_str().into();
-    loop {
-        sleep(gaps.exponential(Duration::from_secs_f64(1.0 / journey.rate))).await;
-        let (programs, env, spec) = (programs.clone(), env.clone(), spec.clone());
-        let (history, name, health) = (history.clone(), name.clone(), health.clone());
-        requests.spawn(async move {
-            let (began, wall) = (Instant::now(), env.wall());
-            let failure = match timeout(patience, programs.run(&env, &spec, pending(), |_| Ok(())))
-                .await
-            {
-                Ok(ended) if ended.exit == Exit::Status(0) => None,
-                Ok(ended) => {
-                    programs.check_started(&format!("the journey {name}"), &ended).await;
-                    Some((FailureReason::Error, ended.exit.to_string(), ended.describe_briefly()))
-                }
-                Err(_) => Some((FailureReason::TimedOut, String::new(), "no answer".to_owned())),
-            };
-            let located = failure.as_ref().map(|(reason, detail, _)| {
-                (
-                    outcome::Failure::at("the command", *reason, detail),
-                    env.identity().machine.clone(),
-                )
-            });
-            history.samples.record_result(&name, wall, env.wall(), located);
-            let failure = failure.map(|(.., text)| Failure::Unknown(text));
-            log_health_change(&name, failure, began, &mut health.lock());
-        });
-    }
+    spec: Arc<Spec>,
+    patience: Duration,
+) -> Option<(Located, String)> {
+    let (reason, detail, text) =
+        match timeout(patience, programs.run(&env, &spec, pending(), |_| Ok(()))).await {
+            Ok(ended) if ended.exit == Exit::Status(0) => return None,
+            Ok(ended) => {
+                programs.check_started(&format!("the journey {}", spec.name), &ended).await;
+                (FailureReason::Error, ended.exit.to_string(), ended.describe_briefly())
+            }
+            Err(_) => (FailureReason::TimedOut, String::new(), "no answer".to_owned()),
+        };
+    let failure = outcome::Failure::at("the command", reason, detail);
+    Some(((failure, env.identity().machine.clone()), text))
 }
 
 /// Runs the checks in turn. It notes how many operations were checked, so that none is not taken for success.
@@ -166,10 +142,7 @@ async fn run_check(programs: Programs, env: Env, check: Check) -> Result<(), Str
         }
         None => (format!("it has not ended within {} s", check.within.as_secs()), false),
     };
-    programs.record_violation(
-        Violation { checker: check.name, text, data_loss },
-        &label,
-        ended.as_ref(),
-    );
+    let violation = Violation { checker: check.name, text, data_loss };
+    programs.record_violation(violation, &label, ended.as_ref());
     Ok(())
 }

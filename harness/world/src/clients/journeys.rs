@@ -11,6 +11,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::client_calls;
 use super::client_history::ClientHistory;
 use super::session::{Failure, Policy, Session};
+use crate::record::samples::Samples;
+use crate::record::telemetry::Located;
 use harness_checkers::durability::StoredValue;
 use harness_checkers::linearizability::kv::Keys;
 use harness_scenario::outcome::{self, FailureReason};
@@ -20,7 +22,7 @@ use harness_scenario::{EntryPoint, Journey};
 const LARGE_EVERY: u64 = 3;
 const LARGE: usize = 1500;
 /// The key that reads ask for.
-const READ_KEY: &[u8] = b"lookup";
+const READ_KEY: &str = "lookup";
 
 /// Sends requests until dropped.
 ///
@@ -46,21 +48,16 @@ pub(crate) async fn run_with(
     policy: Policy,
 ) -> Result<(), String> {
     let session = Session::with_policy(&env, &journey.name, &endpoints, request_timeout, policy);
-    let mut gaps = env.rng("arrivals");
-    let mean = Duration::from_secs_f64(1.0 / journey.rate);
-    let requests = env.tasks();
-    let name: Arc<str> = journey.name.as_str().into();
-    let logged = Health::new();
-    for n in 0u64.. {
-        sleep(gaps.exponential(mean)).await;
-        let (env, session, history, name) =
-            (env.clone(), session.clone(), history.clone(), name.clone());
-        let (entry, logged) = (journey.entry, logged.clone());
-        requests.spawn(async move {
-            let (began, wall) = (Instant::now(), env.wall());
+    let (name, samples): (Arc<str>, _) = (journey.name.as_str().into(), history.samples.clone());
+    let entry = journey.entry;
+    let request = |n| {
+        let (session, history, name) = (session.clone(), history.clone(), name.clone());
+        async move {
+            let began = Instant::now();
             let result = timeout(request_timeout, send(&session, &history, &name, entry, n)).await;
-            let result = result.unwrap_or_else(|_| Err(Failure::Unknown("no answer".to_owned())));
-            let failure = result.as_ref().err().map(|failure| match failure {
+            let failure =
+                result.unwrap_or_else(|_| Err(Failure::Unknown("no answer".to_owned()))).err()?;
+            let (why, detail) = match &failure {
                 _ if began.elapsed() >= request_timeout => (FailureReason::TimedOut, ""),
                 Failure::Refused(text) => (FailureReason::Refused, text.as_str()),
                 // Other texts have addresses, and would each be a failure of their own.
@@ -68,48 +65,53 @@ pub(crate) async fn run_with(
                     (FailureReason::Error, text.as_str())
                 }
                 Failure::Unknown(_) => (FailureReason::Error, "the connection fails"),
-            });
-            let failure =
-                failure.map(|(why, text)| (outcome::Failure::at("etcd", why, text), String::new()));
-            history.samples.record_result(&name, wall, env.wall(), failure);
-            log_health_change(&name, result.err(), began, &mut logged.lock());
+            };
+            Some((
+                (outcome::Failure::at("etcd", why, detail), String::new()),
+                failure.text().to_owned(),
+            ))
+        }
+    };
+    send_at_rate(&env, &journey, samples, request).await
+}
+
+/// Begins the numbered requests of a journey until dropped, and logs each time that it starts to fail or recovers.
+/// A request returns its failure with a text for that log.
+pub(super) async fn send_at_rate<F>(
+    env: &Env,
+    journey: &Journey,
+    samples: Samples,
+    request: impl Fn(u64) -> F,
+) -> Result<(), String>
+where
+    F: Future<Output = Option<(Located, String)>> + Send + 'static,
+{
+    let (mut gaps, requests) = (env.rng("arrivals"), env.tasks());
+    let name: Arc<str> = journey.name.as_str().into();
+    // The state that was logged last, and the time before which requests say nothing new.
+    let logged = Arc::new(Lock::new((true, Instant::now())));
+    for n in 0.. {
+        sleep(gaps.exponential(Duration::from_secs_f64(1.0 / journey.rate))).await;
+        let (env, samples, name) = (env.clone(), samples.clone(), name.clone());
+        let (request, logged) = (request(n), logged.clone());
+        requests.spawn(async move {
+            let (began, wall) = (Instant::now(), env.wall());
+            let (failure, text) = request.await.unzip();
+            samples.record_result(&name, wall, env.wall(), failure);
+            let ((was_well, since), after) = (&mut *logged.lock(), began.elapsed().as_secs_f64());
+            if text.is_none() == *was_well || began < *since {
+                return;
+            }
+            (*was_well, *since) = (text.is_none(), if *was_well { began } else { Instant::now() });
+            match text {
+                Some(text) => {
+                    tracing::info!(kind = "journey.fails", "{name}: {text} after {after:.0} s")
+                }
+                None => tracing::info!(kind = "journey.well", "{name}: succeeds again"),
+            }
         });
     }
     Ok(())
-}
-
-/// The state of a journey as it was logged last.
-pub(super) struct Health {
-    is_well: bool,
-    /// Requests that began earlier say nothing new, although they can end later.
-    since: Instant,
-}
-
-impl Health {
-    pub(super) fn new() -> Arc<Lock<Self>> {
-        Arc::new(Lock::new(Health { is_well: true, since: Instant::now() }))
-    }
-}
-
-/// Logs each time that a journey starts to fail or recovers.
-pub(super) fn log_health_change(
-    name: &str,
-    failure: Option<Failure>,
-    began: Instant,
-    logged: &mut Health,
-) {
-    let (is_well, now) = (failure.is_none(), Instant::now());
-    if is_well == logged.is_well || began < logged.since {
-        return;
-    }
-    *logged = Health { is_well, since: if is_well { now } else { began } };
-    match failure {
-        Some(failure) => {
-            let (text, after) = (failure.text(), (now - began).as_secs_f64());
-            tracing::info!(kind = "journey.fails", "{name}: {text} after {after:.0} s");
-        }
-        None => tracing::info!(kind = "journey.well", "{name}: succeeds again"),
-    }
 }
 
 async fn send(
@@ -131,17 +133,12 @@ async fn send(
         return Ok(());
     }
     let serializable = entry == EntryPoint::SerializableRead;
-    let mut request = client_calls::range(&Keys::One(Bytes::from_static(READ_KEY)));
+    let mut request = client_calls::range(&Keys::One(READ_KEY.into()));
     request.serializable = serializable;
     let answer = session.call(|client| async move { client.range(request).await }).await?;
     if !serializable {
         let revision = answer.header.map_or(0, |header| header.revision);
-        history.record_revision(
-            format!("get {}", String::from_utf8_lossy(READ_KEY)),
-            called,
-            revision,
-            false,
-        );
+        history.record_revision(format!("get {READ_KEY}"), called, revision, false);
     }
     Ok(())
 }

@@ -8,9 +8,8 @@ use bytes::Bytes;
 use super::client_history::{ClientHistory, HistoryData};
 use super::observers::MemberObservers;
 use super::transfer;
-use harness_checkers::Violation;
 use harness_checkers::linearizability::{self, Verdict};
-use harness_checkers::{lock, revisions, transfers, watch};
+use harness_checkers::{Violation, lock, revisions, transfers, watch};
 
 /// The number of violations that each checker may report.
 const VIOLATIONS_MAX: usize = 5;

@@ -7,16 +7,14 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
+use futures_util::future::{TryFutureExt, join_all};
 use harness_env::{Env, Lock};
 use harness_scenario::outcome::event_kind::APISERVER_FAILED;
 use harness_scenario::platform::{self, Keys, Schema};
 use harness_sim::World;
-use mini_apiserver::apiserver;
 use mini_apiserver::cluster::Description;
 use mini_apiserver::controllers::{self, LeaderLock, RateLimit};
-use mini_apiserver::scheduler;
-use mini_apiserver::{Version, current};
+use mini_apiserver::{Version, apiserver, current, scheduler};
 use tokio::time::{Duration, sleep};
 
 use crate::base::topology::{Topology, port};
@@ -110,56 +108,32 @@ impl ControlPlane {
         for master in &topology.masters {
             let installed = Arc::new(Lock::new(version));
             versions.push(installed.clone());
-            let unit = |name: &str, program: Program| {
-                let unit = Unit::new(world, &master.name, name, program);
-                unit.start();
-                unit
-            };
             let (api, release, keys) = (config.apiserver.clone(), installed.clone(), keys.clone());
-            let apiserver = unit(
-                APISERVER,
-                until_stopped(move |env| {
-                    let api = apiserver::Config { version: *release.lock(), ..api.clone() };
-                    run_apiserver(env, api, platform::ControlPlane::of(&keys.lock()))
-                }),
-            );
-            let local = master.port(port::APISERVER);
-            let manager = controllers::Config {
-                server: local,
-                leader_lock: config.leader_lock,
-                identity: master.name.clone(),
-                version,
-            };
-            let (mut housekeeping, release) =
-                (Description::new(local).housekeeping(), installed.clone());
+            let apiserver = until_stopped(move |env| {
+                let api = apiserver::Config { version: *release.lock(), ..api.clone() };
+                run_apiserver(env, api, platform::ControlPlane::of(&keys.lock()))
+            });
+            let (server, leader_lock) = (master.port(port::APISERVER), config.leader_lock);
+            let mut housekeeping = Description::new(server).housekeeping();
             housekeeping.root_certificate = Some(root_certificate.to_owned());
-            let manager = unit(
-                "kube-controller-manager",
-                until_stopped(move |env| {
-                    let manager =
-                        controllers::Config { version: *release.lock(), ..manager.clone() };
-                    let running =
-                        controllers::run_with_rate_limit(env, manager, housekeeping.clone(), limit);
-                    async move { running.await.map_err(|e| e.to_string()) }
-                }),
-            );
-            let scheduling = scheduler::Config {
-                server: local,
-                leader_lock: config.leader_lock,
-                identity: master.name.clone(),
-            };
-            let scheduling = unit(
-                "kube-scheduler",
-                until_stopped(move |env| {
-                    let (scheduling, version) = (scheduling.clone(), *installed.lock());
-                    async move {
-                        scheduler::run_release(env, scheduling, version)
-                            .await
-                            .map_err(|e| e.to_string())
-                    }
-                }),
-            );
-            let units = vec![apiserver, manager, scheduling];
+            let (name, release) = (master.name.clone(), installed.clone());
+            let manager = until_stopped(move |env| {
+                let (identity, version) = (name.clone(), *release.lock());
+                let config = controllers::Config { server, leader_lock, identity, version };
+                controllers::run_with_rate_limit(env, config, housekeeping.clone(), limit)
+                    .map_err(|error| error.to_string())
+            });
+            let config = scheduler::Config { server, leader_lock, identity: master.name.clone() };
+            let scheduler = until_stopped(move |env| {
+                let running = scheduler::run_release(env, config.clone(), *installed.lock());
+                running.map_err(|error| error.to_string())
+            });
+            let units = [
+                (APISERVER, apiserver),
+                ("kube-controller-manager", manager),
+                ("kube-scheduler", scheduler),
+            ];
+            let units = units.map(|(name, it)| Unit::started(world, &master.name, name, it)).into();
             masters.push(SupervisedMachine { host: master.clone(), units });
         }
         ControlPlane { masters, versions, keys }
@@ -201,9 +175,14 @@ impl ControlPlane {
     /// # Errors
     /// As [`Unit::restart`].
     pub async fn restart_apiservers(&self) -> Result<(), String> {
+        self.restart_apiservers_with(Duration::from_secs(5)).await
+    }
+
+    /// Restarts each apiserver and then pauses. This needs no working API.
+    pub(crate) async fn restart_apiservers_with(&self, pause: Duration) -> Result<(), String> {
         for unit in self.apiservers() {
             unit.restart(None).await?;
-            sleep(Duration::from_secs(5)).await;
+            sleep(pause).await;
         }
         Ok(())
     }

@@ -74,7 +74,7 @@ pub(crate) struct Record {
 #[derive(Clone)]
 pub(crate) struct Spec {
     /// Its name in messages.
-    name: String,
+    pub name: String,
     words: Vec<String>,
     number: u32,
     points: Points,

@@ -10,9 +10,8 @@ use std::time::Duration;
 
 use harness_env::WallTime;
 
-use harness_scenario::Journey;
-use harness_scenario::Scenario;
 use harness_scenario::outcome::{Sample, Severity, reached};
+use harness_scenario::{Journey, Scenario};
 
 /// The time between two checks, and the width of a bucket.
 const BUCKET: Duration = Duration::from_secs(10);

@@ -27,7 +27,7 @@ use crate::programs::pods::{self, ImagePrograms, ProgramImages};
 use crate::record::causal_chain;
 use crate::record::leaders::Leaders;
 use crate::services::external_systems::ExternalSystems;
-use crate::services::generated_objects;
+use crate::services::generated_objects::{self, Application};
 use crate::services::simulated_images::{Images, KEEPALIVE};
 use crate::steps::faults::FaultInjector;
 use crate::steps::runner::StepRunner;
@@ -75,10 +75,10 @@ async fn run_cluster(
     let mesh = parse("linkerd").to_owned();
 
     let leaders = Leaders::default();
-    let real_members = real.as_ref().and_then(|it| it.of_members(&leaders));
+    let real_etcd = real.as_ref().and_then(|it| it.of_members(&leaders));
     let certificates = Certificates::of(request, &topology.etcd)?;
     let keys = Arc::new(Lock::new(scenario.platform.control_plane.clone()));
-    let config_override = {
+    let configure = {
         let (leaders, certificates, keys) = (leaders.clone(), certificates.clone(), keys.clone());
         Arc::new(move |config: &mut server::Config| {
             config.observer = Some(leaders.on(&config.name));
@@ -86,14 +86,8 @@ async fn run_cluster(
             config.quota_bytes = Some(platform::ControlPlane::of(&keys.lock()).etcd_quota);
         })
     };
-    let etcd = Arc::new(Etcd::start_with(
-        world,
-        &topology.etcd,
-        members,
-        profile,
-        config_override,
-        real_members,
-    ));
+    let etcd =
+        Arc::new(Etcd::start_with(world, &topology.etcd, members, profile, configure, real_etcd));
     let listed = (0..members).map(|n| topology.etcd_client(n)).collect();
     let address = topology.api_balancer.port(port::APISERVER);
     let mut cluster = Description::new(address).release(version).etcd_servers(listed);
@@ -195,11 +189,7 @@ pub(super) fn finish(
 }
 
 /// Starts the load balancers. Returns the backends of the one in front of the apiservers.
-fn balance(
-    world: World,
-    topology: &Topology,
-    applications: &[generated_objects::Application],
-) -> Backends {
+fn balance(world: World, topology: &Topology, applications: &[Application]) -> Backends {
     let apiservers: Vec<_> = topology.masters.iter().map(|m| m.port(port::APISERVER)).collect();
     let backends = Backends::new(&apiservers);
     let servers = backends.clone();

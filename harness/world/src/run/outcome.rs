@@ -1,8 +1,8 @@
 //! Makes the outcome of a run from the report of the simulator.
 
 use harness_checkers::Violation;
-use harness_scenario::outcome::{self, RunRecord, StepOutcome};
-use harness_scenario::{Outcome, Request, RunError};
+use harness_scenario::outcome::{self, Machine, RunRecord, StepOutcome};
+use harness_scenario::{Calendar, Outcome, Request, RunError};
 use harness_sim::{ComponentState, FaultReport, Report, StateChange};
 
 use super::director;
@@ -30,11 +30,10 @@ pub(super) fn build_outcome<T>(
     report: Report<Result<(T, Option<programs::Record>), RunError>>,
     finish: impl FnOnce(&Request, T, &[harness_sim::Event]) -> SimulatedRun,
 ) -> Result<Outcome, RunError> {
-    let (run, record) = report.result.map_err(|error| match error {
-        RunError::Failed(why) => causal_chain::with_first_failures(why, &report.events).into(),
-        RunError::CannotRun(why) => {
-            RunError::CannotRun(causal_chain::with_first_failures(why, &report.events))
-        }
+    let (run, record) = report.result.map_err(|mut error| {
+        let (RunError::Failed(why) | RunError::CannotRun(why)) = &mut error;
+        *why = causal_chain::with_first_failures(std::mem::take(why), &report.events);
+        error
     })?;
     let SimulatedRun { mut state, samples, violations, irrelevant_factors } =
         finish(request, run, &report.events);
@@ -62,7 +61,7 @@ pub(super) fn build_outcome<T>(
             samples,
             timeline: timeline::timeline(events, &state.steps, calendar),
             faults: records,
-            machines: report.zones.into_iter().map(machine).collect(),
+            machines: report.zones.into_iter().map(|(name, zone)| Machine { name, zone }).collect(),
             state_changes: changes.map(|change| state_change(change, calendar)).collect(),
             downtimes: state.downtimes,
             leftover_sockets: state.leftover_sockets,
@@ -86,14 +85,7 @@ pub(super) fn build_outcome<T>(
     Ok(outcome)
 }
 
-fn machine((name, zone): (String, String)) -> outcome::Machine {
-    outcome::Machine { name, zone }
-}
-
-fn state_change(
-    change: StateChange,
-    calendar: &harness_scenario::Calendar,
-) -> outcome::StateChange {
+fn state_change(change: StateChange, calendar: &Calendar) -> outcome::StateChange {
     let state = match change.state {
         ComponentState::Running => outcome::ComponentState::Running,
         ComponentState::Paused => outcome::ComponentState::Paused,
@@ -109,7 +101,7 @@ fn fault(
     report: &FaultReport,
     events: &[harness_sim::Event],
     steps: &[StepOutcome],
-    calendar: &harness_scenario::Calendar,
+    calendar: &Calendar,
 ) -> outcome::FaultRecord {
     let at = |wall: i64| calendar.offset_of(harness_env::WallTime(wall));
     let event = injected_faults::step(report, events);
@@ -131,7 +123,7 @@ fn violation(found: Violation) -> outcome::Violation {
     outcome::Violation { checker, text, data_loss }
 }
 
-fn step_of(step: harness_sim::Step, calendar: &harness_scenario::Calendar) -> outcome::Event {
+fn step_of(step: harness_sim::Step, calendar: &Calendar) -> outcome::Event {
     let harness_sim::StepDescription { machine, process, kind, text } = step.description;
     outcome::Event {
         index: step.number as usize,
@@ -144,10 +136,7 @@ fn step_of(step: harness_sim::Step, calendar: &harness_scenario::Calendar) -> ou
     }
 }
 
-pub(super) fn event_of(
-    event: &harness_sim::Event,
-    calendar: &harness_scenario::Calendar,
-) -> outcome::Event {
+pub(super) fn event_of(event: &harness_sim::Event, calendar: &Calendar) -> outcome::Event {
     outcome::Event {
         index: event.id as usize,
         at: calendar.offset_of(harness_env::WallTime(event.wall)),

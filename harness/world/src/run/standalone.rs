@@ -15,7 +15,7 @@ use super::outcome::SimulatedRun;
 use crate::base::retry::OPERATOR_PATIENCE;
 use crate::base::standalone::{self, Machines};
 use crate::base::topology::port;
-use crate::base::unit::{StopSignal, SupervisedMachine, Unit, stop_requested};
+use crate::base::unit::{StopSignal, SupervisedMachine, Unit, unless_stopped};
 use crate::clients::client_context::ClientContext;
 use crate::clients::client_history::ClientHistory;
 use crate::clients::observers::MemberObservers;
@@ -201,14 +201,9 @@ impl StaffContext {
     ) where
         F: Future<Output = Result<(), String>> + Send + 'static,
     {
-        let mut stop_signal = stop_signal.clone();
-        self.world.start(&self.machines.clients.name, name, move |env| async move {
-            tokio::select! {
-                biased;
-                () = stop_requested(&mut stop_signal) => Ok(()),
-                result = program(env) => result,
-            }
-        });
+        let stop_signal = stop_signal.clone();
+        let program = move |env| unless_stopped(stop_signal, program(env));
+        self.world.start(&self.machines.clients.name, name, program);
     }
 
     /// The addresses that clients list: those of all members, including members that are added

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use harness_env::{Env, Rng};
 use http::{Method, StatusCode};
 use tokio::time::{Instant, sleep_until};
@@ -59,7 +60,6 @@ pub(super) async fn run_for(
             history: config.history.clone(),
             request_timeout: config.workload.patience,
             to,
-            name: journey.name.as_str().into(),
             journey,
         };
         let arrivals = Arrivals::of(&env, &customer.journey);
@@ -67,7 +67,7 @@ pub(super) async fn run_for(
         tasks.spawn(async move {
             let begin = |request| {
                 if duration.is_none_or(|duration| start.elapsed() < duration) {
-                    requests.spawn(customer.clone().send(request));
+                    requests.spawn(customer.clone().send(request).map(drop));
                 }
             };
             arrivals.run(begin).await
@@ -128,23 +128,23 @@ impl Arrivals {
 
 /// A customer that sends one request and records the result.
 #[derive(Clone)]
-struct Customer {
-    env: Env,
-    client: Client,
-    history: ClientHistory,
-    request_timeout: Duration,
-    to: SocketAddr,
-    name: Arc<str>,
-    journey: Arc<Journey>,
+pub(super) struct Customer {
+    pub env: Env,
+    pub client: Client,
+    pub history: ClientHistory,
+    pub request_timeout: Duration,
+    pub to: SocketAddr,
+    pub journey: Arc<Journey>,
 }
 
 impl Customer {
-    async fn send(self, request: Request) {
-        let (began, start) = (self.env.wall(), Instant::now());
+    /// Returns whether the request has succeeded in time.
+    pub async fn send(self, request: Request) -> bool {
+        let (began, start, journey) = (self.env.wall(), Instant::now(), &self.journey);
         let outgoing = OutgoingRequest {
             method: Method::POST,
             to: self.to,
-            host: &self.journey.path[0],
+            host: &journey.path[0],
             path: &format!("/{}", request.journey),
             body: to_json(&request),
             within: self.request_timeout,
@@ -153,10 +153,17 @@ impl Customer {
         let answer = self.client.send(outgoing).await;
         trace.called(start, &answer);
         let ok = answer.is_ok_and(|answer| answer.status == StatusCode::OK);
-        if ok && payment::books(&self.journey) {
+        if ok && journey.entry == EntryPoint::App && payment::books(journey) {
             self.history.acknowledge(&request.id, Approver::Cluster, request.amount);
         }
-        let failure = trace.end(&self.journey, start, ok);
-        self.history.samples.record_result(&self.name, began, self.env.wall(), failure);
+        let failure = trace.end(journey, start, ok);
+        let is_ok = failure.is_none();
+        self.history.samples.record_result(
+            &journey.name.as_str().into(),
+            began,
+            self.env.wall(),
+            failure,
+        );
+        is_ok
     }
 }

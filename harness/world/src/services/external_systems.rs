@@ -1,6 +1,5 @@
 //! The systems around the cluster: database, data centres, monitor and clients.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,12 +16,10 @@ use super::{Entries, api_journeys, customers, health_check, monitor};
 use crate::base::topology::{Host, Topology, port};
 use crate::base::unit::{Program, Unit};
 use crate::record::stop_condition::StopCondition;
-use harness_checkers::Violation;
-use harness_checkers::payments;
 use harness_checkers::payments::Books;
-use harness_scenario::Workload;
+use harness_checkers::{Violation, payments};
 use harness_scenario::outcome::Severity;
-use harness_scenario::{Scenario, Settings};
+use harness_scenario::{Scenario, Settings, Workload};
 
 /// How long the data centres may take to replay their advices after the clients have stopped.
 const RECONCILIATION_MAX: Duration = Duration::from_secs(300);
@@ -70,7 +67,7 @@ impl ExternalSystems {
     pub fn start(&self, world: World, topology: &Topology, apps: &[Application]) {
         let entry =
             |app: &Application| Some((app.name.clone(), topology.edge_balancer.port(app.entry?)));
-        let entries: Entries = apps.iter().filter_map(entry).collect::<BTreeMap<_, _>>();
+        let entries: Entries = apps.iter().filter_map(entry).collect();
         self.entries.lock().clone_from(&entries);
         for centre in &topology.data_centres {
             let config = data_centre::DataCentreConfig {
@@ -216,5 +213,5 @@ fn unit<F>(
     F: Future<Output = Result<(), String>> + Send + 'static,
 {
     let program: Program = Arc::new(move |env, _| Box::pin(program(env)));
-    Unit::new(world, &host.name, name, program).start();
+    Unit::started(world, &host.name, name, program);
 }

@@ -20,9 +20,8 @@ use super::pods::webhook::Webhooks;
 use super::pods::{dns, template};
 use super::service::{self, ServiceConfig};
 use crate::base::topology::{Topology, Worker, port};
-use harness_scenario::Scenario;
-use harness_scenario::Workload;
 use harness_scenario::platform::{Profile, Role};
+use harness_scenario::{Scenario, Workload};
 
 /// A program that can be started once.
 pub type Start = Box<dyn FnOnce(Env) -> BoxFuture<'static, Result<(), String>> + Send>;

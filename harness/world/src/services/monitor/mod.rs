@@ -122,27 +122,10 @@ async fn evaluate_alerts(
 }
 
 fn log_change(change: &Change) {
-    let percent = |alert: &Alert| (alert.success * 100.0).round();
-    match change {
-        Change::Fired(alert) => {
-            let Alert { journey, .. } = alert;
-            let percent = percent(alert);
-            tracing::info!(
-                kind = "alarm.raised",
-                journey = %journey,
-                percent,
-                "alert fires: {journey}, the cluster served {percent} % in the last minute"
-            );
-        }
-        Change::Resolved(alert) => {
-            let Alert { journey, .. } = alert;
-            let percent = percent(alert);
-            tracing::info!(
-                kind = "alarm.cleared",
-                journey = %journey,
-                percent,
-                "alert resolves: {journey}, the cluster served {percent} % in the last minute"
-            );
-        }
-    }
+    let (kind, verb, alert) = match change {
+        Change::Fired(alert) => ("alarm.raised", "fires", alert),
+        Change::Resolved(alert) => ("alarm.cleared", "resolves", alert),
+    };
+    let (journey, percent) = (&alert.journey, (alert.success * 100.0).round());
+    tracing::info!(kind, journey = %journey, percent, "alert {verb}: {journey}, the cluster served {percent} % in the last minute");
 }

@@ -39,7 +39,7 @@ fn client(env: &Env, hosts: &[&Host]) -> Client {
     Client::new(env, "auditor", Config { endpoints, generation: Generation::Grpc105 })
 }
 
-fn everything(serializable: bool) -> pb::RangeRequest {
+pub(super) fn everything(serializable: bool) -> pb::RangeRequest {
     let all = Bytes::from_static(b"\0");
     pb::RangeRequest { key: all.clone(), range_end: all, serializable, ..Default::default() }
 }

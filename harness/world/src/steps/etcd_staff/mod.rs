@@ -211,13 +211,7 @@ impl StaffContext {
 
     async fn get(&self, env: &Env, machine: &str, serializable: bool) -> String {
         let began = Instant::now();
-        let all = pb::RangeRequest {
-            key: Bytes::from_static(b"\0"),
-            range_end: Bytes::from_static(b"\0"),
-            count_only: true,
-            serializable,
-            ..Default::default()
-        };
+        let all = pb::RangeRequest { count_only: true, ..final_checks::everything(serializable) };
         let client = self.etcdctl(env, machine);
         match timeout(ETCDCTL_TIMEOUT, client.range(all)).await {
             Ok(Ok(answer)) if answer.count > 0 => "answered".to_owned(),

@@ -9,8 +9,7 @@ use super::text::describe_side;
 use super::*;
 use crate::base::topology::{API_BALANCER, Host, Topology};
 use crate::base::unit::Program;
-use harness_scenario::Scenario;
-use harness_scenario::{self as scenario, Source};
+use harness_scenario::{self as scenario, Scenario, Source};
 
 /// The scenario `ordinary-day` with a power loss of each target.
 fn scenario_with(names: &[&str]) -> Scenario {

@@ -8,6 +8,7 @@ use mini_apiserver::rest_client::Error;
 use serde_json::{Value, json};
 
 use super::ClusterStaff;
+use super::maintenance::MACHINE_PAUSE;
 use crate::base::retry::{RETRY_LIMIT, retry};
 use crate::base::wording::{join_names, log_no_effect};
 use crate::services::pods::{template, webhook};
@@ -161,7 +162,7 @@ impl ClusterStaff {
         let has_new_default = std::mem::replace(&mut old.default_priority, new.default_priority)
             != new.default_priority;
         if old != new {
-            self.restart_apiservers_in_turn(new.start_time).await?;
+            machines.control_plane.restart_apiservers_with(new.start_time + MACHINE_PAUSE).await?;
         }
         if has_new_default {
             self.delete(&format!("{CLASSES}/default")).await?;

@@ -18,7 +18,7 @@ use crate::cluster::cloud::{heartbeat, path_of, pods_on};
 use crate::services::generated_objects::MESH;
 
 /// The pause before the next machine, in which the load balancer finds the last one healthy.
-const MACHINE_PAUSE: Duration = Duration::from_secs(15);
+pub(super) const MACHINE_PAUSE: Duration = Duration::from_secs(15);
 
 fn release(name: Option<&str>) -> Option<Version> {
     name.map(|name| name.parse().expect("the file was checked"))
@@ -133,18 +133,6 @@ impl ClusterStaff {
             .await?;
             tracing::info!(kind = MACHINE_UPGRADED, "{} is upgraded", master.name);
             sleep(MACHINE_PAUSE).await;
-        }
-        Ok(())
-    }
-
-    /// Restarts each apiserver and gives it the time to start. This needs no working API.
-    pub(super) async fn restart_apiservers_in_turn(
-        &self,
-        start_time: Duration,
-    ) -> Result<(), String> {
-        for unit in self.context.machines.control_plane.apiservers() {
-            unit.restart(None).await?;
-            sleep(start_time + MACHINE_PAUSE).await;
         }
         Ok(())
     }

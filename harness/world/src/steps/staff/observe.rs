@@ -35,22 +35,17 @@ impl ClusterStaff {
 
     /// Alerts that fire.
     async fn alerts(&self) -> Vec<Evidence> {
-        let Some(alerts) = self.page(self.context.monitor, "/alarms").await else {
-            return Vec::new();
-        };
-        let alerts = alerts.as_array().cloned().unwrap_or_default();
+        let alerts = self.page(self.context.monitor, "/alarms").await.unwrap_or_default();
         let fails = |alert: &Value| {
             let journey = alert["journey"].as_str()?;
             Some(Evidence::new(format!("alert: the cluster does not serve {journey}"), &[journey]))
         };
-        alerts.iter().filter_map(fails).collect()
+        alerts.as_array().into_iter().flatten().filter_map(fails).collect()
     }
 
     /// Journeys whose success ratio in the last minute is below their objective.
     async fn missed_objectives(&self) -> Vec<Evidence> {
-        let Some(ratios) = self.page(self.context.monitor, "/success").await else {
-            return Vec::new();
-        };
+        let ratios = self.page(self.context.monitor, "/success").await.unwrap_or_default();
         let missed = |journey: &Journey| {
             let ratio = ratios[&journey.name].as_f64()?;
             let (name, percent) = (&journey.name, (ratio * 100.0).floor());
@@ -63,9 +58,7 @@ impl ClusterStaff {
 
     /// Nodes that are not ready.
     async fn lost_nodes(&self) -> Vec<Evidence> {
-        let Ok(list) = self.api.list("/api/v1/nodes?resourceVersion=0").await else {
-            return Vec::new();
-        };
+        let list = self.api.list("/api/v1/nodes?resourceVersion=0").await.unwrap_or_default();
         let nodes = list["items"].as_array().into_iter().flatten();
         let lost = nodes.filter(|node| !accessors::is_ready(node)).map(accessors::name);
         lost.map(|name| Evidence::new(format!("{name} is not ready"), &[name])).collect()
