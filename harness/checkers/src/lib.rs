@@ -10,6 +10,8 @@ pub mod lock;
 pub mod payments;
 pub mod raft;
 pub mod revisions;
+#[doc(hidden)]
+pub mod set;
 pub mod transfers;
 pub mod watch;
 

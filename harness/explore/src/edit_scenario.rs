@@ -5,7 +5,7 @@
 
 use toml::{Table, Value};
 
-use harness_scenario::{Action, Scenario, Source};
+use harness_scenario::{Action, Scenario, Setting, Settings, Source};
 
 /// The keys of a step that do not belong to its action.
 const STEP_KEYS: [&str; 6] = ["act", "at", "actor", "factor", "symptom", "doc"];
@@ -78,6 +78,35 @@ pub fn with_steps(
         }
         Some(())
     })
+}
+
+/// Returns the text of a scenario whose factors and numbers have `settings` as their defaults.
+pub(crate) fn with_defaults(source: &Source, settings: &Settings) -> Result<String, String> {
+    let mut text = table(source)?;
+    for (_, tables) in
+        text.iter_mut().filter(|(key, _)| ["factor", "number"].contains(&key.as_str()))
+    {
+        for table in tables.as_array_mut().into_iter().flatten().filter_map(Value::as_table_mut) {
+            let name = table.get("name").and_then(Value::as_str).unwrap_or_default();
+            match settings.iter().find(|it| it.0 == name).map(|it| it.1) {
+                Some(Setting::Whole(value)) => {
+                    _ = table.insert("default".to_owned(), (*value).into())
+                }
+                Some(Setting::Real(value)) => {
+                    _ = table.insert("default".to_owned(), (*value).into())
+                }
+                Some(Setting::Level(level)) => {
+                    let is_other = |it: &Value| {
+                        it.as_str().map_or_else(|| it.to_string(), str::to_owned) != *level
+                    };
+                    let levels = table.get_mut("levels").and_then(Value::as_array_mut);
+                    levels.into_iter().for_each(|levels| levels.sort_by_key(is_other));
+                }
+                None => {}
+            }
+        }
+    }
+    toml::to_string(&text).map_err(|error| error.to_string())
 }
 
 /// Returns the scenario with its keys in their usual spelling, and with its included file, so that

@@ -201,6 +201,11 @@ impl ProgressReporter for Bar {
         }
     }
 
+    fn report_early(&self, text: &str) {
+        text.lines()
+            .for_each(|line| output::print_message(&format!("{}\n", escape::terminal(line))));
+    }
+
     fn end(&self) {
         if let Some(bar) = self.0.lock().bar.take() {
             bar.finish_and_clear();

@@ -37,6 +37,7 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     }
     let file = format!("{}.json", scenario.name);
     analysis::check_replaceable("--cache", formats::FUZZ_RESULT, &folder.join(&file))?;
+    args.analysis.json.check(formats::FUZZ_RESULT)?;
     // A run stops at the target severity, so another target needs other runs. Seeds are searched in
     // parallel and may generate the same text, so each has its own cache.
     let kept = folder.join(args.target.name());
@@ -90,11 +91,10 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let stamped: Vec<_> = findings.iter().map(|one| formats::FUZZ_RESULT.stamp(one)).collect();
     let json = analysis::json(&stamped)?;
     analysis::save(&folder, &file, &json)?;
-    output::print_result(&match lasting {
-        _ if args.analysis.json => json,
+    args.analysis.json.print(&json, || match lasting {
         Some(lasting) => terminal::lasting_results(&scenario, &findings, lasting.quiet()),
         None => terminal::fuzz_results(&scenario, &findings),
-    });
+    })?;
     Ok(0)
 }
 
@@ -120,9 +120,5 @@ fn written<'s>(
         escape::shell(&file.to_string_lossy()),
         search.seed
     );
-    Ok(SavedFinding {
-        search,
-        file: Some(file),
-        replay: (found.repeats != Some(false)).then_some(replay),
-    })
+    Ok(SavedFinding { search, file: Some(file), replay: Some(replay) })
 }

@@ -36,10 +36,39 @@ pub fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     harness_env::real::replace_file(path, bytes)
 }
 
-/// Creates a progress bar with `len` steps, their rate and the time left. It is hidden if standard
-/// error is not a terminal.
+/// Creates a progress bar with `len` steps, their rate and the time left. If standard
+/// error is not a terminal, it prints a line every minute.
 pub fn bar(len: usize, message: &str) -> ProgressBar {
-    styled_bar(len, message, "{msg} {wide_bar} {pos}/{len} · {per_sec} · {eta} left")
+    let bar = styled_bar(len, message, "{msg} {wide_bar} {pos}/{len} · {per_sec} · {eta} left");
+    if !std::io::stderr().is_terminal() {
+        let interval = Duration::from_secs_f64(super::analysis::LINE_INTERVAL);
+        follow(&bar, format!("{message}: "), len, interval, |line| print_message(&line));
+    }
+    bar
+}
+
+/// Describes a bar after each `interval`, until it has ended.
+#[expect(clippy::disallowed_methods, reason = "progress does not influence a run")]
+fn follow(
+    bar: &ProgressBar,
+    start: String,
+    len: usize,
+    interval: Duration,
+    print: impl Fn(String) + Send + 'static,
+) {
+    let bar = bar.downgrade();
+    std::thread::spawn(move || {
+        for round in 1.. {
+            std::thread::sleep(interval);
+            let Some(bar) = bar.upgrade().filter(|bar| !bar.is_finished()) else { return };
+            let time = harness_report::terminal::duration((interval * round).as_secs_f64());
+            print(format!(
+                "{}{} of {len} after {time}\n",
+                escape::terminal(&start),
+                bar.position()
+            ));
+        }
+    });
 }
 
 /// Creates a progress bar for one of several parts of a task.
@@ -63,4 +92,16 @@ fn styled_bar(len: usize, message: &str, template: &str) -> ProgressBar {
     bar.set_message(escape::terminal(message));
     bar.enable_steady_tick(Duration::from_millis(500));
     bar
+}
+
+#[test]
+fn hidden_bar_is_described_until_it_has_ended() {
+    let (bar, (sender, lines)) = (ProgressBar::hidden(), std::sync::mpsc::channel());
+    bar.inc(2);
+    follow(&bar, "fuzzing: ".to_owned(), 5, Duration::from_millis(1), move |it| {
+        _ = sender.send(it)
+    });
+    assert!(lines.recv().expect("a line").starts_with("fuzzing: 2 of 5 after "));
+    bar.finish();
+    assert!(lines.iter().all(|line| line.ends_with('\n')));
 }

@@ -48,6 +48,13 @@ pub fn run(
             return Err(CliError::Usage(format!("--json: {}: {newer}", path.display())));
         }
     }
+    if let Some(path) = &args.history {
+        if scenario.commands.clients.is_empty() || path.as_os_str() == "-" {
+            let message = "--history needs the name of a file, and a [[client]] with a `command`";
+            return Err(CliError::Usage(message.to_owned()));
+        }
+        check_writable("--history", path)?;
+    }
     if let Some(tries) = args.search_luck {
         request.settings = search_luck::search(args, &request, tries, &engine(&args.workers))?;
     }
@@ -59,6 +66,10 @@ pub fn run(
     let written = events.map(EventFile::finish).transpose();
     let outcome = result?;
     written?;
+    if let Some((path, programs)) = args.history.as_ref().zip(outcome.real_programs.as_ref()) {
+        output::write(path, programs.history.as_bytes())
+            .map_err(|error| request::unwritable("--history", path, &error))?;
+    }
     if let Some(path) = &args.json {
         let mut text =
             serde_json::to_vec_pretty(&Format::OUTCOME.stamp(&outcome)).map_err(|error| {

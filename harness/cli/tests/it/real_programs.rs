@@ -237,3 +237,94 @@ fn program_that_cannot_run_is_wrong_use_in_every_command_and_as_an_image() {
         assert_eq!(output.status.code(), Some(2), "{output:?}");
     }
 }
+
+/// A set in a file, without a journey. Its reads are longer than the line of an event. With `reads=lossy`, they lack
+/// the first element once the store has lost its power.
+const SET: &str = r#"
+world = "machines"
+factor = [{ name = "reads", kind = "environment", levels = ["whole", "lossy"] }]
+machine = [{ name = "store", command = "echo >> boots; sync; exec sleep 1000" }]
+check = [{ name = "history", command = 'grep -q "\"f\":\"add\"" $HISTORY' }]
+
+[[client]]
+on = "store"
+command = '''
+op() { echo "{\"type\": \"$1\", \"f\": \"$2\", \"value\": $3}"; }
+while sleep 2; do
+    n=\"$(date +%s)$(printf %0900d 0)\"
+    op invoke add $n; echo $n >> set; sync; op ok add $n
+    [ $FACTOR_READS = lossy ] && first=$(wc -l < boots) || first=1
+    op invoke read null; op ok read "[$(tail -n +$first set | paste -sd,)]"
+done
+'''
+"#;
+
+#[test]
+fn set_is_checked_and_exported_without_a_journey() {
+    if !can_run() {
+        return;
+    }
+    let folder = Folder::new("real-set");
+    let steps = ["at = '+5s', action = 'kill', on = 'store'"];
+    let (file, history) = (file(&folder, SET, &steps), folder.path("history.json"));
+    let (status, outcome) = run(&[&file, "--history", &history]);
+    assert_eq!((status, outcome["severity"].as_str()), (0, Some("ok")), "{outcome}");
+    assert!(outcome["real_programs"]["notes"].to_string().contains("checked in the set"));
+    let history = parse(&std::fs::read_to_string(history).expect("a file"));
+    let last = history
+        .as_array()
+        .expect("a list")
+        .iter()
+        .rfind(|it| it["type"] == "ok" && it["f"] == "read");
+    assert!(last.expect("a read")["value"].to_string().len() > 4096);
+
+    let (status, outcome) = run(&[&file, "--set", "reads=lossy"]);
+    assert_eq!((status, outcome["severity"].as_str()), (1, Some("data-loss")));
+    assert!(outcome["violations"][0]["text"].to_string().contains("the set has lost 1 of"));
+    let page = folder.path("page.html");
+    assert!(anatomy(&["report", "--run", &file, "-o", &page]).status.success());
+    let explained = anatomy(&[
+        "explain",
+        &file,
+        "--set",
+        "reads=lossy",
+        "--necessity-seeds",
+        "1",
+        "--cache",
+        &folder.path("cache"),
+    ]);
+    let early = String::from_utf8_lossy(&explained.stderr);
+    assert!(early.contains("seed 0: data-loss\n  with reads=whole: ok\n"), "{explained:?}");
+    assert_rejected(&["run", "quiet-etcd", "--history", &page], &["--history", "[[client]]"]);
+}
+
+#[test]
+fn finding_has_the_message_of_its_check_and_fails_as_it_is_saved() {
+    if !can_run() {
+        return;
+    }
+    let folder = Folder::new("real-finding");
+    let (file, cache) = (file(&folder, SET, &[]), folder.path("cache"));
+    let output = anatomy(&[
+        "fuzz",
+        &file,
+        "--set",
+        "reads=lossy",
+        "--seeds",
+        "0..2",
+        "--budget",
+        "0",
+        "--cache",
+        &cache,
+    ]);
+    let page = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        page.contains("data-loss: set") && page.contains("set: the set has lost"),
+        "{output:?}"
+    );
+    let finds = parse(&std::fs::read_to_string(format!("{cache}/test.json")).expect("a file"));
+    let find =
+        finds.as_array().expect("a list").iter().find(|it| it["file"].is_string()).expect("a find");
+    let saved = find["file"].as_str().expect("a path");
+    assert_eq!(run(&[saved, "--seed", &find["seed"].to_string()]).1["severity"], "data-loss");
+}

@@ -117,6 +117,15 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
     let but_for = but_for(runs, &base, target)?;
     let steps = but_for_steps(runs, &base, target)?;
     let reaches = base.reaches(target);
+    // Runs of real programs are slow, and a rare finding needs many other seeds.
+    if plan.pairs > 0 && runs.scenario().has_real_programs(&plan.settings) {
+        let mut text = format!("seed {}: {}", plan.seed, base.severity.name());
+        for change in but_for.iter().chain(&steps) {
+            text +=
+                &format!("\n  with {}={}: {}", change.factor, change.to, change.severity.name());
+        }
+        runs.report_early(&text);
+    }
     // Moving a step can only show what prevents `target`.
     let order = if reaches { order(runs, &base, target)? } else { Vec::new() };
     let windows = match plan.timing && reaches {

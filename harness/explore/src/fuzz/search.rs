@@ -72,10 +72,11 @@ pub struct Finding {
     pub repeats: Option<bool>,
     /// The severity of the whole run with them, which can be above the target.
     pub severity: Severity,
-    /// What users lose in that run, and where their requests fail.
+    /// The first violation of each checker in that run, in a line each. Without one, what users lose, and where
+    /// their requests fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<String>,
-    /// The text of the scenario with the injections.
+    /// The text of the scenario with the injections, and with the settings of the search as its defaults.
     pub text: String,
 }
 
@@ -156,10 +157,19 @@ pub(super) fn with_whole_run(
 ) -> Result<Search, String> {
     if let Some(found) = &mut search.found {
         let schedule = Schedule { injections: found.injections.clone() };
-        let changed = Arc::new(schedule.apply_to(&plan.source, &plan.scenario)?.1);
+        let (source, changed) = schedule.apply_to(&plan.source, &plan.scenario)?;
+        let changed = Arc::new(changed);
         let query = RunQuery::new(plan.settings.clone(), search.seed, Extent::FullRun);
         let row = open(&changed, search.seed)?.execute("fuzzing", &[query])?.remove(0);
-        (found.severity, found.loss) = (row.severity, crate::story::largest_loss(&changed, &row));
+        let mut violations = Vec::from_iter(row.violations.iter());
+        violations.dedup_by_key(|it| it.checker.clone());
+        let violations = violations.iter().map(|it| format!("{}: {}", it.checker, it.text));
+        let violations = Some(Vec::from_iter(violations).join("\n")).filter(|it| !it.is_empty());
+        found.loss = violations.or_else(|| crate::story::largest_loss(&changed, &row));
+        found.severity = row.severity;
+        if plan.settings.non_defaults(&plan.scenario).next().is_some() {
+            found.text = crate::edit_scenario::with_defaults(&source, &plan.settings)?;
+        }
     }
     Ok(search)
 }

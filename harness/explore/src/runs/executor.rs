@@ -139,6 +139,11 @@ impl<'a> Runs<'a> {
         self.progress.expect_runs(remaining);
     }
 
+    /// Reports a result that is known before the analysis ends.
+    pub(crate) fn report_early(&self, text: &str) {
+        self.progress.report_early(text);
+    }
+
     /// Returns the cost so far.
     pub fn stats(&self) -> RunStats {
         *self.stats.lock()

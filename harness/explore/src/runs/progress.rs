@@ -14,6 +14,9 @@ pub trait ProgressReporter: Sync {
     fn end(&self);
     /// Reports about how many runs the analysis still needs, including those of the current queries.
     fn expect_runs(&self, _remaining: usize) {}
+    /// Reports a result that is known before the analysis ends.
+    #[doc(hidden)]
+    fn report_early(&self, _text: &str) {}
 }
 
 /// Reports nothing.

@@ -10,6 +10,7 @@ use super::text::{command, heading, paragraph};
 use harness_analysis::stats::wilson;
 use harness_explore::counterfactual::removal::describe_action;
 use harness_explore::fuzz::{Failure, Finding, SavedFinding};
+use harness_scenario::outcome::Severity;
 use harness_scenario::{Action, Scenario, escape};
 
 type Find<'t> = (&'t SavedFinding<'t>, &'t Finding);
@@ -39,22 +40,28 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
     );
     note(&mut page, &evidence);
     // Schedules with the same kinds of injections and the same failure are one row.
-    let mut sorts: BTreeMap<(Vec<&str>, Failure), Vec<Find>> = BTreeMap::new();
+    let mut sorts: BTreeMap<(Vec<&str>, Failure, bool), Vec<Find>> = BTreeMap::new();
     for (one, found) in finds {
         let failure = match &found.failure {
             Failure::Severity(target) => Failure::Severity(found.severity.max(*target)),
             other => other.clone(),
         };
-        sorts.entry((found.kinds(), failure)).or_default().push((one, found));
+        sorts
+            .entry((found.kinds(), failure, found.severity == Severity::DataLoss))
+            .or_default()
+            .push((one, found));
     }
     let mut sorts: Vec<_> = sorts.into_iter().collect();
-    sorts.sort_by_key(|((kinds, _), all)| (std::cmp::Reverse(all.len()), kinds.len()));
+    sorts.sort_by_key(|((kinds, ..), all)| (std::cmp::Reverse(all.len()), kinds.len()));
     let mut table = Table::new(&["count", "failure", "minimal schedule"]);
-    for ((kinds, failure), all) in &sorts {
+    for ((kinds, failure, is_loss), all) in &sorts {
         let how = match failure {
             Failure::Severity(severity) => severity.name().to_owned(),
             Failure::Lasting(severity) => format!("{}, lasting", severity.name()),
-            Failure::Checkers(names) => names.iter().cloned().collect::<Vec<_>>().join(", "),
+            Failure::Checkers(names) => {
+                let severity = if *is_loss { Severity::DataLoss.name() } else { "violation" };
+                format!("{severity}: {}", names.iter().cloned().collect::<Vec<_>>().join(", "))
+            }
         };
         let kinds = match kinds.is_empty() {
             true => "none: the seed fails without injections".to_owned(),
@@ -72,19 +79,21 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
             let first = format!("  {}  ", scenario.calendar.time(at));
             paragraph(&mut page, &first, 12, &steps(&injection.steps));
         }
-        found.loss.iter().for_each(|loss| paragraph(&mut page, "  ", 2, loss));
+        found
+            .loss
+            .iter()
+            .flat_map(|it| it.lines())
+            .for_each(|loss| paragraph(&mut page, "  ", 2, loss));
         if !found.minimal {
             paragraph(&mut page, "  ", 2, "(may not be minimal: the budget ran out)");
         }
         if found.repeats == Some(false) {
-            let file = one.file.as_ref().map(|it| it.display().to_string()).unwrap_or_default();
             paragraph(
                 &mut page,
                 "  ",
                 2,
-                &format!("Two runs of {file} with this seed differ, so it has no replay."),
+                "Two runs with this seed differ, so the command may not fail every time.",
             );
-            continue;
         }
         command(&mut page, 2, one.replay.as_deref().unwrap_or_default());
     }

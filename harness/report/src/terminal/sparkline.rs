@@ -16,7 +16,9 @@ const SUMMARY_WIDTH: usize = 20;
 
 /// Renders a sparkline for every journey over the last act.
 pub(super) fn sparklines(scenario: &Scenario, outcome: &Outcome) -> String {
-    let Some(act) = outcome.main_period() else { return String::new() };
+    let Some(act) = outcome.main_period().filter(|_| !outcome.journeys.is_empty()) else {
+        return String::new();
+    };
     let names = outcome.journeys.iter().map(|journey| journey.name.chars().count());
     let name_width = names.max().unwrap_or(0);
     let room = WIDTH.saturating_sub(2 + name_width + 1 + SUMMARY_WIDTH).max(10);

@@ -15,6 +15,10 @@ pub struct RealPrograms {
     pub notes: Vec<String>,
     /// The output of those that have crashed or failed.
     pub logs: Vec<ProgramLog>,
+    /// The operations that clients have printed, as the text of `run --history`. A stored outcome lacks them.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub history: String,
 }
 
 /// Lines of a program, each with its time in seconds from the scenario's zero.

@@ -125,7 +125,7 @@ pub(super) fn is_of_machines(file: &File) -> bool {
 /// Reads the files without a `text` from the folder of the file `from`, and notes the factors that commands use.
 /// Returns whether it has read one.
 pub(super) fn load(file: &mut File, from: &str) -> Result<bool, Problem> {
-    let mut has_read = false;
+    let (mut has_read, is_of_machines) = (false, is_of_machines(file));
     for WrittenFile { path, text } in &mut file.file {
         let mut parts = Path::new(path.get_ref()).components().peekable();
         if parts.peek().is_none() || !parts.all(|it| matches!(it, Component::Normal(_))) {
@@ -153,7 +153,9 @@ pub(super) fn load(file: &mut File, from: &str) -> Result<bool, Problem> {
     let files = file.file.iter().filter_map(|it| it.text.as_ref());
     let texts: Vec<&String> = commands.map(Spanned::get_ref).chain(files).collect();
     let names = file.factor.iter().map(|it| &it.name).chain(file.number.iter().map(|it| &it.name));
-    for name in names.map(Spanned::get_ref).filter(|name| known_names::levels(name).is_none()) {
+    // Without etcd, the names of its switches are free.
+    let is_free = |name: &&String| is_of_machines || known_names::levels(name).is_none();
+    for name in names.map(Spanned::get_ref).filter(is_free) {
         if texts.iter().any(|text| commands::has_word(text, &commands::variable(name))) {
             file.parameters.insert(name.clone());
         }

@@ -119,7 +119,7 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
         world,
         cluster,
         versions: versions(file)?,
-        workload: workload(&file.workload, &services, &platform, world)?,
+        workload: workload(file, &services, &platform, world)?,
         constraints: constraint::constraints(&file.constraint, &Named::factors(&factors))?,
         numbers,
         clients: client::clients(&file.client)?,
@@ -227,16 +227,21 @@ fn versions(file: &File) -> Result<BTreeMap<String, String>, Problem> {
 }
 
 fn workload(
-    file: &file::Workload,
+    whole: &File,
     services: &[Service],
     platform: &Platform,
     world: SystemKind,
 ) -> Result<Workload, Problem> {
+    let file = &whole.workload;
+    if file.journey.is_empty() && !(whole.client.is_empty() && whole.check.is_empty()) {
+        let patience = file.patience.as_ref().map_or(Ok(CLIENT_PATIENCE), patience)?;
+        return Ok(Workload { patience, journeys: Vec::new() });
+    }
     distinct("the journey", file.journey.iter().map(|journey| &journey.name))?;
-    let Some(patience) = &file.patience else {
+    let Some(written) = &file.patience else {
         let message = match file.journey.is_empty() {
             true => {
-                "missing [workload]: every scenario needs `patience` and a [[workload.journey]]"
+                "missing [workload]: a scenario without clients or checks needs `patience` and a [[workload.journey]]"
             }
             false => "missing `patience` in [workload]: the timeout of a user",
         };
@@ -244,15 +249,21 @@ fn workload(
     };
     if file.journey.is_empty() {
         let message = "missing [[workload.journey]]: the workload needs at least one journey";
-        return Err(problem(patience.span(), message));
+        return Err(problem(written.span(), message));
     }
-    if duration(patience)? > limits::PATIENCE_MAX {
-        return Err(problem(patience.span(), "`patience` can be at most an hour"));
-    }
+    let patience = patience(written)?;
     let services = Named::new("the service", services, |service| &service.name);
     let journeys: Result<_, _> =
         file.journey.iter().map(|j| journey(j, &services, platform, world)).collect();
-    Ok(Workload { patience: duration(patience)?, journeys: journeys? })
+    Ok(Workload { patience, journeys: journeys? })
+}
+
+/// The `patience` of a file that has only clients or checks.
+const CLIENT_PATIENCE: std::time::Duration = std::time::Duration::from_secs(2);
+
+fn patience(written: &toml::Spanned<String>) -> Result<std::time::Duration, Problem> {
+    let patience = Some(duration(written)?).filter(|it| *it <= limits::PATIENCE_MAX);
+    patience.ok_or_else(|| problem(written.span(), "`patience` can be at most an hour"))
 }
 
 pub(super) const WORLDS: [&str; 4] = ["kubernetes", "bank", "etcd", "machines"];
@@ -376,7 +387,9 @@ fn check_factors(file: &File, world: SystemKind, acts: &[Act]) -> Result<(), Pro
     for factor in &file.factor {
         let name = factor.name.get_ref();
         if file.parameters.contains(name) {
-            if governors.contains_key(name) || known_names::levels(name).is_some() {
+            let is_known =
+                !super::commands::is_of_machines(file) && known_names::levels(name).is_some();
+            if governors.contains_key(name) || is_known {
                 let message = format!(
                     "`{name}` stands in braces, so it cannot also decide a step, a version or a switch"
                 );

@@ -7,17 +7,17 @@ use std::time::Duration;
 use harness_checkers::Violation;
 use harness_env::Env;
 use harness_scenario::Scenario;
-use harness_scenario::commands::{Check, Client, Commands};
+use harness_scenario::commands::{Check, Client};
 use harness_scenario::outcome::{self, FailureReason};
 use harness_sim::World;
 use harness_vtime::Exit;
 use tokio::time::{sleep, timeout};
 
-use super::client_history::ClientHistory;
 use super::journeys::send_at_rate;
 use super::operations::Operations;
+use super::printed::Printed;
 use crate::base::unit::{Program, Unit, stop_requested, unless_stopped};
-use crate::programs::{Programs, Spec};
+use crate::programs::{Programs, Role, Spec};
 use crate::record::telemetry::Located;
 
 /// The name of the violation if a client fails.
@@ -30,16 +30,16 @@ pub(crate) fn start_clients(
     world: World,
     programs: &Programs,
     scenario: &Scenario,
-    history: &ClientHistory,
+    printed: &Printed,
 ) -> Vec<Unit> {
-    let mut units = Vec::new();
+    let (mut units, history) = (Vec::new(), &printed.history);
     for (index, client) in scenario.commands.clients.iter().enumerate() {
-        let shared = (programs.clone(), client.clone(), history.clone());
+        let shared = (programs.clone(), client.clone(), printed.clone());
         let program: Program = Arc::new(move |env, mut stop_signal| {
-            let (programs, client, history) = shared.clone();
+            let (programs, client, printed) = shared.clone();
             Box::pin(async move {
                 let (operations, mut asked) =
-                    (Operations::new(index, history), stop_signal.clone());
+                    (Operations::new(index, printed), stop_signal.clone());
                 let run =
                     run_client(&programs, &env, &client, operations, stop_requested(&mut asked));
                 let limit = async {
@@ -77,7 +77,7 @@ async fn run_client(
     mut operations: Operations,
     stop: impl Future<Output = ()> + Send,
 ) {
-    let spec = Spec::of(&client.name, &client.command);
+    let spec = Spec::of(&client.name, &client.command).with_role(Role::Client);
     let ended = programs.run(env, &spec, stop, |line| operations.read(line)).await;
     let label = format!("{} on {}", client.name, client.command.machine);
     programs.check_started(&label, &ended).await;
@@ -108,20 +108,9 @@ async fn request(
     Some(((failure, env.identity().machine.clone()), text))
 }
 
-/// Runs the checks in turn. It notes how many operations were checked, so that none is not taken for success.
-pub(crate) async fn run_checks(
-    world: World,
-    programs: &Programs,
-    commands: &Commands,
-    history: &ClientHistory,
-) {
-    match history.data().operations.iter().filter(|it| it.answer().is_some()).count() {
-        _ if commands.clients.is_empty() => {}
-        0 => programs.note("linearizability is not checked: no client has printed an operation that succeeded. If one should have, \
-              see that it flushes its output".to_owned()),
-        count => programs.note(format!("operations that succeeded and are checked for linearizability: {count}")),
-    }
-    for check in &commands.checks {
+/// Runs the checks, one after the other.
+pub(crate) async fn run_checks(world: World, programs: &Programs, checks: &[Check]) {
+    for check in checks {
         let (programs, own, name) =
             (programs.clone(), check.clone(), format!("check-{}", check.name));
         let run = move |env| run_check(programs, env, own);
@@ -131,7 +120,7 @@ pub(crate) async fn run_checks(
 
 async fn run_check(programs: Programs, env: Env, check: Check) -> Result<(), String> {
     let label = format!("the check {}", check.name);
-    let spec = Spec::of(&label, &check.command);
+    let spec = Spec::of(&label, &check.command).with_role(Role::Check);
     let ended = timeout(check.within, programs.run(&env, &spec, pending(), |_| Ok(()))).await.ok();
     let (text, data_loss) = match &ended {
         Some(ended) if ended.exit == Exit::Status(0) => return Ok(()),

@@ -10,6 +10,7 @@ pub mod lease;
 pub mod lock;
 pub mod observers;
 mod operations;
+pub mod printed;
 pub mod reader;
 pub mod run_checkers;
 pub mod session;

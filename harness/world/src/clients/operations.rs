@@ -1,4 +1,4 @@
-//! Reads the operations that a client prints as lines of JSON, for the checker of linearizability.
+//! Reads the operations that a client prints as lines of JSON.
 //!
 //! The lines have the keys of Jepsen's histories. A line is read at the moment at which it is written, so the time of
 //! an operation is that of its two lines.
@@ -6,21 +6,23 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
-use harness_checkers::linearizability::Outcome;
-use harness_checkers::linearizability::kv::{Compare, Keys, Reply, Request, Step};
 use serde_json::Value;
 
-use super::client_history::ClientHistory;
+use super::printed::{End, Operation, Printed};
 
-/// In a history, the first process of a client has the client's number, and each further one this much more.
+/// In a violation, the first process of a client has the client's number, and each further one this much more.
 const NUMBER_STEP: usize = 1000;
 /// So many operations cannot begin and end at one moment, unless their lines were held back.
 const INSTANT_MAX: usize = 20;
+/// The values of `type`.
+const TYPES: [&str; 4] = ["invoke", "ok", "fail", "info"];
+/// Names that a client may have used for `key` and `value`. To take them for missing would give false violations.
+const MISNOMERS: [(&str, &[&str]); 2] =
+    [("key", &["k", "register"]), ("value", &["v", "val", "values", "result"])];
 
 /// The operations of one client.
 pub(super) struct Operations {
-    history: ClientHistory,
+    printed: Printed,
     first: usize,
     /// The number of each of its processes, and the operation that this has open.
     processes: BTreeMap<String, (usize, Option<usize>)>,
@@ -29,53 +31,98 @@ pub(super) struct Operations {
 }
 
 impl Operations {
-    pub fn new(index: usize, history: ClientHistory) -> Self {
+    pub fn new(index: usize, printed: Printed) -> Self {
         let first = index + 1;
-        Operations { history, first, processes: BTreeMap::new(), instant: Default::default() }
+        Operations { printed, first, processes: BTreeMap::new(), instant: Default::default() }
     }
 
     /// Records a line, if it is one of an operation.
+    ///
+    /// # Errors
+    /// The operation is malformed.
     pub fn read(&mut self, line: &str) -> Result<(), String> {
-        let wrong = |why: &str| format!("{why}: {line}");
-        let entry = match serde_json::from_str::<Value>(line) {
-            Ok(entry) if entry.get("f").is_some() || entry["type"] == "invoke" => entry,
-            Err(_)
-                if line.starts_with('{') && ["\"f\"", "'f'"].iter().any(|it| line.contains(it)) =>
-            {
-                return Err(wrong(
-                    "an operation has to be one line of JSON, of at most 4096 bytes",
-                ));
+        let wrong = |why: String| {
+            let shown: String = line.chars().take(300).collect();
+            format!("{why}: {shown}{}", if shown.len() < line.len() { "…" } else { "" })
+        };
+        let entry: Option<Value> = serde_json::from_str(line).ok();
+        let is_operation =
+            |it: &&Value| it.get("f").is_some() && TYPES.iter().any(|kind| it["type"] == *kind);
+        if let Some(entry) = entry.as_ref().filter(is_operation) {
+            return self.record(entry).map_err(wrong);
+        }
+        let text: String = line.split_whitespace().collect();
+        let has = |form: &str| TYPES.iter().any(|kind| text.contains(&form.replace("TYPE", kind)));
+        let is_json = has(r#""type":"TYPE""#) && text.contains(r#""f":"#);
+        let form = match &entry {
+            None if is_json && line.starts_with('{') => {
+                return Err(wrong("an operation has to be one line of JSON".to_owned()));
+            }
+            None if is_json => "JSON behind other text",
+            None if has(":type:TYPE") && text.contains(":f:") => "EDN",
+            None if has("'type':'TYPE'") && text.contains("'f':") => "a dictionary of Python",
+            Some(Value::Array(_)) if is_json => "a list of JSON objects",
+            Some(entry) if entry["type"] == "invoke" => "JSON without `f`",
+            Some(entry) if entry.get("f").is_some() && has(r#""type":":TYPE""#) => {
+                "JSON with a colon before the `type`"
             }
             _ => return Ok(()),
         };
+        self.printed.note_unread(form);
+        Ok(())
+    }
+
+    fn record(&mut self, entry: &Value) -> Result<(), String> {
+        let (key, value) = (&entry["key"], &entry["value"]);
+        let f = entry["f"].as_str().ok_or("`f` has to be text")?;
+        let is_checked = ["read", "write", "cas", "add"].contains(&f);
+        for (name, others) in MISNOMERS.iter().filter(|it| is_checked && entry.get(it.0).is_none())
+        {
+            let is_needed = *name == "key" || (f == "read") == (entry["type"] == "ok");
+            if let Some(other) = others.iter().find(|it| is_needed && entry.get(it).is_some()) {
+                return Err(format!("write `{name}` in place of `{other}`"));
+            }
+        }
         let next = self.first + NUMBER_STEP * self.processes.len();
         let (number, open) =
             self.processes.entry(entry["process"].to_string()).or_insert((next, None));
-        let kind = entry["type"].as_str().unwrap_or_default();
-        if kind == "invoke" {
-            *open = Some(
-                self.history.begin_operation(*number as u32, &request(&entry).map_err(wrong)?),
-            );
+        let (now, mut all) = (self.printed.history.moment(), self.printed.operations());
+        if entry["type"] == "invoke" {
+            let is_pair = value.as_array().is_some_and(|it| it.len() == 2);
+            let mistake = match f {
+                "read" if is_pair && key.is_null() => {
+                    "give `key` and `value` apart, and not as a pair"
+                }
+                "write" | "add" if value.is_null() => "the `value` is missing",
+                "cas" if !is_pair || value[1].is_null() => {
+                    "the `value` of cas has to be [OLD, NEW]"
+                }
+                _ => "",
+            };
+            if !mistake.is_empty() {
+                return Err(mistake.to_owned());
+            }
+            *open = Some(all.len());
+            let (client, f, key, value) =
+                (*number as u32, f.into(), key.clone(), value.to_string().into());
+            all.push(Operation { client, f, key, value, called: now, end: None });
             return Ok(());
         }
-        if !["ok", "fail", "info"].contains(&kind) {
-            return Err(wrong("`type` has to be invoke, ok, fail or info"));
-        }
-        let index =
-            open.take().ok_or_else(|| wrong("its `process` has no line with the type invoke"))?;
-        let operation = self.history.data().operations[index].clone();
-        let now = self.history.moment();
-        let reply = match &operation.request.success[..] {
-            [Step::Get(Keys::One(key))] => Reply::Got(
-                bytes(&entry["value"]).map(|value| (key.clone(), value)).into_iter().collect(),
-            ),
-            _ => Reply::Put,
+        let Some(index) = open.take() else {
+            // Jepsen's nemesis prints only `info`.
+            let is_remark = entry["type"] == "info" && !is_checked;
+            return is_remark
+                .then_some(())
+                .ok_or("its `process` has no line with the type invoke".to_owned());
         };
-        match kind {
-            "ok" => self.history.end_operation(index, Outcome::Ok(reply.into(), now)),
-            "fail" => self.history.end_operation(index, Outcome::Failed),
-            _ => {}
+        let operation = &mut all[index];
+        if *operation.f != *f || !(key.is_null() || *key == operation.key) {
+            let why = "it does not end the open operation of its process; give concurrent operations a `process` each";
+            return Err(why.to_owned());
         }
+        let kind = TYPES.into_iter().find(|kind| entry["type"] == *kind).unwrap_or_default();
+        let value = (f == "read" || !value.is_null()).then(|| value.to_string().into());
+        operation.end = Some(End { kind, value, at: now });
         if kind == "ok" && operation.called.at == now.at {
             self.instant = (now.at, if self.instant.0 == now.at { self.instant.1 + 1 } else { 1 });
         }
@@ -86,88 +133,5 @@ impl Operations {
     }
 }
 
-fn request(entry: &Value) -> Result<Request, &'static str> {
-    let key = bytes(&entry["key"]).unwrap_or_else(|| Bytes::from_static(b"register"));
-    let put =
-        |value| Ok(Step::Put(key.clone(), bytes(value).ok_or("the value to write is missing")?));
-    match (entry["f"].as_str(), entry["value"].as_array().map(Vec::as_slice)) {
-        (Some("read"), _) => Ok(Step::Get(Keys::One(key)).into()),
-        (Some("write"), _) => put(&entry["value"]).map(Request::from),
-        (Some("cas"), Some([old, new])) => {
-            let compare = bytes(old).map_or(Compare::Exists(key.clone(), false), |old| {
-                Compare::Value(key.clone(), old)
-            });
-            Ok(Request { compare: vec![compare], success: vec![put(new)?], failure: Vec::new() })
-        }
-        (Some("cas"), _) => Err("the `value` of cas has to be [OLD, NEW]"),
-        _ => Err("`f` has to be read, write or cas"),
-    }
-}
-
-/// Returns a key or a value. Stores return as text what was written as a number, so the two are equal.
-fn bytes(value: &Value) -> Option<Bytes> {
-    match value {
-        Value::Null => None,
-        Value::String(text) => Some(text.clone().into()),
-        other => Some(other.to_string().into()),
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use harness_checkers::linearizability::{self, Verdict};
-
-    use super::*;
-
-    /// Returns whether the lines are linearizable.
-    fn check(lines: &[&str]) -> Result<bool, String> {
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-        runtime.expect("a runtime").block_on(async {
-            let history = ClientHistory::new(None);
-            let mut operations = Operations::new(0, history.clone());
-            lines.iter().try_for_each(|line| operations.read(line))?;
-            let report =
-                linearizability::check(&history.data().operations, linearizability::BUDGET);
-            Ok(matches!(report.verdict, Verdict::Linearizable))
-        })
-    }
-
-    const WRITE: &str = r#"{"type": "invoke", "f": "write", "key": "a", "value": 1}"#;
-    const READ: &str = r#"{"type": "invoke", "f": "read", "key": "a", "process": 2}"#;
-
-    #[test]
-    fn read_has_to_see_a_write_that_has_ended() {
-        let history = |end: &str, value: &str| {
-            let end = format!(r#"{{"type": "{end}", "f": "write"}}"#);
-            let read = format!(r#"{{"type": "ok", "f": "read", "value": {value}, "process": 2}}"#);
-            check(&[WRITE, "a line of a log", r#"{"level": "info"}"#, &end, READ, &read])
-                .expect("valid lines")
-        };
-        let seen = ["ok", "fail", "info"].map(|end| [history(end, "\"1\""), history(end, "null")]);
-        assert_eq!(seen, [[true, false], [false, true], [true, true]]);
-    }
-
-    #[test]
-    fn cas_succeeds_only_with_the_old_value() {
-        let ok = r#"{"type": "ok", "f": "cas"}"#;
-        let cas = |value: &str| format!(r#"{{"type": "invoke", "f": "cas", "value": {value}}}"#);
-        assert_eq!(check(&[&cas("[null, 1]"), ok, &cas("[1, 2]"), ok]), Ok(true));
-        assert_eq!(check(&[&cas("[null, 1]"), ok, &cas("[2, 3]"), ok]), Ok(false));
-    }
-
-    #[test]
-    fn wrong_line_is_an_error() {
-        let ok = r#"{"type": "ok", "f": "write"}"#;
-        for (lines, expected) in [
-            (vec![ok], "no line with the type invoke"),
-            (vec![r#"{"type": "invoke", "f": "append"}"#], "read, write or cas"),
-            (vec![r#"{"type": "begin", "f": "read"}"#], "invoke, ok, fail or info"),
-            (vec![&WRITE[..40]], "one line of JSON"),
-            (vec!["{'type': 'invoke', 'f': 'read'}"], "one line of JSON"),
-            ([WRITE, ok].repeat(INSTANT_MAX), "flush the output"),
-        ] {
-            assert!(check(&lines).is_err_and(|error| error.contains(expected)), "{expected}");
-        }
-    }
-}
+mod tests;

@@ -22,6 +22,17 @@ const MESSAGE_MAX: usize = 200;
 const LOOP_PAUSE: Duration = Duration::from_secs(5);
 /// The beginnings of the message with which a runtime ends a program. A traceback follows.
 const LAST_WORDS: [&str; 4] = ["panic: ", "fatal error: ", "Exception in thread ", "=== REDIS BUG"];
+/// Other words of such a message. They count only at the end, because a program can also go on after them.
+const CAUSES: [&str; 8] = [
+    "panicked at",
+    "assertion",
+    "got signal",
+    "fatal",
+    "segmentation fault",
+    "terminate called",
+    "sanitizer:",
+    "stack smashing",
+];
 /// The failures before the first act after which a program counts as unable to start.
 const FAILED_STARTS_MAX: u32 = 5;
 /// The statuses with which `sh` ends if it cannot execute or find a program.
@@ -45,7 +56,17 @@ impl Ended {
     }
 
     fn last_words(&self) -> Option<usize> {
-        self.lines.iter().position(|(_, line)| LAST_WORDS.iter().any(|it| line.starts_with(it)))
+        let end = self.lines.back()?.0;
+        let is_cause = |(at, line): &(f64, String)| {
+            end - at < 1.0 && CAUSES.iter().any(|it| line.to_lowercase().contains(it))
+        };
+        let is_start = |(_, line): &(f64, String)| LAST_WORDS.iter().any(|it| line.starts_with(it));
+        // A few last lines have their cause at the end, as the traceback of Python does.
+        let is_long = |at: &usize| self.lines.len() - at > LINES_SHOWN;
+        self.lines
+            .iter()
+            .position(is_start)
+            .or_else(|| self.lines.iter().position(is_cause).filter(is_long))
     }
 
     fn excerpt(&self) -> Vec<(f64, String)> {
@@ -173,5 +194,21 @@ impl Programs {
         faults.iter().any(is_of_disk)
             || state.machines.get(machine).is_some_and(|it| it.is_replaced)
             || (GIVEN_UP.contains(&ended.exit) && is_disturbed)
+    }
+}
+
+#[test]
+fn long_backtrace_is_shown_from_its_cause() {
+    let ended = |cause: &str, frames: usize| {
+        let mut lines = vec![(1.0, "FATAL: no such role".to_owned()), (9.0, cause.to_owned())];
+        lines.extend((0..frames).map(|n| (9.0, format!("frame {n}"))));
+        Ended { exit: Exit::Status(3), is_asked: false, began: Duration::ZERO, lines: lines.into() }
+    };
+    for cause in
+        ["mysqld got signal 6", "thread 'a' panicked at a.rs:1", "InnoDB: Assertion failure"]
+    {
+        let long = ended(cause, 50);
+        assert!(long.describe().ends_with(cause) && long.excerpt()[1].1 == cause);
+        assert!(ended(cause, 3).describe().ends_with("frame 2"));
     }
 }

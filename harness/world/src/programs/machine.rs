@@ -36,7 +36,7 @@ impl Programs {
     /// Starts the command of a `[[machine]]`.
     pub fn start_server(&self, machine: &str, command: &Command) -> Unit {
         let name = program_name(&command.text).unwrap_or("the command");
-        let spec = Spec { role: Role::Server, ..Spec::of(name, command) };
+        let spec = Spec::of(name, command).with_role(Role::Server);
         Unit::started(self.0.world, machine, name, self.supervised(move || spec.clone(), |_| {}))
     }
 

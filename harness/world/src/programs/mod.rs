@@ -31,9 +31,13 @@ use harness_scenario::{Action, FaultAction, Request, RunError};
 use harness_sim::World;
 use tokio::sync::watch;
 
+use crate::base::wording::join_names;
 use crate::record::leaders::Leaders;
 pub(crate) use process::Ended;
 use surroundings::Surroundings;
+
+/// The most notes on writes that a power loss cannot undo. A database can map dozens of files.
+const WAYS_MAX: usize = 3;
 
 /// The real programs of a run. Clones share them.
 #[derive(Clone)]
@@ -82,10 +86,14 @@ pub(crate) struct Spec {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Role {
+pub(crate) enum Role {
     /// The supervised program of a machine with a command.
     Server,
     Member,
+    /// It can print operations, whose lines can be long.
+    Client,
+    /// It can read the history of the operations.
+    Check,
     Other,
 }
 
@@ -99,6 +107,14 @@ impl Spec {
             points: command.points.clone(),
             role: Role::Other,
         }
+    }
+
+    pub fn with_role(self, role: Role) -> Self {
+        Spec { role, ..self }
+    }
+
+    fn is_supervised(&self) -> bool {
+        matches!(self.role, Role::Server | Role::Member)
     }
 }
 
@@ -135,10 +151,23 @@ pub(crate) async fn around<T>(
         result = director(Some(programs.clone())) => result,
     };
     let State { machines, mut record, .. } = std::mem::take(&mut *programs.0.state.lock());
+    let mut ways = BTreeMap::<String, Vec<String>>::new();
     for (name, machine) in machines {
-        let sentence = |what| format!("on {name}, {what}; a power loss keeps such writes");
-        record.programs.notes.extend(machine.disk.unfollowed().into_iter().map(sentence));
+        machine
+            .disk
+            .unfollowed()
+            .into_iter()
+            .for_each(|it| ways.entry(it).or_default().push(name.clone()));
     }
+    let sentence = |(what, on): (&String, &Vec<String>)| {
+        format!("on {}, {what}; a power loss keeps such writes", join_names(on))
+    };
+    record.programs.notes.extend(ways.iter().take(WAYS_MAX).map(sentence));
+    let more = ways.len().saturating_sub(WAYS_MAX);
+    record
+        .programs
+        .notes
+        .extend((more > 0).then(|| format!("it also keeps the writes of {more} more such cases")));
     Ok((result?, Some(record)))
 }
 
@@ -147,6 +176,14 @@ impl Programs {
     pub async fn fail<T>(&self, why: impl ToString) -> T {
         self.0.failure.send_modify(|first| _ = first.get_or_insert(why.to_string()));
         std::future::pending().await
+    }
+
+    /// Gives the history of the printed operations to the checks and to the outcome.
+    pub async fn set_history(&self, history: String) {
+        match self.0.surroundings.write_history(&history) {
+            Ok(()) => self.0.state.lock().record.programs.history = history,
+            Err(error) => self.fail(format!("cannot store the history: {error}")).await,
+        }
     }
 
     /// Adds a sentence to the outcome, unless that has it.

@@ -13,6 +13,8 @@ use super::{Programs, Role, Spec};
 
 /// The number of lines that are kept for a message. The traceback of a crash can be long.
 const LINES_MAX: usize = 500;
+/// The length at which the line of a client is cut.
+const OPERATION_BYTES_MAX: usize = 16 << 20;
 /// What a program with points needs. A stopped goroutine keeps its processor, and the signals with which Go would
 /// preempt it cost time and change nothing.
 const FOR_POINTS: [(&str, &str); 2] = [("GOMAXPROCS", "2"), ("GODEBUG", "asyncpreemptoff=1")];
@@ -36,6 +38,8 @@ struct Machine<'a, Stop, OnLine> {
     began: Duration,
     lines: VecDeque<(f64, String)>,
     on_line: OnLine,
+    /// The output of a client since its last line feed. The lines of events are cut, and an operation must not be.
+    open_line: Option<Vec<u8>>,
     /// `None` once the program was told to stop.
     stop: Option<Pin<&'a mut Stop>>,
     traps: Traps,
@@ -51,7 +55,9 @@ where
     async fn take(&mut self, event: Event) {
         let Event::Line(line) = event else { return };
         tracing::info!(kind = "program.line", "{line}");
-        if let Err(why) = (self.on_line)(&line) {
+        if self.open_line.is_none()
+            && let Err(why) = (self.on_line)(&line)
+        {
             return self.programs.fail(format!("{}: {why}", self.label)).await;
         }
         let shared = &self.programs.0;
@@ -66,6 +72,19 @@ where
     }
 
     async fn inspect(&mut self, child: &mut Child, rest: &Rest) -> bool {
+        if let Some(open) = &mut self.open_line {
+            // A client that is killed can leave a part of a line.
+            let last: &[u8] = if rest.exit == Some(Exit::Status(0)) { b"\n" } else { b"" };
+            for piece in rest.output.split_inclusive(|it| *it == b'\n').chain([last]) {
+                open.extend(piece.iter().take(OPERATION_BYTES_MAX - open.len()));
+                if piece.ends_with(b"\n")
+                    && let Err(why) =
+                        (self.on_line)(String::from_utf8_lossy(&std::mem::take(open)).trim_end())
+                {
+                    return self.programs.fail(format!("{}: {why}", self.label)).await;
+                }
+            }
+        }
         // A script can start its program late.
         self.lacks_points = self.lacks_points && child.count_points(None) == 0;
         let is_late = self.programs.0.world.now() > self.began + super::trap::PATIENCE;
@@ -110,8 +129,9 @@ impl Programs {
             began: world.now(),
             lines: VecDeque::new(),
             on_line,
+            open_line: (spec.role == Role::Client).then(Vec::new),
             stop: Some(stop),
-            traps: Traps::new((spec.role != Role::Other).then(|| self.inbox(name))),
+            traps: Traps::new(spec.is_supervised().then(|| self.inbox(name))),
             lacks_points: spec.points.pauses > 0.0,
         };
         let result = child.drive(world, env, &mut machine).await;
@@ -131,7 +151,10 @@ impl Programs {
         };
         // The requests of a journey are one simulated process.
         launch.seed(env.rng(&format!("program at {:?}", self.0.world.now())).bits());
-        let can_stop = spec.points.pauses > 0.0 || (self.0.has_traps && spec.role != Role::Other);
+        if spec.role == Role::Client {
+            launch.keep_output();
+        }
+        let can_stop = spec.points.pauses > 0.0 || (self.0.has_traps && spec.is_supervised());
         if can_stop && !spec.points.patterns.is_empty() {
             launch.points(Points::new(spec.points.patterns.clone(), spec.points.pauses));
             FOR_POINTS.iter().for_each(|(name, value)| _ = launch.env(name, value));

@@ -12,10 +12,12 @@ use std::{fs, io};
 use harness_scenario::{Request, commands};
 use harness_vtime::{Base, Directory, Disk, Isolation, Launch, Network, Record, Root, Store};
 
-use super::Spec;
+use super::{Role, Spec};
 
 /// The folder with a link for each `--program`. It comes first on the `PATH`.
 const GIVEN: &str = "/programs";
+/// The file in which a check finds the printed operations.
+const HISTORY: &str = "/history.json";
 /// The folders that end the `PATH`.
 const STANDARD: [&str; 2] = ["/usr/bin", "/bin"];
 /// Every address outside of a machine answers queries for names.
@@ -108,17 +110,29 @@ impl Surroundings {
         Ok(disk)
     }
 
+    pub fn write_history(&self, text: &str) -> io::Result<()> {
+        self.store.write("history", text, 0o644)
+    }
+
     /// Prepares the start of a program on a machine.
     pub fn launch(&self, spec: &Spec, machine: &str, disk: &Disk) -> Result<Launch, String> {
         let mut launch =
             Launch::new(&spec.words, &Isolation::Namespaces).map_err(|it| it.to_string())?;
         let ids = self.users.get(machine).copied().unwrap_or_default();
-        let root = self.root(disk, ids[0] == 0);
+        let root = self.root(disk, ids[0] == 0).and_then(|mut root| {
+            if spec.role == Role::Check {
+                root.mount(Path::new("history"), Path::new(HISTORY), true)?;
+            }
+            Ok(root)
+        });
         let root = root.map_err(|error| format!("cannot create its files: {error}"))?;
         launch.root(Arc::new(root), ids, spec.words[0].clone().into()).directory(Disk::PATH);
         launch.own_address().hostname(machine).disk(disk.clone()).shuffle_threads().env_clear();
         self.variables.iter().for_each(|(name, value)| _ = launch.env(name, value));
         launch.env("MACHINE", machine).env("NUMBER", spec.number.to_string());
+        if spec.role == Role::Check {
+            launch.env("HISTORY", HISTORY);
+        }
         if let Some((_, ip)) = self.addresses.0.iter().find(|(name, _)| name == machine) {
             launch.address(*ip).env("ADDRESS", ip.to_string());
         }

@@ -19,6 +19,7 @@ use crate::base::unit::{StopSignal, SupervisedMachine, Unit, unless_stopped};
 use crate::clients::client_context::ClientContext;
 use crate::clients::client_history::ClientHistory;
 use crate::clients::observers::MemberObservers;
+use crate::clients::printed::Printed;
 use crate::clients::{
     commands, journeys, kv, lease, lock, reader, run_checkers, session, transfer, watcher,
 };
@@ -78,8 +79,9 @@ pub(crate) async fn run(
     let (stop, stop_signal) = watch::channel(false);
     context.as_ref().inspect(|context| context.start_clients(request, &stop_signal));
     sleep(SETTLE_TIME).await;
+    let printed = Printed::new(history.clone());
     let clients =
-        programs.iter().flat_map(|it| commands::start_clients(world, it, scenario, &history));
+        programs.iter().flat_map(|it| commands::start_clients(world, it, scenario, &printed));
     let clients: Vec<Unit> = clients.collect();
 
     let watch = |it: &StaffContext| Downtimes::watch(world, it.etcd.clone(), leaders.clone(), None);
@@ -93,7 +95,7 @@ pub(crate) async fn run(
     };
     sleep(scenario.workload.patience).await;
     let state = end_scenario(state, &runner, &downtimes, &faults);
-    let mut violations = Vec::new();
+    let (end, mut violations) = (history.moment(), Vec::new());
     if state.complete {
         if let Some(context) = &context {
             // An action that waited for a quorum continues now, and can still change the members.
@@ -106,8 +108,16 @@ pub(crate) async fn run(
             let audit = |env| final_checks::run(env, context);
             world.start(&runner.machine, "auditor", audit).exited().await;
         }
+    }
+    if let Some(programs) = &programs {
+        programs.set_history(printed.to_json()).await;
+        if state.complete && !scenario.commands.clients.is_empty() {
+            printed.check(end).into_iter().for_each(|sentence| programs.note(sentence));
+        }
+    }
+    if state.complete {
         if let Some(programs) = &programs {
-            commands::run_checks(world, programs, &scenario.commands, &history).await;
+            commands::run_checks(world, programs, &scenario.commands.checks).await;
         }
         violations = run_checkers::violations(&history, &observers);
     }
