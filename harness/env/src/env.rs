@@ -2,13 +2,14 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::disk::Disk;
 use crate::host::{Host, Identity};
 use crate::luck::Purpose;
-use crate::net::{Listener, Stream};
+use crate::net::{DatagramPort, Listener, Stream};
 use crate::rng::Rng;
 use crate::tasks::Tasks;
 use crate::wall_time::WallTime;
@@ -65,6 +66,33 @@ impl Env {
     /// As `connect(2)`. The only timeout is that of the network: about 127 s on Linux.
     pub async fn connect(&self, addr: SocketAddr) -> io::Result<Box<dyn Stream>> {
         self.host.connect(addr).await
+    }
+
+    /// Listens on a Unix socket, whose file lasts as long as the listener.
+    ///
+    /// # Errors
+    /// As `bind(2)` and `listen(2)`, or the machine is not a real one.
+    #[doc(hidden)]
+    pub async fn listen_unix(&self, path: &Path) -> io::Result<Box<dyn Listener>> {
+        self.host.listen_unix(path).await
+    }
+
+    /// Connects to a Unix socket.
+    ///
+    /// # Errors
+    /// As `connect(2)`, or the machine is not a real one.
+    #[doc(hidden)]
+    pub async fn connect_unix(&self, path: &Path) -> io::Result<Box<dyn Stream>> {
+        self.host.connect_unix(path).await
+    }
+
+    /// Takes a port of UDP at the address of the process.
+    ///
+    /// # Errors
+    /// As `bind(2)`, or the machine is not one of `harness-sim`.
+    #[doc(hidden)]
+    pub fn bind_datagrams(&self, port: u16) -> io::Result<Box<dyn DatagramPort>> {
+        self.host.bind_datagrams(port)
     }
 
     /// Returns the machine's disk.

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use tokio::task::AbortHandle;
 
 use crate::disk::Disk;
 use crate::luck::{Luck, Purpose};
-use crate::net::{Listener, Stream};
+use crate::net::{DatagramPort, Listener, Stream};
 use crate::wall_time::WallTime;
 
 /// A boxed future. [`Host`] needs it to be usable as a trait object.
@@ -56,6 +57,33 @@ pub trait Host: Send + Sync + 'static {
     /// As `connect(2)`. The only timeout is that of the network: about 127 s of SYN retries on
     /// Linux.
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Stream>>>;
+
+    /// Listens on a Unix socket. Only a real machine has them.
+    ///
+    /// # Errors
+    /// As `bind(2)` and `listen(2)`.
+    #[doc(hidden)]
+    fn listen_unix(&self, _path: &Path) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
+        Box::pin(std::future::ready(Err(io::ErrorKind::Unsupported.into())))
+    }
+
+    /// Connects to a Unix socket. Only a real machine has them.
+    ///
+    /// # Errors
+    /// As `connect(2)`.
+    #[doc(hidden)]
+    fn connect_unix(&self, _path: &Path) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+        Box::pin(std::future::ready(Err(io::ErrorKind::Unsupported.into())))
+    }
+
+    /// Takes a port of UDP at the address of the process. Only `harness-sim` has them.
+    ///
+    /// # Errors
+    /// As `bind(2)`.
+    #[doc(hidden)]
+    fn bind_datagrams(&self, _port: u16) -> io::Result<Box<dyn DatagramPort>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 
     /// Returns the machine's disk. Paths are relative to the directory of the process.
     fn disk(&self) -> Arc<dyn Disk>;

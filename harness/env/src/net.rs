@@ -5,6 +5,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -35,6 +36,25 @@ pub trait Listener: Send + Sync + 'static {
     async fn accept(&self) -> io::Result<Box<dyn Stream>>;
     /// Returns the address of the listener.
     fn local_addr(&self) -> SocketAddr;
+}
+
+/// What arrives at a [`DatagramPort`].
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Arrival {
+    /// A datagram, with the address of its sender.
+    Datagram(SocketAddr, Vec<u8>),
+    /// The report of ICMP that no socket has this address, to which the port has sent a datagram.
+    Refusal(SocketAddr),
+}
+
+/// A port of UDP. Dropping it frees the port.
+#[doc(hidden)]
+pub trait DatagramPort: Send + Sync + 'static {
+    /// Sends a datagram, which the network may lose.
+    fn send(&self, to: SocketAddr, bytes: Vec<u8>);
+    /// Returns the next arrival.
+    fn poll_receive(&self, context: &mut Context<'_>) -> Poll<Arrival>;
 }
 
 /// Implements `AsyncRead` and `AsyncWrite` for a struct by forwarding to a field.

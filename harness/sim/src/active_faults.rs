@@ -30,7 +30,10 @@ impl State {
         self.apply(id, &fault, false);
         self.scopes.faults.remove(&id);
         match fault {
-            Fault::Hold { .. } => self.fabric.release(Instant::now(), id),
+            Fault::Hold { .. } => {
+                self.fabric.release(Instant::now(), id);
+                self.release_datagrams(id);
+            }
             Fault::Loss { .. } | Fault::Degrade { .. } => {
                 let (fabric, topology) = self.fabric_and_topology();
                 fabric.end_losses(Instant::now(), &topology);

@@ -26,17 +26,21 @@ pub(crate) use self::acknowledgement::Response;
 use crate::ends::Ends;
 use crate::fault::FaultId;
 use crate::flow::{
-    Flow, FlowKey, Waiting, answers_syn, flow_stream, is_rst_for_syn, key_of, rst_for_syn,
+    Flow, FlowKey, Waiting, answers_syn, flow_stream, is_rst_for_syn, key_of, occupy, rst_for_syn,
 };
+use crate::link::Link;
 use crate::queue::{Due, Queue};
 use crate::retransmission::{SYN_GIVE_UP, data_give_up, next_retransmission};
 use crate::topology::{Path, Topology};
+use crate::udp::Datagram;
 
 /// A future event of the network.
 #[derive(Debug)]
 pub(crate) enum NetworkEvent {
     /// A packet arrives at this machine.
     Deliver(Packet, usize),
+    /// A datagram arrives.
+    Datagram(Box<Datagram>),
     /// A waiting flow tries to send again.
     Retry(FlowKey, u64),
     /// The sender of a waiting flow gives up.
@@ -93,6 +97,24 @@ impl Fabric {
     /// Starts a timer.
     pub fn schedule(&mut self, at: Instant, timer: Timer) {
         self.queue.push(at, Due::Later, NetworkEvent::Timer(timer));
+    }
+
+    /// Lets a datagram arrive.
+    pub fn schedule_datagram(&mut self, at: Instant, datagram: Datagram) {
+        self.queue.push(at, Due::Soon, NetworkEvent::Datagram(Box::new(datagram)));
+    }
+
+    /// Returns how long the bandwidth of a link delays bytes that are sent now.
+    pub fn occupy(
+        &mut self,
+        now: Instant,
+        machines: (usize, usize),
+        link: &Link,
+        size: usize,
+    ) -> Duration {
+        link.bandwidth.map_or(Duration::ZERO, |bandwidth| {
+            occupy(self.busy.entry(machines).or_insert(now), now, size as f64, bandwidth)
+        })
     }
 
     /// Lets a packet that the kernel of `machine` has dropped arrive again.

@@ -143,13 +143,17 @@ impl Flow {
         }
         if let (Some(bandwidth), Some(to)) = (link.bandwidth, self.to) {
             let busy = busy.entry((self.from, to)).or_insert(now);
-            let seconds = f64::from(packet.size()) / bandwidth.max(1) as f64;
-            *busy = (*busy).max(now) + Duration::from_secs_f64(seconds);
-            at += *busy - now;
+            at += occupy(busy, now, packet.size().into(), bandwidth);
         }
         self.last_arrival = self.last_arrival.max(at);
         self.last_arrival
     }
+}
+
+/// Queues bytes on a link that is `busy` until an instant. Returns the time until they are sent.
+pub(crate) fn occupy(busy: &mut Instant, now: Instant, size: f64, bandwidth: u64) -> Duration {
+    *busy = (*busy).max(now) + Duration::from_secs_f64(size / bandwidth.max(1) as f64);
+    *busy - now
 }
 
 /// Packets that a blocked path keeps at the sender, or a hold on the link.

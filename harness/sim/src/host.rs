@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use harness_env::host::{BoxFuture, Host, Identity};
 use harness_env::luck::{Luck, Purpose};
+use harness_env::net::DatagramPort;
 use harness_env::{Disk, Listener, Stream, WallTime, rng};
 use tokio::task::AbortHandle;
 
@@ -14,7 +15,7 @@ use crate::process_state::ProcessId;
 use crate::process_task::ProcessTask;
 use crate::state::with_state;
 use crate::tcp::socket;
-use crate::{cpu, disk, luck, own_task};
+use crate::{cpu, disk, luck, own_task, udp};
 
 /// The machine as one process sees it. The state is in the thread-local of the run.
 pub(crate) struct SimHost {
@@ -40,6 +41,10 @@ impl Host for SimHost {
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(socket::connect(self.process, addr))
+    }
+
+    fn bind_datagrams(&self, port: u16) -> io::Result<Box<dyn DatagramPort>> {
+        udp::bind(self.process, SocketAddr::new(self.identity.ip, port))
     }
 
     fn disk(&self) -> Arc<dyn Disk> {

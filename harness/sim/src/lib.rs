@@ -39,6 +39,7 @@ mod scope;
 mod state;
 mod tcp;
 mod topology;
+mod udp;
 pub mod world;
 
 pub use config::Config;

@@ -15,12 +15,12 @@ use crate::ends::Ends;
 use crate::fabric::{Delivery, NetworkEvent, Response, Timer};
 use crate::net::{self, is_dirty, set_driver, wake_driver};
 use crate::packet_digest::PacketDigest;
-use crate::process_task;
 use crate::record::{StepDescription, StepTime};
 use crate::state::{State, with_state};
 use crate::tcp::probe::remove_silently;
 use crate::tcp::removal::Cause;
 use crate::tcp::{close, expiry, probe, segment};
+use crate::{process_task, udp};
 
 /// The number of times that the driver waits for busy tasks before it collects packets anyway.
 /// Otherwise a program that never sleeps could stop the network.
@@ -157,6 +157,7 @@ impl Future for Driver {
 fn handle_due(now: Instant, event: NetworkEvent) {
     match event {
         NetworkEvent::Deliver(..) => unreachable!("take_deliveries() handles these"),
+        NetworkEvent::Datagram(datagram) => udp::deliver(*datagram),
         NetworkEvent::Retry(flow, generation) => {
             // For example, a client that gave up connecting sends no more SYNs.
             let sender = Ends::new(flow.src(), flow.dst());
@@ -206,6 +207,11 @@ fn route(state: &mut State, now: Instant, elapsed: Duration, packet: Packet) {
     };
     faults.into_iter().for_each(|fault| state.count_effects(fault, 1));
     digest.set_times(elapsed, state.elapsed(at.max(now)));
+    record(state, machine, elapsed, &digest);
+}
+
+/// Adds a packet that a machine sends to its digest.
+pub(crate) fn record(state: &mut State, machine: usize, elapsed: Duration, digest: &PacketDigest) {
     let when = StepTime { at: elapsed, wall: state.wall_at(elapsed, 0).0 };
     let machine = &mut state.machines[machine];
     state.record.step(&mut machine.digest, digest.bytes(), when, || StepDescription {

@@ -27,9 +27,10 @@ use crate::record::{ComponentState, Digest, Record, StateChange};
 use crate::scope::Scopes;
 use crate::tcp::table::SocketTable;
 use crate::topology::{Links, NetworkView};
+use crate::udp::Datagrams;
 
 /// Ethernet jumbo frames, as in the network of a cloud provider.
-const MTU: u32 = 9_001;
+pub(crate) const MTU: u32 = 9_001;
 /// The size of a disk sector. A power loss can tear a write at its boundaries.
 const SECTOR: u64 = 512;
 
@@ -68,6 +69,7 @@ pub(crate) struct State {
     pub scopes: Scopes,
     pub record: Record,
     pub sockets: SocketTable,
+    pub datagrams: Datagrams,
     /// The digest of the director's events.
     pub world_digest: Digest,
 }
@@ -240,6 +242,7 @@ pub(crate) fn build(config: &Config) -> Net {
                 ..Record::default()
             },
             sockets: SocketTable::default(),
+            datagrams: Datagrams::default(),
             world_digest: Digest::default(),
         });
     });

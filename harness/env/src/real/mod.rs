@@ -9,10 +9,11 @@ mod net;
 mod replacement;
 #[cfg(test)]
 mod tests;
+mod unix;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -86,6 +87,14 @@ impl Host for Machine {
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(net::connect(addr))
+    }
+
+    fn listen_unix(&self, path: &Path) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
+        Box::pin(unix::listen(path.to_owned()))
+    }
+
+    fn connect_unix(&self, path: &Path) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+        Box::pin(unix::connect(path.to_owned()))
     }
 
     fn disk(&self) -> Arc<dyn Disk> {

@@ -17,3 +17,4 @@ mod record;
 mod refused_call;
 mod support;
 mod tokio_behaviour;
+mod udp;
