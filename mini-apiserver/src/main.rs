@@ -28,8 +28,8 @@ enum Command {
     /// Prints a folder for envtest: export KUBEBUILDER_ASSETS=$(mini-apiserver envtest)
     Envtest(envtest::Arguments),
     /// The program `etcd` of that folder
-    #[command(hide = true, version)]
-    Etcd(Box<etcd::Arguments>),
+    #[command(hide = true, version, args_override_self = true)]
+    Etcd(Box<mini_etcd::flags::Flags>),
     /// The program `kube-apiserver` of that folder. It warns about other flags of kube-apiserver
     #[command(hide = true, version)]
     KubeApiserver(Box<Flags>),
@@ -48,6 +48,14 @@ fn main() -> ExitCode {
     let mut words: Vec<_> = std::env::args_os().collect();
     if words.get(1).is_some_and(|command| command == "kube-apiserver") {
         words = ignored::remove(words);
+    } else if words.get(1).is_some_and(|command| command == "etcd") {
+        match mini_etcd::environment::normalize(words.split_off(1)) {
+            Ok(own) => words.extend(own),
+            Err(error) => {
+                eprintln!("mini-apiserver: {error}");
+                return ExitCode::from(2);
+            }
+        }
     }
     let arguments = Arguments::parse_from(words);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

@@ -7,8 +7,8 @@ use std::ffi::{OsStr, OsString};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+pub use crate::command_line::normalize;
 use crate::flags::Flags;
-use crate::logging;
 use crate::server::Config;
 use crate::storage::open::{snap_dir, wal_dir};
 use clap::parser::ValueSource;
@@ -29,10 +29,10 @@ enum Use {
 /// # Errors
 /// A value is wrong.
 pub fn configure<P: Parser>(
-    mut words: Vec<OsString>,
+    words: Vec<OsString>,
     flags: impl FnOnce(P) -> Flags,
 ) -> Result<Config, String> {
-    let command = P::command();
+    let (command, mut words) = (P::command(), normalize(words)?);
     let given = command.clone().get_matches_from(&words);
     let mut variables: Vec<_> = std::env::vars_os().collect();
     variables.sort();
@@ -40,8 +40,10 @@ pub fn configure<P: Parser>(
     for (name, value) in variables {
         let name = name.to_string_lossy().into_owned();
         let Some(suffix) = name.strip_prefix("ETCD_") else { continue };
-        let mut flags =
-            command.get_arguments().filter_map(|it| Some((it.get_id(), it.get_long()?)));
+        let mut flags = command.get_arguments().flat_map(|it| {
+            let names = it.get_long().into_iter().chain(it.get_all_aliases().unwrap_or_default());
+            names.map(|name| (it.get_id(), name))
+        });
         let effect = match flags.find(|(_, flag)| flag.replace('-', "_").to_uppercase() == suffix) {
             None => Use::Unknown,
             Some(_) if value.is_empty() => Use::Empty,
@@ -61,7 +63,7 @@ pub fn configure<P: Parser>(
         uses.push((name, effect));
     }
     let flags = flags(P::parse_from(words));
-    logging::start(flags.logger, flags.log_level);
+    flags.start_logging()?;
     uses.iter().for_each(|(name, effect)| log(name, effect));
     let mut config = flags.config()?;
     keep_data(&mut config, directory(&given));

@@ -1,20 +1,27 @@
 //! The command line: etcd's flags, defaults and checks (etcd 3.4 etcdmain/config.go,
 //! embed/config.go).
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::Profile;
-use crate::server::config::{AutoCompaction, parse_url};
+use crate::logging::{self, Output};
+use crate::server::config::AutoCompaction;
+use crate::server::endpoint::Endpoint;
 use crate::server::{Config, InitialState};
 use clap::{ArgAction, Parser, ValueEnum};
 use jiff::SignedDuration;
 
-/// A small etcd. The flags are etcd's; URLs hold IP addresses (or `localhost`), without TLS.
+/// The shortest interval of progress notifications (etcd 3.5 v3rpc/watch.go `minWatchProgressInterval`).
+const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+/// A small etcd. The flags are etcd's, with one dash or two. URLs are http://ADDRESS:PORT, with an
+/// IP address or `localhost`, or unix://PATH.
 /// Variables can replace flags: `ETCD_DATA_DIR` stands for `--data-dir`.
 #[derive(Parser)]
-#[command(version)]
+#[command(version, args_override_self = true)]
 pub struct Flags {
     /// Human-readable name of this member
     #[arg(long, default_value = "default")]
@@ -24,19 +31,25 @@ pub struct Flags {
     data_dir: Option<PathBuf>,
     /// URLs to listen on for clients
     #[arg(long, default_value = "http://localhost:2379", value_delimiter = ',', value_parser = url)]
-    listen_client_urls: Vec<SocketAddr>,
+    listen_client_urls: Vec<Endpoint>,
     /// URLs to listen on for members
     #[arg(long, default_value = "http://localhost:2380", value_delimiter = ',', value_parser = url)]
-    listen_peer_urls: Vec<SocketAddr>,
+    listen_peer_urls: Vec<Endpoint>,
+    /// Further URLs that serve /metrics and /health
+    #[arg(long, value_parser = urls)]
+    listen_metrics_urls: Option<Urls>,
+    /// URLs that serve /metrics, /health and /version; the client URLs then serve only gRPC
+    #[arg(long, value_parser = urls)]
+    listen_client_http_urls: Option<Urls>,
     /// Client URLs to advertise to the cluster [default: http://localhost:2379]
-    #[arg(long, value_delimiter = ',', value_parser = url)]
-    advertise_client_urls: Vec<SocketAddr>,
+    #[arg(long, value_delimiter = ',', value_parser = client_url)]
+    advertise_client_urls: Vec<String>,
     /// Peer URL to advertise to the cluster
     #[arg(long, default_value = "http://localhost:2380", value_parser = url)]
-    initial_advertise_peer_urls: SocketAddr,
+    initial_advertise_peer_urls: Endpoint,
     /// All members: NAME=URL,NAME=URL [default: only this one]
     #[arg(long, value_delimiter = ',', value_parser = member)]
-    initial_cluster: Vec<(String, SocketAddr)>,
+    initial_cluster: Vec<(String, Endpoint)>,
     /// Whether to start a new cluster or to join one that this member was added to
     #[arg(long, value_enum, default_value_t = State::New)]
     initial_cluster_state: State,
@@ -84,12 +97,45 @@ pub struct Flags {
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_parser = boolean)]
     experimental_enable_lease_checkpoint: Option<bool>,
+    /// Time without events after which a watch gets a progress notification; 0 means 10m
+    #[arg(long, visible_alias = "watch-progress-notify-interval", default_value = "0",
+          value_parser = go_duration)]
+    experimental_watch_progress_notify_interval: Duration,
+    /// Number of entries before a snapshot that are kept for slow followers
+    #[arg(long, visible_alias = "snapshot-catchup-entries", default_value_t = 5000)]
+    experimental_snapshot_catchup_entries: u64,
+    /// Maximum number of concurrent streams of a client's connection
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    max_concurrent_streams: Option<u32>,
+    /// Silence after which a client gets a ping; 0 for none
+    #[arg(long, default_value = "0", value_parser = go_duration)]
+    grpc_keepalive_interval: Duration,
+    /// Time for the answer to that ping; 0 for no pings
+    #[arg(long, default_value = "20s", value_parser = go_duration)]
+    grpc_keepalive_timeout: Duration,
+    /// Do not wait for the disk: a loss of power can destroy the data
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = false, action = ArgAction::Set, value_parser = boolean)]
+    unsafe_no_fsync: bool,
     /// Log format: text or JSON
     #[arg(long, value_enum, default_value_t = Logger::Capnslog)]
     pub logger: Logger,
     /// Minimum level of logged events
     #[arg(long, value_enum, default_value_t = Level::Info)]
     pub log_level: Level,
+    /// Where to write the log: stderr, stdout and paths of files
+    #[arg(long, visible_alias = "log-output", default_value = "stderr", value_delimiter = ',')]
+    log_outputs: Vec<String>,
+    /// Replaces `--logger`
+    #[arg(long, value_parser = ["json", "console"])]
+    log_format: Option<String>,
+    /// Replaces `--log-level`: *=LEVEL, with a level of capnslog such as NOTICE
+    #[arg(long, value_parser = package_level)]
+    log_package_levels: Option<Level>,
+    /// Same as `--log-level debug`
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = false, action = ArgAction::Set, value_parser = boolean)]
+    debug: bool,
     /// Enable a defect, to test checkers (can be repeated)
     #[cfg(feature = "defects")]
     #[arg(long)]
@@ -99,6 +145,10 @@ pub struct Flags {
           default_value_t = false, action = ArgAction::Set, value_parser = boolean)]
     enable_pprof: bool,
 }
+
+/// A list that can be empty.
+#[derive(Clone, Default)]
+struct Urls(Vec<Endpoint>);
 
 #[derive(Clone, Copy, ValueEnum)]
 enum State {
@@ -138,14 +188,30 @@ pub enum Level {
     Fatal,
 }
 
-fn url(text: &str) -> Result<SocketAddr, String> {
-    parse_url(text).ok_or_else(|| {
-        format!("`{text}`: expected http://ADDRESS:PORT, with an IP address or `localhost`")
+fn url(text: &str) -> Result<Endpoint, String> {
+    Endpoint::parse(text).ok_or_else(|| {
+        format!(
+            "`{text}`: expected http://ADDRESS:PORT, with an IP address or `localhost`, or unix://PATH"
+        )
     })
 }
 
+fn urls(text: &str) -> Result<Urls, String> {
+    text.split_terminator(',').map(url).collect::<Result<_, _>>().map(Urls)
+}
+
+/// Only clients resolve the host of such a URL, so it can have any name.
+fn client_url(text: &str) -> Result<String, String> {
+    let authority =
+        text.strip_prefix("http://").and_then(|it| it.parse::<http::uri::Authority>().ok());
+    match authority.is_some_and(|it| it.port().is_some()) || Endpoint::parse(text).is_some() {
+        true => Ok(text.to_owned()),
+        false => Err(format!("`{text}`: expected http://HOST:PORT or unix://PATH")),
+    }
+}
+
 /// Parses a boolean as Go's `strconv.ParseBool` does.
-fn boolean(text: &str) -> Result<bool, &'static str> {
+pub(crate) fn boolean(text: &str) -> Result<bool, &'static str> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),
         "0" | "f" | "F" | "false" | "False" | "FALSE" => Ok(false),
@@ -153,7 +219,7 @@ fn boolean(text: &str) -> Result<bool, &'static str> {
     }
 }
 
-fn member(text: &str) -> Result<(String, SocketAddr), String> {
+fn member(text: &str) -> Result<(String, Endpoint), String> {
     let (name, peer) =
         text.split_once('=').ok_or_else(|| format!("`{text}`: expected NAME=URL"))?;
     Ok((name.to_owned(), url(peer)?))
@@ -164,7 +230,50 @@ fn duration(text: &str) -> Option<Duration> {
     Duration::try_from(text.parse::<SignedDuration>().ok()?).ok()
 }
 
+fn go_duration(text: &str) -> Result<Duration, &'static str> {
+    duration(text)
+        .or((text == "0").then_some(Duration::ZERO))
+        .ok_or("expected a duration such as 5s")
+}
+
+fn package_level(text: &str) -> Result<Level, &'static str> {
+    match text.strip_prefix("*=") {
+        Some("CRITICAL" | "ERROR") => Ok(Level::Error),
+        Some("WARNING" | "NOTICE") => Ok(Level::Warn),
+        Some("INFO") => Ok(Level::Info),
+        Some("DEBUG" | "TRACE") => Ok(Level::Debug),
+        _ => Err("expected *=LEVEL, such as *=NOTICE: mini-etcd has one level for all packages"),
+    }
+}
+
+/// Returns the addresses and the sockets among endpoints. One that is repeated counts once.
+fn divide(endpoints: &[Endpoint]) -> (Vec<SocketAddr>, Vec<PathBuf>) {
+    let (mut addrs, mut sockets, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for endpoint in endpoints.iter().filter(|it| seen.insert(*it)) {
+        match endpoint {
+            Endpoint::Tcp(addr) => addrs.push(*addr),
+            Endpoint::Unix(path) => sockets.push(path.clone()),
+        }
+    }
+    (addrs, sockets)
+}
+
 impl Flags {
+    /// Starts the log of this process.
+    pub(crate) fn start_logging(&self) -> Result<(), String> {
+        let names = self.log_outputs.iter().map(|it| if it == "default" { "stderr" } else { it });
+        let open = |name| Output::open(name).map_err(|why| format!("--log-outputs {name}: {why}"));
+        let outputs = BTreeSet::from_iter(names).into_iter().map(open).collect::<Result<_, _>>()?;
+        let logger = match self.log_format.as_deref() {
+            Some("json") => Logger::Zap,
+            Some(_) => Logger::Capnslog,
+            None => self.logger,
+        };
+        let level = self.log_package_levels.or(self.debug.then_some(Level::Debug));
+        logging::start_at(logger, level.unwrap_or(self.log_level), outputs);
+        Ok(())
+    }
+
     /// Returns the configuration of the member.
     ///
     /// # Errors
@@ -180,28 +289,9 @@ impl Flags {
         if self.enable_pprof {
             return Err("--enable-pprof is not supported: mini-etcd has no Go profiles".into());
         }
-        let default_client = SocketAddr::from(([127, 0, 0, 1], 2379));
-        let advertised = match &self.advertise_client_urls[..] {
-            [] if self.listen_client_urls == [default_client] => vec![default_client],
-            [] => {
-                return Err(
-                    "--advertise-client-urls is required when --listen-client-urls is set \
-                            explicitly"
-                        .into(),
-                );
-            }
-            given => given.to_vec(),
-        };
-        let peer = self.initial_advertise_peer_urls;
-        let mut config = Config::new(&self.name, default_client, peer, self.version_profile);
-        config.client_addrs.clone_from(&self.listen_client_urls);
-        config.peer_addrs.clone_from(&self.listen_peer_urls);
-        config.advertise_clients = advertised;
+        let mut config = self.config_of_urls()?;
         if let Some(dir) = &self.data_dir {
             config.data_dir.clone_from(dir);
-        }
-        if !self.initial_cluster.is_empty() {
-            config.initial_cluster.clone_from(&self.initial_cluster);
         }
         config.initial_state = match self.initial_cluster_state {
             State::New => InitialState::New,
@@ -218,6 +308,17 @@ impl Flags {
             bytes => config.quota_bytes = u64::try_from(bytes).ok(),
         }
         config.auto_compaction = self.auto_compaction()?;
+        if !self.experimental_watch_progress_notify_interval.is_zero() {
+            let interval = self.experimental_watch_progress_notify_interval;
+            config.progress_interval = interval.max(PROGRESS_INTERVAL_MIN);
+        }
+        config.catch_up_entries = self.experimental_snapshot_catchup_entries;
+        config.unsafe_no_fsync = self.unsafe_no_fsync;
+        config.program.streams_max = self.max_concurrent_streams;
+        config.program.keepalive =
+            Some((self.grpc_keepalive_interval, self.grpc_keepalive_timeout))
+                .filter(|(interval, timeout)| !interval.is_zero() && !timeout.is_zero());
+        config.program.logs_readiness = true;
         config.max_txn_ops = self.max_txn_ops;
         config.max_request_bytes = self.max_request_bytes;
         match self.experimental_enable_lease_checkpoint {
@@ -230,6 +331,46 @@ impl Flags {
         #[cfg(feature = "defects")]
         {
             config.defects = self.defect.iter().copied().collect();
+        }
+        Ok(config)
+    }
+
+    /// Returns the default configuration for the name and the URLs.
+    fn config_of_urls(&self) -> Result<Config, String> {
+        let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        let mut config = Config::new(&self.name, local(2379), local(2380), self.version_profile);
+        let program = &mut config.program;
+        if !self.advertise_client_urls.is_empty() {
+            config.advertise_clients.clear();
+        } else if self.listen_client_urls != [Endpoint::Tcp(local(2379))] {
+            return Err(
+                "--advertise-client-urls is required when --listen-client-urls is set explicitly"
+                    .into(),
+            );
+        }
+        for url in &self.advertise_client_urls {
+            match Endpoint::parse(url) {
+                Some(Endpoint::Tcp(addr)) => config.advertise_clients.push(addr),
+                _ => program.client_urls.push(url.clone()),
+            }
+        }
+        (config.client_addrs, program.client_sockets) = divide(&self.listen_client_urls);
+        (config.peer_addrs, program.peer_sockets) = divide(&self.listen_peer_urls);
+        program.metrics = self.listen_metrics_urls.clone().unwrap_or_default().0;
+        program.pages = self.listen_client_http_urls.clone().unwrap_or_default().0;
+        match &self.initial_advertise_peer_urls {
+            Endpoint::Tcp(addr) => config.advertise_peer = *addr,
+            Endpoint::Unix(path) => program.advertised_socket = Some(path.clone()),
+        }
+        let alone = [(self.name.clone(), self.initial_advertise_peer_urls.clone())];
+        let members =
+            if self.initial_cluster.is_empty() { &alone } else { &self.initial_cluster[..] };
+        config.initial_cluster.clear();
+        for (name, endpoint) in members.iter().cloned() {
+            match endpoint {
+                Endpoint::Tcp(addr) => config.initial_cluster.push((name, addr)),
+                Endpoint::Unix(path) => program.initial_sockets.push((name, path)),
+            }
         }
         Ok(config)
     }
@@ -301,6 +442,33 @@ mod tests {
     }
 
     #[test]
+    fn flags_of_test_suites_reach_the_configuration() {
+        let interval = |flags| config(flags).unwrap().progress_interval.as_millis();
+        assert_eq!(interval("--experimental-watch-progress-notify-interval 1s"), 1000);
+        assert_eq!(interval("--watch-progress-notify-interval=1ms"), 100);
+        assert_eq!(interval("--watch-progress-notify-interval=0"), 600_000);
+        let config = config(
+            "--name a --name b --unsafe-no-fsync --snapshot-catchup-entries 7 --listen-metrics-urls= \
+             --max-concurrent-streams 9 --grpc-keepalive-interval 1m --grpc-keepalive-timeout 2s \
+             --listen-client-urls unix://a:1,unix:///b,unix://a:1 \
+             --advertise-client-urls http://etcd:2379,http://localhost:1",
+        );
+        let config = config.unwrap();
+        assert_eq!(
+            (&*config.name, config.unsafe_no_fsync, config.catch_up_entries),
+            ("b", true, 7)
+        );
+        assert_eq!(config.stream_limit(false), Some(9));
+        assert_eq!(
+            config.program.keepalive,
+            Some((Duration::from_secs(60), Duration::from_secs(2)))
+        );
+        assert_eq!(config.program.client_sockets, ["a:1", "/b"].map(PathBuf::from));
+        assert_eq!(config.program.client_urls, ["http://etcd:2379"]);
+        assert_eq!((config.client_addrs.len(), config.advertise_clients.len()), (0, 1));
+    }
+
+    #[test]
     fn invalid_flags_are_rejected_with_a_reason() {
         let cases = [
             ("--nonsense", "unexpected argument"),
@@ -317,6 +485,10 @@ mod tests {
             ),
             ("--initial-cluster-state old", "possible values: new, existing"),
             ("--version-profile 2.3", "expected 3.1.8, 3.2.9 or 3.4"),
+            ("--listen-metrics-urls unixs://a:1", "or unix://PATH"),
+            ("--advertise-client-urls http://etcd", "expected http://HOST:PORT"),
+            ("--watch-progress-notify-interval 5", "a duration such as 5s"),
+            ("--log-package-levels raft=DEBUG", "one level for all packages"),
             ("--enable-pprof", "is not supported"),
             ("--version-profile 3.2.9 --experimental-enable-lease-checkpoint", "from 3.4 on"),
         ];

@@ -10,6 +10,7 @@
 //! A database file exists only for `etcdctl snapshot`; its reported size is an estimate.
 
 pub mod client;
+mod command_line;
 pub mod defects;
 #[doc(hidden)]
 pub mod environment;

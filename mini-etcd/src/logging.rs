@@ -1,6 +1,9 @@
-//! Writes events to standard error, one line per event.
+//! Writes events to standard error or to other outputs, one line per event.
 
 use std::fmt::{Debug, Write};
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt;
 
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
@@ -12,6 +15,37 @@ use crate::flags::{Level, Logger};
 struct LogLayer<F> {
     logger: Logger,
     is_logged: F,
+    outputs: Vec<Output>,
+}
+
+/// A destination of the log.
+pub(crate) enum Output {
+    Stdout,
+    Stderr,
+    File(File),
+}
+
+impl Output {
+    /// Opens a value of `--log-outputs`.
+    pub fn open(name: &str) -> io::Result<Self> {
+        Ok(match name {
+            "stdout" => Output::Stdout,
+            "stderr" | "default" | "" => Output::Stderr,
+            "systemd/journal" => {
+                return Err(io::Error::other("mini-etcd does not write to the journal"));
+            }
+            path => Output::File(File::options().append(true).create(true).mode(0o600).open(path)?),
+        })
+    }
+
+    /// A log that cannot be written does not stop the member.
+    fn write(&self, line: &[u8]) {
+        drop(match self {
+            Output::Stdout => io::stdout().write_all(line),
+            Output::Stderr => io::stderr().write_all(line),
+            Output::File(file) => (&*file).write_all(line),
+        });
+    }
 }
 
 /// Starts the logging of a member.
@@ -19,15 +53,20 @@ struct LogLayer<F> {
 /// # Panics
 /// As [`start_with`].
 pub fn start(logger: Logger, level: Level) {
+    start_at(logger, level, vec![Output::Stderr]);
+}
+
+pub(crate) fn start_at(logger: Logger, level: Level, outputs: Vec<Output>) {
     let level = match level {
         Level::Debug => tracing::Level::DEBUG,
         Level::Info => tracing::Level::INFO,
         Level::Warn => tracing::Level::WARN,
         Level::Error | Level::Panic | Level::Fatal => tracing::Level::ERROR,
     };
-    start_with(logger, move |event| {
+    let is_logged = move |event: &tracing::Metadata<'_>| {
         event.target().starts_with("mini_etcd") && *event.level() <= level
-    });
+    };
+    install(LogLayer { logger, is_logged, outputs });
 }
 
 /// Starts the logging of the events that `is_logged` selects.
@@ -38,8 +77,11 @@ pub fn start_with(
     logger: Logger,
     is_logged: impl Fn(&tracing::Metadata<'_>) -> bool + Send + Sync + 'static,
 ) {
-    let set = tracing::subscriber::set_global_default(LogLayer { logger, is_logged });
-    set.expect("main sets the only subscriber");
+    install(LogLayer { logger, is_logged, outputs: vec![Output::Stderr] });
+}
+
+fn install(layer: impl tracing::Subscriber + Send + Sync) {
+    tracing::subscriber::set_global_default(layer).expect("main sets the only subscriber");
 }
 
 impl<F: Fn(&tracing::Metadata<'_>) -> bool + 'static> tracing::Subscriber for LogLayer<F> {
@@ -58,10 +100,10 @@ impl<F: Fn(&tracing::Metadata<'_>) -> bool + 'static> tracing::Subscriber for Lo
         event.record(&mut fields);
         let time = jiff::Timestamp::now();
         let level = event.metadata().level().as_str();
-        match self.logger {
+        let line = match self.logger {
             Logger::Capnslog => {
                 let first = level.chars().next().unwrap_or(' ');
-                eprintln!("{time:.6} {first} | {}{}", fields.message, fields.text());
+                format!("{time:.6} {first} | {}{}\n", fields.message, fields.text())
             }
             Logger::Zap => {
                 let head = [
@@ -72,9 +114,10 @@ impl<F: Fn(&tracing::Metadata<'_>) -> bool + 'static> tracing::Subscriber for Lo
                 ];
                 let all: Map<String, Value> =
                     head.into_iter().map(|(k, v)| (k.to_owned(), v)).chain(fields.rest).collect();
-                eprintln!("{}", Value::Object(all));
+                format!("{}\n", Value::Object(all))
             }
-        }
+        };
+        self.outputs.iter().for_each(|output| output.write(line.as_bytes()));
     }
 }
 

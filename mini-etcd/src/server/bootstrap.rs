@@ -11,8 +11,9 @@ use harness_env::{Env, Rng};
 use prost::Message;
 
 use super::config::{Config, InitialState};
+use super::endpoint::Endpoint;
 use super::error::Error;
-use super::membership::{ChangeContext, Membership, peer_addr};
+use super::membership::{ChangeContext, Membership};
 use super::peer::join::join;
 use super::restored;
 use super::state::State;
@@ -108,13 +109,12 @@ async fn record(
 
 /// Returns the members, this member's id and the initial entries of a new cluster.
 fn begin(config: &Config) -> Result<(Membership, u64, Vec<Entry>), Error> {
-    let cluster = Membership::initial(&config.initial_cluster, &config.token);
-    let mine = |(name, addr): &(String, _)| *name == config.name && *addr == config.advertise_peer;
-    let me = config.initial_cluster.iter().any(mine);
-    let id = cluster.members.values().find(|m| peer_addr(m) == Some(config.advertise_peer));
-    let (true, Some(id)) = (me, id.map(|member| member.id)) else {
-        let (name, addr) = (config.name.clone(), config.advertise_peer);
-        return Err(Error::NotInCluster { name, addr });
+    let (members, own) = (config.initial_members(), config.own_endpoint());
+    let cluster = Membership::of_urls(members.iter().map(|(_, it)| it.url()), &config.token);
+    let is_named = members.iter().any(|(name, it)| *name == config.name && *it == own);
+    let id = cluster.members.values().find(|it| Endpoint::of_peer(it).as_ref() == Some(&own));
+    let (true, Some(id)) = (is_named, id.map(|member| member.id)) else {
+        return Err(config.not_in_cluster());
     };
     let entry = |(i, member): (usize, &anatomy_proto::etcdserverpb::Member)| {
         let context = ChangeContext { member: member.clone(), promote: false };

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::endpoint::Endpoint;
+use super::error::Error;
 use super::observer::Observer;
 use crate::Profile;
 use crate::defects::Defects;
@@ -75,6 +77,37 @@ pub struct Config {
     pub auto_compaction: Option<AutoCompaction>,
     /// A further address for clients, with TLS. The member then stops as one that has only TLS.
     pub secure_port: Option<SecurePort>,
+    /// The time without events after which a watch gets a progress notification, if it asks for them.
+    pub progress_interval: Duration,
+    /// Whether to skip all syncs of the disk, so that a power loss can destroy the data.
+    pub unsafe_no_fsync: bool,
+    /// The settings that only the program has.
+    #[doc(hidden)]
+    pub program: ProgramSettings,
+}
+
+/// The settings that only the command line gives.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct ProgramSettings {
+    /// Unix sockets besides `client_addrs` and `peer_addrs`.
+    pub(crate) client_sockets: Vec<PathBuf>,
+    pub(crate) peer_sockets: Vec<PathBuf>,
+    /// URLs besides `advertise_clients`, with a socket or the name of a host.
+    pub(crate) client_urls: Vec<String>,
+    /// Replaces `advertise_peer`.
+    pub(crate) advertised_socket: Option<PathBuf>,
+    /// Members besides `initial_cluster`.
+    pub(crate) initial_sockets: Vec<(String, PathBuf)>,
+    pub(crate) metrics: Vec<Endpoint>,
+    /// If there are any, the other listeners for clients serve only gRPC.
+    pub(crate) pages: Vec<Endpoint>,
+    /// Replaces the limit of the profile.
+    pub(crate) streams_max: Option<u32>,
+    /// The silence after which a client gets a ping of HTTP/2, and the time for its answer.
+    pub(crate) keepalive: Option<(Duration, Duration)>,
+    /// Whether to log the line for which test suites wait.
+    pub(crate) logs_readiness: bool,
 }
 
 /// How much history automatic compaction keeps.
@@ -135,6 +168,10 @@ impl Config {
             lease_checkpoints: (profile >= Profile::V3_4).then_some(Duration::from_secs(300)),
             auto_compaction: None,
             secure_port: None,
+            // etcd 3.2 etcdserver/api/v3rpc/watch.go `progressReportInterval`.
+            progress_interval: Duration::from_secs(600),
+            unsafe_no_fsync: false,
+            program: ProgramSettings::default(),
         }
     }
 
@@ -152,7 +189,36 @@ impl Config {
 
     /// Whether it starts a cluster with one member.
     pub(crate) fn is_alone(&self) -> bool {
-        self.initial_state == InitialState::New && self.initial_cluster.len() == 1
+        self.initial_state == InitialState::New && self.initial_members().len() == 1
+    }
+
+    /// Returns where the other members reach this one.
+    pub(crate) fn own_endpoint(&self) -> Endpoint {
+        self.program
+            .advertised_socket
+            .clone()
+            .map_or(Endpoint::Tcp(self.advertise_peer), Endpoint::Unix)
+    }
+
+    /// Returns the names and the endpoints of all members.
+    pub(crate) fn initial_members(&self) -> Vec<(&str, Endpoint)> {
+        let ports = self.initial_cluster.iter().map(|(name, it)| (&**name, Endpoint::Tcp(*it)));
+        let sockets = self.program.initial_sockets.iter();
+        ports.chain(sockets.map(|(name, it)| (&**name, Endpoint::Unix(it.clone())))).collect()
+    }
+
+    /// Returns the error for initial members without this one.
+    pub(crate) fn not_in_cluster(&self) -> Error {
+        let name = self.name.clone();
+        match self.own_endpoint() {
+            Endpoint::Tcp(addr) => Error::NotInCluster { name, addr },
+            Endpoint::Unix(path) => Error::SocketNotInCluster { name, path },
+        }
+    }
+
+    /// Returns the limit on the streams of a client's connection.
+    pub(crate) fn stream_limit(&self, has_tls: bool) -> Option<u32> {
+        self.program.streams_max.or(self.profile.stream_limit(has_tls))
     }
 
     /// Returns the election timeout in ticks.

@@ -24,6 +24,24 @@ pub enum Error {
         /// The cause.
         source: io::Error,
     },
+    /// Listening on a Unix socket failed.
+    #[error("cannot listen on unix://{path}: {source}")]
+    ListenOnSocket {
+        /// The socket's file.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// `initial-cluster` does not contain this member with its Unix socket.
+    #[error(
+        "`initial-cluster` has no member `{name}` at unix://{path}: every member names itself there"
+    )]
+    SocketNotInCluster {
+        /// The member's name.
+        name: String,
+        /// Its advertised socket.
+        path: PathBuf,
+    },
     /// `initial-cluster` does not contain this member with its peer address.
     #[error("`initial-cluster` has no member `{name}` at {addr}: every member names itself there")]
     NotInCluster {

@@ -66,9 +66,12 @@ pub fn peer_addr(member: &Member) -> Option<SocketAddr> {
 impl Membership {
     /// Returns the membership of a new cluster.
     pub fn initial(initial: &[(String, SocketAddr)], token: &str) -> Self {
-        let members: BTreeMap<u64, Member> = initial
-            .iter()
-            .map(|(_, addr)| new_member(vec![url(*addr)], token, None))
+        Self::of_urls(initial.iter().map(|(_, addr)| url(*addr)), token)
+    }
+
+    pub(crate) fn of_urls(urls: impl Iterator<Item = String>, token: &str) -> Self {
+        let members: BTreeMap<u64, Member> = urls
+            .map(|url| new_member(vec![url], token, None))
             .map(|member| (member.id, member))
             .collect();
         let id = members.keys().fold(derive(1, token), |key, id| derive_n(key, *id)).max(1);

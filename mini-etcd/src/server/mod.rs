@@ -19,6 +19,7 @@ pub mod config;
 mod counters;
 mod database;
 mod database_size;
+pub(crate) mod endpoint;
 pub mod entry;
 pub mod error;
 mod expiry;
@@ -44,6 +45,7 @@ mod tick_monitor;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,8 +67,10 @@ pub mod refusal {
     pub use super::rpc_error::RpcError as Refusal;
 }
 
-use crate::storage::Directory;
+use crate::storage::{Directory, unsynced};
+use endpoint::Endpoint;
 use grpc::embedded::Entrance;
+use grpc::serve::{Offer, Port};
 use node::{Growth, Node};
 use peer::admission::Admission;
 use shared::{Channels, Shared};
@@ -134,12 +138,12 @@ async fn run_until(
     // Listen on the client port now, but accept connections only when the member is ready: until
     // then the kernel accepts them without a response (as etcd's `startClientListeners` before
     // `ReadyNotify`).
-    let peers = listen(&env, &config.peer_addrs).await;
-    let clients = listen(&env, &config.client_addrs).await;
-    let secure = listen(&env, config.secure_port.as_ref().map(|port| port.addr).as_slice()).await;
+    let peers = listen(&env, endpoints(&config.peer_addrs, &config.program.peer_sockets)).await;
+    let ports = listen_for_clients(&env, &config).await;
+    let disk = if config.unsafe_no_fsync { unsynced::disk(env.disk()) } else { env.disk() };
     // If the same member runs twice, its directory explains that better than its ports.
-    let directory = Directory::lock(env.disk(), &config.data_dir).await?;
-    let (peers, clients, secure) = (peers?, clients?, secure?);
+    let directory = Directory::lock(disk, &config.data_dir).await?;
+    let (peers, ports) = (peers?, ports?);
     let started = tokio::select! {
         biased;
         () = &mut stop => return Ok(()),
@@ -160,14 +164,14 @@ async fn run_until(
             id: started.id,
             cluster: started.state.membership.id,
             version: config.profile.version().to_owned(),
-            url: config::url(config.advertise_peer),
+            url: config.own_endpoint().url(),
             dial_timeout: config.peer_dial_timeout(),
             inputs: inputs.clone(),
             admission: Arc::new(Admission::new(is_admitted, participants)),
         },
     );
     for (id, member) in known {
-        if let Some(addr) = membership::peer_addr(member) {
+        if let Some(addr) = Endpoint::of_peer(member) {
             transport.add(*id, addr);
         }
     }
@@ -204,11 +208,9 @@ async fn run_until(
         tasks.spawn(entrance.serve(env.clone(), shared.clone()));
     }
     let served = Arc::new(env.tasks());
-    let tls = shared.config.secure_port.as_ref().map(|port| port.handshake.clone());
-    let plain = clients.into_iter().map(|listener| (listener, None));
-    for (listener, tls) in plain.chain(secure.into_iter().map(|listener| (listener, tls.clone()))) {
+    for port in ports {
         let (env, slots) = (env.clone(), client_slots.clone());
-        tasks.spawn(grpc::serve::run(env, shared.clone(), listener, tls, slots, served.clone()));
+        tasks.spawn(grpc::serve::run(env, shared.clone(), port, slots, served.clone()));
     }
 
     let end = async {
@@ -234,13 +236,38 @@ async fn run_until(
     Ok(())
 }
 
-async fn listen(env: &Env, addrs: &[SocketAddr]) -> Result<Vec<Box<dyn Listener>>, Error> {
+fn endpoints(addrs: &[SocketAddr], sockets: &[PathBuf]) -> Vec<Endpoint> {
+    let sockets = sockets.iter().cloned().map(Endpoint::Unix);
+    addrs.iter().copied().map(Endpoint::Tcp).chain(sockets).collect()
+}
+
+async fn listen(env: &Env, endpoints: Vec<Endpoint>) -> Result<Vec<Box<dyn Listener>>, Error> {
     let mut listeners = Vec::new();
-    for addr in addrs {
-        let listener = env.listen(*addr).await;
-        listeners.push(listener.map_err(|source| Error::Listen { addr: *addr, source })?);
+    for endpoint in endpoints {
+        listeners.push(endpoint.listen(env).await?);
     }
     Ok(listeners)
+}
+
+async fn listen_for_clients(env: &Env, config: &Config) -> Result<Vec<Port>, Error> {
+    let program = &config.program;
+    let offer = if program.pages.is_empty() { Offer::All } else { Offer::Calls };
+    let secure = config.secure_port.as_ref();
+    let mut ports = Vec::new();
+    for (endpoints, offer, tls) in [
+        (endpoints(&config.client_addrs, &program.client_sockets), offer, None),
+        (
+            Vec::from_iter(secure.map(|it| Endpoint::Tcp(it.addr))),
+            offer,
+            secure.map(|it| &it.handshake),
+        ),
+        (program.pages.clone(), Offer::Pages, None),
+        (program.metrics.clone(), Offer::Metrics, None),
+    ] {
+        let port = |listener| Port { listener, offer, tls: tls.cloned() };
+        ports.extend(listen(env, endpoints).await?.into_iter().map(port));
+    }
+    Ok(ports)
 }
 
 async fn removed(shared: &Shared) {
@@ -251,7 +278,8 @@ async fn removed(shared: &Shared) {
 /// Publishes this member's name and client addresses, with retries; then the member is ready.
 async fn publish(shared: Arc<Shared>) {
     let config = &shared.config;
-    let urls: Vec<String> = config.advertise_clients.iter().copied().map(config::url).collect();
+    let urls = config.advertise_clients.iter().copied().map(config::url);
+    let urls: Vec<String> = urls.chain(config.program.client_urls.iter().cloned()).collect();
     loop {
         let v2 = Some(apply::attributes(shared.id, &config.name, &urls));
         let request = InternalRaftRequest { v2, ..InternalRaftRequest::default() };
@@ -267,7 +295,10 @@ async fn publish(shared: Arc<Shared>) {
     }
     shared.ready.set(true);
     let (name, version) = (&config.name, config.profile.version());
-    match config.profile.stream_limit(config.secure_port.is_some()) {
+    if config.program.logs_readiness {
+        tracing::info!(kind = "etcd.serving", "ready to serve client requests");
+    }
+    match config.stream_limit(config.secure_port.is_some()) {
         Some(limit) => tracing::info!(
             kind = "etcd.ready", member = %name, version, stream_limit = limit,
             "etcd member {name} ({version}) serves clients with a limit of {limit} streams"

@@ -15,6 +15,7 @@ pub mod open;
 pub mod record;
 pub mod segment;
 pub mod snap;
+pub(crate) mod unsynced;
 pub mod wal;
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use anatomy_proto::raftpb::ConfChangeType;
 use tonic::{Request, Response, Status};
 
 use super::Api;
-use crate::server::config::parse_url;
+use crate::server::endpoint::Endpoint;
 use crate::server::membership::{ChangeContext, new_member};
 use crate::server::rpc_error::RpcError;
 
@@ -95,7 +95,7 @@ impl Cluster for Api {
 }
 
 fn check_urls(urls: &[String]) -> Result<(), RpcError> {
-    let well_formed = !urls.is_empty() && urls.iter().all(|url| parse_url(url).is_some());
+    let well_formed = !urls.is_empty() && urls.iter().all(|url| Endpoint::parse(url).is_some());
     if well_formed { Ok(()) } else { Err(RpcError::BadMemberUrls) }
 }
 

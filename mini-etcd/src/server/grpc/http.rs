@@ -6,17 +6,28 @@ use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use tonic::body::Body;
 
+use super::serve::Offer;
 use crate::raft::NONE;
 use crate::server::shared::Shared;
 
 /// Returns the response to an HTTP request, or `None` for a gRPC call.
-pub(super) async fn answer<B>(shared: &Shared, request: &Request<B>) -> Option<Response<Body>> {
+pub(super) async fn answer<B>(
+    shared: &Shared,
+    offer: Offer,
+    request: &Request<B>,
+) -> Option<Response<Body>> {
     let is_grpc = |value: &HeaderValue| value.as_bytes().starts_with(b"application/grpc");
-    if request.headers().get(CONTENT_TYPE).is_some_and(is_grpc) {
+    let has_calls = matches!(offer, Offer::All | Offer::Calls);
+    if has_calls && request.headers().get(CONTENT_TYPE).is_some_and(is_grpc) {
         return None;
     }
     let path = request.uri().path();
-    if !matches!(path, "/health" | "/version" | "/metrics") {
+    let is_served = match path {
+        "/health" | "/metrics" => offer != Offer::Calls,
+        "/version" => matches!(offer, Offer::All | Offer::Pages),
+        _ => false,
+    };
+    if !is_served {
         return Some(text(StatusCode::NOT_FOUND, "404 page not found\n".into()));
     }
     if request.method() != Method::GET && path != "/metrics" {

@@ -21,16 +21,34 @@ use crate::server::shared::Shared;
 use crate::server::slots::{Slot, Slots};
 use crate::tls::Handshake;
 
+/// What a listener serves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Offer {
+    All,
+    /// Only gRPC.
+    Calls,
+    /// All but gRPC.
+    Pages,
+    /// `/metrics` and `/health`, also before the member is ready.
+    Metrics,
+}
+
+/// A listener for clients.
+pub(crate) struct Port {
+    pub listener: Box<dyn Listener>,
+    pub offer: Offer,
+    pub tls: Option<Arc<dyn Handshake>>,
+}
+
 /// Serves clients once the member is ready, until it stops accepting.
 pub(crate) async fn run(
     env: Env,
     shared: Arc<Shared>,
-    listener: Box<dyn Listener>,
-    tls: Option<Arc<dyn Handshake>>,
+    Port { listener, offer, tls }: Port,
     slots: Arc<Slots>,
     connections: Arc<Tasks>,
 ) {
-    shared.ready.wait(|ready| ready).await;
+    shared.ready.wait(|ready| ready || offer == Offer::Metrics).await;
     let api = Arc::new(Api { shared: shared.clone(), wall: env, health: Default::default() });
     loop {
         let accepted = tokio::select! {
@@ -42,7 +60,7 @@ pub(crate) async fn run(
             Ok(stream) => {
                 let Some(mut slot) = slots.take().await else { continue };
                 let executor = connections.executor();
-                let connection = Connection { api: api.clone(), tls: tls.clone(), executor };
+                let connection = Connection { api: api.clone(), offer, tls: tls.clone(), executor };
                 let shared = shared.clone();
                 connections.spawn(async move {
                     let served = tokio::select! {
@@ -80,6 +98,7 @@ pub(crate) async fn drained(connections: &Tasks) {
 
 struct Connection {
     api: Arc<Api>,
+    offer: Offer,
     tls: Option<Arc<dyn Handshake>>,
     /// An executor instead of the task set: this connection is a task in the set, and the set ends
     /// with its last owner.
@@ -98,11 +117,11 @@ impl Connection {
         };
         let peeked = slot.first_message(opening).await.unwrap_or(Ok(None));
         let Some((stream, is_http2)) = peeked? else { return Ok(()) };
-        let (api, executor) = (self.api.clone(), self.executor.clone());
+        let (api, executor, offer) = (self.api.clone(), self.executor.clone(), self.offer);
         let service = service_fn(move |request: Request<Incoming>| {
             let (api, executor) = (api.clone(), executor.clone());
             async move {
-                Ok::<_, Infallible>(match answer(&api.shared, &request).await {
+                Ok::<_, Infallible>(match answer(&api.shared, offer, &request).await {
                     Some(page) => page,
                     None => routes::call(api, executor, request).await,
                 })
@@ -110,9 +129,12 @@ impl Connection {
         });
         let stopping = self.api.shared.stopping.wait(|stopping| stopping);
         if is_http2 {
-            let limit = self.api.shared.config.profile.stream_limit(self.tls.is_some());
+            let limit = self.api.shared.config.stream_limit(self.tls.is_some());
             let mut builder = hyper::server::conn::http2::Builder::new(self.executor.clone());
             builder.timer(TokioTimer::new()).auto_date_header(false).max_concurrent_streams(limit);
+            if let Some((interval, timeout)) = self.api.shared.config.program.keepalive {
+                builder.keep_alive_interval(interval).keep_alive_timeout(timeout);
+            }
             Http2Limits::GRPC.apply_to_server(&mut builder);
             let connection =
                 builder.serve_connection(TokioIo::new(AuthorityRewriter::new(stream)), service);

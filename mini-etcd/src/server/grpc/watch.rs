@@ -6,7 +6,6 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::time::Duration;
 
 use anatomy_proto::etcdserverpb::watch_request::RequestUnion;
 use anatomy_proto::etcdserverpb::watch_server::Watch;
@@ -22,10 +21,6 @@ use super::watchers::Watchers;
 use crate::mvcc::Store;
 use crate::server::apply_kv::header;
 use crate::server::rpc_error::RpcError;
-
-/// The interval without events after which a watch gets a progress notification, if it requested
-/// them (etcd 3.2 etcdserver/api/v3rpc/watch.go `progressReportInterval`).
-const PROGRESS: Duration = Duration::from_secs(600);
 
 struct Session {
     api: Api,
@@ -92,7 +87,8 @@ impl Session {
                 return Ok(response);
             }
             let shared = self.api.shared.clone();
-            let due = self.watchers.next_progress(PROGRESS);
+            let interval = shared.config.progress_interval;
+            let due = self.watchers.next_progress(interval);
             tokio::select! {
                 biased;
                 request = self.requests.message(), if !self.is_half_closed => match request? {
@@ -113,7 +109,7 @@ impl Session {
                 }
                 () = sleep_until(due.unwrap_or_else(tokio::time::Instant::now)), if due.is_some() => {
                     let state = shared.state();
-                    self.out.extend(self.watchers.progress(&state.store, PROGRESS));
+                    self.out.extend(self.watchers.progress(&state.store, interval));
                 }
             }
         }

@@ -9,8 +9,8 @@ use super::Node;
 use crate::raft::NONE;
 use crate::server::apply::{self, Reply};
 use crate::server::counters::Kind;
+use crate::server::endpoint::Endpoint;
 use crate::server::input::Input;
-use crate::server::membership::peer_addr;
 use crate::server::observer::Observation;
 
 impl Node {
@@ -89,7 +89,7 @@ impl Node {
         };
         self.members = self.raft.apply_conf_change(&change);
         let node = change.node_id;
-        let addr = peer_addr(&context.member);
+        let addr = Endpoint::of_peer(&context.member);
         let (list, count) = {
             let members = &mut self.shared.state().membership;
             members.apply(&change, context);

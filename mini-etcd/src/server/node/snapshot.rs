@@ -10,8 +10,8 @@ use bytes::Bytes;
 
 use super::{Growth, Node, growth};
 use crate::raft::Storage as _;
+use crate::server::endpoint::Endpoint;
 use crate::server::error::Error;
-use crate::server::membership::peer_addr;
 use crate::storage::snap::{Draft, Head};
 use crate::storage::{self, PendingSnapshot};
 
@@ -42,7 +42,9 @@ impl Node {
             self.shared.leases.set(state.lessor.is_watching());
             let members = &state.membership.members;
             self.shared.transport.retain(|id| members.contains_key(&id));
-            for (id, addr) in members.iter().filter_map(|(id, m)| Some((*id, peer_addr(m)?))) {
+            for (id, addr) in
+                members.iter().filter_map(|(id, m)| Some((*id, Endpoint::of_peer(m)?)))
+            {
                 self.shared.transport.add(id, addr);
             }
             self.shared.removed.set(state.membership.removed.contains(&self.shared.id));

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::dial::IDLE_MAX;
 use super::wire::{self, Content, Frame, HandshakeResult, Hello, Welcome};
 use crate::raft::Storage as _;
-use crate::server::config::parse_url;
+use crate::server::endpoint::Endpoint;
 use crate::server::input::Input;
 use crate::server::shared::Shared;
 use crate::server::slots::{Slot, Slots};
@@ -105,7 +105,7 @@ fn learn_sender_address(shared: &Shared, hello: &Hello) {
     let (cluster, removed) = (state.membership.id, &state.membership.removed);
     if hello.cluster == cluster
         && !removed.contains(&hello.from)
-        && let Some(addr) = parse_url(&hello.url)
+        && let Some(addr) = Endpoint::parse(&hello.url)
     {
         shared.transport.connect_if_absent(hello.from, addr);
     }

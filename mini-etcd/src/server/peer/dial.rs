@@ -3,7 +3,6 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Poll, ready};
@@ -16,6 +15,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout_at};
 use super::admission::{Admission, Contact};
 use super::link::{Change, Link};
 use super::wire::{self, Frame, HandshakeResult, Hello, Welcome};
+use crate::server::endpoint::Endpoint;
 use crate::server::input::Input;
 
 /// The timeout of reads and writes (etcd 3.2 rafthttp `DefaultConnReadTimeout`, `DefaultConnWriteTimeout`).
@@ -41,7 +41,7 @@ pub(super) struct Dialler {
     pub env: Env,
     pub local: Local,
     pub to: u64,
-    pub addr: SocketAddr,
+    pub addr: Endpoint,
     pub link: Arc<Link>,
 }
 
@@ -67,7 +67,7 @@ impl Dialler {
 
     async fn dial(&self) -> (Contact, Option<Box<dyn Stream>>) {
         let deadline = Instant::now() + self.local.dial_timeout;
-        let connected = timeout_at(deadline, self.env.connect(self.addr)).await;
+        let connected = timeout_at(deadline, self.addr.connect(&self.env)).await;
         let Ok(Ok(stream)) = connected else { return (Contact::Unreachable, None) };
         match timeout_at(deadline, self.shake_hands(stream)).await {
             Ok(Ok(stream)) => (Contact::Welcome, Some(stream)),

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb::Member;
@@ -12,18 +11,19 @@ use tokio::time::timeout;
 
 use super::wire::{self, HandshakeResult, Hello, Welcome};
 use crate::server::config::Config;
+use crate::server::endpoint::Endpoint;
 use crate::server::error::Error;
-use crate::server::membership::{Membership, peer_addr};
+use crate::server::membership::Membership;
 
 /// Fetches the members and checks that they match `initial_cluster`. Returns them and this member's
 /// id.
 pub(crate) async fn join(env: &Env, config: &Config) -> Result<(Membership, u64), Error> {
     let mut last = String::from("there are no others");
-    for (name, addr) in &config.initial_cluster {
-        if *addr == config.advertise_peer {
+    for (name, addr) in config.initial_members() {
+        if addr == config.own_endpoint() {
             continue;
         }
-        match ask(env, *addr, config.peer_dial_timeout()).await {
+        match ask(env, &addr, config.peer_dial_timeout()).await {
             // It waits for other members itself.
             Ok(welcome) if welcome.members.is_empty() => {
                 last = format!("{name} at {addr}: it has not joined the cluster");
@@ -35,9 +35,9 @@ pub(crate) async fn join(env: &Env, config: &Config) -> Result<(Membership, u64)
     Err(Error::NoPeerAnswered(last))
 }
 
-async fn ask(env: &Env, addr: SocketAddr, within: Duration) -> io::Result<Welcome> {
+async fn ask(env: &Env, addr: &Endpoint, within: Duration) -> io::Result<Welcome> {
     let asking = async {
-        let mut stream = env.connect(addr).await?;
+        let mut stream = addr.connect(env).await?;
         wire::write(&mut stream, &Hello::default()).await?;
         let welcome: Welcome = wire::read(&mut stream).await?;
         match welcome.verdict() {
@@ -49,18 +49,17 @@ async fn ask(env: &Env, addr: SocketAddr, within: Duration) -> io::Result<Welcom
 }
 
 fn check(config: &Config, welcome: Welcome) -> Result<(Membership, u64), Error> {
-    let there: BTreeSet<SocketAddr> = welcome.members.iter().filter_map(peer_addr).collect();
-    let here: BTreeSet<SocketAddr> = config.initial_cluster.iter().map(|(_, addr)| *addr).collect();
+    let there: BTreeSet<Endpoint> = welcome.members.iter().filter_map(Endpoint::of_peer).collect();
+    let here: BTreeSet<Endpoint> = config.initial_members().into_iter().map(|(_, it)| it).collect();
     if there != here {
-        let list = |addrs: &BTreeSet<SocketAddr>| {
+        let list = |addrs: &BTreeSet<Endpoint>| {
             addrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
         };
         return Err(Error::ClusterMismatch { expected: list(&there), found: list(&here) });
     }
-    let mine = |member: &&Member| peer_addr(member) == Some(config.advertise_peer);
+    let mine = |member: &&Member| Endpoint::of_peer(member) == Some(config.own_endpoint());
     let Some(id) = welcome.members.iter().find(mine).map(|member| member.id) else {
-        let (name, addr) = (config.name.clone(), config.advertise_peer);
-        return Err(Error::NotInCluster { name, addr });
+        return Err(config.not_in_cluster());
     };
     let members = welcome.members.into_iter().map(|member| (member.id, member)).collect();
     Ok((Membership { id: welcome.cluster, members, removed: BTreeSet::new() }, id))

@@ -18,13 +18,13 @@ pub(super) mod wire;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anatomy_proto::raftpb::{Message, MessageType};
 use harness_env::{Env, Lock, Task, Tasks};
 use tokio::time::Instant;
 
+use crate::server::endpoint::Endpoint;
 use dial::IDLE_MAX;
 use link::Link;
 use wire::Frame;
@@ -38,7 +38,7 @@ pub(super) struct Transport {
 }
 
 struct Peer {
-    addr: SocketAddr,
+    addr: Endpoint,
     link: Arc<Link>,
     _task: Task,
 }
@@ -66,7 +66,7 @@ impl Transport {
     }
 
     /// Connects to a member, or to its new address.
-    pub fn add(&self, id: u64, addr: SocketAddr) {
+    pub fn add(&self, id: u64, addr: Endpoint) {
         let mut peers = self.peers();
         if id == self.local.id || peers.get(&id).is_some_and(|peer| peer.addr == addr) {
             return;
@@ -77,7 +77,7 @@ impl Transport {
             env: self.env.clone(),
             local: self.local.clone(),
             to: id,
-            addr,
+            addr: addr.clone(),
             link: link.clone(),
         };
         let task = self.tasks.spawn_owned(dialler.run());
@@ -85,7 +85,7 @@ impl Transport {
     }
 
     /// Connects to a member at this address, unless there is a connection.
-    pub fn connect_if_absent(&self, id: u64, addr: SocketAddr) {
+    pub fn connect_if_absent(&self, id: u64, addr: Endpoint) {
         if self.active_since(id).is_none() {
             self.add(id, addr);
         }

@@ -11,4 +11,5 @@ mod kubernetes;
 mod limits;
 mod program;
 mod single;
+mod suites;
 pub mod world;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use harness_sim::Fault;
 
-use super::cluster::{client, client_addr, config, machine, put_somewhere, start};
+use super::cluster::{client, client_addr, config, launch, machine, of, put_somewhere, start};
 
 const MEMBERS: usize = 3;
 
@@ -60,4 +60,27 @@ fn member_stops_on_a_failing_disk_and_recovers() {
     let (exit, kept) = broken(2, |machine| Fault::FailingDisk { machine });
     assert!(exit.contains(".wal"), "{exit}");
     assert_eq!(kept, 6);
+}
+
+#[test]
+fn member_without_syncs_does_not_wait_for_a_slow_disk() {
+    let by = Duration::from_millis(500);
+    let put_takes = |unsafe_no_fsync| {
+        let report = harness_sim::run(config(1, 1), move |world| async move {
+            launch(&world, 0, mini_etcd::server::Config { unsafe_no_fsync, ..of(&world, 0, 1) });
+            let (addrs, limit) = ([client_addr(&world, 0)], Duration::from_secs(60));
+            let put = || {
+                client(&world, move |env| async move {
+                    put_somewhere(&env, &addrs, "a", limit).await.expect("it serves");
+                })
+            };
+            put().await;
+            world.begin(Fault::SlowDisk { machine: machine(0), by });
+            let start = world.now();
+            put().await;
+            world.now() - start
+        });
+        report.result
+    };
+    assert!(put_takes(true) < by && put_takes(false) >= by);
 }
