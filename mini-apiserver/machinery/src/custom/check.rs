@@ -178,9 +178,13 @@ fn check_type(schema: &Structural, path: Place<'_>, value: &Value, outcome: &mut
             (expected, found) => expected == found,
         })
         || has_format && matches!(found, "string" | "array");
-    match matches {
-        true => outcome.passed += 1,
-        false => outcome.add(wrong_type(path, expected, found)),
+    match &schema.constraints.format {
+        _ if matches => outcome.passed += 1,
+        Some(format) if has_format && !value.is_null() => {
+            let found = if value.is_number() { go::type_name(value) } else { "" };
+            outcome.add(wrong_type(path, &format.name, found));
+        }
+        _ => outcome.add(wrong_type(path, expected, found)),
     }
 }
 
@@ -387,10 +391,10 @@ fn check_fields(
 ) {
     let constraints = &schema.constraints;
     if let Some(cause) = too_few(path, fields.len(), constraints.properties, "properties") {
-        return outcome.add(cause);
+        outcome.add(cause);
     }
     if let Some(max) = constraints.properties.1.filter(|max| fields.len() as i64 > *max) {
-        return outcome.add(too_many(path, fields.len(), max));
+        outcome.add(too_many(path, fields.len(), max));
     }
     let old = |name: &str| old.and_then(|old| old.get(name));
     for (name, value) in fields {

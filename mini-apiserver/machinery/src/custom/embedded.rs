@@ -21,8 +21,8 @@ pub fn check(schema: &Structural, value: &Value, at: &At<'_>, causes: &mut Vec<C
                 check_object(value, at, causes);
             }
             for (name, value) in fields {
-                if let Some(schema) = schema.field(name) {
-                    check(schema, value, &At::Field(at, name), causes);
+                if let Some(of) = schema.field(name) {
+                    check(of, value, &schema.path_of(at, name), causes);
                 }
             }
         }
@@ -52,12 +52,13 @@ fn check_object(object: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
                     causes.push(Cause::invalid(at, &object[name], &why));
                 }
             }
+            Value::String(text) if text.matches('/').count() > 1 => {
+                let why = format!("unexpected GroupVersion string: {text}");
+                causes.push(Cause::invalid(at, &object[name], &why));
+            }
             Value::String(_) => {}
             other => causes.push(Cause::invalid(at, other, "must be a string")),
         }
     }
-    let at = At::Field(at, "metadata");
-    metadata::labels(&object["metadata"]["labels"], &At::Field(&at, "labels"), causes);
-    let annotations = &object["metadata"]["annotations"];
-    metadata::annotations(annotations, &At::Field(&at, "annotations"), causes);
+    metadata::embedded(&object["metadata"], &At::Field(at, "metadata"), causes);
 }

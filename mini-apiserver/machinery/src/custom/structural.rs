@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::cel::Rule;
 use super::formats::Format;
 use super::pattern::{Pattern, Patterns};
+use crate::decode::At;
 use crate::items;
 use crate::schema::ListKind;
 
@@ -90,6 +91,15 @@ impl Structural {
     /// Returns the schema of a field.
     pub fn field(&self, name: &str) -> Option<&Structural> {
         self.properties.get(name).or(self.additional.as_deref())
+    }
+
+    /// Returns the path of a field, which is a key if the schema does not name it.
+    pub(super) fn path_of<'a>(&self, parent: &'a At<'a>, name: &'a str) -> At<'a> {
+        if self.properties.contains_key(name) {
+            At::Field(parent, name)
+        } else {
+            At::Key(parent, name)
+        }
     }
 }
 

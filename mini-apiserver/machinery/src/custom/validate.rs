@@ -7,11 +7,24 @@ use serde_json::Value;
 use super::properties::{Custom, FieldPath};
 use super::rules::{self, Checked};
 use super::{check, embedded, lists};
-use crate::Cause;
 use crate::decode::At;
 use crate::prepare::Part;
+use crate::{Cause, go};
+
+/// Checks that a field of the scale is absent, or has the type of `zero`.
+fn check_type(path: &FieldPath, object: &Value, zero: Value, causes: &mut Vec<Cause>) {
+    let value = path.find(object);
+    let [found, expected] = [value, &zero].map(go::type_name);
+    if !value.is_null() && found != expected {
+        let value = go::plain(value);
+        let why =
+            format!("{path} accessor error: {value} is of the type {found}, expected {expected}");
+        causes.push(Cause::invalid(path.to_string(), &zero, &why));
+    }
+}
 
 fn check_replicas(path: &FieldPath, object: &Value, causes: &mut Vec<Cause>) {
+    check_type(path, object, 0.into(), causes);
     let why = match path.find(object).as_i64() {
         Some(..0) => "should be a non-negative integer".to_string(),
         Some(number) if number > i32::MAX.into() => {
@@ -43,11 +56,11 @@ impl Custom {
         causes: &mut Vec<Cause>,
     ) {
         match (part, self.schema.properties.get("status")) {
-            (Part::Status, Some(schema)) => {
+            (Part::Status, Some(schema)) if object.get("status").is_some() => {
                 let old = old.map(|old| &old["status"]);
                 causes.extend(check::check(schema, "status", &object["status"], old));
             }
-            (Part::Status, None) => {}
+            (Part::Status, _) => {}
             _ => causes.extend(check::check(&self.schema, "", object, old)),
         }
         if let Some(scale) = &self.scale {
@@ -55,8 +68,13 @@ impl Custom {
                 check_replicas(&scale.replicas, object, causes);
             }
             check_replicas(&scale.existing, object, causes);
+            if let Some(selector) = &scale.selector {
+                check_type(selector, object, "".into(), causes);
+            }
         }
-        embedded::check(&self.schema, object, &At::Root, causes);
+        if part != Part::Status {
+            embedded::check(&self.schema, object, &At::Root, causes);
+        }
         let mut repeated = Vec::new();
         if let Some(old) = old {
             lists::check(&self.schema, old, &At::Root, &mut repeated);

@@ -45,7 +45,7 @@ pub fn create(resource: &Resource, object: &Value, errors: &mut Errors) {
         }
         name => check_text(name, rule, &At::Field(&at, "name"), errors),
     }
-    common(resource, meta, &at, errors);
+    common(Some(resource), meta, &at, errors);
 }
 
 /// Checks the metadata of a changed object.
@@ -57,10 +57,23 @@ pub fn update(resource: &Resource, old: &Value, new: &Value, errors: &mut Errors
             errors.push(Cause::invalid(at, &meta[field], "field is immutable"));
         }
     }
-    common(resource, meta, &at, errors);
+    common(Some(resource), meta, &at, errors);
 }
 
-fn common(resource: &Resource, meta: &Value, at: &At<'_>, errors: &mut Errors) {
+/// Checks the metadata of an object inside of a custom resource, which needs no name.
+pub fn embedded(meta: &Value, at: &At<'_>, errors: &mut Errors) {
+    let prefix: Check = |text| formats::path_segment(&format!("{text}x"));
+    for (field, rule) in
+        [("generateName", prefix), ("name", formats::path_segment), ("namespace", formats::label)]
+    {
+        if let Some(text) = meta[field].as_str().filter(|text| !text.is_empty()) {
+            check_text(text, rule, &At::Field(at, field), errors);
+        }
+    }
+    common(None, meta, at, errors);
+}
+
+fn common(resource: Option<&Resource>, meta: &Value, at: &At<'_>, errors: &mut Errors) {
     if let Some(generation) = meta["generation"].as_i64().filter(|generation| *generation < 0) {
         let at = At::Field(at, "generation").to_string();
         errors.push(Cause::invalid(at, &generation.into(), "must be greater than or equal to 0"));
@@ -151,14 +164,16 @@ fn two_controllers(owners: &Value, at: &At<'_>, first: &str, second: &str) -> Ca
     Cause::new("FieldValueInvalid", at.to_string(), message)
 }
 
-fn finalizers(resource: &Resource, finalizers: &Value, at: &At<'_>, errors: &mut Errors) {
+fn finalizers(resource: Option<&Resource>, finalizers: &Value, at: &At<'_>, errors: &mut Errors) {
     // These groups belong to other servers than the rest, with fewer rules.
     let extensions = ["apiextensions.k8s.io", "apiregistration.k8s.io"];
     // These kinds have no rules for metadata beyond those of all objects.
     let others = ["admissionregistration.k8s.io", "coordination.k8s.io", "node.k8s.io", "policy"];
-    let is_free = resource.is_custom()
-        || resource.id() == ("", "events")
-        || extensions.iter().chain(&others).any(|group| resource.group == *group);
+    let is_free = resource.is_none_or(|resource| {
+        resource.is_custom()
+            || resource.id() == ("", "events")
+            || extensions.iter().chain(&others).any(|group| resource.group == *group)
+    });
     let has = |name: &str| items(finalizers).any(|finalizer| finalizer == name);
     for (index, finalizer) in items(finalizers).enumerate() {
         if is_full(errors) {

@@ -10,8 +10,17 @@ use crate::differential::cases;
 use crate::upstream::Client;
 
 /// `cluster` needs a new cluster, and `kinds` the definitions.
-const FILES: [&str; 7] =
-    ["cluster", "definitions", "kinds", "permissions", "actions", "warnings", "security"];
+const FILES: [&str; 9] = [
+    "cluster",
+    "definitions",
+    "kinds",
+    "permissions",
+    "actions",
+    "warnings",
+    "security",
+    "forms",
+    "invalid",
+];
 /// The subresources that make an apiserver connect to a node.
 const CONNECTIONS: [&str; 5] = ["attach", "exec", "log", "portforward", "proxy"];
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use apimachinery::Status;
 use apimachinery::apply::managed;
+use serde_json::Value;
 
 pub use super::change::change;
 pub use super::create::insert;
@@ -52,6 +53,8 @@ pub async fn update(server: &Arc<Server>, call: &Call) -> Result<Response, Statu
     let mut propose = |_: &Stored| Ok(object.clone());
     let written = match change::update(&admission, &writer, &mut propose).await {
         Err(status) if status.reason == "NotFound" && resource.writes.is_created_by_put => {
+            // A uid is a precondition, which no absent object meets.
+            strategy::check_uid(&call.target, &Value::Null, &object)?;
             auth::check_create(server, &call.user, &call.target)?;
             // Unlike a POST, a PUT may name a version of an absent object.
             strategy::take_version(&mut object);

@@ -148,7 +148,7 @@ async fn answer(
     let resource = target.resource.clone();
     let now = server.env.wall().unix();
     let route = find_verb(&head.method, &target, &query)
-        .and_then(|verb| Ok((verb, Form::accepted(&resource, &head.headers, &query, now)?)));
+        .and_then(|verb| Ok((verb, Form::accepted(&target, &head.headers, &query, now)?)));
     let (response, failure) = match route {
         Err(status) => (respond::failure(&status), Some(status)),
         Ok((verb, form)) => {

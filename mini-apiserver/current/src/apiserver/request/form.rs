@@ -6,7 +6,7 @@ use http::HeaderMap;
 use serde_json::{Value, json};
 
 use super::accept::{self, Encoding, MediaType};
-use crate::apiserver::request::Query;
+use crate::apiserver::request::{Query, Target};
 use crate::apiserver::storage::stored::{Stored, served};
 
 /// The longest text of a cell. Each column of a custom resource could otherwise repeat its whole object.
@@ -64,11 +64,12 @@ impl Form {
     /// # Errors
     /// 406 if there is none, 400 if the query asks for an unknown content of table rows.
     pub fn accepted(
-        resource: &Resource,
+        target: &Target,
         headers: &HeaderMap,
         query: &Query,
         now: i64,
     ) -> Result<Self, Status> {
+        let resource = &target.resource;
         let find = |media: MediaType<'_>| {
             let is_protobuf = media.encoding() == Some(Encoding::Protobuf);
             let is_known = media.parameter("g") == Some("meta.k8s.io")
@@ -77,7 +78,7 @@ impl Form {
                 Some(_) if !is_known => return None,
                 // Only built-in kinds and metadata have messages.
                 None if is_protobuf && resource.is_custom() => return None,
-                Some("Table") if is_protobuf => return None,
+                Some("Table") if is_protobuf || !has_table(target) => return None,
                 None => Shape::Object,
                 Some("PartialObjectMetadata") => Shape::Metadata,
                 Some("PartialObjectMetadataList") => Shape::MetadataList,
@@ -240,6 +241,19 @@ impl Include {
                  must be 'Metadata', 'Object', 'None', or empty"
             ))),
         }
+    }
+}
+
+/// Whether the storage of a path in Kubernetes is a `TableConvertor`. Connections negotiate no form.
+fn has_table(Target { resource, subresource, .. }: &Target) -> bool {
+    match subresource.as_str() {
+        "" => resource.has_verb("list"),
+        "status" => !matches!(
+            resource.id(),
+            ("apiregistration.k8s.io" | "apiextensions.k8s.io" | "resource.k8s.io", _)
+        ),
+        "scale" | "attach" | "exec" | "portforward" | "proxy" => true,
+        _ => false,
     }
 }
 

@@ -42,7 +42,7 @@ async fn attempt(server: &Arc<Server>) -> Result<u16, Status> {
     let (target, query) = (target.expect("a built-in resource"), Query::parse(""));
     let headers =
         HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
-    let form = Form::accepted(&target.resource, &headers, &query, server.env.wall().unix())?;
+    let form = Form::accepted(&target, &headers, &query, server.env.wall().unix())?;
     let user = Arc::new(User::new("system:apiserver", &[MASTERS]));
     let call = Call { user, target, query, headers, body: OBJECT.into(), form, upgrade: None };
     write::create(server, &call).await.map(|response| response.status().as_u16())

@@ -11,7 +11,7 @@ mod token;
 
 use std::sync::Arc;
 
-use apimachinery::{Schema, Status, decode};
+use apimachinery::{Resource, Schema, Status, decode};
 use harness_env::host::BoxFuture;
 use serde_json::{Value, json};
 
@@ -19,8 +19,10 @@ use crate::apiserver::request::Verb;
 use crate::apiserver::request::body::{self, Expected};
 use crate::apiserver::request::call::Call;
 use crate::apiserver::request::decoded::{Validation, check_namespace};
+use crate::apiserver::request::form::Shape;
 use crate::apiserver::request::respond::{self, Response};
 use crate::apiserver::server::Server;
+use crate::apiserver::storage::stored::Stored;
 
 /// Answers a request for such a subresource or kind; `None` for others.
 pub async fn handle(
@@ -87,6 +89,15 @@ fn check_pod(call: &Call, document: &Value, kind: &str) -> Result<(), Status> {
         return Ok(());
     }
     Err(Status::bad_request(format!("name in URL does not match name in {kind} object")))
+}
+
+/// Returns the response with a document that is not stored, in the form that the client accepts.
+fn created(call: &Call, resource: &Resource, document: Value) -> Result<Response, Status> {
+    call.form.check_single(resource)?;
+    Ok(match call.form.shape {
+        Shape::Object => respond::value(201, &document),
+        _ => respond::object(201, resource, call.form, &Stored::converted(document, 0)),
+    })
 }
 
 /// Returns the response to an action that creates no object.

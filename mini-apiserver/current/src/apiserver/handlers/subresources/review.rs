@@ -10,7 +10,7 @@ use crate::apiserver::auth::{self, tokens};
 use crate::apiserver::request::body::{self, Expected};
 use crate::apiserver::request::call::Call;
 use crate::apiserver::request::decoded::check_namespace;
-use crate::apiserver::request::respond::{self, Response};
+use crate::apiserver::request::respond::Response;
 use crate::apiserver::request::writer;
 use crate::apiserver::server::Server;
 use crate::apiserver::settings::Authorization;
@@ -55,7 +55,7 @@ pub async fn create(server: &Arc<Server>, call: &Call) -> Result<Response, Statu
     review["status"] = status;
     review["kind"] = resource.kind.clone().into();
     review["apiVersion"] = Value::String(resource.api_version());
-    Ok(respond::value(201, &review))
+    super::created(call, resource, review)
 }
 
 fn text(value: &Value) -> &str {

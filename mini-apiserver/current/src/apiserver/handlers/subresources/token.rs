@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::apiserver::auth::tokens;
 use crate::apiserver::request::call::Call;
-use crate::apiserver::request::respond::{self, Response};
+use crate::apiserver::request::respond::Response;
 use crate::apiserver::request::writer;
 use crate::apiserver::server::Server;
 
@@ -63,7 +63,9 @@ pub async fn create(
     request["status"] = json!({ "token": token, "expirationTimestamp": expires.to_string() });
     request["apiVersion"] = Value::from(VERSION);
     request["kind"] = "TokenRequest".into();
-    Ok(respond::value(201, &request))
+    let [group, kind] = ["authentication.k8s.io", "TokenRequest"].map(String::from);
+    let resource = apimachinery::Resource { group, kind, ..(*call.target.resource).clone() };
+    super::created(call, &resource, request)
 }
 
 /// Checks that a request names no other account than its URL.
