@@ -93,12 +93,13 @@ calls! {
     copy_file_range = 326, fallocate = 285, ftruncate = 77, truncate = 76, mmap = 9, io_submit = 209,
     creat = 85, openat2 = 437, mkdir = 83, mkdirat = 258, link = 86, linkat = 265, symlink = 88, symlinkat = 266,
     unlink = 87, unlinkat = 263, rmdir = 84, rename = 82, renameat = 264, renameat2 = 316,
-    fsync = 74, fdatasync = 75, sync = 162, syncfs = 306,
+    fsync = 74, fdatasync = 75, sync = 162, syncfs = 306, msync = 26,
     // Linux has neither: the entry of a function of Go, and a number of readings of the clock.
     point = 1000, tick = 1001,
     // Sockets.
     setsockopt = 54, getsockopt = 55, socket = 41, bind = 49, listen = 50, accept = 43, accept4 = 288, connect = 42,
     getsockname = 51, getpeername = 52, sendto = 44, recvfrom = 45, sendmsg = 46, recvmsg = 47, ioctl = 16,
+    sendmmsg = 307,
 }
 
 impl Call {
@@ -109,7 +110,7 @@ impl Call {
             setsockopt | getsockopt | socket | bind | listen | accept | accept4 | connect
         ) || matches!(
             self,
-            getsockname | getpeername | sendto | recvfrom | sendmsg | recvmsg | ioctl
+            getsockname | getpeername | sendto | recvfrom | sendmsg | recvmsg | sendmmsg | ioctl
         )
     }
 
@@ -120,7 +121,7 @@ impl Call {
             [write, pwrite64, writev, pwritev, pwritev2, sendfile, splice, copy_file_range];
         let others = [fallocate, ftruncate, truncate, mmap, io_submit, creat, openat2];
         let names = [mkdir, mkdirat, link, linkat, symlink, symlinkat, unlink, unlinkat, rmdir];
-        let last = [rename, renameat, renameat2, fsync, fdatasync, sync, syncfs];
+        let last = [rename, renameat, renameat2, fsync, fdatasync, sync, syncfs, msync];
         [&content[..], &others, &names, &last].iter().any(|calls| calls.contains(&self))
     }
 
@@ -179,6 +180,7 @@ impl Call {
             _ if self.receives() || self.sends() || self.changes_time() => Vec::new(),
             Call::arch_prctl => vec![vec![int(0, Eq, ARCH_SET_FS)]],
             Call::prctl => vec![vec![int(0, Eq, libc::PR_SET_DUMPABLE as u64), int(1, Eq, 0)]],
+            Call::splice if has_own_address => Vec::new(),
             _ if self.is_about_files() && !has_disk => return None,
             Call::mmap => {
                 let (writable, shared) = (libc::PROT_WRITE as u64, libc::MAP_SHARED as u64);
@@ -195,9 +197,9 @@ impl Call {
             Call::chown | Call::fchown | Call::lchown | Call::fchownat if !has_own_address => {
                 return None;
             }
-            Call::socket => {
-                [libc::AF_INET, libc::AF_INET6].map(|it| vec![int(0, Eq, it as u64)]).into()
-            }
+            Call::socket => [libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK]
+                .map(|it| vec![int(0, Eq, it as u64)])
+                .into(),
             Call::ioctl => DEVICE_REQUESTS.map(|it| vec![int(1, MaskedEq(0xffff_fff0), it)]).into(),
             _ => Vec::new(),
         };

@@ -93,6 +93,12 @@ impl Store {
         Path::new(OsStr::from_bytes(kernel::STORE.to_bytes())).join(&self.name).join(name)
     }
 
+    /// Returns the name of a file in the store's folder on a second file system. A database takes a disk for
+    /// persistent memory if it has the device of `/dev/shm`.
+    pub(crate) fn on_disks(&self, name: impl AsRef<Path>) -> PathBuf {
+        Path::new("../disks").join(&self.name).join(name)
+    }
+
     /// Returns the namespaces in which that path is valid.
     pub(crate) fn namespaces(&self) -> &[OwnedFd] {
         &self.file_system[..2]
@@ -105,6 +111,7 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
+        self.remove(self.on_disks(""));
         self.remove("");
     }
 }

@@ -5,23 +5,21 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
-use std::fs::{File, Permissions};
+use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
-use rustix::fs::SeekFrom;
+use super::files::extents;
+use super::{Loss, Moment};
 
-use super::{Loss, Moment, Opened};
-
-const SECTOR: u64 = 512;
+pub(super) const SECTOR: u64 = 512;
 
 /// The changes of a file that are not durable.
 pub(super) struct Content {
-    file: File,
-    path: PathBuf,
+    /// The path of the file on the disk, at its first change.
+    pub path: PathBuf,
     /// The oldest first.
     generations: VecDeque<Generation>,
 }
@@ -37,20 +35,18 @@ struct Generation {
 }
 
 impl Content {
-    pub fn new(opened: &Opened) -> io::Result<Self> {
-        let link = format!("/proc/self/fd/{}", opened.fd.as_raw_fd());
-        let open = || File::options().read(true).write(true).open(&link);
-        let file = open().or_else(|_| {
-            // A program can write to a file that it has created without that permission.
-            std::fs::set_permissions(&link, Permissions::from_mode(0o600))?;
-            let file = open();
-            std::fs::set_permissions(&link, Permissions::from_mode(opened.status.st_mode)).and(file)
-        })?;
-        Ok(Content { file, path: opened.path.clone(), generations: VecDeque::new() })
+    pub fn new(path: PathBuf) -> Self {
+        Content { path, generations: VecDeque::new() }
     }
 
-    /// Saves bytes of a file with this length.
-    pub fn save(&mut self, now: Moment, length: u64, bytes: Range<u64>) -> io::Result<()> {
+    /// Saves bytes of a file with this length. `read` returns those at an offset.
+    pub fn save(
+        &mut self,
+        now: Moment,
+        length: u64,
+        bytes: Range<u64>,
+        mut read: impl FnMut(&mut [u8], u64) -> io::Result<()>,
+    ) -> io::Result<()> {
         let is_current = |it: &Generation| {
             (it.since.syncs, it.since.time.as_secs()) == (now.syncs, now.time.as_secs())
         };
@@ -68,7 +64,7 @@ impl Content {
         for offset in offsets.step_by(SECTOR as usize) {
             if let Entry::Vacant(new) = last.sectors.entry(offset) {
                 let mut sector = vec![0; SECTOR.min(length.saturating_sub(offset)) as usize];
-                self.file.read_exact_at(&mut sector, offset)?;
+                read(&mut sector, offset)?;
                 new.insert(sector);
             }
         }
@@ -76,13 +72,12 @@ impl Content {
     }
 
     /// Saves what a file loses when its length becomes `to`.
-    pub fn truncate(&mut self, now: Moment, length: u64, to: u64) -> io::Result<()> {
-        self.save(now, length, 0..0)?;
+    pub fn truncate(&mut self, file: &File, now: Moment, length: u64, to: u64) -> io::Result<()> {
+        let read = |bytes: &mut [u8], offset| file.read_exact_at(bytes, offset);
+        self.save(now, length, 0..0, read)?;
         // Logs are often cut behind their end, where they have megabytes of holes.
-        let mut next = to;
-        while let Ok(data) = rustix::fs::seek(&self.file, SeekFrom::Data(next)) {
-            next = rustix::fs::seek(&self.file, SeekFrom::Hole(data))?;
-            self.save(now, length, data..next)?;
+        for data in extents(file, to..length) {
+            self.save(now, length, data, read)?;
         }
         let last = self.generations.back_mut().expect("`save` has added one");
         last.shortest = last.shortest.min(to);
@@ -97,34 +92,39 @@ impl Content {
     }
 
     /// Loses all changes, none, or some.
-    pub fn lose_power(self, random: &mut fastrand::Rng, loss: &mut Loss) -> io::Result<()> {
+    pub fn lose_power(
+        self,
+        file: &File,
+        random: &mut fastrand::Rng,
+        loss: &mut Loss,
+    ) -> io::Result<()> {
         match random.u8(..10) {
             0 => {}
             1..5 => {
-                self.tear(random)?;
+                self.tear(file, random)?;
                 loss.torn.push(self.path);
             }
             _ => {
-                self.undo()?;
+                self.undo(file)?;
                 loss.lost.push(self.path);
             }
         }
         Ok(())
     }
 
-    fn undo(&self) -> io::Result<()> {
+    fn undo(&self, file: &File) -> io::Result<()> {
         for generation in self.generations.iter().rev() {
-            self.file.set_len(generation.shortest)?;
+            file.set_len(generation.shortest)?;
             for (offset, sector) in &generation.sectors {
-                self.file.write_all_at(sector, *offset)?;
+                file.write_all_at(sector, *offset)?;
             }
-            self.file.set_len(generation.length)?;
+            file.set_len(generation.length)?;
         }
         Ok(())
     }
 
-    fn tear(&self, random: &mut fastrand::Rng) -> io::Result<()> {
-        let now = self.file.metadata()?.len();
+    fn tear(&self, file: &File, random: &mut fastrand::Rng) -> io::Result<()> {
+        let now = file.metadata()?.len();
         let shortest = self.generations.iter().map(|it| it.shortest).fold(now, u64::min);
         let length = random.u64(shortest..=now + SECTOR) / SECTOR * SECTOR;
         let length = length.clamp(shortest, now);
@@ -133,10 +133,10 @@ impl Content {
         for (offset, sector) in BTreeMap::from_iter(sectors) {
             if *offset < shortest && random.bool() {
                 let size = sector.len().min((shortest - offset) as usize);
-                self.file.write_all_at(&sector[..size], *offset)?;
+                file.write_all_at(&sector[..size], *offset)?;
             }
         }
-        self.file.set_len(length)
+        file.set_len(length)
     }
 }
 
@@ -144,21 +144,20 @@ impl Content {
 mod tests {
     use super::*;
 
-    /// A file with random changes, some of them synced. Returns its record and its durable bytes.
-    fn changed(random: &mut fastrand::Rng) -> io::Result<(Content, Vec<u8>)> {
+    /// A file with random changes, some of them synced. Returns it with its record and its durable bytes.
+    fn changed(random: &mut fastrand::Rng) -> io::Result<(File, Content, Vec<u8>)> {
         let file = tempfile::tempfile()?;
-        let (path, generations) = (PathBuf::new(), VecDeque::new());
-        let mut content = Content { file: file.try_clone()?, path, generations };
+        let mut content = Content::new(PathBuf::new());
         let (mut now, mut durable, mut syncing) = (Moment::default(), Vec::new(), None);
         for step in 1..=random.u8(1..30) {
             let (length, at) = (file.metadata()?.len(), random.u64(..20_000));
             match random.u8(..10) {
                 0 | 1 => {
-                    content.truncate(now, length, at)?;
+                    content.truncate(&file, now, length, at)?;
                     file.set_len(at)?;
                 }
                 2 | 3 => {
-                    syncing = Some((now.syncs, read(&content)?));
+                    syncing = Some((now.syncs, read(&file)?));
                     now.syncs += 1;
                 }
                 4 => {
@@ -168,25 +167,27 @@ mod tests {
                 }
                 _ => {
                     let bytes = vec![step; random.usize(..3000)];
-                    content.save(now, length, at..at + bytes.len() as u64)?;
+                    content.save(now, length, at..at + bytes.len() as u64, |old, at| {
+                        file.read_exact_at(old, at)
+                    })?;
                     file.write_all_at(&bytes, at)?;
                 }
             }
         }
-        Ok((content, durable))
+        Ok((file, content, durable))
     }
 
-    fn read(content: &Content) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; content.file.metadata()?.len() as usize];
-        content.file.read_exact_at(&mut bytes, 0).map(|()| bytes)
+    fn read(file: &File) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; file.metadata()?.len() as usize];
+        file.read_exact_at(&mut bytes, 0).map(|()| bytes)
     }
 
     #[test]
     fn undone_file_is_as_at_the_beginning_of_the_last_sync_that_ended() -> io::Result<()> {
         for seed in 0..300 {
-            let (content, durable) = changed(&mut fastrand::Rng::with_seed(seed))?;
-            content.undo()?;
-            assert!(read(&content)? == durable, "seed {seed}");
+            let (file, content, durable) = changed(&mut fastrand::Rng::with_seed(seed))?;
+            content.undo(&file)?;
+            assert!(read(&file)? == durable, "seed {seed}");
         }
         Ok(())
     }
@@ -196,10 +197,10 @@ mod tests {
         let mut mixed = 0;
         for seed in 0..300 {
             let random = &mut fastrand::Rng::with_seed(seed);
-            let (content, old) = changed(random)?;
-            let new = read(&content)?;
-            content.tear(random)?;
-            let torn = read(&content)?;
+            let (file, content, old) = changed(random)?;
+            let new = read(&file)?;
+            content.tear(&file, random)?;
+            let torn = read(&file)?;
             let is_known = |(at, byte)| [&old, &new].iter().any(|it| it.get(at) == Some(byte));
             assert!(torn.iter().enumerate().all(is_known), "seed {seed}");
             mixed += usize::from(torn != old && torn != new);

@@ -2,15 +2,20 @@
 //!
 //! The kernel executes every call, so reads and mappings see the newest content. Before a call changes anything, we
 //! record how to undo it. A sync drops these records when it ends, and a power loss applies those that are left.
+//! The writes through a [`mapping`] get their records afterwards.
 
 mod content;
+mod files;
+mod mapping;
 mod names;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
@@ -26,11 +31,16 @@ use crate::files::FOLDER_MODE;
 use crate::root::Root;
 use crate::store::Store;
 use content::Content;
+use files::Finder;
+use mapping::Mapping;
 pub(crate) use names::Change;
 use names::Names;
 
 /// The age at which Linux writes changes back without a sync (`vm.dirty_expire_centisecs`).
 const WRITEBACK: Duration = Duration::from_secs(30);
+/// The seconds between its searches for such changes (`vm.dirty_writeback_centisecs`), and ours in mapped files.
+const SEARCH_SECONDS: u64 = 5;
+const WHOLE: Range<u64> = 0..u64::MAX;
 
 /// A disk, which a container has at [`Disk::PATH`]. Clones are the same disk.
 #[derive(Clone)]
@@ -43,8 +53,12 @@ pub struct Disk {
 
 struct State {
     device_number: u64,
+    /// The paths of the files, and of the removed ones that a power loss can bring back.
+    folders: [PathBuf; 2],
     /// The files with changes that are not durable, by their inodes.
     contents: BTreeMap<u64, Content>,
+    /// The files that programs have mapped for writing.
+    mappings: BTreeMap<u64, Mapping>,
     names: Names,
     now: Moment,
     /// The file whose writes and syncs decide the errors and the latency, and the tasks of the syncs.
@@ -66,6 +80,14 @@ pub(crate) struct Opened {
     pub status: Stat,
     /// Its path on the disk.
     pub path: PathBuf,
+}
+
+/// What a sync makes durable.
+pub(crate) enum Scope {
+    All,
+    Names,
+    /// The files with these inodes. Writes through a mapping count only within the bytes.
+    Files(Vec<(u64, Range<u64>)>),
 }
 
 /// The result of a sync, once it has ended.
@@ -92,12 +114,14 @@ impl Disk {
     /// # Errors
     /// The store is full.
     pub fn new(store: Arc<Store>, name: impl AsRef<Path>) -> io::Result<Self> {
-        let [name, kept] = ["files", "kept"].map(|it| name.as_ref().join(it));
+        let [name, kept] = ["files", "kept"].map(|it| store.on_disks(name.as_ref().join(it)));
         [&name, &kept].into_iter().try_for_each(|it| store.create_folder(it, FOLDER_MODE))?;
         let state = State {
             device_number: rustix::fs::stat(store.path(&name))?.st_dev,
             contents: BTreeMap::new(),
-            names: Names::new(store.path(&name), store.path(kept)),
+            mappings: BTreeMap::new(),
+            names: Names::new(store.path(&name), store.path(&kept)),
+            folders: [store.path(&name), store.path(kept)],
             now: Moment::default(),
             device: None,
             unfollowed: BTreeSet::new(),
@@ -130,11 +154,16 @@ impl Disk {
     /// # Errors
     /// The store is full.
     pub fn lose_power(&self, seed: u64) -> io::Result<Loss> {
-        let (mut state, mut random) = (self.state.lock(), fastrand::Rng::with_seed(seed));
+        let (state, mut random) = (&mut *self.state.lock(), fastrand::Rng::with_seed(seed));
         let mut loss = Loss::default();
+        state.search_all()?;
+        state.mappings.clear();
+        let finder = Finder::new(&state.folders);
         // Inodes are numbered by all users of the kernel, but in the order of their creation.
-        for content in std::mem::take(&mut state.contents).into_values() {
-            content.lose_power(&mut random, &mut loss)?;
+        for (inode, content) in std::mem::take(&mut state.contents) {
+            if let Some(path) = finder.find(inode, &content.path) {
+                content.lose_power(&files::open(&path)?, &mut random, &mut loss)?;
+            }
         }
         loss.names = state.names.lose_power(&mut random)?;
         Ok(loss)
@@ -152,6 +181,10 @@ impl Disk {
     /// Sets the time, and makes old changes durable.
     pub(crate) fn set_time(&self, time: Duration) {
         let mut state = self.state.lock();
+        if state.now.time.as_secs() / SEARCH_SECONDS != time.as_secs() / SEARCH_SECONDS {
+            // A file that cannot be read now is compared at its next sync.
+            let _ = state.search_all();
+        }
         let before = std::mem::replace(&mut state.now.time, time);
         if before.as_secs() != time.as_secs() {
             let is_old = |it: Moment| it.time + WRITEBACK <= time;
@@ -181,12 +214,49 @@ impl Disk {
 
     /// Records that a call is about to replace these bytes of a file. It can also make the file longer.
     pub(crate) fn overwrite(&self, file: &Opened, bytes: Range<u64>) -> io::Result<()> {
-        self.change_content(file, |content, now| content.save(now, file.length(), bytes))
+        // Most writes need no former bytes.
+        let mut reader = None;
+        let read = |old: &mut [u8], offset| match &mut reader {
+            Some(reader) => fs::File::read_exact_at(reader, old, offset),
+            none => none.insert(file.reopen()?).read_exact_at(old, offset),
+        };
+        self.change_content(file, bytes.clone(), |content, now| {
+            content.save(now, file.length(), bytes, read)
+        })
     }
 
     /// Records that a call is about to set the length of a file.
     pub(crate) fn truncate(&self, file: &Opened, length: u64) -> io::Result<()> {
-        self.change_content(file, |content, now| content.truncate(now, file.length(), length))
+        self.change_content(file, length.min(file.length())..u64::MAX, |content, now| {
+            content.truncate(&file.reopen()?, now, file.length(), length)
+        })
+    }
+
+    /// Records that a call is about to replace bytes of a file durably.
+    pub(crate) fn write_through(&self, file: &Opened, bytes: Range<u64>) {
+        if let Some(mapping) = self.state.lock().mappings.get_mut(&file.status.st_ino) {
+            mapping.exempt(bytes.start..bytes.end.min(bytes.start.saturating_add(i32::MAX as u64)));
+        }
+    }
+
+    /// Records that a call is about to map a file for writing.
+    pub(crate) fn map(&self, file: &Opened) -> io::Result<()> {
+        if let (Entry::Vacant(new), true) =
+            (self.state.lock().mappings.entry(file.status.st_ino), file.has_content())
+        {
+            new.insert(Mapping::new(file.path.clone(), &file.reopen()?)?);
+        }
+        Ok(())
+    }
+
+    /// Returns the parts of its files that a process with these `maps` has at some addresses.
+    pub(crate) fn mapped_at(&self, maps: &str, addresses: &Range<u64>) -> Vec<(u64, Range<u64>)> {
+        let own = self.state.lock().device_number;
+        let parts = maps.lines().filter_map(|line| mapping::shared_part(line, addresses));
+        parts
+            .filter(|(device, ..)| *device == own)
+            .map(|(_, inode, bytes)| (inode, bytes))
+            .collect()
     }
 
     /// Records that a call is about to change a name.
@@ -195,21 +265,40 @@ impl Disk {
         state.names.record(state.now, change)
     }
 
-    /// Begins the sync of a file, of a folder, or of everything. It calls `wake` at its end.
-    pub(crate) fn sync(&self, of: Option<&Opened>, wake: impl FnOnce() + Send + 'static) -> Synced {
+    /// Begins a sync. It calls `wake` at its end.
+    pub(crate) fn sync(&self, of: Scope, wake: impl FnOnce() + Send + 'static) -> Synced {
         let (synced, mut state) = (Synced::default(), self.state.lock());
+        let searched = match &of {
+            Scope::All => state.search_all(),
+            Scope::Names => Ok(()),
+            Scope::Files(parts) => state.search(parts),
+        };
+        if searched.is_err() {
+            synced.get_or_init(|| Err(Errno::IO));
+            return synced;
+        }
         let began = state.now.syncs;
         state.now.syncs += 1;
         let is_covered = move |it: Moment| it.syncs <= began;
-        let (inode, is_folder) = (of.map(|it| it.status.st_ino), of.is_some_and(Opened::is_folder));
         // As in the file systems with a journal, a sync of a new file includes its name and all earlier ones.
-        let names = match of {
-            Some(file) if !is_folder => state.names.creation_of(file.status.st_ino),
+        let names = match &of {
+            Scope::Files(parts) => {
+                parts.iter().filter_map(|(it, _)| state.names.creation_of(*it)).max()
+            }
             _ => Some(state.names.count()),
         };
         let commit = move |state: &mut State| {
-            let is_other = |it: &u64| inode.is_some_and(|inode| inode != *it);
-            state.contents.retain(|it, content| is_other(it) || content.commit(is_covered));
+            match &of {
+                Scope::All => state.contents.retain(|_, content| content.commit(is_covered)),
+                Scope::Names => {}
+                Scope::Files(parts) => {
+                    for (inode, _) in parts {
+                        if state.contents.get_mut(inode).is_some_and(|it| !it.commit(is_covered)) {
+                            state.contents.remove(inode);
+                        }
+                    }
+                }
+            }
             names.inspect(|count| state.names.commit_first(*count));
         };
         let Some((device, tasks)) = &state.device else {
@@ -236,19 +325,50 @@ impl Disk {
     fn change_content(
         &self,
         file: &Opened,
+        bytes: Range<u64>,
         change: impl FnOnce(&mut Content, Moment) -> io::Result<()>,
     ) -> io::Result<()> {
-        use std::collections::btree_map::Entry;
-        // A file without a name cannot outlive its programs.
-        if file.status.st_nlink == 0 || file.is_folder() {
+        if !file.has_content() {
             return Ok(());
         }
-        let state = &mut *self.state.lock();
-        let content = match state.contents.entry(file.status.st_ino) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => new.insert(Content::new(file)?),
-        };
-        change(content, state.now)
+        let (state, inode) = (&mut *self.state.lock(), file.status.st_ino);
+        state.search(&[(inode, bytes)])?;
+        change(
+            state.contents.entry(inode).or_insert_with(|| Content::new(file.path.clone())),
+            state.now,
+        )
+    }
+}
+
+impl State {
+    fn search_all(&mut self) -> io::Result<()> {
+        self.search(&Vec::from_iter(self.mappings.keys().map(|inode| (*inode, WHOLE))))
+    }
+
+    /// Records the writes through mappings in parts of files.
+    fn search(&mut self, parts: &[(u64, Range<u64>)]) -> io::Result<()> {
+        let finder = Finder::new(&self.folders);
+        for (inode, bytes) in parts {
+            let Some(mapping) = self.mappings.get_mut(inode) else { continue };
+            let Some(place) = finder.find(*inode, &mapping.path) else {
+                self.mappings.remove(inode);
+                continue;
+            };
+            if let Ok(path) = place.strip_prefix(&self.folders[0]) {
+                path.clone_into(&mut mapping.path);
+            }
+            let (file, path) = (files::open(&place)?, mapping.path.clone());
+            let length = file.metadata()?.len();
+            mapping.compare(&file, bytes.clone(), |offset, old| {
+                let content =
+                    self.contents.entry(*inode).or_insert_with(|| Content::new(path.clone()));
+                content.save(self.now, length, offset..offset + 1, |sector, _| {
+                    sector.copy_from_slice(&old[..sector.len()]);
+                    Ok(())
+                })
+            })?;
+        }
+        Ok(())
     }
 }
 
@@ -257,7 +377,26 @@ impl Opened {
         self.status.st_size as u64
     }
 
-    pub fn is_folder(&self) -> bool {
+    /// Returns what its sync makes durable.
+    pub fn scope(&self) -> Scope {
+        if self.is_folder() {
+            Scope::Names
+        } else {
+            Scope::Files(vec![(self.status.st_ino, WHOLE)])
+        }
+    }
+
+    /// A file without a name cannot outlive its programs.
+    fn has_content(&self) -> bool {
+        self.status.st_nlink > 0 && !self.is_folder()
+    }
+
+    /// The program's descriptor may not allow reading, and its position must stay.
+    fn reopen(&self) -> io::Result<fs::File> {
+        files::open(Path::new(&format!("/proc/self/fd/{}", self.fd.as_raw_fd())))
+    }
+
+    fn is_folder(&self) -> bool {
         FileType::from_raw_mode(self.status.st_mode) == FileType::Directory
     }
 }

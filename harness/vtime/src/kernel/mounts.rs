@@ -15,6 +15,8 @@ use super::spawn::{IdMaps, check, reap};
 
 /// The place of the store in its own mount namespace, from which those of containers are copied.
 pub(crate) const STORE: &CStr = c"/run";
+/// The file system of the disks, within the store.
+const DISKS: &CStr = c"/run/disks";
 /// From linux/mount.h.
 const MOUNT_ATTR_RDONLY: u64 = 1;
 /// The entries of /proc that Kubernetes makes read-only (`defaultReadonlyPaths`).
@@ -91,6 +93,8 @@ pub(crate) fn create_store() -> io::Result<[OwnedFd; 4]> {
             set_attributes(c"/proc", 0, [0, MOUNT_ATTR_RDONLY])?;
         }
         mount(c"tmpfs", STORE, c"tmpfs", 0, c"mode=755")?;
+        rustix::fs::mkdir(DISKS, Mode::RWXU)?;
+        mount(c"/dev/vdb", DISKS, c"tmpfs", 0, c"mode=755")?;
         let open = |path| rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty());
         Ok([
             open(c"/proc/self/ns/user")?,

@@ -1,19 +1,19 @@
 //! The calls that change the files of a [`Disk`], and those that make them durable.
 
-use std::fs;
-use std::os::fd::{AsFd, OwnedFd};
-use std::path::{Path, PathBuf};
+use std::ops::Range;
+use std::path::PathBuf;
 
-use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, SeekFrom, openat2};
+use rustix::fs::{OFlags, SeekFrom};
 use rustix::io::Errno;
 
 use super::Scheduler;
 use super::dispatch::{CONTINUE, DONE, Effect};
 use super::thread::Wait;
 use crate::calls::Call;
-use crate::disk::{Change, Disk, Opened};
+use crate::disk::{Change, Disk, Opened, Scope};
 use crate::process::Process;
 use crate::sockets::Member;
+use crate::task::Task;
 
 /// The descriptor of a folder, and the address of a path that is relative to it.
 type Named = (i32, u64);
@@ -45,30 +45,44 @@ enum Intent {
     /// It makes one file or folder durable, or all.
     Sync(Option<i32>),
     Map(i32),
+    /// It makes the mappings at these addresses durable.
+    SyncMapped(Range<u64>),
 }
 
 /// One call of a thread.
 struct Access<'a> {
     disk: &'a Disk,
     process: &'a Process,
-    tid: i32,
+    task: &'a Task,
     member: Option<&'a Member>,
 }
 
 impl Scheduler {
     /// Executes a call that [is about files](Call::is_about_files).
     pub(super) fn file(&self, index: usize, call: Call, words: [u64; 6]) -> Result<Effect, Errno> {
-        let Some(disk) = &self.settings.disk else { return Ok(CONTINUE) };
-        let (process, tid) = (self.process(index), self.threads[index].task.tid);
+        let Some(access) = self.access(index) else { return Ok(CONTINUE) };
         if call == Call::io_submit {
-            disk.note_unfollowed(format!("{} uses io_submit", process.name()));
+            access.disk.note_unfollowed(format!("{} uses io_submit", access.process.name()));
         }
-        match intent(process, call, words)? {
-            Some(intent) => {
-                Access { disk, process, tid, member: self.member.as_ref() }.execute(intent)
-            }
-            None => Ok(CONTINUE),
-        }
+        intent(access.process, call, words)?.map_or(Ok(CONTINUE), |intent| access.execute(intent))
+    }
+
+    /// Returns whether the first argument of `statfs` or `fstatfs` is on the disk.
+    pub(super) fn is_on_disk(&self, index: usize, call: Call, first: u64) -> bool {
+        self.access(index).is_some_and(|access| match call {
+            Call::statfs => access.existing((libc::AT_FDCWD, first)).is_some(),
+            _ => access.opened(first as i32).is_some(),
+        })
+    }
+
+    fn access(&self, index: usize) -> Option<Access<'_>> {
+        let (process, task) = (self.process(index), &self.threads[index].task);
+        Some(Access {
+            disk: self.settings.disk.as_ref()?,
+            process,
+            task,
+            member: self.member.as_ref(),
+        })
     }
 }
 
@@ -120,6 +134,9 @@ fn intent(process: &Process, call: Call, words: [u64; 6]) -> Result<Option<Inten
         Call::fsync | Call::fdatasync => Intent::Sync(Some(descriptor)),
         Call::sync | Call::syncfs => Intent::Sync(None),
         Call::mmap => Intent::Map(fifth as i32),
+        Call::msync if third as i32 & libc::MS_SYNC != 0 => {
+            Intent::SyncMapped(first..first.saturating_add(second))
+        }
         // Programs fall back to `openat`.
         Call::openat2 => return Err(Errno::NOSYS),
         _ => return Ok(None),
@@ -173,18 +190,22 @@ impl Access<'_> {
                 Some((from, to)) => disk.change_name(Change::Rename(from, to)),
                 None => Ok(()),
             },
-            Intent::Sync(None) => return Ok(self.sync(None)),
+            Intent::Sync(None) => return Ok(self.sync(Scope::All)),
             Intent::Sync(Some(descriptor)) => {
-                return Ok(self.opened(descriptor).map_or(CONTINUE, |file| self.sync(Some(&file))));
+                return Ok(self
+                    .opened(descriptor)
+                    .map_or(CONTINUE, |file| self.sync(file.scope())));
             }
             Intent::Map(descriptor) => {
-                if let Some(file) = self.opened(descriptor) {
-                    let (name, path) = (self.process.name(), file.path.display());
-                    disk.note_unfollowed(format!(
-                        "{name} writes to {path} through a shared mapping"
-                    ));
-                }
-                Ok(())
+                self.opened(descriptor).map_or(Ok(()), |file| disk.map(&file))
+            }
+            Intent::SyncMapped(addresses) => {
+                let parts = disk.mapped_at(&self.process.file("maps"), &addresses);
+                return Ok(if parts.is_empty() {
+                    CONTINUE
+                } else {
+                    self.sync(Scope::Files(parts))
+                });
             }
         };
         // Only a store that is full keeps us from recording.
@@ -211,12 +232,13 @@ impl Access<'_> {
         }
         // Such a write waits for the disk first, and is then durable at once.
         if is_synced || flags.bits() as i32 & libc::O_DSYNC != 0 {
-            return Ok(self.sync(Some(file)));
+            self.disk.write_through(file, start..end);
+            return Ok(self.sync(file.scope()));
         }
         self.disk.overwrite(file, start..end).map(|()| CONTINUE).map_err(|_| Errno::NOSPC)
     }
 
-    fn sync(&self, of: Option<&Opened>) -> Effect {
+    fn sync(&self, of: Scope) -> Effect {
         let wake = self.member.map(Member::waker);
         let synced = self.disk.sync(of, move || wake.into_iter().for_each(|wake| wake()));
         Effect::Park(Wait::Disk(synced), None)
@@ -227,34 +249,18 @@ impl Access<'_> {
     }
 
     fn existing(&self, name: Named) -> Option<Opened> {
-        self.disk.open(self.look_up(&self.absolute(name)?)?)
+        self.disk.open(self.task.look_up(&self.absolute(name)?)?)
     }
 
     /// Returns the path on the disk of a name, which need not exist and can be a link.
     fn path(&self, name: Named) -> Option<PathBuf> {
         let path = self.absolute(name)?;
-        let folder = self.disk.open(self.look_up(path.parent()?)?)?;
+        let folder = self.disk.open(self.task.look_up(path.parent()?)?)?;
         Some(folder.path.join(path.file_name()?))
     }
 
     /// Returns a path as the container sees it.
     fn absolute(&self, (folder, address): Named) -> Option<PathBuf> {
-        let (path, tid) = (self.process.read_path(address).ok()?, self.tid);
-        let base = match folder {
-            _ if path.is_absolute() => return Some(path),
-            libc::AT_FDCWD => format!("/proc/{tid}/cwd"),
-            _ => format!("/proc/{tid}/fd/{folder}"),
-        };
-        Some(fs::read_link(base).ok()?.join(path))
-    }
-
-    fn look_up(&self, path: &Path) -> Option<OwnedFd> {
-        let (flags, mode) = (OFlags::PATH | OFlags::CLOEXEC, Mode::empty());
-        let root = rustix::fs::openat(CWD, format!("/proc/{}/root", self.tid), flags, mode).ok()?;
-        // The kernel gives up if anything on the machine is renamed or mounted during a look-up with `..`.
-        let attempts = std::iter::repeat_with(|| {
-            openat2(root.as_fd(), path, flags, mode, ResolveFlags::IN_ROOT)
-        });
-        attempts.take(1000).find(|it| !matches!(it, Err(Errno::AGAIN)))?.ok()
+        self.task.absolute(folder, &self.process.read_path(address).ok()?)
     }
 }

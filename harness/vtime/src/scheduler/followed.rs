@@ -182,7 +182,9 @@ impl Scheduler {
         let mut is_fruitless = false;
         match call {
             _ if call.sends_signal() => self.note_sent_signal(index, call, arguments),
-            Call::statfs | Call::fstatfs if result == 0 => self.revise_space(index, arguments[1]),
+            Call::statfs | Call::fstatfs if result == 0 => {
+                self.revise_space(index, call, arguments)
+            }
             Call::wait4 | Call::waitid => {
                 self.revise_usage(
                     index,

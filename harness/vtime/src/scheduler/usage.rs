@@ -157,7 +157,7 @@ impl Scheduler {
     }
 
     /// Replaces the space and the identity of a file system, which `statfs` has written to an address.
-    pub(super) fn revise_space(&self, index: usize, address: u64) {
+    pub(super) fn revise_space(&self, index: usize, call: Call, [file, address, ..]: [u64; 6]) {
         let process = self.process(index);
         let Ok(mut words) = process.read_words::<8>(address) else { return };
         // The type and the size of a block come first, and the identity last. /proc has no blocks.
@@ -169,6 +169,9 @@ impl Scheduler {
                 INODES,
                 INODES / 2,
             ]);
+        }
+        if self.is_on_disk(index, call, file) {
+            words[0] = libc::EXT4_SUPER_MAGIC as u64;
         }
         words[7] = 0;
         let _ = process.write_words(address, words);

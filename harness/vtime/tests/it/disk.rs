@@ -59,17 +59,66 @@ fn file_is_replaced_safely_only_with_both_syncs() {
     assert_eq!(outcomes("printf 1 > new; mv new old; sync ."), ["old=", "old=1"]);
 }
 
+/// Returns what a power loss leaves of the first bytes of two pages, after statements of Python on their mapping `m`.
+/// `f` is the descriptor of the file.
+fn mapped_outcomes(statements: &str) -> Vec<String> {
+    let script = format!(
+        "import mmap, os, time
+for seed in range(40):
+    f = os.open(str(seed), os.O_RDWR | os.O_CREAT)
+    os.write(f, b'o' * 8192); os.fsync(f)
+    m = mmap.mmap(f, 0)
+    {statements}"
+    );
+    let disk = written(&["/usr/bin/python3", "-c", &script]);
+    disk.lose_power(1).unwrap();
+    let outcome = |seed: u32| {
+        let bytes = std::fs::read(disk.path().join(seed.to_string())).unwrap();
+        bytes.into_iter().step_by(4096).map(char::from).collect()
+    };
+    (0..40).map(outcome).collect::<BTreeSet<String>>().into_iter().collect()
+}
+
 #[test]
-fn writable_mapping_is_named() {
+fn power_loss_undoes_unsynced_writes_through_a_mapping() {
     if !has_namespaces() {
         return;
     }
-    let map = |access| {
-        let script = format!(
-            "import mmap; f = open('old', 'r+b'); mmap.mmap(f.fileno(), 0, access=mmap.{access})"
-        );
-        written(&["/usr/bin/python3", "-c", &script]).unfollowed()
+    let both = "m[0] = m[4096] = ord('n')";
+    assert_eq!(mapped_outcomes(both), ["nn", "no", "on", "oo"]);
+    assert_eq!(mapped_outcomes(&format!("{both}; m.flush()")), ["nn"]);
+    assert_eq!(mapped_outcomes(&format!("{both}; os.fdatasync(f)")), ["nn"]);
+    assert_eq!(mapped_outcomes(&format!("{both}; m.flush(4096, 1)")), ["nn", "on"]);
+    assert_eq!(mapped_outcomes(&format!("{both}; m.close(); time.sleep(40)")), ["nn"]);
+    assert_eq!(mapped_outcomes("m[0] = ord('n'); os.pwrite(f, b'x', 1)"), ["no", "oo"]);
+    assert_eq!(mapped_outcomes("os.pwritev(f, [b'n'], 0, os.RWF_DSYNC)"), ["no"]);
+    assert_eq!(mapped_outcomes("m = mmap.mmap(f, 0, mmap.MAP_PRIVATE); m[0] = 1"), ["oo"]);
+}
+
+#[test]
+fn unsynced_files_cost_no_descriptor_and_are_found_after_a_rename() {
+    if !has_namespaces() {
+        return;
+    }
+    let disk =
+        written(&["sh", "-c", "mkdir a; for n in $(seq 50); do echo > a/$n; done; mv a b; sync ."]);
+    let open = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
+    let open = open.filter_map(|it| std::fs::read_link(it.path()).ok());
+    assert_eq!(open.filter(|it| it.starts_with("/data/b")).count(), 0);
+    let loss = disk.lose_power(1).unwrap();
+    let is_empty = |path: &std::path::PathBuf| {
+        std::fs::read(disk.path().join("b").join(path.file_name().unwrap())).unwrap().is_empty()
     };
-    assert_eq!(map("ACCESS_WRITE"), ["python3 writes to old through a shared mapping"]);
-    assert_eq!([map("ACCESS_READ"), map("ACCESS_COPY")].concat(), [""; 0]);
+    assert!(loss.lost.len() > 10 && loss.lost.iter().all(is_empty), "{loss:?}");
+}
+
+#[test]
+fn disk_is_a_device_of_its_own() {
+    if has_namespaces() {
+        written(&[
+            "sh",
+            "-c",
+            "for it in /dev/shm /tmp; do [ $(stat -c %d /data) != $(stat -c %d $it) ] || exit; done; [ $(stat -fc %t /data) = ef53 ]",
+        ]);
+    }
 }
