@@ -102,12 +102,18 @@ impl Services {
         objects: &Objects,
         service: &Value,
         from: Ipv4Addr,
-        to: SocketAddr,
+        (to, is_udp): (SocketAddr, bool),
+        former: Option<SocketAddr>,
     ) -> Option<SocketAddr> {
-        let port = items(service, "/spec/ports").iter().find(|it| number(it) == Some(to.port()))?;
+        let mut ports = items(service, "/spec/ports").iter();
+        let port = ports
+            .find(|it| number(it) == Some(to.port()) && (it["protocol"] == "UDP") == is_udp)?;
         let endpoints = objects.endpoints(service).into_iter();
         let addresses: Vec<SocketAddr> =
             endpoints.filter_map(|it| Some((it.ip, it.port(port)?).into())).collect();
+        if former.is_some_and(|it| addresses.contains(&it)) {
+            return former;
+        }
         let mut connections = self.connections.lock();
         let count = connections.entry((from, to)).or_default();
         *count += u64::from(service["spec"]["sessionAffinity"] != "ClientIP");
@@ -144,10 +150,28 @@ impl Directory for Services {
         if let Some(service) =
             services.iter().find(|it| cluster_ip(it).is_some_and(|ip| to.ip() == ip))
         {
-            to = self.balance(objects, service, from, to)?;
+            to = self.balance(objects, service, from, (to, false), None)?;
         }
         self.check_target(objects, to);
         Some(self.redirections.lock().get(&to).copied().unwrap_or(to))
+    }
+
+    fn route_datagram(
+        &self,
+        from: Ipv4Addr,
+        to: SocketAddr,
+        former: Option<SocketAddr>,
+    ) -> Option<SocketAddr> {
+        let objects = self.objects.get()?;
+        match objects
+            .services
+            .all()
+            .iter()
+            .find(|it| cluster_ip(it).is_some_and(|ip| to.ip() == ip))
+        {
+            Some(service) => self.balance(objects, service, from, (to, true), former),
+            None => Some(to),
+        }
     }
 }
 

@@ -227,10 +227,12 @@ impl Scheduler {
             _ if self.has_real_time_limit(index, call, arguments)? => {
                 Effect::Refuse(format!("{call:?}"))
             }
-            _ if call.is_about_sockets() => match self.socket(index, call, arguments)? {
-                Effect::Reply(Reply::Continue) => self.transfer(index, call, arguments)?,
-                effect => effect,
-            },
+            _ if self.concerns_interface(index, call, arguments) => {
+                match self.socket(index, call, arguments)? {
+                    Effect::Reply(Reply::Continue) => self.transfer(index, call, arguments)?,
+                    effect => effect,
+                }
+            }
             _ if call.receives() || call.sends() => self.transfer(index, call, arguments)?,
             _ if call.is_about_files() => self.file(index, call, arguments)?,
             _ => CONTINUE,

@@ -106,6 +106,9 @@ impl Scheduler {
                 "diskstats" | "interrupts" | "softirqs" | "schedstat" | "zoneinfo" | "buddyinfo",
             ] => String::new(),
             ["proc", "net", "sockstat" | "sockstat6" | "softnet_stat"] => String::new(),
+            ["proc", "net", name] | ["proc", _, "net", name] => {
+                self.member.as_ref()?.table(name)?
+            }
             ["proc", "pressure", _]
             | ["sys", "block", _, "stat"]
             | ["sys", "devices", "system", "node", _, _] => return Some(Err(Errno::NOENT)),

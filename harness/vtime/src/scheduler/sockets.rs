@@ -22,6 +22,21 @@ pub(super) enum Direction {
 }
 
 impl Scheduler {
+    /// Returns whether [`Scheduler::socket`] has to see a call. It tells the interface about one that writes whole pages.
+    pub(super) fn concerns_interface(&self, index: usize, call: Call, arguments: [u64; 6]) -> bool {
+        match (&self.member, call) {
+            (Some(member), Call::sendfile | Call::splice) => {
+                let target = arguments[if call == Call::sendfile { 0 } else { 2 }] as i32;
+                member.expect_pages((self.threads[index].pid, self.process(index)), target);
+                false
+            }
+            (Some(member), Call::read | Call::readv | Call::write | Call::writev) => {
+                member.has_refusals()
+            }
+            _ => call.is_about_sockets() || call == Call::recvmmsg,
+        }
+    }
+
     pub(super) fn socket(
         &mut self,
         index: usize,
@@ -46,7 +61,8 @@ impl Scheduler {
             Outcome::Wait(copy, events) => {
                 let (direction, on_timeout) = match events {
                     PollFlags::IN => (Direction::Receive, Errno::AGAIN),
-                    _ => (Direction::Send, Errno::INPROGRESS),
+                    _ if call == Call::connect => (Direction::Send, Errno::INPROGRESS),
+                    _ => (Direction::Send, Errno::AGAIN),
                 };
                 let deadline = self.after(self.time_limit(fstat(&copy)?.st_ino, direction));
                 Effect::Park(

@@ -8,7 +8,8 @@ use std::os::fd::OwnedFd;
 use rustix::event::{PollFd, PollFlags};
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fcntl_setfl, fstat};
 use rustix::io::Errno;
-use rustix::net::sockopt::socket_acceptconn;
+use rustix::net::SocketType;
+use rustix::net::sockopt::{socket_acceptconn, socket_type};
 
 use super::Scheduler;
 use super::descriptors::{Descriptors, poll_now};
@@ -91,7 +92,9 @@ impl Scheduler {
             // An `eventfd` or the like, which returns at least one number.
             _ => call == Call::readv || size >= 8,
         };
-        let wait = Descriptors::transfer(number, copy, PollFlags::IN, Errno::AGAIN, false);
+        // A simulated socket of UDP also becomes readable for an error, which only we can return.
+        let is_repeated = blocks && socket_type(&copy) == Ok(SocketType::SEQPACKET);
+        let wait = Descriptors::transfer(number, copy, PollFlags::IN, Errno::AGAIN, is_repeated);
         Ok(if blocks { Effect::Park(Wait::Descriptors(wait), deadline) } else { CONTINUE })
     }
 

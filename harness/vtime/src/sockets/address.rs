@@ -52,6 +52,15 @@ pub(super) fn encode(address: Option<SocketAddr>, is_v6: bool) -> Vec<u8> {
     }
 }
 
+/// Returns the `sockaddr_nl` of the socket with a number, or that of the kernel.
+pub(super) fn of_netlink(socket: Option<u64>) -> Vec<u8> {
+    [libc::AF_NETLINK as u32, socket.map_or(0, netlink_port), 0].map(u32::to_le_bytes).concat()
+}
+
+pub(super) fn netlink_port(socket: u64) -> u32 {
+    socket as u32 | 1 << 30
+}
+
 /// Writes as much of a `sockaddr` as the number at `length` allows, and replaces that number by the whole size.
 pub(super) fn write(
     process: &Process,

@@ -5,13 +5,15 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 
 use rustix::event::PollFlags;
-use rustix::fs::{OFlags, fcntl_getfl, fstat};
+use rustix::fs::{OFlags, fcntl_getfl};
 use rustix::io::{Errno, ioctl_fionbio};
 use rustix::net;
 
-use super::datagram::Inbox;
 use super::link::{AT_ONCE, Link, drain};
-use super::socket::{Attempt, Role};
+use super::message::Message;
+use super::ready::Part;
+use super::relay::Inbox;
+use super::socket::{Attempt, Role, inode_of};
 use super::stack::{FILLER, Stack};
 use super::{address, devices, dns, local};
 use crate::calls::Call;
@@ -19,6 +21,9 @@ use crate::process::Process;
 
 /// The flags that `socket` and `accept4` have.
 const FLAGS: i32 = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
+
+/// More bytes than a pair takes at once.
+const SENT_MAX: u64 = 256 * 1024;
 
 /// The result of a call.
 pub(crate) enum Outcome {
@@ -62,11 +67,17 @@ impl Stack {
     ) -> Result<Outcome, Errno> {
         let [first, second, third, ..] = arguments;
         if call == Call::socket {
-            return self.open(first as i32 == libc::AF_INET6, second as i32, third as i32);
+            return match first as i32 {
+                libc::AF_NETLINK => self.open_netlink(second as i32, third as i32),
+                family => self.open(family == libc::AF_INET6, second as i32, third as i32),
+            };
         }
         let Ok(theirs) = process.descriptor(first as i32) else { return Ok(Outcome::Continue) };
-        let inode = fstat(&theirs).ok().filter(|it| it.st_mode & libc::S_IFMT == libc::S_IFSOCK);
-        let inode = inode.map(|it| it.st_ino);
+        let inode = inode_of(&theirs);
+        // The C library asks for the index of an interface through a Unix socket.
+        if call == Call::ioctl && inode.is_some() && devices::REQUESTS.contains(&(second as u32)) {
+            return devices::answer(process, self.ip, second as u32, third).map(|()| DONE);
+        }
         // No call announces that the program has closed a socket or written to one.
         if matches!(call, Call::bind | Call::listen | Call::connect | Call::accept | Call::accept4)
         {
@@ -76,11 +87,20 @@ impl Stack {
             return Ok(Outcome::Continue);
         };
         let request = Request { child, process, number, theirs, arguments };
+        if matches!(call, Call::setsockopt | Call::connect) {
+            self.ready.mark(Part::Socket(number));
+        }
         let socket = self.socket(number);
         let (is_v6, local, peer) = (socket.is_v6, socket.local, socket.peer);
         let given = || address::read(process, (second, third), is_v6);
         let name = |it| address::write(process, (second, third), &address::encode(it, is_v6));
+        let is_netlink = matches!(socket.role, Role::Netlink(_));
         match call {
+            Call::bind | Call::connect | Call::setsockopt if is_netlink => Ok(DONE),
+            Call::getsockname if is_netlink => {
+                address::write(process, (second, third), &address::of_netlink(Some(number)))
+                    .map(|()| DONE)
+            }
             Call::bind if local.is_some() => Err(Errno::INVAL),
             Call::bind => self.bind(number, given()?.ok_or(Errno::AFNOSUPPORT)?).map(|()| DONE),
             Call::getsockname => name(local).map(|()| DONE),
@@ -90,14 +110,16 @@ impl Stack {
             Call::getpeername => name(peer).map(|()| DONE),
             Call::setsockopt => socket.set_option(&request).map(|()| DONE),
             Call::getsockopt => socket.get_option(&request).map(|()| DONE),
-            Call::ioctl => devices::answer(process, self.ip, second as u32, third).map(|()| DONE),
             Call::connect if socket.is_udp => self.associate(number, given()?).map(|()| DONE),
-            Call::listen | Call::accept | Call::accept4 if socket.is_udp => Err(Errno::OPNOTSUPP),
-            _ if socket.is_udp => self.transfer(call, request),
+            Call::listen | Call::accept | Call::accept4 if socket.is_udp || is_netlink => {
+                Err(Errno::OPNOTSUPP)
+            }
+            _ if socket.is_udp || is_netlink => self.transfer(call, request),
             Call::listen => self.listen(number).map(|()| DONE),
             Call::accept => self.accept(request, 0),
             Call::accept4 => self.accept(request, arguments[3] as i32),
             Call::connect => self.connect(request, given()?.ok_or(Errno::AFNOSUPPORT)?),
+            Call::sendto | Call::sendmsg => self.send_to_peer(call, request),
             _ => Ok(Outcome::Continue),
         }
     }
@@ -136,6 +158,34 @@ impl Stack {
         hand_over(self.create(is_v6, role)?.1, kind)
     }
 
+    fn open_netlink(&mut self, kind: i32, protocol: i32) -> Result<Outcome, Errno> {
+        match (kind & !FLAGS, protocol) {
+            (libc::SOCK_RAW | libc::SOCK_DGRAM, libc::NETLINK_ROUTE | libc::NETLINK_SOCK_DIAG) => {
+                hand_over(self.create(false, Role::Netlink(protocol))?.1, kind)
+            }
+            _ => Ok(Outcome::Continue),
+        }
+    }
+
+    /// Executes a call of TCP that names an address. Linux ignores that address, but the pair would refuse it.
+    fn send_to_peer(&mut self, call: Call, request: Request<'_>) -> Result<Outcome, Errno> {
+        let message = Message::of_call(call, &request)?;
+        if !message.has_name() {
+            return Ok(Outcome::Continue);
+        }
+        let sent = match self.socket(request.number).role {
+            Role::Idle if message.has(libc::MSG_FASTOPEN) => Err(Errno::OPNOTSUPP),
+            Role::Idle | Role::Listening(_) => Err(Errno::PIPE),
+            _ => net::send(&request.theirs, &message.gather(request.process, SENT_MAX)?, AT_ONCE),
+        };
+        match sent {
+            Err(Errno::AGAIN) if request.is_blocking() && !message.has(libc::MSG_DONTWAIT) => {
+                Ok(Outcome::Wait(request.theirs, PollFlags::OUT))
+            }
+            sent => sent.map(Outcome::Return),
+        }
+    }
+
     fn bind(&mut self, number: u64, mut wanted: SocketAddr) -> Result<(), Errno> {
         if !wanted.ip().is_unspecified() && !self.is_local(wanted.ip()) {
             return Err(Errno::ADDRNOTAVAIL);
@@ -147,7 +197,13 @@ impl Stack {
         if self.sockets.values().any(|other| socket.conflicts(wanted, other)) {
             return Err(Errno::ADDRINUSE);
         }
-        self.socket(number).local = Some(wanted);
+        let outer = SocketAddr::from((self.ip, wanted.port()));
+        let socket = self.socket(number);
+        socket.local = Some(wanted);
+        if socket.is_udp && socket.covers(outer) {
+            self.open_outlet(outer.port()).inspect_err(|_| self.socket(number).local = None)?;
+            self.network.bound.lock().insert(outer);
+        }
         Ok(())
     }
 
@@ -251,7 +307,7 @@ impl Stack {
         let directory = self.network.directory.clone();
         let result = if self.is_local(to.ip()) {
             self.connect_within(from, to)
-        } else if to.port() == dns::PORT {
+        } else if self.is_name_server(to, None) {
             let [client, server] = local::pair(from, to);
             self.tasks.spawn(dns::serve(server, directory));
             Ok(client)

@@ -1,91 +1,75 @@
-//! UDP. Datagrams reach the sockets of the same interface and the name server; an `Env` carries no others.
+//! The calls that send and receive datagrams, of UDP and of netlink.
 
-use std::collections::VecDeque;
-use std::net::SocketAddr;
-use std::os::fd::AsFd;
+use std::net::{IpAddr, SocketAddr};
 
+use libc::{IPPROTO_IP, IPPROTO_IPV6};
 use rustix::event::PollFlags;
 use rustix::event::epoll::EventFlags;
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags};
 
 use super::calls::{Outcome, Request};
+use super::devices::netlink;
 use super::link::AT_ONCE;
+use super::message::{Control, HEADER_SIZE, Message, PARTS_MAX};
 use super::socket::{Role, Socket};
 use super::stack::Stack;
 use super::{address, dns};
 use crate::calls::Call;
-use crate::kernel::unread_by_peer;
 
 /// The largest payload over IPv4.
-const LENGTH_MAX: u64 = 65_507;
-/// A socket with this many unread datagrams drops further ones.
-const QUEUE_MAX: usize = 256;
-const PARTS_MAX: u64 = 1024;
-/// The offsets of `msg_namelen`, `msg_controllen` and `msg_flags` in a `struct msghdr`.
-const NAME_LENGTH: u64 = 8;
-const CONTROL_LENGTH: u64 = 40;
-const FLAGS: u64 = 48;
-
-/// The datagrams for a socket. Only one at a time is in the pair, because we do not see every read.
-#[derive(Default)]
-pub(super) struct Inbox {
-    queue: VecDeque<(SocketAddr, Vec<u8>)>,
-    /// The sender of the one in the pair.
-    sender: Option<SocketAddr>,
-}
-
-/// The arguments of a call that sends or receives.
-struct Message {
-    /// The address and the length of each part of the payload.
-    parts: Vec<[u64; 2]>,
-    /// The address of the `sockaddr`. Then its length, or for receiving, the address of that.
-    name: (u64, u64),
-    flags: i32,
-}
+const LENGTH_MAX: usize = 65_507;
+/// The size of a `struct mmsghdr`.
+const ENTRY_SIZE: u64 = 64;
+/// The time to live with which datagrams arrive.
+const HOPS: i32 = 64;
 
 impl Stack {
     /// Sets or removes the peer of a socket.
     pub fn associate(&mut self, number: u64, to: Option<SocketAddr>) -> Result<(), Errno> {
         let socket = self.socket(number);
-        if socket.peer.take().is_some() && to.is_none() {
-            socket.local = None;
+        if socket.peer.take().is_some()
+            && to.is_none()
+            && let Some(local) = socket.local.take()
+        {
+            self.close_outlet(local.port());
         }
         if let Some(to) = to {
             let [from, to] = self.aim(number, to)?;
+            if !self.is_local(to.ip()) && to.port() != dns::PORT {
+                self.open_outlet(from.port())?;
+            }
             let socket = self.socket(number);
             (socket.local, socket.peer) = (Some(from), Some(to));
         }
         Ok(())
     }
 
-    /// Executes `sendto`, `sendmsg`, `recvfrom` or `recvmsg`.
+    /// Executes a call that sends or receives. The kernel executes those that cannot name an address.
     pub fn transfer(&mut self, call: Call, request: Request<'_>) -> Result<Outcome, Errno> {
         self.pump();
-        let (process, [_, pointer, third, flags, name, name_length]) =
-            (request.process, request.arguments);
-        let message = if matches!(call, Call::sendto | Call::recvfrom) {
-            Message {
-                parts: vec![[pointer, third]],
-                name: (name, name_length),
-                flags: flags as i32,
+        self.socket(request.number).take_refusal(&request.theirs).map_or(Ok(()), Err)?;
+        let result = match call {
+            Call::sendto | Call::sendmsg => {
+                self.send_message(&request, &Message::of_call(call, &request)?)
             }
-        } else {
-            let [name, length, parts, count] = process.read_words(pointer)?;
-            let parts = (0..Some(count).filter(|it| *it <= PARTS_MAX).ok_or(Errno::MSGSIZE)?)
-                .map(|index| process.read_words(parts.wrapping_add(index * 16)));
-            let length = if call == Call::sendmsg { length } else { pointer + NAME_LENGTH };
-            Message {
-                parts: parts.collect::<Result<_, _>>()?,
-                name: (name, length),
-                flags: third as i32,
+            Call::recvfrom | Call::recvmsg => {
+                self.receive_message(&request, &Message::of_call(call, &request)?)
             }
+            Call::sendmmsg | Call::recvmmsg => {
+                self.transfer_batch(&request, call == Call::sendmmsg)
+            }
+            _ => return Ok(Outcome::Continue),
         };
-        match call {
-            Call::sendto | Call::sendmsg => self.send_message(&request, &message),
-            _ => {
-                self.receive_message(request, &message, (call == Call::recvmsg).then_some(pointer))
+        let flags = request.arguments[if call == Call::recvmsg { 2 } else { 3 }] as i32;
+        match result {
+            Err(Errno::AGAIN) if flags & libc::MSG_ERRQUEUE != 0 => Err(Errno::AGAIN),
+            Err(Errno::AGAIN) if flags & libc::MSG_DONTWAIT == 0 && request.is_blocking() => {
+                Ok(Outcome::Wait(request.theirs, PollFlags::IN))
             }
+            // The kernel fails in the same way, and the scheduler then counts the call as a poll.
+            Err(Errno::AGAIN) => Ok(Outcome::Continue),
+            result => result.map(Outcome::Return),
         }
     }
 
@@ -97,102 +81,129 @@ impl Stack {
         {
             match net::recv(ours, &mut self.buffer[..], RecvFlags::DONTWAIT) {
                 Ok((length, _)) if length > 0 || !socket.events.contains(EventFlags::RDHUP) => {
-                    if let (Some(from), Some(to)) = (socket.local, socket.peer) {
-                        let bytes = self.buffer[..length].to_vec();
-                        self.deliver(from, to, bytes);
+                    let (ends, bytes) =
+                        (socket.local.zip(socket.peer), self.buffer[..length].to_vec());
+                    if let Role::Netlink(protocol) = socket.role {
+                        self.answer_netlink(number, protocol, &bytes);
+                    } else if let Some((from, to)) = ends {
+                        self.deliver(number, [from, to], bytes);
                     }
                     has_moved = true;
                 }
                 _ => socket.events.remove(EventFlags::IN),
             }
         }
-        if let Socket { role: Role::Datagrams(inbox), ours: Some(ours), .. } = self.socket(number)
-            && !inbox.queue.is_empty()
-            && unread_by_peer(ours.as_fd()) == 0
-            && let Some((sender, bytes)) = inbox.queue.pop_front()
-        {
-            inbox.sender = Some(sender);
-            has_moved |= net::send(&*ours, &bytes, AT_ONCE).is_ok();
-        }
-        has_moved
+        self.socket(number).pass_datagram() || has_moved
     }
 
-    fn send_message(&mut self, request: &Request<'_>, message: &Message) -> Result<Outcome, Errno> {
-        let socket = self.socket(request.number);
-        let to = match message.name {
-            (0, _) => socket.peer,
-            name => address::read(request.process, name, socket.is_v6)?,
+    /// Executes `sendmmsg` or `recvmmsg`, which ends when no further datagram has arrived.
+    fn transfer_batch(&mut self, request: &Request<'_>, is_sent: bool) -> Result<usize, Errno> {
+        let (process, [_, entries, count, flags, ..]) = (request.process, request.arguments);
+        let count = u64::from(count as u32).min(PARTS_MAX);
+        for index in 0..count {
+            let entry = entries.wrapping_add(index * ENTRY_SIZE);
+            let length = Message::of_header(process, entry, is_sent, flags as i32).and_then(|it| {
+                match is_sent {
+                    true => self.send_message(request, &it),
+                    false if self.socket(request.number).error.is_some() => Err(Errno::AGAIN),
+                    false => self.receive_message(request, &it),
+                }
+            });
+            match length {
+                Ok(length) => process.write(entry + HEADER_SIZE, &(length as u32).to_le_bytes())?,
+                Err(error) if index == 0 => return Err(error),
+                Err(_) => return Ok(index as usize),
+            }
+        }
+        Ok(count as usize)
+    }
+
+    fn send_message(&mut self, request: &Request<'_>, message: &Message) -> Result<usize, Errno> {
+        let (process, socket) = (request.process, self.socket(request.number));
+        let bytes = message.gather(process, LENGTH_MAX as u64 + 1)?;
+        let length = Some(bytes.len()).filter(|it| *it <= LENGTH_MAX).ok_or(Errno::MSGSIZE)?;
+        if let Role::Netlink(protocol) = socket.role {
+            self.answer_netlink(request.number, protocol, &bytes);
+            return Ok(length);
+        }
+        // A socket of IPv6 also takes an address of IPv4.
+        let read = |is_v6| address::read(process, message.name, is_v6);
+        let to = match message.has_name() {
+            true => read(socket.is_v6).or_else(|error| read(false).map_err(|_| error))?,
+            false => socket.peer,
         };
-        let mut bytes = Vec::new();
-        for &[pointer, length] in &message.parts {
-            let start = bytes.len();
-            let end = Some(length.saturating_add(start as u64)).filter(|it| *it <= LENGTH_MAX);
-            bytes.resize(end.ok_or(Errno::MSGSIZE)? as usize, 0);
-            request.process.read(pointer, &mut bytes[start..])?;
-        }
         let [from, to] = self.aim(request.number, to.ok_or(Errno::DESTADDRREQ)?)?;
-        let length = bytes.len();
-        self.deliver(from, to, bytes);
+        if to.port() == 0 || from.ip().is_loopback() && !self.is_local(to.ip()) {
+            return Err(Errno::INVAL);
+        }
+        self.deliver(request.number, [from, to], bytes);
         self.pump();
-        Ok(Outcome::Return(length))
+        Ok(length)
     }
 
-    /// `header` is the address of the `struct msghdr`, if the call has one.
     fn receive_message(
         &mut self,
-        request: Request<'_>,
+        request: &Request<'_>,
         message: &Message,
-        header: Option<u64>,
-    ) -> Result<Outcome, Errno> {
-        let (process, has) = (request.process, |flag| message.flags & flag != 0);
+    ) -> Result<usize, Errno> {
+        if message.has(libc::MSG_ERRQUEUE) {
+            return Err(Errno::AGAIN);
+        }
         let mut flags = RecvFlags::DONTWAIT;
-        flags.set(RecvFlags::PEEK, has(libc::MSG_PEEK));
-        let length = match net::recv(&request.theirs, &mut self.buffer[..], flags) {
-            _ if has(libc::MSG_ERRQUEUE) => return Err(Errno::AGAIN),
-            Err(Errno::AGAIN) if request.is_blocking() && !has(libc::MSG_DONTWAIT) => {
-                return Ok(Outcome::Wait(request.theirs, PollFlags::IN));
+        flags.set(RecvFlags::PEEK, message.has(libc::MSG_PEEK));
+        let (length, _) = net::recv(&request.theirs, &mut self.buffer[..], flags)?;
+        let socket = self.socket(request.number);
+        let (sender, controls) = match &socket.role {
+            Role::Datagrams(inbox) => {
+                let controls = inbox.current.map(|[_, to]| socket.controls(to.ip()));
+                (
+                    address::encode(inbox.current.map(|[from, _]| from), socket.is_v6),
+                    controls.unwrap_or_default(),
+                )
             }
-            result => result?.0,
+            _ => (address::of_netlink(None), Vec::new()),
         };
-        let mut copied = 0;
-        for &[pointer, room] in &message.parts {
-            let part = (length - copied).min(room as usize);
-            process.write(pointer, &self.buffer[copied..copied + part])?;
-            copied += part;
-        }
-        if let (Socket { role: Role::Datagrams(inbox), is_v6, .. }, (1.., _)) =
-            (self.socket(request.number), message.name)
-        {
-            address::write(process, message.name, &address::encode(inbox.sender, *is_v6))?;
-        }
-        if let Some(header) = header {
-            let flags = if copied < length { libc::MSG_TRUNC } else { 0 };
-            process.write_words(header + CONTROL_LENGTH, [0])?;
-            process.write(header + FLAGS, &flags.to_le_bytes())?;
-        }
+        let result = message.scatter(request.process, &self.buffer[..length], &sender, &controls);
         self.pump();
-        Ok(Outcome::Return(if has(libc::MSG_TRUNC) { length } else { copied }))
+        result
     }
 
-    fn deliver(&mut self, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>) {
-        if self.is_local(to.ip()) {
-            self.enqueue(from, to, bytes);
-        } else if to.port() == dns::PORT {
-            let resolve = |name: &str| self.network.directory.resolve(name);
-            if let Some(answer) = dns::answer(&bytes, dns::DATAGRAM_MAX, &resolve) {
-                self.enqueue(to, from, answer);
+    fn answer_netlink(&mut self, number: u64, protocol: i32, requests: &[u8]) {
+        let answer = netlink::answer(requests, protocol, address::netlink_port(number), self.ip);
+        if let (Some(ours), false) = (&self.socket(number).ours, answer.is_empty()) {
+            let _ = net::send(ours, &answer, AT_ONCE);
+            self.wake_children();
+        }
+    }
+}
+
+impl Socket {
+    /// Returns the control messages that the options ask for, of a datagram that was sent to an address.
+    fn controls(&self, to: IpAddr) -> Vec<Control> {
+        let int = |number: i32| number.to_le_bytes().to_vec();
+        let index = int(if to.is_loopback() { netlink::LOOPBACK } else { netlink::ETHERNET });
+        let (v6, rest) = match to {
+            IpAddr::V4(ip) => {
+                let place = [&index[..], &ip.octets(), &ip.octets()].concat();
+                let rest = vec![
+                    (libc::IP_PKTINFO, (IPPROTO_IP, libc::IP_PKTINFO, place)),
+                    (libc::IP_RECVTTL, (IPPROTO_IP, libc::IP_TTL, int(HOPS))),
+                    (libc::IP_RECVTOS, (IPPROTO_IP, libc::IP_TOS, vec![0])),
+                ];
+                (ip.to_ipv6_mapped(), rest)
             }
-        }
-    }
-
-    fn enqueue(&mut self, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>) {
-        let accepts =
-            |it: &&mut Socket| it.is_udp && it.covers(to) && it.peer.is_none_or(|it| it == from);
-        if let Some(Socket { role: Role::Datagrams(inbox), .. }) =
-            self.sockets.values_mut().find(accepts)
-            && inbox.queue.len() < QUEUE_MAX
-        {
-            inbox.queue.push_back((from, bytes));
-        }
+            IpAddr::V6(ip) => {
+                let rest = vec![
+                    (libc::IPV6_RECVHOPLIMIT, (IPPROTO_IPV6, libc::IPV6_HOPLIMIT, int(HOPS))),
+                    (libc::IPV6_RECVTCLASS, (IPPROTO_IPV6, libc::IPV6_TCLASS, int(0))),
+                ];
+                (ip, rest)
+            }
+        };
+        let place = (IPPROTO_IPV6, libc::IPV6_PKTINFO, [&v6.octets()[..], &index].concat());
+        let all = [(libc::IPV6_RECVPKTINFO, place)].into_iter().chain(rest);
+        all.filter(|(option, (level, ..))| self.options.is_set(*level, *option))
+            .map(|(_, it)| it)
+            .collect()
     }
 }

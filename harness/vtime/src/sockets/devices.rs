@@ -1,26 +1,22 @@
 //! The requests of `netdevice(7)`, with which Java and `ifconfig` list the interfaces. On a socket pair, the kernel
 //! would answer with those of this machine.
 
+pub(super) mod netlink;
+
 use std::net::Ipv4Addr;
+use std::ops::Range;
 
 use rustix::io::Errno;
 
 use super::address;
 use crate::process::Process;
+use netlink::Device;
 
+/// The numbers of the requests.
+pub(super) const REQUESTS: Range<u32> = 0x8910..0x8940;
 /// The sizes of a `struct ifreq`, and of the name with which it begins.
 const ENTRY_SIZE: usize = 40;
 const NAME_SIZE: usize = 16;
-
-struct Device {
-    name: &'static str,
-    index: i32,
-    ip: Ipv4Addr,
-    mask: Ipv4Addr,
-    flags: i32,
-    mtu: i32,
-    hardware: u16,
-}
 
 impl Device {
     fn entry(&self, value: &[u8]) -> [u8; ENTRY_SIZE] {
@@ -38,27 +34,7 @@ pub(super) fn answer(
     request: u32,
     pointer: u64,
 ) -> Result<(), Errno> {
-    let up = libc::IFF_UP | libc::IFF_RUNNING;
-    let devices = [
-        Device {
-            name: "lo",
-            index: 1,
-            ip: Ipv4Addr::LOCALHOST,
-            mask: Ipv4Addr::new(255, 0, 0, 0),
-            flags: up | libc::IFF_LOOPBACK,
-            mtu: 65_536,
-            hardware: libc::ARPHRD_LOOPBACK,
-        },
-        Device {
-            name: "eth0",
-            index: 2,
-            ip,
-            mask: Ipv4Addr::BROADCAST,
-            flags: up | libc::IFF_BROADCAST | libc::IFF_MULTICAST,
-            mtu: 1500,
-            hardware: libc::ARPHRD_ETHER,
-        },
-    ];
+    let devices = netlink::devices(ip);
     let encode = |ip: Ipv4Addr| address::encode(Some((ip, 0).into()), false);
     let request = libc::c_ulong::from(request);
     if request == libc::SIOCGIFCONF {
@@ -82,11 +58,9 @@ pub(super) fn answer(
         libc::SIOCGIFFLAGS => (device.flags as u16).to_le_bytes().to_vec(),
         libc::SIOCGIFMTU => device.mtu.to_le_bytes().to_vec(),
         libc::SIOCGIFADDR | libc::SIOCGIFDSTADDR => encode(device.ip),
-        libc::SIOCGIFNETMASK => encode(device.mask),
+        libc::SIOCGIFNETMASK => encode((u32::MAX << (32 - device.prefix)).into()),
         libc::SIOCGIFBRDADDR => encode(Ipv4Addr::UNSPECIFIED),
-        libc::SIOCGIFHWADDR if device.ip.is_loopback() => device.hardware.to_le_bytes().to_vec(),
-        // A locally administered address that differs between interfaces.
-        libc::SIOCGIFHWADDR => [&device.hardware.to_le_bytes()[..], &[2, 0], &ip.octets()].concat(),
+        libc::SIOCGIFHWADDR => [&device.hardware.0.to_le_bytes()[..], &device.hardware.1].concat(),
         _ => return Err(Errno::OPNOTSUPP),
     };
     process.write(pointer, &device.entry(&value))

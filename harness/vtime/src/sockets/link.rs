@@ -3,6 +3,9 @@
 //! A Unix socket that closes with unread data resets its peer. We cannot write as the program, so one of its bytes
 //! always stays unread in our end: first one that we have put there, later the last one that we have passed on.
 //! We take bytes only when the stream has accepted them, and so a full stream blocks the program.
+//!
+//! That byte keeps its whole buffer in the kernel. After `sendfile` or `splice`, the buffer can be so large that the
+//! program's end never becomes writable again. So we then read all, and borrow the program's end for a reset.
 
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
@@ -13,7 +16,10 @@ use harness_env::Stream;
 use rustix::event::epoll::EventFlags;
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags, SendFlags, Shutdown};
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::socket::inode_of;
 
 /// The flags of our writes to a pair.
 pub(super) const AT_ONCE: SendFlags = SendFlags::DONTWAIT.union(SendFlags::NOSIGNAL);
@@ -30,6 +36,8 @@ pub(super) struct Link {
     has_lost_bytes: bool,
     /// Whether the stream probes the peer.
     pub keeps_alive: bool,
+    /// The process and the descriptor of the last `sendfile` or `splice`. No byte stays unread if there is one.
+    holder: Option<(i32, i32)>,
 }
 
 /// What one call of [`Link::pump`] has done.
@@ -59,6 +67,40 @@ impl Link {
             has_written_end: false,
             has_lost_bytes: false,
             keeps_alive: false,
+            holder: None,
+        }
+    }
+
+    /// Gives up the unread byte, because a descriptor of a process is about to get whole pages.
+    pub fn expect_pages(&mut self, ours: &OwnedFd, holder: (i32, i32)) {
+        if self.holder.replace(holder).is_none() {
+            let _ = net::recv(ours, &mut [0], RecvFlags::DONTWAIT);
+        }
+    }
+
+    /// Puts the unread byte back, if the descriptor is still the socket with this inode.
+    pub fn prepare_reset(&self, inode: u64) {
+        let theirs = self.holder.and_then(|(pid, number)| {
+            let process = pidfd_open(Pid::from_raw(pid)?, PidfdFlags::empty()).ok()?;
+            pidfd_getfd(process, number, PidfdGetfdFlags::empty()).ok()
+        });
+        if let Some(theirs) = theirs.filter(|it| inode_of(it) == Some(inode)) {
+            let _ = net::send(theirs, &[0], AT_ONCE);
+        }
+    }
+
+    /// Returns whether it waits for room in the pair, or for a reset after the end of the data.
+    pub fn is_stalled(&self) -> bool {
+        !self.inbound.is_empty() || self.has_read_end && !self.has_written_end
+    }
+
+    /// Returns the state with its number in net/tcp_states.h.
+    pub fn state(&self) -> u8 {
+        match (self.has_read_end, self.has_written_end) {
+            (false, false) => 1,
+            (false, true) => 5,
+            (true, true) => 7,
+            (true, false) => 8,
         }
     }
 
@@ -128,13 +170,14 @@ impl Link {
         if self.has_read_end && !self.has_written_end {
             let _ = Pin::new(&mut self.stream).poll_write(context, &[])?;
         }
+        let kept = usize::from(self.holder.is_none());
         while events.contains(EventFlags::IN) {
             let peeked = net::recv(ours, &mut *buffer, RecvFlags::PEEK | RecvFlags::DONTWAIT);
-            let Ok((length @ 2.., _)) = peeked else {
+            let Some((length, _)) = peeked.ok().filter(|(length, _)| *length > kept) else {
                 events.remove(EventFlags::IN);
                 break;
             };
-            let written = Pin::new(&mut self.stream).poll_write(context, &buffer[1..length])?;
+            let written = Pin::new(&mut self.stream).poll_write(context, &buffer[kept..length])?;
             let Poll::Ready(length @ 1..) = written else { break };
             let _ = net::recv(ours, &mut buffer[..length], RecvFlags::DONTWAIT);
             *has_sent = true;

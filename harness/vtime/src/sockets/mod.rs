@@ -11,11 +11,15 @@ mod devices;
 mod dns;
 mod link;
 mod local;
+mod message;
 mod options;
+mod ready;
+mod relay;
 mod socket;
 mod stack;
+mod tables;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -48,6 +52,16 @@ pub trait Directory: Send + Sync + 'static {
         let _ = from;
         Some(to)
     }
+
+    /// As [`Directory::route`], for a datagram. `former` is where the last one of its socket to `to` has gone.
+    fn route_datagram(
+        &self,
+        from: Ipv4Addr,
+        to: SocketAddr,
+        former: Option<SocketAddr>,
+    ) -> Option<SocketAddr> {
+        former.or_else(|| self.route(from, to))
+    }
 }
 
 /// What all programs of a run share. Clones are the same network.
@@ -58,6 +72,8 @@ pub struct Network {
     origins: Arc<Lock<BTreeMap<SocketAddr, Origin>>>,
     /// The number of children that have joined an interface.
     members: Arc<AtomicU64>,
+    /// The addresses that programs have bound for UDP so far. The name server does not answer in their place.
+    bound: Arc<Lock<BTreeSet<SocketAddr>>>,
 }
 
 struct Origin {
@@ -70,7 +86,12 @@ struct Origin {
 impl Network {
     /// Creates a network without programs.
     pub fn new(directory: Arc<dyn Directory>) -> Self {
-        Network { directory, origins: Arc::default(), members: Arc::default() }
+        Network {
+            directory,
+            origins: Arc::default(),
+            members: Arc::default(),
+            bound: Arc::default(),
+        }
     }
 
     /// Creates the interface with the address of `env`. It starts one task there.
@@ -83,7 +104,7 @@ impl Network {
         stack.lock().tasks.spawn(poll_fn(move |context| {
             let Some(stack) = weak.upgrade() else { return Poll::Ready(()) };
             let mut stack = stack.lock();
-            stack.task.clone_from(context.waker());
+            stack.ready.set_task(context.waker());
             stack.pump();
             Poll::Pending
         }));
@@ -151,6 +172,25 @@ impl Member {
         self.stack.lock().call((self.number, process), call, words)
     }
 
+    /// Announces that `sendfile` or `splice` is about to write to a descriptor of a process.
+    pub fn expect_pages(&self, (pid, process): (i32, &Process), descriptor: i32) {
+        self.stack.lock().expect_pages((pid, process), descriptor);
+    }
+
+    /// Returns whether a socket of UDP has an error, which its next read or write returns.
+    pub fn has_refusals(&self) -> bool {
+        let stack = &mut *self.stack.lock();
+        stack
+            .refused
+            .retain(|number| stack.sockets.get(number).is_some_and(|it| it.error.is_some()));
+        !stack.refused.is_empty()
+    }
+
+    /// Returns a file of `/proc/net`, if it depends on the interface.
+    pub fn table(&self, name: &str) -> Option<String> {
+        self.stack.lock().table(name)
+    }
+
     /// Moves connections and bytes. Returns whether that can have woken a program.
     pub fn pump(&self) -> bool {
         self.stack.lock().pump()
@@ -199,7 +239,7 @@ impl Drop for Member {
         if let Some(mut stack) = self.stack.lock_unless_poisoned() {
             stack.signals += 1;
             stack.wake_children();
-            stack.task.wake_by_ref();
+            stack.ready.wake_task();
         }
     }
 }

@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
+use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET};
 use rustix::io::Errno;
 use rustix::net::sockopt;
 
 use super::calls::Request;
 use super::socket::{Role, Socket};
 
+/// From linux/udp.h.
+const UDP_SEGMENT: i32 = 103;
+const UDP_GRO: i32 = 104;
 const VALUE_MAX: u64 = 256;
 /// The size of a `struct linger`, and that of the first version of `struct tcp_info`.
 const LINGER_SIZE: usize = 8;
@@ -72,7 +75,9 @@ impl Socket {
         let number = match key {
             _ if !self.has_level(key.0) => return Err(Errno::NOPROTOOPT),
             // These would change how data is passed.
-            (SOL_SOCKET, libc::SO_ZEROCOPY) | (IPPROTO_TCP, libc::TCP_ULP | libc::TCP_INQ) => {
+            (SOL_SOCKET, libc::SO_ZEROCOPY)
+            | (IPPROTO_TCP, libc::TCP_ULP | libc::TCP_INQ)
+            | (IPPROTO_UDP, UDP_SEGMENT | UDP_GRO) => {
                 return Err(Errno::NOPROTOOPT);
             }
             (SOL_SOCKET, libc::SO_LINGER) if value.len() < LINGER_SIZE => return Err(Errno::INVAL),
@@ -98,8 +103,18 @@ impl Socket {
         let room = usize::try_from(room).map_err(|_| Errno::INVAL)?;
         let int = |number: i32| number.to_le_bytes().to_vec();
         let either = |is_first, first, second| int(if is_first { first } else { second });
+        let netlink = if let Role::Netlink(protocol) = self.role { Some(protocol) } else { None };
         let mut value = match (key, self.options.0.get(&key)) {
             _ if !self.has_level(key.0) => return Err(Errno::OPNOTSUPP),
+            ((IPPROTO_UDP, UDP_SEGMENT | UDP_GRO), _) => return Err(Errno::NOPROTOOPT),
+            ((SOL_SOCKET, libc::SO_TYPE), _) if netlink.is_some() => int(libc::SOCK_RAW),
+            ((SOL_SOCKET, libc::SO_DOMAIN), _) if netlink.is_some() => int(libc::AF_NETLINK),
+            ((SOL_SOCKET, libc::SO_PROTOCOL), _) if netlink.is_some() => {
+                int(netlink.unwrap_or_default())
+            }
+            ((SOL_SOCKET, libc::SO_ERROR), _) if self.is_udp => {
+                int(self.take_refusal(&request.theirs).map_or(0, Errno::raw_os_error))
+            }
             ((SOL_SOCKET, libc::SO_ERROR), _) => {
                 // The pair has an error of its own after a reset, until a read has returned it.
                 let is_unread = sockopt::socket_error(&request.theirs)?.is_err();
@@ -110,9 +125,7 @@ impl Socket {
                 either(self.is_udp, libc::SOCK_DGRAM, libc::SOCK_STREAM)
             }
             ((SOL_SOCKET, libc::SO_DOMAIN), _) => either(self.is_v6, libc::AF_INET6, libc::AF_INET),
-            ((SOL_SOCKET, libc::SO_PROTOCOL), _) => {
-                either(self.is_udp, libc::IPPROTO_UDP, IPPROTO_TCP)
-            }
+            ((SOL_SOCKET, libc::SO_PROTOCOL), _) => either(self.is_udp, IPPROTO_UDP, IPPROTO_TCP),
             ((SOL_SOCKET, libc::SO_ACCEPTCONN), _) => int(self.is_listening().into()),
             ((IPPROTO_TCP, libc::TCP_INFO), _) => {
                 [vec![self.state()], vec![0; TCP_INFO_SIZE - 1]].concat()
@@ -132,15 +145,16 @@ impl Socket {
             SOL_SOCKET | IPPROTO_IP => true,
             IPPROTO_IPV6 => self.is_v6,
             IPPROTO_TCP => !self.is_udp,
-            libc::IPPROTO_UDP => self.is_udp,
+            IPPROTO_UDP => self.is_udp,
             _ => false,
         }
     }
 
     /// Returns the state with its number in net/tcp_states.h.
-    fn state(&self) -> u8 {
-        match self.role {
-            Role::Connected(_) => 1,
+    pub fn state(&self) -> u8 {
+        match &self.role {
+            Role::Connected(link) => link.state(),
+            Role::Datagrams(_) if self.peer.is_some() => 1,
             Role::Connecting(..) => 2,
             Role::Listening(_) => 10,
             _ => 7,

@@ -4,15 +4,16 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::OwnedFd;
+use std::task::Waker;
 
 use harness_env::Stream;
 use harness_env::host::BoxFuture;
 use rustix::event::epoll::EventFlags;
 use rustix::io::Errno;
 
-use super::datagram::Inbox;
 use super::link::Link;
 use super::options::Options;
+use super::relay::Inbox;
 
 pub(super) struct Socket {
     /// That of the program's end, by which we know the socket.
@@ -30,6 +31,8 @@ pub(super) struct Socket {
     pub attempt: Option<Attempt>,
     pub options: Options,
     pub role: Role,
+    /// Makes the stack poll this socket.
+    pub waker: Waker,
 }
 
 /// A `connect` whose result no later `connect` has returned yet.
@@ -49,6 +52,8 @@ pub(super) enum Role {
     Connecting(BoxFuture<'static, io::Result<Box<dyn Stream>>>, u64),
     Connected(Link),
     Datagrams(Inbox),
+    /// A socket of netlink with this protocol.
+    Netlink(i32),
     /// We have closed our end.
     Ended,
 }
@@ -56,6 +61,15 @@ pub(super) enum Role {
 impl Socket {
     pub fn is_listening(&self) -> bool {
         matches!(self.role, Role::Listening(_))
+    }
+
+    /// Returns whether it waits for something that no event announces.
+    pub fn is_stalled(&self) -> bool {
+        match &self.role {
+            Role::Connected(link) => link.is_stalled(),
+            Role::Datagrams(inbox) => inbox.has_backlog(),
+            _ => false,
+        }
     }
 
     /// Returns whether the socket is bound to this address, or to a wildcard that includes it.
@@ -73,6 +87,12 @@ impl Socket {
             both(libc::SO_REUSEPORT) || both(libc::SO_REUSEADDR) && !other.is_listening();
         self.inode != other.inode && self.is_udp == other.is_udp && overlaps && !is_shared
     }
+}
+
+/// Returns the inode of a descriptor, if it is a socket.
+pub(super) fn inode_of(fd: &OwnedFd) -> Option<u64> {
+    let status = rustix::fs::fstat(fd).ok()?;
+    (status.st_mode & libc::S_IFMT == libc::S_IFSOCK).then_some(status.st_ino)
 }
 
 fn covers(bound: SocketAddr, is_v6_only: bool, address: SocketAddr) -> bool {

@@ -1,16 +1,18 @@
 //! The sockets and ports of one interface.
 //!
-//! Streams are polled with the waker of the interface's task, also from the task of a child. So the task runs whenever
-//! one of them can go on, and then wakes the children.
+//! Streams are polled with wakers that wake the interface's task, also from the task of a child. So the task runs
+//! whenever one of them can go on, and then wakes the children.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::os::fd::OwnedFd;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use harness_env::host::BoxFuture;
+use harness_env::net::DatagramPort;
 use harness_env::{Env, Listener, Stream, Tasks};
 use rustix::event::Timespec;
 use rustix::event::epoll::{self, EventData, EventFlags};
@@ -19,8 +21,10 @@ use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType, socko
 use tokio::time::Instant;
 
 use super::link::{AT_ONCE, End, Link, drain, errno};
-use super::socket::{Attempt, Role, Socket};
+use super::ready::{Part, Ready};
+use super::socket::{Attempt, Role, Socket, inode_of};
 use super::{Network, Origin, local};
+use crate::process::Process;
 
 /// The default of `ip_local_port_range`.
 const PORTS: RangeInclusive<u16> = 32_768..=60_999;
@@ -39,7 +43,9 @@ pub(super) struct Stack {
     pub network: Network,
     pub ip: Ipv4Addr,
     pub tasks: Tasks,
-    pub task: Waker,
+    pub ready: Arc<Ready>,
+    /// The sockets that each pump polls, because no event says when they can go on.
+    stalled: BTreeSet<u64>,
     /// The children that wait for a change.
     pub children: Vec<Waker>,
     /// Counts the changes that can have woken a program, and those among them that can have been signals.
@@ -55,6 +61,10 @@ pub(super) struct Stack {
     next_port: u16,
     /// The listeners of the `Env`, by their ports.
     listeners: BTreeMap<u16, Accepting>,
+    /// Its ports of UDP.
+    pub outlets: BTreeMap<u16, Box<dyn DatagramPort>>,
+    /// The sockets of UDP that have had an error lately.
+    pub refused: BTreeSet<u64>,
     /// Watches our ends. The first socket creates it.
     epoll: Option<OwnedFd>,
     pub buffer: Vec<u8>,
@@ -68,7 +78,8 @@ impl Stack {
             env,
             network,
             ip,
-            task: Waker::noop().clone(),
+            ready: Arc::default(),
+            stalled: BTreeSet::new(),
             children: Vec::new(),
             changes: 0,
             signals: 0,
@@ -78,6 +89,8 @@ impl Stack {
             next_number: 0,
             next_port: *PORTS.start(),
             listeners: BTreeMap::new(),
+            outlets: BTreeMap::new(),
+            refused: BTreeSet::new(),
             epoll: None,
             buffer: Vec::new(),
         }
@@ -92,12 +105,13 @@ impl Stack {
     /// Creates a socket. Returns its number and the end for the program.
     pub fn create(&mut self, is_v6: bool, role: Role) -> Result<(u64, OwnedFd), Errno> {
         let is_udp = matches!(role, Role::Datagrams(_));
-        let kind = if is_udp { SocketType::SEQPACKET } else { SocketType::STREAM };
+        let has_messages = is_udp || matches!(role, Role::Netlink(_));
+        let kind = if has_messages { SocketType::SEQPACKET } else { SocketType::STREAM };
         let (ours, theirs) =
             net::socketpair(AddressFamily::UNIX, kind, SocketFlags::CLOEXEC, None)?;
         sockopt::set_socket_send_buffer_size(&ours, SEND_BUFFER)?;
         sockopt::set_socket_send_buffer_size(&theirs, SEND_BUFFER)?;
-        if !is_udp {
+        if !has_messages {
             // The unread byte of `link`.
             net::send(&theirs, &[0], AT_ONCE)?;
         }
@@ -120,12 +134,23 @@ impl Stack {
             attempt: None,
             options: Default::default(),
             role,
+            waker: self.ready.waker(Part::Socket(number)),
         };
+        self.ready.mark(Part::Socket(number));
         self.buffer.resize(BUFFER_SIZE, 0);
         self.next_number += 1;
         self.numbers.insert(inode, number);
         self.sockets.insert(number, socket);
         Ok((number, theirs))
+    }
+
+    /// See [`Member::expect_pages`](super::Member::expect_pages).
+    pub fn expect_pages(&mut self, (pid, process): (i32, &Process), descriptor: i32) {
+        let inode = process.descriptor(descriptor).ok().and_then(|it| inode_of(&it));
+        let socket = inode.and_then(|it| self.sockets.get_mut(self.numbers.get(&it)?));
+        if let Some(Socket { role: Role::Connected(link), ours: Some(ours), .. }) = socket {
+            link.expect_pages(ours, (pid, descriptor));
+        }
     }
 
     pub fn is_local(&self, ip: IpAddr) -> bool {
@@ -186,15 +211,18 @@ impl Stack {
     pub fn pump(&mut self) -> bool {
         self.collect_events();
         let before = self.changes;
+        for number in std::mem::take(&mut self.stalled) {
+            self.ready.mark(Part::Socket(number));
+        }
         loop {
-            let mut has_moved = false;
-            let mut next = 0;
-            while let Some((&number, _)) = self.sockets.range(next..).next() {
-                has_moved |= self.pump_socket(number);
-                next = number + 1;
-            }
-            for port in self.listeners.keys().copied().collect::<Vec<_>>() {
-                has_moved |= self.poll_port(port) == Ok(true);
+            let (mut has_moved, mut last) = (false, None);
+            while let Some(part) = self.ready.take_after(last) {
+                last = Some(part);
+                has_moved |= match part {
+                    Part::Socket(number) => self.poll_socket(number),
+                    Part::Listener(port) => self.poll_port(port) == Ok(true),
+                    Part::Outlet(port) => self.poll_outlet(port),
+                };
             }
             if !has_moved {
                 return self.changes != before;
@@ -205,6 +233,7 @@ impl Stack {
 
     /// Ends a `connect` of a socket whose pair is not full.
     pub fn finish_attempt(&mut self, number: u64, result: Result<Box<dyn Stream>, Errno>) {
+        self.ready.mark(Part::Socket(number));
         let socket = self.socket(number);
         match result {
             Ok(stream) => socket.role = Role::Connected(Link::new(stream)),
@@ -227,14 +256,25 @@ impl Stack {
         for event in ready {
             if let Some(socket) = self.sockets.get_mut(&{ event.data }.u64()) {
                 socket.events |= event.flags;
+                self.ready.mark(Part::Socket({ event.data }.u64()));
             }
         }
+    }
+
+    fn poll_socket(&mut self, number: u64) -> bool {
+        let has_moved = self.pump_socket(number);
+        if has_moved {
+            self.ready.mark(Part::Socket(number));
+        } else if self.sockets.get(&number).is_some_and(Socket::is_stalled) {
+            self.stalled.insert(number);
+        }
+        has_moved
     }
 
     fn pump_socket(&mut self, number: u64) -> bool {
         let Some(socket) = self.sockets.get_mut(&number) else { return false };
         let Some(ours) = &socket.ours else { return false };
-        let context = &mut Context::from_waker(&self.task);
+        let context = &mut Context::from_waker(&socket.waker);
         let is_closed = socket.events.contains(EventFlags::HUP);
         match &mut socket.role {
             Role::Connected(link) => {
@@ -259,14 +299,17 @@ impl Stack {
                 let role = std::mem::replace(&mut socket.role, Role::Ended);
                 match (&end, role) {
                     (End::Aborted, Role::Connected(link)) => link.stream.close_with_reset(),
-                    (End::Failed { error, .. }, _) => {
+                    (End::Failed { error, has_read_end }, Role::Connected(link)) => {
+                        if !has_read_end {
+                            link.prepare_reset(socket.inode);
+                        }
                         (socket.error, socket.peer) = (Some(*error), None);
                     }
                     _ => {}
                 }
                 self.end(number, matches!(end, End::Failed { has_read_end: false, .. }));
             }
-            Role::Datagrams(_) => {
+            Role::Datagrams(_) | Role::Netlink(_) => {
                 let has_moved = self.pump_datagrams(number);
                 if !is_closed {
                     return has_moved;
@@ -305,6 +348,9 @@ impl Stack {
             };
             self.listeners.retain(|port, _| is_wanted(*port));
         }
+        if let Some(port) = socket.local.map(|it| it.port()).filter(|_| socket.is_udp) {
+            self.close_outlet(port);
+        }
         let (ended, order) = &mut self.ended;
         ended.insert(number, socket);
         order.push_back(number);
@@ -317,10 +363,9 @@ impl Stack {
 
     /// Takes the connections of a port of the `Env`. Returns whether there were any.
     fn poll_port(&mut self, port: u16) -> Result<bool, Errno> {
-        let mut has_accepted = false;
+        let (mut has_accepted, waker) = (false, self.ready.waker(Part::Listener(port)));
         while let Some(accepting) = self.listeners.get_mut(&port)
-            && let Poll::Ready(result) =
-                accepting.as_mut().poll(&mut Context::from_waker(&self.task))
+            && let Poll::Ready(result) = accepting.as_mut().poll(&mut Context::from_waker(&waker))
         {
             self.listeners.remove(&port);
             let (stream, listener) = result.map_err(|error| errno(&error))?;

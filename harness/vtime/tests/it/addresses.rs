@@ -222,3 +222,76 @@ fn real_etcd_members_that_start_together_elect_a_leader_and_repeat_their_logs() 
         assert_eq!(play(), first);
     }
 }
+
+#[test]
+fn datagrams_reach_other_pods_and_are_lost_in_a_partition() {
+    let lines = simulate(|cluster| async move {
+        cluster.start(B, program("echo_datagrams")).await;
+        let client = cluster.start(A, program("send_datagrams")).await;
+        sleep(seconds(5)).await;
+        let fault = cluster.world.partition(Side::Machine("a".into()), Side::Machine("b".into()));
+        sleep(seconds(2)).await;
+        cluster.world.end(fault);
+        client.exited().await;
+    });
+    let expected = [
+        "1 16 ping of 10.1.0.1 from 10.2.0.1",
+        "1 60012 ping of 10.1.0.1 from 10.2.0.1",
+        "1 16 ping of 10.1.0.1 from 10.96.0.80",
+        "1 16 ping of 10.1.0.1 from 10.2.0.1",
+        "1 ECONNREFUSED",
+        "1 ECONNREFUSED",
+        "8 timed out",
+        "13 16 ping of 10.1.0.1 from 10.2.0.1",
+    ];
+    assert_eq!(text(lines), expected);
+}
+
+#[test]
+fn programs_find_their_address_and_route_through_netlink() {
+    if !test_support::requires("ip") {
+        return;
+    }
+    let script = "hostname -I; ip -br address; ip -br link show eth0; ip route; ip route get 10.2.0.1; \
+                  ! ip link set eth0 down";
+    let lines =
+        simulate(move |cluster| async move { cluster.run(A, launch(&["sh", "-c", script])).await });
+    let expected = [
+        "10.1.0.1",
+        "lo UNKNOWN 127.0.0.1/8 ::1/128",
+        "eth0 UP 10.1.0.1/32",
+        "eth0 UP 02:00:0a:01:00:01 <BROADCAST,MULTICAST,UP,LOWER_UP>",
+        "default via 169.254.1.1 dev eth0 src 10.1.0.1",
+    ];
+    let lines = words(lines);
+    assert_eq!(lines[..5], expected);
+    assert!(lines[5].starts_with("10.2.0.1 via 169.254.1.1 dev eth0 src 10.1.0.1"), "{lines:?}");
+    assert!(lines.last().unwrap().ends_with("Operation not permitted"), "{lines:?}");
+}
+
+/// Returns lines with one space between their words.
+fn words(lines: Vec<(u64, String)>) -> Vec<String> {
+    lines.iter().map(|(_, line)| Vec::from_iter(line.split_whitespace()).join(" ")).collect()
+}
+
+#[test]
+fn ss_lists_the_sockets_of_its_pod() {
+    if !test_support::requires("ss") {
+        return;
+    }
+    let lines = simulate(|cluster| async move {
+        cluster.start(B, program("echo")).await;
+        cluster.start(B, program("echo_datagrams")).await;
+        let script = "sleep 1; exec 3<> /dev/tcp/127.0.0.1/8080; sleep 1; ss -Hatun; tail -n 1 /proc/net/route";
+        cluster.run(B, launch(&["bash", "-c", script])).await;
+    });
+    let expected = [
+        "udp UNCONN 0 0 0.0.0.0:8080 0.0.0.0:*",
+        "udp UNCONN 0 0 0.0.0.0:53 0.0.0.0:*",
+        "tcp ESTAB 0 0 127.0.0.1:32768 127.0.0.1:8080",
+        "tcp LISTEN 0 0 *:8080 *:*",
+        "tcp ESTAB 0 0 [::ffff:127.0.0.1]:8080 [::ffff:127.0.0.1]:32768",
+        "eth0 00000000 0101FEA9 0003 0 0 0 00000000 0 0 0",
+    ];
+    assert_eq!(words(lines), expected);
+}

@@ -144,5 +144,37 @@ def names() -> None:
     print(socket.gethostbyaddr(SERVER[0])[0])
 
 
+def echo_datagrams() -> None:
+    """Answers each datagram to the ports 8080 and 53 with its bytes and its sender."""
+    servers = [socket.socket(type=socket.SOCK_DGRAM) for _ in range(2)]
+    for server, port in zip(servers, [8080, 53]):
+        server.bind(("", port))
+    while True:
+        for server in select.select(servers, [], [])[0]:
+            data, peer = server.recvfrom(65536)
+            server.sendto(data + f" of {peer[0]}".encode(), peer)
+
+
+def send_datagrams() -> None:
+    def ask(host: str, port: int, data: bytes = b"ping") -> str:
+        with socket.socket(type=socket.SOCK_DGRAM) as client:
+            client.settimeout(2)
+            client.connect((host, port))
+            client.send(data)
+            answer, peer = client.recvfrom(65536)
+            return f"{len(answer)} {answer[-16:].decode()} from {peer[0]}"
+
+    time.sleep(1)
+    attempt(lambda: ask(*SERVER))
+    attempt(lambda: ask(*SERVER, b"ping" * 15000))
+    attempt(lambda: ask("10.96.0.80", 80))
+    attempt(lambda: ask(SERVER[0], 53))
+    attempt(lambda: ask(SERVER[0], 9))
+    attempt(lambda: ask("10.96.0.80", 9))
+    for _ in range(2):
+        time.sleep(5)
+        attempt(lambda: ask(*SERVER))
+
+
 if __name__ == "__main__":
     globals()[sys.argv[1]]()

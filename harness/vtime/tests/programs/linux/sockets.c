@@ -5,6 +5,8 @@
 #include <net/if.h>
 #include <netinet/tcp.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/sendfile.h>
 
 #define AS_ANY(address) (struct sockaddr *)&(address), sizeof(address)
 
@@ -219,8 +221,81 @@ static void datagrams(void) {
     SHOW(listen(server, 5));
 }
 
+static void batches_and_control_messages(void) {
+    int server = socket(AF_INET, SOCK_DGRAM, 0), client = socket(AF_INET, SOCK_DGRAM, 0);
+    struct sockaddr_in address = place(server), own = place(client), seen[3];
+    struct iovec parts[] = {{bytes, 2}, {bytes, 5}, {bytes, 9}};
+    struct mmsghdr sent[3], received[3];
+    struct { struct cmsghdr head; struct in_pktinfo place; char rest[4]; } control;
+    for (int i = 0; i < 3; i++) {
+        sent[i].msg_hdr = (struct msghdr){&address, sizeof address, parts + i, 1, 0, 0, 0};
+        received[i].msg_hdr = (struct msghdr){seen + i, sizeof address, parts + 2, 1, &control, i ? 0 : sizeof control, 0};
+    }
+    set(server, IPPROTO_IP, IP_PKTINFO, 1);
+    SHOW(sendmmsg(client, sent, 2, 0) * 100 + sent[0].msg_len * 10 + sent[1].msg_len);
+    rest(2);
+    SHOW(recvmmsg(server, received, 3, MSG_WAITFORONE, 0));
+    SHOW(received[1].msg_len * 10 + (seen[1].sin_port == own.sin_port));
+    SHOW(received[0].msg_hdr.msg_controllen * 100 + control.head.cmsg_len);
+    SHOW(control.head.cmsg_type * 10 + control.place.ipi_ifindex + ntohl(control.place.ipi_addr.s_addr) % 256);
+    SHOW(received[0].msg_hdr.msg_flags * 100 + received[1].msg_hdr.msg_flags);
+    SHOW(recvmmsg(server, received, 3, MSG_DONTWAIT, 0));
+}
+
+static void closed_port_of_udp(void) {
+    int server = socket(AF_INET, SOCK_DGRAM, 0), client = socket(AF_INET, SOCK_DGRAM, 0);
+    struct sockaddr_in address = place(server), seen;
+    close(server);
+    SHOW(sendto(client, "lost", 4, 0, AS_ANY(address)) + poll(&(struct pollfd){client, POLLIN, 0}, 1, MS(2)));
+    SHOW(connect(client, AS_ANY(address)) + write(client, "x", 1));
+    SHOW(recvfrom(client, bytes, 99, 0, (struct sockaddr *)&seen, &(socklen_t){sizeof seen}));
+    SHOW(write(client, "x", 1));
+    SHOW(read(client, bytes, 99));
+    SHOW(write(client, "x", 1));
+    SHOW(await(client, POLLIN) != 0);
+    SHOW(option(client, SOL_SOCKET, SO_ERROR));
+    SHOW(poll(&(struct pollfd){client, POLLIN, 0}, 1, 0));
+}
+
+static void address_for_a_stream(void) {
+    int client, server;
+    struct sockaddr_in other = {AF_INET, htons(9), {htonl(INADDR_LOOPBACK)}, {0}};
+    connected(&client, &server);
+    SHOW(sendto(client, "one", 3, 0, AS_ANY(other)));
+    SHOW(sendmsg(client, &(struct msghdr){&other, sizeof other, &(struct iovec){"two", 3}, 1, 0, 0, 0}, 0));
+    SHOW(recv(server, bytes, 6, MSG_WAITALL));
+    SHOW(sendto(tcp(), "x", 1, MSG_NOSIGNAL, AS_ANY(other)));
+}
+
+// Sends a file to a child as an event loop does, with `sendfile` or through a pipe. The child then resets the connection.
+static void send_pages(int is_spliced) {
+    enum { SIZE = sizeof bytes };
+    int client, server, ends[2], file = memfd_create("file", 0), status;
+    for (size_t i = 0; i < SIZE; i++) bytes[i] = i % 127;
+    if (write(file, bytes, SIZE) != SIZE || pipe(ends)) exit(1);
+    connected(&client, &server);
+    if (!fork()) {
+        static char received[SIZE];
+        int is_equal = recv(server, received, SIZE, MSG_WAITALL) == SIZE && !memcmp(received, bytes, SIZE);
+        setsockopt(server, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
+        _exit(is_equal);
+    }
+    close(server), fcntl(client, F_SETFL, O_NONBLOCK);
+    off_t offset = 0;
+    for (long sent = 0, length; sent < SIZE && await(client, POLLOUT) == POLLOUT; sent += length > 0 ? length : 0) {
+        if (is_spliced && offset == sent) splice(file, &offset, ends[1], 0, SIZE, 0);
+        length = is_spliced ? splice(ends[0], 0, client, 0, SIZE, 0) : sendfile(client, file, &offset, SIZE);
+    }
+    await(client, POLLIN);
+    SHOW(read(client, bytes, 1));
+    SHOW(close(client) + (wait(&status) > 0) + WEXITSTATUS(status));
+}
+
+static void whole_pages(void) { send_pages(0), send_pages(1); }
+
 int main(int count, char **arguments) {
     (void)count, begin(arguments);
     CASE(creation_and_options), CASE(ports), CASE(connecting), CASE(blocking_accept), CASE(half_close), CASE(resets);
-    CASE(back_pressure), CASE(wildcard_of_ipv6), CASE(datagrams);
+    CASE(back_pressure), CASE(wildcard_of_ipv6), CASE(datagrams), CASE(batches_and_control_messages);
+    CASE(closed_port_of_udp), CASE(address_for_a_stream), CASE(whole_pages);
 }
