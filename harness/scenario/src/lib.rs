@@ -40,6 +40,8 @@ mod programs;
 mod read;
 pub mod recipe;
 mod recorded_incident;
+#[doc(hidden)]
+pub mod reference;
 mod request;
 mod rule;
 mod scenario;

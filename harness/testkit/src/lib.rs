@@ -54,3 +54,14 @@ pub use search::{
 #[doc(hidden)]
 pub use search::{Rounds, Task as RoundTask, Tried};
 pub use service::{ClientSettings, HttpService};
+
+/// The definitions from which the program `anatomy` generates its reference.
+#[doc(hidden)]
+pub mod reference {
+    pub use crate::operator::GENERAL as CHECKS;
+
+    /// Returns the names and the description of each fault.
+    pub fn faults() -> impl Iterator<Item = (&'static [&'static str], &'static str)> {
+        crate::search::Fault::ALL.iter().map(|fault| (fault.names(), fault.description()))
+    }
+}

@@ -41,6 +41,7 @@ pub fn run(args: &CoverArgs, engine: &Engine) -> Result<u8, CliError> {
     if let Some(path) = &args.out {
         analysis::check_replaceable("--out", formats::ROW, path)?;
     }
+    args.analysis.json.check(formats::ROW)?;
     let factors = levels(&scenario);
     let grid = grid(&scenario, &factors, &args.forbid)?;
     // At level 0 a factor is absent; level 1 is the scenario's default.
@@ -94,12 +95,10 @@ pub fn run(args: &CoverArgs, engine: &Engine) -> Result<u8, CliError> {
         output::write(path, lines.as_bytes())
             .map_err(|error| request::unwritable("--out", path, &error))?;
     }
-    if args.analysis.json {
+    if args.analysis.json.is_printed() {
         output::print_message(&summary);
-        output::print_result(&lines);
-    } else {
-        output::print_result(&(summary + "\n" + &table(&scenario, &settings, &results)));
     }
+    args.analysis.json.print(&lines, || summary + "\n" + &table(&scenario, &settings, &results))?;
     Ok(0)
 }
 

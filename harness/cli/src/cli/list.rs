@@ -2,9 +2,11 @@
 
 use std::fmt::Write as _;
 
+use serde_json::{Value, json};
+
 use super::args::ListArgs;
 use super::error::CliError;
-use super::{output, request};
+use super::request;
 use harness_report::terminal::{Paint, wrap};
 use harness_scenario::{BUILT_IN, Scenario, escape};
 
@@ -12,12 +14,40 @@ use harness_scenario::{BUILT_IN, Scenario, escape};
 pub fn list(args: &ListArgs) -> Result<u8, CliError> {
     let built_in = || BUILT_IN.iter().map(|(name, _)| *name).collect();
     let names = args.scenario.as_ref().map_or_else(built_in, |name| vec![name.as_str()]);
-    let mut page = String::new();
+    args.json.check_summary()?;
+    let (mut page, mut all) = (String::new(), Vec::new());
     for name in names {
-        describe(&mut page, &*request::scenario(name)?);
+        let scenario = request::scenario(name)?;
+        describe(&mut page, &scenario);
+        all.push(summary(&scenario));
     }
-    output::print_result(&page);
+    args.json.print_summary(&json!({ "scenarios": all }), || page)?;
     Ok(0)
+}
+
+/// Returns the facts of [`describe`] as JSON.
+fn summary(scenario: &Scenario) -> Value {
+    let acts = scenario.acts.iter().map(|it| {
+        let starts = scenario.calendar.stamp(scenario.calendar.offset_of(it.starts));
+        json!({ "name": it.name, "starts": starts, "assumption": it.assumption, "doc": it.doc })
+    });
+    let factors = scenario.factors.iter().map(|it| {
+        let (name, kind, levels) = (&it.name, it.kind.name(), &it.levels);
+        json!({ "name": name, "kind": kind, "levels": levels, "assumption": it.assumption, "doc": it.doc })
+    });
+    let numbers = scenario.numbers.iter().map(|it| {
+        json!({ "name": it.name, "default": it.default, "min": it.min, "max": it.max, "doc": it.doc })
+    });
+    json!({
+        "name": scenario.name,
+        "title": scenario.title,
+        "summary": scenario.summary,
+        "seed": scenario.seed,
+        "acts": Vec::from_iter(acts),
+        "factors": Vec::from_iter(factors),
+        "constraints": Vec::from_iter(scenario.constraints.iter().map(ToString::to_string)),
+        "numbers": Vec::from_iter(numbers),
+    })
 }
 
 /// Describes a scenario with its acts, factors, constraints and numbers.

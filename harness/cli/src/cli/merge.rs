@@ -7,6 +7,7 @@ use harness_explore::sweep::{MergeError, Merged, merge};
 
 /// Joins result files.
 pub fn run(args: &MergeArgs) -> Result<u8, CliError> {
+    args.json.check_summary()?;
     let Merged { runs, repeated, incomplete } =
         merge(&args.files, &args.out).map_err(|error| match error {
             MergeError::TwoDigests { .. } => CliError::Failed(error.to_string()),
@@ -15,5 +16,8 @@ pub fn run(args: &MergeArgs) -> Result<u8, CliError> {
     output::print_message(&format!(
         "{runs} runs; dropped {repeated} repeated and {incomplete} incomplete lines\n"
     ));
+    let counts =
+        serde_json::json!({ "runs": runs, "repeated": repeated, "incomplete": incomplete });
+    args.json.print_summary(&counts, String::new)?;
     Ok(0)
 }

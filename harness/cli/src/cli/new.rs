@@ -7,12 +7,15 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use super::args::NewArgs;
+use super::analysis::FOLDER;
+use super::args::{FileKind, NewArgs};
 use super::error::CliError;
-use super::output;
+use super::{output, schema};
 use harness_scenario::{FindError, Scenario, escape};
 
 const TEMPLATE: &str = include_str!("new.toml");
+/// The JSON Schema for editors, in the default cache beside the new file.
+const SCHEMA: &str = "scenario.schema.json";
 
 /// Writes a scenario file to start from, unless the file exists.
 pub fn new(args: &NewArgs) -> Result<u8, CliError> {
@@ -25,10 +28,13 @@ pub fn new(args: &NewArgs) -> Result<u8, CliError> {
     let path = if is_complete { name.clone() } else { format!("{name}.toml") };
     // The printed command must not take it for a flag.
     let path = if path.starts_with('-') { format!("./{path}") } else { path };
+    let directive = format!("#:schema ./{FOLDER}/{SCHEMA}");
     let text = match (&args.from, &args.from_manifests) {
         (Some(from), _) => copy(from, &path)?,
-        (None, Some(manifests)) => from_manifests::scenario(manifests, &path)?,
-        (None, None) => TEMPLATE.to_owned(),
+        (None, Some(manifests)) => {
+            format!("{directive}\n{}", from_manifests::scenario(manifests, &path)?)
+        }
+        (None, None) => format!("{directive}\n{TEMPLATE}"),
     };
     let written = File::create_new(&path).and_then(|mut file| {
         file.write_all(text.as_bytes()).inspect_err(|_| drop(std::fs::remove_file(&path)))
@@ -39,6 +45,24 @@ pub fn new(args: &NewArgs) -> Result<u8, CliError> {
     })?;
     let (shown, word) = (escape::terminal(&path), escape::terminal(&escape::shell(&path)));
     output::print_message(&format!("wrote {shown}; run it with: anatomy run {word}\n"));
+    let folder = Path::new(&path).with_file_name(FOLDER);
+    let schema = schema::text(FileKind::Scenario);
+    match std::fs::create_dir_all(&folder)
+        .and_then(|()| output::write(&folder.join(SCHEMA), schema.as_bytes()))
+    {
+        Err(error) => {
+            let text =
+                format!("cannot write the schema for editors to {}: {error}", folder.display());
+            output::print_labelled("warning", &text);
+        }
+        // A copy stays equal to its original.
+        Ok(()) if !text.starts_with("#:schema") => {
+            output::print_message(&format!(
+                "for help in an editor, add this first line: {directive}\n"
+            ));
+        }
+        Ok(()) => {}
+    }
     Ok(0)
 }
 

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches};
+use clap::{Arg, ArgAction, ArgMatches, FromArgMatches};
 
 use super::args::{Cli, Command, ExportCommand};
 use harness_scenario::given_programs::PREFIX;
@@ -11,7 +11,7 @@ const OPTION: &str = "program";
 
 /// Parses the command line.
 pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
-    let matches = with_option(Cli::command()).try_get_matches_from(arguments)?;
+    let matches = super::help::command().try_get_matches_from(arguments)?;
     let mut cli = Cli::from_arg_matches(&matches)?;
     if let Some(settings) = cli.command.as_mut().and_then(settings) {
         settings.extend(given(&matches).map(|program| format!("{PREFIX}{program}")));
@@ -19,7 +19,8 @@ pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
     Ok(cli)
 }
 
-fn with_option(command: clap::Command) -> clap::Command {
+/// Adds the option to a command and its subcommands.
+pub fn with_option(command: clap::Command) -> clap::Command {
     let help = "Run the real program at PATH wherever a command of the scenario says NAME. \
                 `etcd=PATH` replaces the simulated members by a real etcd. Can be repeated";
     let option = Arg::new(OPTION).long(OPTION).value_name("NAME=PATH").action(ArgAction::Append);

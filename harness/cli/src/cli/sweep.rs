@@ -25,6 +25,13 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         cells.iter().map(|cell| values(&cell.key)).zip(0..).collect();
     let cell_of =
         |key: &RunKey| by_values.get(&values(key)).copied().filter(|n| cells[*n].key == *key);
+    args.json.check(formats::ROW)?;
+    if args.json.path.as_ref() == Some(&args.out) && !args.json.is_printed() {
+        return Err(CliError::Usage(format!(
+            "--out and --json both write to `{}`",
+            args.out.display()
+        )));
+    }
     let mut kept = open_matching(&args.out, |key| cell_of(key).is_some())
         .map_err(|error| CliError::Usage(error.to_string()))?;
     // Seed by seed, so that an interrupted sweep covers the whole map.
@@ -45,9 +52,7 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         match result {
             Ok(outcome) => {
                 let line = SweepLine::of_run(&scenario, cell.key.clone(), &outcome);
-                let text = serde_json::to_string(&formats::ROW.stamp(&line))
-                    .map_err(std::io::Error::other);
-                let written = text.and_then(|text| kept.file.write_all((text + "\n").as_bytes()));
+                let written = row(&line).and_then(|text| kept.file.write_all(text.as_bytes()));
                 write_error = write_error.take().or(written.err());
                 lines.push(line);
             }
@@ -57,12 +62,15 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     bar.finish_and_clear();
 
     lines.sort_by_cached_key(|line| (cell_of(&line.key), line.seed));
-    if ranges.is_empty() {
-        output::print_result(&summary(&scenario, &lines));
+    let page = if ranges.is_empty() {
+        summary(&scenario, &lines)
     } else {
         let maps = RecoveryMap::all(&scenario, &lines, &names).map_err(CliError::Failed)?;
-        output::print_result(&recovery_maps(&scenario, &maps, &lines));
-    }
+        recovery_maps(&scenario, &maps, &lines)
+    };
+    let rows =
+        lines.iter().filter(|_| args.json.path.is_some()).map(row).collect::<Result<String, _>>();
+    args.json.print(&rows.map_err(|error| CliError::Failed(error.to_string()))?, || page)?;
     if let Some(error) = write_error {
         let message = format!("--out {}: some lines are missing: {error}", args.out.display());
         return Err(CliError::Failed(message));
@@ -73,6 +81,10 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         return Err(CliError::Failed(format!("{count} runs failed:\n{}", failures.join("\n"))));
     }
     Ok(u8::from(lines.iter().any(|line| !line.violations.is_empty())))
+}
+
+fn row(line: &SweepLine) -> std::io::Result<String> {
+    Ok(serde_json::to_string(&formats::ROW.stamp(line))? + "\n")
 }
 
 fn print_reused(kept: usize, others: usize) {

@@ -47,8 +47,9 @@ fn commands_of_the_readme_print_what_it_shows() {
 fn helps() -> BTreeMap<String, String> {
     let help = |name: &str| run(Path::new(ROOT), &format!("anatomy help {name}"));
     let commands = |help: &str| {
-        let list = help.split_once("Commands:\n").map_or("", |(_, list)| list);
-        let rows = list.lines().map_while(|row| row.strip_prefix("  ")?.split(' ').next());
+        let list = help.split_once("\nOptions:").map_or("", |(list, _)| list);
+        let list = list.split_once("\nArguments:").map_or(list, |(list, _)| list);
+        let rows = list.lines().filter_map(|row| row.strip_prefix("  ")?.split(' ').next());
         Vec::from_iter(rows.filter(|name| !["", "help"].contains(name)).map(str::to_owned))
     };
     let with_subcommands = |name: String| {

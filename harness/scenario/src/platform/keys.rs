@@ -16,6 +16,10 @@ pub trait Schema: Default {
     /// All keys.
     const KEYS: &[&str];
 
+    /// The description and the default of each key. A default can be empty.
+    #[doc(hidden)]
+    const DESCRIPTIONS: &[(&str, &str)] = &[];
+
     /// Sets one key.
     ///
     /// # Errors
@@ -33,26 +37,32 @@ pub trait Schema: Default {
     }
 }
 
-/// Declares a struct with its [`Schema`]. Each field has its key, its default and its parser.
+/// Declares a struct with its [`Schema`]. Each field has its description for users, its key, its default as a file
+/// would give it, and its parser. A field without a default is empty.
 macro_rules! schema {
+    (@default $parse:expr) => { Default::default() };
+    (@default $parse:expr, $default:literal) => { ($parse)($default).expect("a valid default") };
     ($(#[$doc:meta])* $name:ident {
-        $($(#[$field_doc:meta])* $key:literal $field:ident: $type:ty = $default:expr, $parse:expr;)*
+        $($(#[doc = $line:literal])* $key:literal $field:ident: $type:ty $(= $default:literal)?, $parse:expr;)*
     }) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq)]
         #[non_exhaustive]
         pub struct $name {
-            $($(#[$field_doc])* pub $field: $type,)*
+            $($(#[doc = $line])* pub $field: $type,)*
         }
 
         impl Default for $name {
             fn default() -> Self {
-                $name { $($field: $default,)* }
+                static DEFAULT: std::sync::LazyLock<$name> =
+                    std::sync::LazyLock::new(|| $name { $($field: schema!(@default $parse $(, $default)?),)* });
+                DEFAULT.clone()
             }
         }
 
         impl $crate::platform::Schema for $name {
             const KEYS: &[&str] = &[$($key),*];
+            const DESCRIPTIONS: &[(&str, &str)] = &[$((concat!($($line),*), concat!($($default)?))),*];
 
             fn set(&mut self, key: &str, text: &str) -> Result<(), String> {
                 match key {

@@ -1,6 +1,6 @@
 //! The optional keys of a bank: capacity, DNS, the cost of API requests, and settings of clients.
 //!
-//! `docs/capacity-and-load.md` explains each key.
+//! The tables of `docs/capacity-and-load.md` are generated from these definitions.
 
 mod keys;
 mod profile;
@@ -43,48 +43,48 @@ impl Platform {
 }
 
 schema! {
-    /// The workers, and what the cloud provider does with them.
+    /// The workers, and what the cloud provider does with them. CPU is in thousandths of a core, memory in bytes.
     Nodes {
-        /// The CPU of a worker for pods, in thousandths of a core.
-        "cpu" cpu: u64 = 8000, cpu;
-        /// Its memory for pods, in bytes.
-        "memory" memory: u64 = 32 << 30, size_within(1 << 20, 4 << 40);
-        /// The workers that the autoscaler can add.
-        "spare" spare: u32 = 0, count(0, 100);
-        /// The time until an added or recreated worker has booted.
-        "boot-time" boot_time: Duration = 3 * MINUTE, time(SECOND, HOUR);
-        /// The time without a report after which a worker is recreated.
-        "repair-after" repair_after: Option<Duration> = None, optional(time(MINUTE, DAY));
-        /// The workers that are recreated at the same time.
-        "repairs-at-once" repairs_at_once: u32 = 1, count(1, 1000);
+        /// The CPU of a worker for pods.
+        "cpu" cpu: u64 = "8", cpu;
+        /// The memory of a worker for pods.
+        "memory" memory: u64 = "32Gi", size_within(1 << 20, 4 << 40);
+        /// The number of workers that the cluster autoscaler can add for `Pending` pods.
+        "spare" spare: u32 = "0", count(0, 100);
+        /// The time until an added or recreated worker starts its kubelet.
+        "boot-time" boot_time: Duration = "3m", time(SECOND, HOUR);
+        /// The time without a heartbeat after which the cloud provider recreates a worker.
+        "repair-after" repair_after: Option<Duration> = "none", optional(time(MINUTE, DAY));
+        /// The number of workers that are recreated at the same time.
+        "repairs-at-once" repairs_at_once: u32 = "1", count(1, 1000);
     }
 }
 
 schema! {
     /// The apiservers and etcd. Memory is in bytes.
     ControlPlane {
-        /// The CPU time of any request.
-        "cpu-per-request" cpu_per_request: Option<Duration> = None, optional(time(ZERO, SECOND));
+        /// The CPU time of any request, which is `300us` without this key. A master has four cores.
+        "cpu-per-request" cpu_per_request: Option<Duration>, optional(time(ZERO, SECOND));
         /// The CPU time of a list for each of its objects.
-        "cpu-per-object" cpu_per_object: Duration = ZERO, time(ZERO, SECOND);
-        /// The memory of a list for each of its objects.
-        "memory-per-object" memory_per_object: u64 = 0, size;
-        /// The memory of lists above which an apiserver is killed.
-        "memory-limit" memory_limit: Option<u64> = None, optional(size_within(1 << 20, 4 << 40));
-        /// `--max-requests-inflight`.
-        "max-reads" max_reads: u32 = 400, count(1, 10_000);
-        /// `--max-mutating-requests-inflight`.
-        "max-writes" max_writes: u32 = 200, count(1, 10_000);
-        /// `--enable-priority-and-fairness`.
-        "fairness" has_fairness: bool = false, switch;
-        /// The time from the start of an apiserver until it answers.
-        "start-time" start_time: Duration = ZERO, time(ZERO, 5 * MINUTE);
-        /// Whether an apiserver must write a ConfigMap when it starts.
-        "start-hook" has_start_hook: bool = false, switch;
-        /// The priority of new pods without a class.
-        "default-priority" default_priority: Option<u32> = None, optional(count(0, 1_000_000_000));
-        /// `--quota-backend-bytes` of etcd.
-        "etcd-quota" etcd_quota: u64 = 2 << 30, size_within(1 << 20, 2 << 30);
+        "cpu-per-object" cpu_per_object: Duration = "0s", time(ZERO, SECOND);
+        /// The memory of a list for each of its objects. It is freed when the list has used its CPU time.
+        "memory-per-object" memory_per_object: u64 = "0", size;
+        /// The memory of all open lists above which an apiserver exits. It starts again after a second.
+        "memory-limit" memory_limit: Option<u64> = "none", optional(size_within(1 << 20, 4 << 40));
+        /// The limit of reads in flight in each apiserver. Further ones get the status 429.
+        "max-reads" max_reads: u32 = "400", count(1, 10_000);
+        /// The same limit for writes.
+        "max-writes" max_writes: u32 = "200", count(1, 10_000);
+        /// Whether API Priority and Fairness is on.
+        "fairness" has_fairness: bool = "false", switch;
+        /// The time after its start for which an apiserver keeps requests waiting. It then gets them all at once.
+        "start-time" start_time: Duration = "0s", time(ZERO, 5 * MINUTE);
+        /// Whether an apiserver exits unless it can write a ConfigMap in `kube-system` within 30 s of its start.
+        "start-hook" has_start_hook: bool = "false", switch;
+        /// The priority of new pods that have none. Needs `[nodes]`.
+        "default-priority" default_priority: Option<u32> = "none", optional(count(0, 1_000_000_000));
+        /// The size above which etcd refuses writes until an `etcd-defrag` step.
+        "etcd-quota" etcd_quota: u64 = "2Gi", size_within(1 << 20, 2 << 30);
     }
 }
 
@@ -92,13 +92,13 @@ schema! {
     /// A validating admission webhook.
     Webhook {
         /// Whether a request passes if the call fails.
-        "failure-policy" ignores_failures: bool = false, one_of(&[("fail", false), ("ignore", true)]);
-        /// The timeout of a call.
-        "timeout" timeout: Duration = 10 * SECOND, time(SECOND, 30 * SECOND);
+        "failure-policy" ignores_failures: bool = "fail", one_of(&[("fail", false), ("ignore", true)]);
+        /// The timeout of a call, in whole seconds.
+        "timeout" timeout: Duration = "10s", time(SECOND, 30 * SECOND);
         /// The resource in its rule.
-        "resources" resources: &'static str = "*",
+        "resources" resources: &'static str = "all",
             one_of(&[("all", "*"), ("pods", "pods"), ("deployments", "deployments"), ("services", "services")]);
         /// Whether it sees all objects, or only those in the namespace of the services, without its own.
-        "scope" is_cluster_wide: bool = true, one_of(&[("cluster", true), ("namespace", false)]);
+        "scope" is_cluster_wide: bool = "cluster", one_of(&[("cluster", true), ("namespace", false)]);
     }
 }

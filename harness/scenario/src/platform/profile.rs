@@ -46,76 +46,81 @@ const API_REQUESTS: [(&str, ApiRequest); 4] = [
 schema! {
     /// What the pods of a service need, and how they behave. CPU is in thousandths of a core, memory in bytes.
     Profile {
-        /// The program.
-        "role" role: Role = Role::App, one_of(&ROLES);
-        /// Whether it exists before the first act. Otherwise a `deploy` creates it.
-        "deployed" is_deployed: bool = true, switch;
-        /// The CPU that the scheduler reserves.
-        "cpu-request" cpu_request: Option<u64> = None, optional(cpu);
+        /// The program in the pods.
+        "role" role: Role = "app", one_of(&ROLES);
+        /// With `false`, the service exists only after a `deploy` step, which takes `replicas` from this table.
+        "deployed" is_deployed: bool = "true", switch;
+        /// The CPU that the scheduler reserves for a pod, by default its limit. Needs `[nodes]`.
+        "cpu-request" cpu_request: Option<u64>, optional(cpu);
         /// The CPU above which a pod is throttled.
-        "cpu-limit" cpu_limit: Option<u64> = None, optional(cpu);
-        /// The memory that the scheduler reserves.
-        "memory-request" memory_request: Option<u64> = None, optional(size);
-        /// The memory above which a pod is killed.
-        "memory-limit" memory_limit: Option<u64> = None, optional(size_within(1 << 20, 4 << 40));
-        /// The value of its PriorityClass.
-        "priority" priority: Option<u32> = None, optional(count(0, 1_000_000_000));
-        /// The time from the start of a container until it serves.
-        "start-time" start_time: Duration = ZERO, time(ZERO, HOUR);
+        "cpu-limit" cpu_limit: Option<u64> = "none", optional(cpu);
+        /// The memory that the scheduler reserves for a pod, by default its limit. Needs `[nodes]`.
+        "memory-request" memory_request: Option<u64>, optional(size);
+        /// The memory above which the container is killed.
+        "memory-limit" memory_limit: Option<u64> = "none", optional(size_within(1 << 20, 4 << 40));
+        /// The value of the pods' PriorityClass. Needs `[nodes]`.
+        "priority" priority: Option<u32> = "none", optional(count(0, 1_000_000_000));
+        /// The time until a new container serves requests and is ready.
+        "start-time" start_time: Duration = "0s", time(ZERO, HOUR);
         /// The CPU time of a request.
-        "cpu-per-request" cpu_per_request: Duration = MILLISECOND, time(ZERO, MINUTE);
-        /// The time that a request waits without using the CPU.
-        "delay" delay: Duration = ZERO, time(ZERO, HOUR);
+        "cpu-per-request" cpu_per_request: Duration = "1ms", time(ZERO, MINUTE);
+        /// The time that a request waits without using the CPU, as it would for a database.
+        "delay" delay: Duration = "0s", time(ZERO, HOUR);
         /// The share of requests that fail.
-        "errors" errors: f64 = 0.0, share;
+        "errors" errors: f64 = "0%", share;
         /// The memory of an idle pod.
-        "memory" memory: u64 = 0, size;
-        /// The memory of a request until it is answered.
-        "memory-per-request" memory_per_request: u64 = 0, size;
-        /// The memory that each request leaves behind.
-        "leak-per-request" leak_per_request: u64 = 0, size;
-        /// The number of open requests above which a pod refuses new ones.
-        "max-requests" max_requests: u32 = 10_000, count(1, 10_000);
-        /// Whether it drops a request whose caller has given up.
-        "cancels" cancels: bool = false, switch;
-        /// The services that it calls for each request, one after the other.
-        "calls" calls: Vec<String> = Vec::new(), names;
-        /// Those that it calls after them, and whose failure it ignores.
-        "optional-calls" optional_calls: Vec<String> = Vec::new(), names;
-        /// The services that it calls for its readiness probe.
-        "readiness-calls" readiness_calls: Vec<String> = Vec::new(), names;
-        /// The same for its liveness and startup probes.
-        "liveness-calls" liveness_calls: Vec<String> = Vec::new(), names;
-        /// Whether it books each request in the database; see [`Profile::books_as`].
-        "books" books: Option<bool> = None, |text| switch(text).map(Some);
-        /// The timeout of each attempt to call the next service.
-        "timeout" timeout: Duration = 10 * SECOND, time(MILLISECOND, HOUR);
-        /// The further attempts after a failure.
-        "retries" retries: u32 = 0, count(0, 10);
-        /// The longest pause before the first retry. It doubles with each one.
-        "retry-backoff" retry_backoff: Duration = ZERO, time(ZERO, MINUTE);
-        /// The retries that each call earns.
-        "retry-budget" retry_budget: Option<f64> = None, optional(share);
-        /// Whether a call on an idle connection needs no look-up.
-        "keepalive" has_keepalive: bool = false, switch;
-        /// The DNS queries for one name.
-        "dns-lookups" dns_lookups: u32 = 1, count(0, 100);
-        /// The lifetime of an answer in the pod's cache.
-        "dns-cache" dns_cache: Option<Duration> = None, optional(time(ZERO, DAY));
-        /// Whether it uses an expired answer while it asks for a new one.
-        "dns-stale" uses_stale_dns: bool = false, switch;
+        "memory" memory: u64 = "0", size;
+        /// The memory that a request occupies from its arrival until it is answered.
+        "memory-per-request" memory_per_request: u64 = "0", size;
+        /// The memory that each request allocates and never frees.
+        "leak-per-request" leak_per_request: u64 = "0", size;
+        /// The number of open requests at which a pod answers further ones with 503.
+        "max-requests" max_requests: u32 = "10000", count(1, 10_000);
+        /// Whether a pod stops working on a request whose caller has given up, which frees the CPU for other
+        /// requests.
+        "cancels" cancels: bool = "false", switch;
+        /// The services that this service calls for each request, one after the other, before the next service in
+        /// the journey's `path`.
+        "calls" calls: Vec<String>, names;
+        /// The services that it calls after those of `calls`, and whose failures it ignores.
+        "optional-calls" optional_calls: Vec<String>, names;
+        /// The services that it calls to answer its readiness probe.
+        "readiness-calls" readiness_calls: Vec<String>, names;
+        /// The services that it calls to answer its liveness and startup probes.
+        "liveness-calls" liveness_calls: Vec<String>, names;
+        /// Whether the service records each request in the bank's database. By default, only `ledger` and
+        /// `prepaid-ledger` do.
+        "books" books: Option<bool>, |text| switch(text).map(Some);
+        /// The timeout of each attempt, including its DNS look-up.
+        "timeout" timeout: Duration = "10s", time(MILLISECOND, HOUR);
+        /// The number of further attempts after any failure.
+        "retries" retries: u32 = "0", count(0, 10);
+        /// The longest random wait before the first retry. It doubles with each further retry.
+        "retry-backoff" retry_backoff: Duration = "0s", time(ZERO, MINUTE);
+        /// The share of calls that a pod may retry.
+        "retry-budget" retry_budget: Option<f64> = "none", optional(share);
+        /// Whether a pod keeps up to two idle connections. A call that reuses one needs no look-up.
+        "keepalive" has_keepalive: bool = "false", switch;
+        /// The queries for one name, which are several in a real cluster because of `ndots`. With 0, the service
+        /// needs no DNS.
+        "dns-lookups" dns_lookups: u32 = "1", count(0, 100);
+        /// The time for which a pod caches an answer.
+        "dns-cache" dns_cache: Option<Duration> = "none", optional(time(ZERO, DAY));
+        /// Whether a pod uses an expired answer while it asks for a new one.
+        "dns-stale" uses_stale_dns: bool = "false", switch;
         /// The timeout of each of the two attempts of a look-up.
-        "dns-timeout" dns_timeout: Duration = 5 * SECOND, time(MILLISECOND, 30 * SECOND);
-        /// The request that each pod sends to the apiservers.
-        "api-request" api_request: Option<ApiRequest> = None, optional(one_of(&API_REQUESTS));
-        /// How many of them it sends at once.
-        "api-count" api_count: u32 = 1, count(1, 100);
-        /// The time between two rounds of them.
-        "api-interval" api_interval: Duration = 10 * SECOND, time(SECOND, DAY);
-        /// The size of an object that it writes.
-        "api-size" api_size: u64 = 1024, size_within(0, 512 << 10);
-        /// How long it serves without an answer of the apiservers. `None`: it keeps what it knew.
-        "api-grace" api_grace: Option<Duration> = None, optional(time(10 * SECOND, DAY));
+        "dns-timeout" dns_timeout: Duration = "5s", time(MILLISECOND, 30 * SECOND);
+        /// The request that each pod sends: `list` or `watch` of all pods, or `create` or `update` of a ConfigMap.
+        "api-request" api_request: Option<ApiRequest> = "none", optional(one_of(&API_REQUESTS));
+        /// The number of such requests that a pod sends at once.
+        "api-count" api_count: u32 = "1", count(1, 100);
+        /// The interval at which a pod repeats its requests.
+        "api-interval" api_interval: Duration = "10s", time(SECOND, DAY);
+        /// The size of the ConfigMap.
+        "api-size" api_size: u64 = "1Ki", size_within(0, 512 << 10);
+        /// The time without an answer from the apiservers after which a pod refuses requests. By default it keeps
+        /// serving.
+        "api-grace" api_grace: Option<Duration> = "none", optional(time(10 * SECOND, DAY));
     }
 }
 

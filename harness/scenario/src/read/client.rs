@@ -5,7 +5,7 @@ use super::values::{duration, within};
 use crate::error::{Problem, not_among};
 use crate::{Client, ClientKind};
 
-const KINDS: [(&str, ClientKind); 6] = [
+pub(super) const KINDS: [(&str, ClientKind); 6] = [
     ("kv", ClientKind::Kv),
     ("lease", ClientKind::Lease),
     ("lock", ClientKind::Lock),

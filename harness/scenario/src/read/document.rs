@@ -37,12 +37,12 @@ const FREE_TEXT: [&str; 18] = [
     "until",
 ];
 /// The keys of strings that people write without quotes: `kubernetes = 1.10`, `levels = [3, 5]`.
-const NUMERALS: [&str; 10] = [
+pub(super) const NUMERALS: [&str; 10] = [
     "version", "levels", "zones", "at", "within", "amount", "duration", "every", "patience",
     "pause",
 ];
 /// The keys of numbers and switches that people write in quotes: `apiservers = "2"`.
-const UNQUOTED: [&str; 18] = [
+pub(super) const UNQUOTED: [&str; 18] = [
     "apiservers",
     "etcd-members",
     "replicas",

@@ -1,7 +1,7 @@
 //! The keys of a scenario file, with the positions of values that a later check can reject.
 //!
 //! Every table rejects unknown keys. An `alias` is the older name of a key, which stays valid.
-//! `docs/scenarios.md` explains each key.
+//! The doc comments of the keys are for users: [`reference`](crate::reference) puts them into the manual.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,93 +10,143 @@ use std::sync::LazyLock;
 
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use serde_json::json;
 use toml::{Spanned, Value};
 
-use super::commands::{WrittenCheck, WrittenFile, WrittenMachine};
+use super::client::KINDS;
+use super::commands::{COMMAND, WrittenCheck, WrittenFile, WrittenMachine};
+use super::resolve::{BANK_ENTRIES, ETCD_ENTRIES, PHASES, WORLDS};
+use super::schema::{self, implied, optional_keys};
 use super::texts::Text;
 use crate::factor::Kind;
-use crate::platform::{Profile, Schema};
+use crate::platform::{ControlPlane, Nodes, Profile, Schema};
+use crate::reference::one_of;
+use crate::tables;
 
 /// A table whose keys a [`Schema`] checks.
 pub type WrittenKeys = BTreeMap<Spanned<String>, Spanned<Value>>;
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct File {
-    /// `Document` has checked it.
-    #[serde(rename = "format")]
-    _format: Option<u32>,
-    pub include: Option<Spanned<String>>,
-    pub manifests: Option<Spanned<WrittenManifest>>,
-    pub title: String,
-    #[serde(default)]
-    pub summary: String,
-    #[serde(alias = "zero")]
-    pub time_zero: Spanned<Value>,
-    #[serde(default)]
-    pub seed: u64,
-    pub world: Option<Spanned<String>>,
-    pub cluster: Cluster,
-    pub nodes: Option<Spanned<WrittenKeys>>,
-    pub control_plane: Option<Spanned<WrittenKeys>>,
-    #[serde(default)]
-    pub versions: BTreeMap<Spanned<String>, Spanned<String>>,
-    #[serde(default)]
-    pub workload: Workload,
-    #[serde(default)]
-    pub service: Vec<Service>,
-    #[serde(default)]
-    pub client: Vec<Client>,
-    #[serde(default)]
-    pub machine: Vec<WrittenMachine>,
-    #[serde(default)]
-    pub check: Vec<WrittenCheck>,
-    #[serde(default)]
-    pub file: Vec<WrittenFile>,
-    #[serde(default)]
-    pub act: Vec<Act>,
-    #[serde(default)]
-    pub step: Vec<Step>,
-    /// Empty once they are among the steps.
-    #[serde(default)]
-    pub rule: Vec<Step>,
-    #[serde(default)]
-    pub image: Vec<Image>,
-    #[serde(default)]
-    pub factor: Vec<Factor>,
-    #[serde(default)]
-    pub constraint: Vec<Constraint>,
-    #[serde(default)]
-    pub number: Vec<Number>,
-    #[serde(default)]
-    pub phase: Vec<Phase>,
-    #[serde(default)]
-    pub reference: Vec<Reference>,
-    #[serde(alias = "lottery")]
-    pub rare_event: Option<RareEvent>,
-    /// The factors and numbers that stood in braces.
-    #[serde(skip)]
-    pub parameters: BTreeSet<String>,
-}
+tables! {
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct File {
+        /// The version of the file format. The default is 1, and a file of a newer format is refused.
+        #[serde(rename = "format")]
+        _format: Option<u32>,
+        /// [Services and journeys from another file](scenarios.md#include-services-and-journeys-from-another-file),
+        /// or `bank` for the built-in ones.
+        pub include: Option<Spanned<String>>,
+        /// [YAML files](manifests.md#the-key-manifests) that the cluster has from the beginning.
+        pub manifests: Option<Spanned<WrittenManifest>>,
+        /// The incident and its date, in one line.
+        pub title: String,
+        /// A paragraph for `anatomy list`.
+        #[serde(default)]
+        pub summary: String,
+        /// The date and time from which relative times count. Its offset from UTC (default 0) sets the time zone of
+        /// the file and of the output.
+        #[serde(alias = "zero")]
+        pub time_zero: Spanned<Value>,
+        /// The default seed. Without this key, it is 0.
+        #[serde(default)]
+        pub seed: u64,
+        /// `kubernetes` (the default; also `bank`) for a cluster with services, `etcd` for [only etcd and its
+        /// clients](scenarios.md#scenarios-with-only-etcd), or `machines` for [only real
+        /// programs](real-programs.md).
+        pub world: Option<Spanned<String>> => one_of(WORLDS),
+        /// The machines at the beginning. Required, except with `world = "machines"`.
+        pub cluster: Cluster => implied(json!({})),
+        /// The size of the workers, and their repair.
+        pub nodes: Option<Spanned<WrittenKeys>> => optional_keys::<Nodes>(),
+        /// The cost of requests to the apiservers, and the limits of the apiservers and of etcd.
+        pub control_plane: Option<Spanned<WrittenKeys>> => optional_keys::<ControlPlane>(),
+        /// The versions that are the same in all runs.
+        #[serde(default)]
+        pub versions: BTreeMap<Spanned<String>, Spanned<String>> => schema::versions(),
+        /// The users and their requests.
+        #[serde(default)]
+        pub workload: Workload,
+        /// The services of the cluster.
+        #[serde(default)]
+        pub service: Vec<Service>,
+        /// Clients whose operations are checked.
+        #[serde(default)]
+        pub client: Vec<Client>,
+        /// Machines with real programs.
+        #[serde(default)]
+        pub machine: Vec<WrittenMachine>,
+        /// Commands that check a real system after the faults.
+        #[serde(default)]
+        pub check: Vec<WrittenCheck>,
+        /// Text files on the disks of the machines.
+        #[serde(default)]
+        pub file: Vec<WrittenFile>,
+        /// The simulated time windows.
+        #[serde(default)]
+        pub act: Vec<Act>,
+        /// Actions and faults at fixed times.
+        #[serde(default)]
+        pub step: Vec<Step> => schema::steps(),
+        /// Actions and faults that run whenever a condition is true.
+        #[serde(default)]
+        pub rule: Vec<Step> => schema::rules(),
+        /// Real programs for the images of the manifests.
+        #[serde(default)]
+        pub image: Vec<Image>,
+        /// Conditions that can differ between runs.
+        #[serde(default)]
+        pub factor: Vec<Factor>,
+        /// Forbidden combinations of levels.
+        #[serde(default)]
+        pub constraint: Vec<Constraint>,
+        /// Quantities that can differ between runs.
+        #[serde(default)]
+        pub number: Vec<Number>,
+        /// The stages of the recorded incident.
+        #[serde(default)]
+        pub phase: Vec<Phase>,
+        /// Single events of the recorded incident.
+        #[serde(default)]
+        pub reference: Vec<Reference>,
+        /// A random event that the outage needs.
+        #[serde(alias = "lottery")]
+        pub rare_event: Option<RareEvent>,
+        /// The factors and numbers that stood in braces.
+        #[serde(skip)]
+        pub parameters: BTreeSet<String>,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Cluster {
-    pub zones: Spanned<Vec<Spanned<String>>>,
-    pub namespace: Option<Spanned<String>>,
-    pub etcd_members: Option<Spanned<u32>>,
-    pub points: Option<Spanned<Vec<String>>>,
-    pub pauses: Option<Spanned<f64>>,
-    pub apiservers: Option<Spanned<u32>>,
-}
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Cluster {
+        /// The names of the failure domains. Machines are assigned to them round-robin. Required, except with
+        /// `world = "machines"`.
+        pub zones: Spanned<Vec<Spanned<String>>> => implied(json!({})),
+        /// The namespace of the services. Required with Kubernetes.
+        pub namespace: Option<Spanned<String>>,
+        /// The number of etcd members, 1 to 9. Required, except with `world = "machines"`.
+        pub etcd_members: Option<Spanned<u32>>,
+        /// The functions in which the members of a real etcd [can be stopped](real-programs.md#points-and-traps).
+        pub points: Option<Spanned<Vec<String>>>,
+        /// The probability that a thread pauses at each of the `points`.
+        pub pauses: Option<Spanned<f64>>,
+        /// The number of masters, each with an apiserver, 1 to 9. Required with Kubernetes.
+        pub apiservers: Option<Spanned<u32>>,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Image {
-    pub name: Spanned<String>,
-    pub command: Spanned<String>,
-    #[serde(default)]
-    pub directory: PathBuf,
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Image {
+        /// The last part of the image's path without its tag, or a whole image reference in which `*` stands for
+        /// any text.
+        pub name: Spanned<String>,
+        /// A program, a folder or an image archive, followed by arguments. Its path is relative to the scenario
+        /// file.
+        pub command: Spanned<String>,
+        /// The folder to which `command` is relative, if it is not that of the scenario file.
+        #[serde(default)]
+        pub directory: PathBuf,
+    }
 }
 
 /// One path or text of a manifest, or a list of them.
@@ -147,43 +197,73 @@ pub struct Include {
     pub service: Vec<Service>,
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Workload {
-    pub patience: Option<Spanned<String>>,
-    #[serde(default)]
-    pub journey: Vec<Journey>,
-}
+tables! {
+    #[derive(Debug, Default, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Workload {
+        /// The time after which a user gives up on a request. Required, unless an included file has it.
+        pub patience: Option<Spanned<String>>,
+        /// The kinds of user requests.
+        #[serde(default)]
+        pub journey: Vec<Journey>,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Journey {
-    pub name: Spanned<String>,
-    #[serde(default)]
-    pub doc: String,
-    pub entry: Spanned<String>,
-    pub command: Option<Spanned<String>>,
-    pub on: Option<Spanned<String>>,
-    pub path: Option<Spanned<Vec<Spanned<String>>>>,
-    pub rate: Spanned<f64>,
-    pub objective: Spanned<f64>,
-    pub latency: Option<Spanned<String>>,
-    #[serde(default)]
-    pub critical: bool,
-    pub mesh: Option<Spanned<bool>>,
-    pub quorum: Option<Spanned<bool>>,
-}
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Journey {
+        /// The name of the journey.
+        pub name: Spanned<String>,
+        /// A description.
+        #[serde(default)]
+        pub doc: String,
+        /// The source of the requests: `app` (customers), `data-centre` (card payments), `health-check` (an
+        /// external monitor), [a user of the Kubernetes API](capacity-and-load.md#journeys), or [a client of
+        /// etcd](scenarios.md#scenarios-with-only-etcd). Required, except with `command`.
+        pub entry: Spanned<String> =>
+            implied(one_of(BANK_ENTRIES.iter().chain(&ETCD_ENTRIES).map(|it| it.0))),
+        /// In place of `entry`: one request by a [real program](real-programs.md), which must exit with 0 within
+        /// the workload's `patience`.
+        pub command: Option<Spanned<String>>,
+        /// The machine that runs the `command`. The default is `clients`.
+        pub on: Option<Spanned<String>>,
+        /// The services, in order. Each calls the next one through the mesh.
+        pub path: Option<Spanned<Vec<Spanned<String>>>>,
+        /// The requests per second (a Poisson process), 0.001 to 10,000.
+        pub rate: Spanned<f64>,
+        /// The expected success ratio, 0 to 1.
+        pub objective: Spanned<f64>,
+        /// The response time above which an answer counts as a failure.
+        pub latency: Option<Spanned<String>>,
+        /// Whether a failure of this journey alone is an outage. The default is `false`.
+        #[serde(default)]
+        pub critical: bool,
+        /// `false` if the journey can succeed without the mesh, so that the severity `total` ignores it. The
+        /// default is `true`.
+        pub mesh: Option<Spanned<bool>>,
+        /// In place of `mesh` in a scenario with only etcd: `false` if the journey can succeed without a quorum.
+        pub quorum: Option<Spanned<bool>>,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Client {
-    pub kind: Spanned<String>,
-    pub count: Spanned<u32>,
-    pub pause: Spanned<String>,
-    pub command: Option<Spanned<String>>,
-    pub on: Option<Spanned<String>>,
-    pub points: Option<Spanned<Vec<String>>>,
-    pub pauses: Option<Spanned<f64>>,
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Client {
+        /// The [operations](scenarios.md#checked-clients) of the clients. Required, except with `command`.
+        pub kind: Spanned<String> => implied(one_of(KINDS.iter().map(|it| it.0).chain([COMMAND]))),
+        /// The number of clients, 1 to 50. Required with `kind`. With `command`, the default is 1, and a scenario
+        /// has at most 50 in all.
+        pub count: Spanned<u32> => implied(json!({})),
+        /// The mean time between two operations of a client. Required with `kind`.
+        pub pause: Spanned<String> => implied(json!({})),
+        /// In place of `kind`: a real program that runs from the first act on, and can [print
+        /// operations](real-programs.md#operations).
+        pub command: Option<Spanned<String>>,
+        /// The machine that runs the `command`. The default is `clients`.
+        pub on: Option<Spanned<String>>,
+        /// The functions in which a Go program [can be stopped](real-programs.md#points-and-traps).
+        pub points: Option<Spanned<Vec<String>>>,
+        /// The probability that a thread pauses at each of the `points`.
+        pub pauses: Option<Spanned<f64>>,
+    }
 }
 
 #[derive(Debug)]
@@ -238,68 +318,118 @@ impl<'de> Visitor<'de> for ServiceVisitor {
     }
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Act {
-    pub name: Spanned<String>,
-    #[serde(default)]
-    pub doc: String,
-    pub starts: Spanned<Value>,
-    pub ends: Option<Spanned<Value>>,
-    #[serde(alias = "quiet")]
-    pub settle_time: Option<Spanned<String>>,
-    #[serde(alias = "limit")]
-    pub max_duration: Option<Spanned<String>>,
-    #[serde(default)]
-    pub assumption: bool,
-}
+tables! {
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Act {
+        /// The name of the act. `--until NAME` stops the run after it.
+        pub name: Spanned<String>,
+        /// A description.
+        #[serde(default)]
+        pub doc: String,
+        /// The date and time of the beginning, or a clock time on the day of `time-zero`.
+        pub starts: Spanned<Value>,
+        /// The date and time of the end, a clock time on the day of `starts`, or a length such as `"+20m"`. It is
+        /// at most a day after the beginning.
+        pub ends: Option<Spanned<Value>>,
+        /// In place of `ends`: the act ends when all steps are done and no event has occurred for this time.
+        #[serde(alias = "quiet")]
+        pub settle_time: Option<Spanned<String>>,
+        /// With `settle-time`: the latest end of the act. The default is one hour.
+        #[serde(alias = "limit")]
+        pub max_duration: Option<Spanned<String>>,
+        /// `true` if no source documents the act.
+        #[serde(default)]
+        pub assumption: bool,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Step {
-    pub act: Spanned<String>,
-    pub at: Spanned<String>,
-    pub actor: Spanned<String>,
-    #[serde(alias = "do")]
-    pub action: Spanned<String>,
-    pub service: Option<Spanned<String>>,
-    pub version: Option<Spanned<String>>,
-    pub replicas: Option<Spanned<u32>>,
-    pub members: Option<Spanned<u32>>,
-    pub within: Option<Spanned<String>>,
-    pub on: Option<Spanned<String>>,
-    pub from: Option<Spanned<String>>,
-    pub to: Option<Spanned<String>>,
-    pub one_way: Option<Spanned<bool>>,
-    #[serde(alias = "by")]
-    pub amount: Option<Spanned<String>>,
-    #[serde(alias = "lasts")]
-    pub duration: Option<Spanned<String>>,
-    #[serde(alias = "through")]
-    pub member: Option<Spanned<String>>,
-    pub serializable: Option<Spanned<bool>>,
-    pub function: Option<Spanned<String>>,
-    pub point: Option<Spanned<u32>>,
-    pub set: Option<Spanned<WrittenKeys>>,
-    pub journey: Option<Spanned<String>>,
-    pub rate: Option<Spanned<f64>>,
-    pub manifest: Option<Spanned<WrittenManifest>>,
-    pub object: Option<Spanned<String>>,
-    pub namespace: Option<Spanned<String>>,
-    pub selector: Option<Spanned<String>>,
-    pub patch: Option<Spanned<String>>,
-    pub image: Option<Spanned<String>>,
-    pub for_each: Option<Spanned<String>>,
-    pub when: Option<Spanned<String>>,
-    #[serde(rename = "for")]
-    pub delay: Option<Spanned<String>>,
-    pub until: Option<Spanned<String>>,
-    pub every: Option<Spanned<String>>,
-    pub times: Option<Spanned<u32>>,
-    pub factor: Option<Spanned<String>>,
-    pub symptom: Option<Spanned<String>>,
-    #[serde(default)]
-    pub doc: String,
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Step {
+        /// The name of the step's act.
+        pub act: Spanned<String>,
+        /// A clock time in the act, also after midnight; a date and time; or an offset from the beginning of the
+        /// act, such as `"+2m"`.
+        pub at: Spanned<String>,
+        /// A name of your choice for the person or team that executes the step, such as `on-call`.
+        pub actor: Spanned<String>,
+        /// An [action](scenarios.md#actions) or a [fault](scenarios.md#faults), with its arguments as further keys.
+        #[serde(alias = "do")]
+        pub action: Spanned<String> => schema::actions(),
+        /// The name of a service.
+        pub service: Option<Spanned<String>>,
+        /// The version to deploy, or to upgrade to.
+        pub version: Option<Spanned<String>>,
+        /// The number of pods, 0 to 100.
+        pub replicas: Option<Spanned<u32>>,
+        /// The number of etcd members, 1 to 9.
+        pub members: Option<Spanned<u32>>,
+        /// The time over which the action is spread.
+        pub within: Option<Spanned<String>>,
+        /// The [target](scenarios.md#targets) of the action, such as `zone a` or `the leader`.
+        pub on: Option<Spanned<String>>,
+        /// The target at one end of the affected links.
+        pub from: Option<Spanned<String>>,
+        /// The target at the other end of the affected links.
+        pub to: Option<Spanned<String>>,
+        /// Whether a partition drops only the packets that `from` sends.
+        pub one_way: Option<Spanned<bool>>,
+        /// The added time, or for `packet-loss` a percentage.
+        #[serde(alias = "by")]
+        pub amount: Option<Spanned<String>>,
+        /// The time for which the action lasts.
+        #[serde(alias = "lasts")]
+        pub duration: Option<Spanned<String>>,
+        /// The target that selects an etcd member.
+        #[serde(alias = "through")]
+        pub member: Option<Spanned<String>>,
+        /// Whether the member answers from its own data, without a quorum.
+        pub serializable: Option<Spanned<bool>>,
+        /// The function of a Go program in which the thread stops.
+        pub function: Option<Spanned<String>>,
+        /// The number of the point at which the thread stops, from 1.
+        pub point: Option<Spanned<u32>>,
+        /// The keys to change, with their new values.
+        pub set: Option<Spanned<WrittenKeys>>,
+        /// The name of a journey.
+        pub journey: Option<Spanned<String>>,
+        /// The additional requests per second, 0.001 to 10,000.
+        pub rate: Option<Spanned<f64>>,
+        /// A path, the text of a manifest, or a list of them.
+        pub manifest: Option<Spanned<WrittenManifest>>,
+        /// A resource, or one object such as `deployment/web`.
+        pub object: Option<Spanned<String>>,
+        /// The namespace of the objects.
+        pub namespace: Option<Spanned<String>>,
+        /// A label selector for the objects.
+        pub selector: Option<Spanned<String>>,
+        /// YAML to merge into the objects, or a list of JSON patch operations.
+        pub patch: Option<Spanned<String>>,
+        /// A pattern for images, in which `*` stands for any text.
+        pub image: Option<Spanned<String>>,
+        /// An expression that gives a list or a map of items. The rule applies to each item separately.
+        pub for_each: Option<Spanned<String>>,
+        /// The condition, an expression in [CEL](https://cel.dev) over the [variables](rules.md#variables).
+        pub when: Option<Spanned<String>>,
+        /// The time for which `when` must be true without a break before the rule acts. The default is `0s`.
+        #[serde(rename = "for")]
+        pub delay: Option<Spanned<String>>,
+        /// A condition that ends the [activation](rules.md#activations) and its fault.
+        pub until: Option<Spanned<String>>,
+        /// The interval at which a fault is [repeated](scenarios.md#ending-and-repeating-faults).
+        pub every: Option<Spanned<String>>,
+        /// With `every`: how often the fault occurs.
+        pub times: Option<Spanned<u32>>,
+        /// The [factor](scenarios.md#factor-conditions-that-can-differ-between-runs) that decides whether the step
+        /// runs.
+        pub factor: Option<Spanned<String>>,
+        /// The [symptom](scenarios.md#symptoms) that the staff must observe for the step to run. Required if the
+        /// factor has the kind `human`.
+        pub symptom: Option<Spanned<String>> => schema::symptoms(),
+        /// A description with its source.
+        #[serde(default)]
+        pub doc: String,
+    }
 }
 
 impl Step {
@@ -341,60 +471,86 @@ impl Step {
     }
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Factor {
-    pub name: Spanned<String>,
-    pub kind: Kind,
-    pub levels: Spanned<Vec<Spanned<String>>>,
-    #[serde(default)]
-    pub assumption: bool,
-    #[serde(default)]
-    pub doc: String,
-}
+tables! {
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Factor {
+        /// The name for `--set NAME=LEVEL`.
+        pub name: Spanned<String>,
+        /// `latent` (a bug in a version), `fault`, `environment` (a configuration or a planned change) or `human`
+        /// (a response of the staff).
+        pub kind: Kind,
+        /// The levels, the default first.
+        pub levels: Spanned<Vec<Spanned<String>>>,
+        /// `true` if no source documents the default level. The output marks such factors.
+        #[serde(default)]
+        pub assumption: bool,
+        /// A description.
+        #[serde(default)]
+        pub doc: String,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Constraint {
-    pub forbid: Spanned<BTreeMap<Spanned<String>, Spanned<String>>>,
-    #[serde(default)]
-    pub doc: String,
-}
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Constraint {
+        /// Two or more factors with their levels, not all of them defaults: `{ linkerd = "1.0.0", kubernetes =
+        /// "1.5" }`.
+        pub forbid: Spanned<BTreeMap<Spanned<String>, Spanned<String>>> => json!({ "additionalProperties": true }),
+        /// The reason.
+        #[serde(default)]
+        pub doc: String,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Number {
-    pub name: Spanned<String>,
-    pub default: Spanned<Value>,
-    pub min: Spanned<f64>,
-    pub max: Spanned<f64>,
-    #[serde(default)]
-    pub doc: String,
-}
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Number {
+        /// The name for `--set NAME=VALUE`.
+        pub name: Spanned<String>,
+        /// The value without `--set`. If it is an integer, every value must be one.
+        pub default: Spanned<Value>,
+        /// The smallest value that `--set` accepts.
+        pub min: Spanned<f64>,
+        /// The largest value that `--set` accepts.
+        pub max: Spanned<f64>,
+        /// A description.
+        #[serde(default)]
+        pub doc: String,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Phase {
-    pub name: Spanned<String>,
-    pub starts: Spanned<String>,
-    pub source: String,
-}
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Phase {
+        /// `partial`, `total` or `recovered`.
+        pub name: Spanned<String> => one_of(PHASES),
+        /// The clock time at which the stage began.
+        pub starts: Spanned<String>,
+        /// The document that says so.
+        pub source: String,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Reference {
-    pub at: Spanned<String>,
-    pub text: String,
-    pub source: String,
-    pub kind: Option<String>,
-}
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Reference {
+        /// The clock time of the event.
+        pub at: Spanned<String>,
+        /// A sentence about the event.
+        pub text: String,
+        /// The document that says so.
+        pub source: String,
+        /// The kind of the corresponding event in a run.
+        pub kind: Option<String>,
+    }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct RareEvent {
-    pub act: Spanned<String>,
-    #[serde(alias = "lost")]
-    pub lost_quota: Spanned<Vec<Spanned<String>>>,
-    #[serde(default)]
-    pub doc: String,
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct RareEvent {
+        /// The act by whose end the event must have occurred.
+        pub act: Spanned<String>,
+        /// A list of resources. For each of them, an etcd client of an apiserver must have lost its stream quota.
+        #[serde(alias = "lost")]
+        pub lost_quota: Spanned<Vec<Spanned<String>>>,
+        /// A description.
+        #[serde(default)]
+        pub doc: String,
+    }
 }

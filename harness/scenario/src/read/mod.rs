@@ -26,6 +26,7 @@ mod parse;
 mod platform;
 mod resolve;
 mod rule;
+pub(crate) mod schema;
 mod services;
 mod target;
 mod texts;

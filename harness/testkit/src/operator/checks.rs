@@ -21,21 +21,40 @@ pub(crate) const PERMISSIONS: &str = "permissions";
 pub(crate) const EXITS: &str = "exits";
 pub(crate) const REQUESTS: &str = "requests";
 pub(crate) const REACTION: &str = "reaction";
-/// The checks that a test can switch off.
-pub(crate) const GENERAL: [&str; 13] = [
-    END_STATE,
-    REST,
-    STORM,
-    DELETIONS,
-    WRITTEN_ONCE,
-    COMMANDS,
-    LEASES,
-    PERMISSIONS,
-    EXITS,
-    REQUESTS,
-    REACTION,
-    EFFECTS,
-    DETERMINISM,
+/// The checks that a test can switch off, each with its rule for the manual.
+pub const GENERAL: &[(&str, &str)] = &[
+    (
+        END_STATE,
+        "Within `--timeout` (15 min) after the last fault, the objects and outside systems \
+        equal those of the run without faults.",
+    ),
+    (
+        REST,
+        "After the faults, there are 30 s in which no compared field changes, and no object \
+        changes more than twice a second.",
+    ),
+    (
+        STORM,
+        "After the faults, the operator does not keep repeating its writes more than 10 times \
+        a second. A short burst is allowed.",
+    ),
+    (
+        DELETIONS,
+        "The operator deletes children of an existing owner no more often than without faults.",
+    ),
+    (WRITTEN_ONCE, "A value that the operator writes only once without faults is not overwritten."),
+    (
+        COMMANDS,
+        "With `--image`, the operator executes each command in a pod that it executes without \
+        faults.",
+    ),
+    (LEASES, "A replica writes nothing after it has lost its last lease."),
+    (PERMISSIONS, "The roles of the installed manifests allow every request."),
+    (EXITS, "The operator neither exits nor panics in the run without faults."),
+    (REQUESTS, "The operator sends requests, and not all of them get status 404."),
+    (REACTION, "With `--image`, the operator writes something after the workload has begun."),
+    (EFFECTS, "At least one fault has an effect."),
+    (DETERMINISM, "Two runs without faults are equal."),
 ];
 
 /// Failures of the test's own parts.

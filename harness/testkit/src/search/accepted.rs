@@ -53,6 +53,14 @@ fn literal(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").replace('*', VARIES)
 }
 
+/// Returns a line of `faults` as one word, with the names that reports use.
+fn spelled(pattern: &str) -> String {
+    let others = Fault::ALL.iter().filter_map(|it| Some((it.names().get(1)?, it.name())));
+    others.fold(one_word(pattern), |text, (other, name)| {
+        text.replace(&format!("{other}@"), &format!("{name}@"))
+    })
+}
+
 /// Returns verb and object of a fault as an entry names them.
 fn request(injection: &Injection) -> String {
     literal(&format!("{} {}", injection.moment.verb, without_random(&injection.moment.object)))
@@ -82,7 +90,7 @@ impl Accepted {
         let mut texts = schedules(failure).flat_map(|it| [pattern(&it.0), it.to_string()]);
         failure.can_be_accepted()
             && texts
-                .any(|text| self.faults.iter().any(|it| matches(&one_word(it), &one_word(&text))))
+                .any(|text| self.faults.iter().any(|it| matches(&spelled(it), &one_word(&text))))
     }
 
     /// Returns the differences of a failure that it does not name.

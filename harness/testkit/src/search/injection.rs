@@ -57,11 +57,11 @@ impl FromStr for Moment {
 }
 
 macro_rules! faults {
-    ($($(#[$doc:meta])* $fault:ident $name:literal $sentence:literal,)*) => {
+    ($($(#[doc = $line:literal])* $fault:ident $name:literal $(or $other:literal)? $sentence:literal,)*) => {
         /// A fault of the cluster or of the tested program.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Fault {
-            $($(#[$doc])* $fault,)*
+            $($(#[doc = $line])* $fault,)*
         }
 
         impl Fault {
@@ -75,6 +75,20 @@ macro_rules! faults {
                 }
             }
 
+            /// Returns its name, and then the other one that a user can type.
+            pub fn names(self) -> &'static [&'static str] {
+                match self {
+                    $(Fault::$fault => &[$name, $($other)?],)*
+                }
+            }
+
+            /// Returns its effect, in sentences of Markdown.
+            pub fn description(self) -> &'static str {
+                match self {
+                    $(Fault::$fault => concat!($($line),*).trim(),)*
+                }
+            }
+
             fn sentence(self) -> &'static str {
                 match self {
                     $(Fault::$fault => $sentence,)*
@@ -84,42 +98,42 @@ macro_rules! faults {
     };
 }
 
+// The doc comments are the descriptions in the manual. `or` gives the name of the same fault in scenarios.
 faults! {
-    /// The program is killed after a write took effect, before it receives the answer. It starts again
-    /// after a second.
+    /// The program is killed after a write took effect, before it receives the answer. It starts again after 1 s.
     Kill "kill" "the program is killed after {}",
     /// A write takes effect, but the connection closes before the answer.
     LostAnswer "lost-answer" "the answer to {} is lost",
-    /// Another client changes the object shortly before the write.
+    /// Another client changes the object before a write that depends on its version or its finalizers.
     Conflict "conflict" "another client changes the object before {}",
-    /// The server answers with an error and does nothing, as an apiserver does when etcd times out.
+    /// The server answers with status 500 and does nothing, as an apiserver does when etcd times out.
     ServerError "server-error" "the server answers {} with an error",
-    /// The apiserver is restarted after a write took effect, and its answer is lost. It is back after
-    /// five seconds.
-    ApiserverRestart "apiserver-restart" "the apiserver restarts after {}",
-    /// The program cannot reach any server for two minutes, beginning with the answer to a write.
+    /// The apiserver restarts after a write, whose answer is lost. It is back after 5 s.
+    ApiserverRestart "apiserver-restart" or "restart-apiservers"
+        "the apiserver restarts after {}",
+    /// The program cannot reach any server for 2 min, beginning with the answer to a write.
     Partition "partition" "the program is partitioned from all servers for 2 min after {}",
-    /// The network loses all further packets of the program's connections, beginning with the
-    /// answer to a write. The program receives no reset. New connections work.
-    DroppedConnections "dropped-connections"
+    /// The network drops the program's connections without a reset, beginning with the answer to a write. New
+    /// connections work.
+    DroppedConnections "dropped-connections" or "drop-connections"
         "the network drops the program's connections without a reset after {}",
-    /// The process of the program is stopped (`SIGSTOP`) for a minute after a write took effect.
+    /// The program is paused for 1 min after a write took effect.
     Pause "pause" "the program is paused for 1 min after {}",
-    /// A second replica of the program runs for a minute, as during a rolling update.
+    /// A second replica runs for 1 min, as during a rolling update. Not if the test has several replicas.
     SecondReplica "second-replica" "a second replica of the program runs for 1 min after {}",
-    /// The wall clock of the program's machine is a minute late, for a minute after it renewed a lease.
-    SlowClock "slow-clock" "the program's clock is 1 min late for 1 min after {}",
-    /// The apiserver rejects the writes of a lease by the program for a minute. Other requests work.
+    /// After the program has renewed a lease, the clock of its machine is 1 min late for 1 min.
+    SlowClock "slow-clock" or "clock-skew"
+        "the program's clock is 1 min late for 1 min after {}",
+    /// The program cannot renew its lease for 1 min, but all other requests work.
     ExpiredLease "expired-lease" "the program cannot renew its lease for 1 min, beginning with {}",
     /// The connection of a watch closes before the event.
     ClosedWatch "closed-watch" "the watch closes before {}",
-    /// The event and those after it arrive 30 seconds late: the program works with old objects.
+    /// The event and those after it arrive 30 s late, so the program works with old objects.
     DelayedWatch "delayed-watch" "the watch delivers {} 30 s late",
     /// The watch ends with status 410 before the event, so the program has to list all objects.
     ExpiredWatch "expired-watch" "the watch expires (status 410) before {}",
-    /// The cache of the apiserver stops at the event for a minute. After ten seconds the program restarts.
-    /// If it accepts old objects (`resourceVersion=0`), it now sees those of the event. At a write of a user, the
-    /// cache stays behind and the restart waits until after the next step.
+    /// The apiserver's cache stops at the event for 1 min, and the program restarts after 10 s. It then gets old
+    /// objects if it lists with `resourceVersion=0`.
     StaleCache "stale-cache"
         "the apiserver's cache stops at {} for 1 min, and the program restarts 10 s later",
     /// The server answers with status 429 and `Retry-After`, and does nothing.
@@ -136,30 +150,31 @@ faults! {
     ErrorAfterWrite "error-after-write" "{} takes effect, but the server answers with an error",
     /// A write takes effect, but the answer is status 504, after which many clients repeat it.
     TimeoutAfterWrite "timeout-after-write" "{} takes effect, but the server answers with 504 (timeout)",
-    /// All requests for one resource, or to one outside system, fail for a minute with status 500.
+    /// All requests for one resource, or to one outside system, fail for 1 min with status 500.
     ResourceOutage "resource-outage" "all requests for the resource fail for 1 min, beginning with {}",
-    /// All requests to one API group fail for a minute with status 503.
+    /// All requests to one API group fail for 1 min with status 503.
     GroupOutage "group-outage" "all requests to the API group fail for 1 min, beginning with {}",
-    /// Discovery lists an aggregated API that fails until the end of the run. At a request to a group, as in schedules
-    /// of earlier releases, that group fails.
+    // At a request to a group, as in schedules of earlier releases, that group fails.
+    /// Discovery lists an aggregated API that fails until the end of the run. Only if the program lists all groups.
     BrokenGroup "broken-group" "an API group that the program does not use fails for ever, beginning with {}",
-    /// As [`Fault::Kill`], but the program stays down for five minutes while users go on.
+    /// The program is killed as by `kill`, but stays down for 5 min while the workload continues.
     Downtime "downtime" "the program is down for 5 min after {}",
-    /// The program receives `SIGTERM` after a write, and is killed if it still runs 30 seconds later.
+    /// The program receives `SIGTERM` after a write, and is killed if it still runs 30 s later. Not for a Rust
+    /// function.
     Terminate "terminate" "the program receives SIGTERM after {}",
-    /// Another client deletes a child that the program has written.
+    /// Another client deletes a *child*: an object with a controlling owner that the program has written.
     DeletedChild "deleted-child" "another client deletes the object after {}",
-    /// Another client changes a field of a child that the program has written.
+    /// Another client changes the replicas, a data entry or a label of a child.
     ChangedChild "changed-child" "another client changes a field of the object after {}",
     /// Another client deletes a child and creates it again, as a restore from a backup does.
     ReplacedChild "replaced-child" "another client deletes the object and creates it again after {}",
-    /// A pod of the written object is evicted as soon as it runs.
+    /// A pod of a workload that the program has written is evicted as soon as it runs.
     EvictedPod "evicted-pod" "a pod is evicted after {}",
-    /// The containers of a pod of the written object crash once.
+    /// The containers of such a pod crash once.
     CrashedPod "crashed-pod" "a pod crashes after {}",
-    /// The node of a pod of the written object has no power for seven minutes.
+    /// The node of such a pod has no power for 7 min. Only with two or more nodes.
     LostNode "lost-node" "the node of a pod is lost for 7 min after {}",
-    /// The apiserver cannot reach the program's webhooks for a minute.
+    /// The apiserver cannot reach the program's webhooks for 1 min.
     WebhookOutage "webhook-outage" "the webhooks are down for 1 min, beginning with {}",
 }
 
@@ -205,7 +220,7 @@ impl FromStr for Fault {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        Fault::ALL.iter().copied().find(|fault| fault.name() == name).ok_or_else(|| {
+        Fault::ALL.iter().copied().find(|fault| fault.names().contains(&name)).ok_or_else(|| {
             let names: Vec<_> = Fault::ALL.iter().map(|fault| fault.name()).collect();
             format!("{name:?} is no fault; the faults are {}", names.join(", "))
         })
@@ -343,6 +358,13 @@ mod tests {
         assert_eq!(schedule.0[3].moment.object, "shop/items/1,2");
         assert_eq!(schedule.to_string(), text);
         assert_eq!(format!("format 1: {text}").parse(), Ok(schedule));
+    }
+
+    #[test]
+    fn names_of_scenarios_select_the_same_faults() {
+        let typed = "drop-connections@PUT a, clock-skew@PUT b, restart-apiservers@PUT c";
+        let printed = "dropped-connections@PUT a, slow-clock@PUT b, apiserver-restart@PUT c";
+        assert_eq!(typed.parse::<Schedule>().expect("a schedule").to_string(), printed);
     }
 
     #[test]

@@ -13,7 +13,21 @@ const PROGRAM: &str = "The program";
 const FINDINGS: &str = "Findings";
 const EXECUTION: &str = "Execution and results";
 
+const NOTES: &str = "\
+The first runs have no faults, and give the expected end state of the cluster. Each further run \
+injects a schedule of faults at the operator's requests, and has to reach the same state. A \
+finding is a failed check, with the fewest faults that cause it. The exit status is 0 if the test \
+passes, 1 for a new finding or lost workers, and 2 for wrong usage or a program that cannot run \
+in virtual time.
+
+Example:
+  anatomy test --install config/crd --apply sample.yaml -- ./bin/manager
+
+The tutorial is docs/testing-executables.md, and the reference is docs/anatomy-test.md. For the
+faults and the checks, see docs/operator-faults.md.";
+
 #[derive(Args)]
+#[command(after_help = NOTES)]
 pub struct TestArgs {
     /// The operator's program and its arguments, unless you use --image. The operator finds the
     /// cluster through KUBECONFIG
@@ -67,11 +81,12 @@ pub struct TestArgs {
     /// Do not inject these kinds of faults
     #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = TEST)]
     without_faults: Vec<String>,
-    /// Number of replicas of the operator that run at the same time; not with --image [default: 1]
+    /// Number of replicas of the operator that run at the same time, up to 9; not with --image
+    /// [default: 1]
     #[arg(long, value_name = "N", help_heading = TEST)]
     replicas: Option<u8>,
-    /// Number of nodes in the cluster; without nodes, pods stay pending [default: 0, or 3 with
-    /// --image]
+    /// Number of nodes in the cluster, up to 100; without nodes, pods stay pending [default: 0, or
+    /// 3 with --image]
     #[arg(long, value_name = "N", help_heading = TEST)]
     nodes: Option<u8>,
     /// Leave out the cluster's own controllers, to test a program that replaces

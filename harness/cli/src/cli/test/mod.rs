@@ -6,6 +6,6 @@ pub mod args;
 mod build;
 pub mod junit;
 pub mod run;
-mod settings;
+pub mod settings;
 mod verdict;
 pub mod worker;

@@ -4,7 +4,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use harness_scenario::{Format, format_duration, read_text, read_toml};
+use harness_scenario::reference::{Described, Value, json, table, text_or_list};
+use harness_scenario::{Format, format_duration, read_text, read_toml, tables};
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{self, IntoDeserializer, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -36,50 +37,59 @@ const SHELL_LINE: &str = r#"eval "exec env $0""#;
 /// The path that stands for standard input or output.
 pub const STANDARD_STREAM: &str = "-";
 
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Settings {
-    pub format: Option<u32>,
-    #[serde(deserialize_with = "words")]
-    pub command: Vec<String>,
-    /// The working directory of the command.
-    pub directory: Option<PathBuf>,
-    pub image: Vec<Image>,
-    pub date: Option<Date>,
-    #[serde(deserialize_with = "list")]
-    pub install: Vec<PathBuf>,
-    pub workload: Vec<Step>,
-    pub check: Vec<Check>,
-    #[serde(deserialize_with = "list")]
-    pub ignore: Vec<String>,
-    #[serde(deserialize_with = "list")]
-    pub skip_check: Vec<String>,
-    pub schedules: Option<usize>,
-    pub max_time: Option<Time>,
-    pub keep_going: bool,
-    pub name: Option<String>,
-    pub cache: Option<PathBuf>,
-    pub faults: Option<Vec<String>>,
-    #[serde(deserialize_with = "list")]
-    pub with_faults: Vec<String>,
-    #[serde(deserialize_with = "list")]
-    pub without_faults: Vec<String>,
-    pub replicas: Option<u8>,
-    pub nodes: Option<u8>,
-    pub without_controllers: bool,
-    pub timeout: Option<Time>,
-    pub seed: Option<u64>,
-    #[serde(deserialize_with = "list")]
-    pub env: Vec<String>,
-    pub service_account: Option<String>,
-    pub webhook_port: Option<u16>,
-    pub stand_in: Vec<StandIn>,
-    pub busy_limit: Option<Time>,
-    pub without_namespaces: bool,
-    pub replay: Option<String>,
-    pub jobs: Option<usize>,
-    pub through: Option<String>,
-    pub worker_timeout: Option<Time>,
+tables! {
+    /// The doc comments of the keys are for users. A key without one has the help of its option.
+    #[derive(Clone, Debug, Default, Deserialize, Serialize)]
+    #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+    pub struct Settings {
+        /// The [version of the file's format](upgrading.md#formats), 1.
+        pub format: Option<u32>,
+        /// The operator, as after `--`: a list of words, or one line for the shell.
+        #[serde(deserialize_with = "words")]
+        pub command: Vec<String> => text_or_list(),
+        /// The working directory of the command. The default is the folder of this file.
+        pub directory: Option<PathBuf>,
+        /// The programs of images, as with `--image`.
+        pub image: Vec<Image>,
+        pub date: Option<Date>,
+        #[serde(deserialize_with = "list")]
+        pub install: Vec<PathBuf> => text_or_list(),
+        /// The steps of `--apply` and `--delete`: a list of `{ apply = PATH }` and `{ delete = PATH }`.
+        pub workload: Vec<Step>,
+        /// The conditions of `--check` and `--always`.
+        pub check: Vec<Check>,
+        #[serde(deserialize_with = "list")]
+        pub ignore: Vec<String> => text_or_list(),
+        #[serde(deserialize_with = "list")]
+        pub skip_check: Vec<String> => text_or_list(),
+        pub schedules: Option<usize>,
+        pub max_time: Option<Time>,
+        pub keep_going: bool,
+        pub name: Option<String>,
+        pub cache: Option<PathBuf>,
+        pub faults: Option<Vec<String>>,
+        #[serde(deserialize_with = "list")]
+        pub with_faults: Vec<String> => text_or_list(),
+        #[serde(deserialize_with = "list")]
+        pub without_faults: Vec<String> => text_or_list(),
+        pub replicas: Option<u8>,
+        pub nodes: Option<u8>,
+        pub without_controllers: bool,
+        pub timeout: Option<Time>,
+        pub seed: Option<u64>,
+        #[serde(deserialize_with = "list")]
+        pub env: Vec<String> => text_or_list(),
+        pub service_account: Option<String>,
+        pub webhook_port: Option<u16>,
+        /// The outside systems of `--stand-in`.
+        pub stand_in: Vec<StandIn>,
+        pub busy_limit: Option<Time>,
+        pub without_namespaces: bool,
+        pub replay: Option<String>,
+        pub jobs: Option<usize>,
+        pub through: Option<String>,
+        pub worker_timeout: Option<Time>,
+    }
 }
 
 /// A step of the workload.
@@ -90,37 +100,55 @@ pub enum Step {
     Delete(PathBuf),
 }
 
-/// A condition in CEL.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Check {
-    pub name: Option<String>,
-    pub expression: String,
-    /// Whether it has to hold after every write, and not only at the end.
-    #[serde(default)]
-    pub always: bool,
+impl Described for Step {
+    fn schema() -> Value {
+        let only = |key: &str| table([(key.to_owned(), PathBuf::schema())]);
+        json!({ "anyOf": [only("apply"), only("delete")], "minProperties": 1 })
+    }
 }
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct StandIn {
-    pub name: String,
-    pub port: u16,
-    #[serde(deserialize_with = "words")]
-    pub command: Vec<String>,
-    pub directory: Option<PathBuf>,
-    /// The path that returns its state.
-    pub state: Option<String>,
-}
+tables! {
+    /// A condition in CEL.
+    #[derive(Clone, Debug, Deserialize, Serialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Check {
+        /// The name in reports. The default is the expression.
+        pub name: Option<String>,
+        /// The condition in CEL.
+        pub expression: String,
+        /// Whether it has to hold after every write, and not only at the end.
+        #[serde(default)]
+        pub always: bool,
+    }
 
-/// What runs for an image.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Image {
-    pub name: Option<String>,
-    #[serde(deserialize_with = "split_words")]
-    pub command: Vec<String>,
-    pub directory: Option<PathBuf>,
+    #[derive(Clone, Debug, Deserialize, Serialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct StandIn {
+        /// The name of the outside system.
+        pub name: String,
+        /// The port on which it serves HTTP.
+        pub port: u16,
+        /// Its program: a list of words, or one line for the shell.
+        #[serde(deserialize_with = "words")]
+        pub command: Vec<String> => text_or_list(),
+        /// The working directory of the command. The default is the folder of this file.
+        pub directory: Option<PathBuf>,
+        /// The path that returns its state as JSON.
+        pub state: Option<String>,
+    }
+
+    /// What runs for an image.
+    #[derive(Clone, Debug, Deserialize, Serialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Image {
+        /// The [name of the image](anatomy-test.md#images), unless the manifests have only one.
+        pub name: Option<String>,
+        /// A program, a folder or an image archive, followed by arguments: a list of words, or one line.
+        #[serde(deserialize_with = "split_words")]
+        pub command: Vec<String> => text_or_list(),
+        /// The working directory of the command. The default is the folder of this file.
+        pub directory: Option<PathBuf>,
+    }
 }
 
 impl Image {
@@ -161,6 +189,12 @@ impl Date {
     }
 }
 
+impl Described for Date {
+    fn schema() -> Value {
+        String::schema()
+    }
+}
+
 impl TryFrom<String> for Date {
     type Error = String;
 
@@ -179,6 +213,12 @@ impl From<Date> for String {
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Time(pub Duration);
+
+impl Described for Time {
+    fn schema() -> Value {
+        String::schema()
+    }
+}
 
 impl TryFrom<String> for Time {
     type Error = String;

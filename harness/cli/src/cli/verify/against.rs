@@ -46,6 +46,12 @@ pub fn verify(args: &VerifyArgs, program: &str, spawn: &Execute<'_>) -> Result<u
         return Err(CliError::Failed(error));
     }
     let rows = fidelity::compare(&scenario, &outcomes[0], &outcomes[1]);
-    output::print_result(&terminal::fidelity_table(&scenario, &Vec::from_iter(seeds), &rows));
+    let observations = rows.iter().map(|fidelity::Row { what, sides: [model, real], agrees }| {
+        serde_json::json!({ "what": what, "simulated": model, "real": real, "agrees": agrees })
+    });
+    args.json.print_summary(
+        &serde_json::json!({ "observations": Vec::from_iter(observations) }),
+        || terminal::fidelity_table(&scenario, &Vec::from_iter(seeds), &rows),
+    )?;
     Ok(u8::from(rows.iter().any(|row| !row.agrees)))
 }

@@ -3,26 +3,33 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use harness_explore::laws::{Broken, Case, Checker, Law};
 use harness_explore::runs::Execute;
 use harness_scenario::escape::{shell, terminal};
+use serde_json::json;
 
+use crate::cli::args::VerifyArgs;
 use crate::cli::error::CliError;
 use crate::cli::{output, request};
 
 /// The number of cases of each law that are shrunk. Further ones usually have the same reason.
 const SHRUNK_MAX: usize = 3;
 
-/// Checks the cases with these numbers, and saves those that break a law in `folder`.
+/// Checks the cases with these numbers, and saves those that break a law in the folder of `--out`.
 pub fn verify(
+    args: &VerifyArgs,
     numbers: Range<u64>,
-    folder: &Path,
-    jobs: usize,
     execute: &Execute<'_>,
 ) -> Result<u8, CliError> {
+    let (folder, jobs) = (&args.out, args.workers.jobs());
+    let print = |text: &str| {
+        if !args.json.is_printed() {
+            output::print_result(text);
+        }
+    };
     std::fs::create_dir_all(folder)
         .map_err(|error| request::unwritable("--out", folder, &error))?;
     let checker = Checker { execute, shell: &run_in_shell };
@@ -50,12 +57,14 @@ pub fn verify(
     bar.finish_and_clear();
 
     let mut page = format!("{count} random scenarios\n\n   held  broken  law\n");
+    let (mut laws, mut saved) = (Vec::new(), Vec::new());
     for law in Law::ALL {
         let (held, broken) =
             (held.get(&law).unwrap_or(&0), broken.get(&law).map_or(0, BTreeMap::len));
         let _ = writeln!(page, "{held:>7} {broken:>7}  {}", law.describe());
+        laws.push(json!({ "law": law.describe(), "held": held, "broken": broken }));
     }
-    output::print_result(&page);
+    print(&page);
 
     let first = broken.values().flat_map(|cases| cases.iter().take(SHRUNK_MAX));
     let shrink = |(number, found): (&u64, &Broken)| {
@@ -66,8 +75,14 @@ pub fn verify(
         shrunk.insert(number, case);
     });
     for (number, (case, found)) in shrunk {
-        output::print_result(&save(folder.join(format!("random-{number}.toml")), &case, &found)?);
+        let path = folder.join(format!("random-{number}.toml"));
+        let (law, evidence, file) = (found.law.describe(), &found.evidence, path.to_string_lossy());
+        saved.push(
+            json!({ "law": law, "evidence": evidence, "file": file, "set": case.settings() }),
+        );
+        print(&save(path, &case, &found)?);
     }
+    args.json.print_summary(&json!({ "laws": laws, "saved": saved }), String::new)?;
     Ok(u8::from(!broken.is_empty()))
 }
 
