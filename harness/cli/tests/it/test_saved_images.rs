@@ -20,7 +20,7 @@ fn build(options: &str) -> String {
 
 #[test]
 fn image_runs_in_each_form_that_skopeo_saves_and_with_each_compression() {
-    if !["umoci", "skopeo", "xz", "bzip2"].into_iter().all(requires) {
+    if !["umoci", "skopeo", "xz"].into_iter().all(requires) {
         return;
     }
     let copy = "skopeo --insecure-policy --tmpdir . copy -q oci:image:1";
@@ -31,7 +31,6 @@ fn image_runs_in_each_form_that_skopeo_saves_and_with_each_compression() {
         ("a", format!("{copy} --dest-compress-format zstd oci-archive:a:1")),
         ("a", format!("{copy} --additional-tag app:2 docker-archive:a:app:1")),
         ("a.xz", format!("{copy} docker-archive:a && xz -0 a")),
-        ("a.bz2", format!("{copy} oci-archive:a && bzip2 -1 a")),
     ];
     let build = build(
         "--config.entrypoint sh --config.cmd=-c --config.cmd 'echo /data/* $(stat -c %Y /data/seed)'",

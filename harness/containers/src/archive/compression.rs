@@ -1,8 +1,8 @@
-//! The compressions that `docker load` reads. The first bytes of a file decide, and not its name or its media type.
+//! The compressions of an archive or a layer. The first bytes of a file decide, and not its name or its media type.
 
 use std::fmt;
 use std::fs::File;
-use std::io::{BufReader, Read};
+use std::io::{self, BufReader, Read};
 
 use super::zstd;
 
@@ -31,14 +31,18 @@ impl Compression {
     }
 
     /// Reads all streams of a file. Parallel compressors write many.
-    pub fn read(self, file: File) -> Box<dyn Read> {
+    pub fn read(self, file: File) -> io::Result<Box<dyn Read>> {
         let file = BufReader::new(file);
-        match self {
+        Ok(match self {
             Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(file)),
             Compression::Zstd => Box::new(zstd::Decoder::new(file)),
             Compression::Xz => Box::new(lzma_rust2::XzReader::new(file, true)),
-            Compression::Bzip2 => Box::new(bzip2::bufread::MultiBzDecoder::new(file)),
-        }
+            Compression::Bzip2 => {
+                return Err(io::Error::other(
+                    "bzip2 is not supported; unpack it with `bunzip2`, or use gzip, zstd or xz",
+                ));
+            }
+        })
     }
 }
 

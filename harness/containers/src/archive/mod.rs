@@ -155,7 +155,7 @@ fn decompress(file: File, scratch: &Path) -> io::Result<File> {
     let Some(compression) = Compression::of(&head(&file)?) else { return Ok(file) };
     let mut plain = File::create_new(scratch)?;
     fs::remove_file(scratch)?;
-    io::copy(&mut compression.read(file), &mut plain).map_err(|error| match error.kind() {
+    io::copy(&mut compression.read(file)?, &mut plain).map_err(|error| match error.kind() {
         io::ErrorKind::StorageFull => io::Error::other("its files do not fit into the memory"),
         _ => explain(format_args!("its {compression} data is damaged or cut short"), &error),
     })?;

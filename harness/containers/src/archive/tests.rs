@@ -273,6 +273,7 @@ fn archive_that_is_damaged_names_the_cause() {
     let of_config = |config| saved(std::slice::from_ref(&layer), &config);
     for (archive, cause) in [
         (b"<html>".to_vec(), "it is no tar file"),
+        (b"BZh91AY&SY".to_vec(), "bzip2 is not supported"),
         (Vec::new(), "neither manifest.json nor index.json"),
         (of_layer(&layer)[..1000].to_vec(), "it is cut short in \"0/layer.tar\""),
         (of_layer(&layer[..1100]), "layer 1 (0/layer.tar): it is cut short in \"a\""),

@@ -241,7 +241,7 @@ fn for_each_entry(
         let mut entry = entry.map_err(|_| match &previous {
             Some(path) => io::Error::other(format!("it is damaged or cut short after {path:?}")),
             None => io::Error::other(
-                "it is no tar file, either plain or compressed with gzip, zstd, xz or bzip2",
+                "it is no tar file, either plain or compressed with gzip, zstd or xz",
             ),
         })?;
         let (path, kind) = (plain(&entry.path()?), entry.header().entry_type());
