@@ -70,7 +70,8 @@ fn code(page: &str) -> Vec<String> {
 
 #[test]
 fn commands_in_the_manual_have_only_their_own_flags() {
-    let folders = ["", "docs", "docs/fidelity", "docs/incidents", "docs/real-programs"];
+    let folders =
+        ["", "docs", "docs/contributors", "docs/fidelity", "docs/incidents", "docs/real-programs"];
     let entries =
         folders.iter().flat_map(|name| Path::new(ROOT).join(name).read_dir().expect("a folder"));
     let paths = entries.map(|entry| entry.expect("an entry").path());
@@ -103,7 +104,7 @@ fn flags_on_the_pages_of_the_program_exist() {
         "analyses",
         "anatomy-test",
         "commands",
-        "how-anatomy-is-tested",
+        "contributors/how-anatomy-is-tested",
         "many-machines",
         "real-programs",
         "scenarios",
