@@ -72,10 +72,8 @@ fn search(file: &[u8], patterns: &[String]) -> Option<Sites> {
     let code = |start: u64, it: &Function| text.get(start.checked_add(it.offset)? as usize..);
     let sample: Vec<_> = functions.iter().step_by(functions.len().div_ceil(SAMPLES)).collect();
     let matches = |start: &u64| sample.iter().filter_map(|it| prologue(code(*start, it)?)).count();
-    let start = (0..FOREIGN_CODE_MAX)
-        .step_by(ALIGNMENT)
-        .max_by_key(matches)
-        .filter(|it| matches(it) >= sample.len() / 2)?;
+    let start =
+        (0..FOREIGN_CODE_MAX).step_by(ALIGNMENT).find(|it| matches(it) >= sample.len() / 2)?;
     let first = section.sh_addr(endian).wrapping_add(start).wrapping_sub(header.e_entry(endian));
 
     // The stub lies in the rest of the last page of the code, or else replaces a function for debuggers.

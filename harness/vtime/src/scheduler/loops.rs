@@ -22,8 +22,8 @@ const STEPS_MIN: usize = 48;
 /// The passes that have to be equal. A counter in memory changes the parity flag in a pattern that never occurs three
 /// times in a row.
 const PASSES: usize = 3;
-/// The same time after which any thread is preempted. Once the run is not exact, less patience costs nothing.
-const SLICE: Duration = Duration::from_secs(3);
+/// The same time after which any thread is preempted, once the run is not exact and less patience costs nothing. Until
+/// then it is half of the limit on CPU time, because a long computation looks the same.
 const SLICE_WITHOUT_EXACTNESS: Duration = Duration::from_millis(100);
 /// The flags of the processor that single steps set.
 const STEP_FLAGS: u64 = 1 << 8 | 1 << 16;
@@ -53,7 +53,12 @@ impl Scheduler {
         let used = cpu_time.saturating_sub(slice.cpu_time);
         let look = LOOKS.get(slice.looks).filter(|(time, _)| used >= *time || thread.loops > 0);
         let is_overdue = can_preempt
-            && used >= if self.doubt.is_none() { SLICE } else { SLICE_WITHOUT_EXACTNESS };
+            && used
+                >= if self.doubt.is_none() {
+                    self.settings.busy_limit / 2
+                } else {
+                    SLICE_WITHOUT_EXACTNESS
+                };
         if look.is_none() && !is_overdue || thread.task.status().is_none_or(|it| it.is_exiting) {
             return Ok(());
         }

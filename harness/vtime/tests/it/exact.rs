@@ -58,7 +58,9 @@ fn spinning_goroutine_is_preempted_exactly() {
 
 #[test]
 fn spin_that_counts_its_passes_ends_and_is_not_exact() {
-    assert_eq!(with_seed(program("counts"), 1), (vec![], false));
+    let mut launch = program("counts");
+    launch.busy_limit(Duration::from_secs(4));
+    assert_eq!(with_seed(launch, 1), (vec![], false));
 }
 
 #[test]
