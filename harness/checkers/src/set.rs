@@ -43,7 +43,7 @@ pub fn check<'e>(
         let mut found = Vec::from_iter(found.map(|(element, it)| (it.1, *element)));
         found.sort_unstable();
         let named = found.iter().take(NAMED_MAX).map(|(_, it)| String::from_utf8_lossy(it));
-        let more = if found.len() > NAMED_MAX { ", …" } else { "" };
+        let more = if found.len() > NAMED_MAX { " and more" } else { "" };
         let text = format!("{}: {}{more}", text(found.len()), Vec::from_iter(named).join(", "));
         let data_loss = !is_read;
         (!found.is_empty()).then(|| Violation { checker: NAME.to_owned(), text, data_loss })

@@ -49,7 +49,7 @@ pub(crate) struct Violation {
     pub subjects: Vec<String>,
     /// The settings that together accept the run. Empty if there are none.
     pub remedies: Vec<Remedy>,
-    /// Whether the check itself is wrong.
+    /// Whether one of its checks is itself wrong.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_mistake: bool,
 }
@@ -71,6 +71,7 @@ impl Violation {
     pub fn and(mut self, other: Violation) -> Self {
         self.details.push(format!("also, {}", other.title));
         self.details.extend(other.details.iter().map(|detail| format!("  {detail}")));
+        self.is_mistake |= other.is_mistake;
         self.symptoms.extend(other.symptoms);
         self.subjects.extend(other.subjects);
         if self.remedies.is_empty() || other.remedies.is_empty() {
