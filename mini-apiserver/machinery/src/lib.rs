@@ -5,6 +5,8 @@
 //! tables in `data/`; those of custom resources can come from their definitions.
 
 pub mod apply;
+#[doc(hidden)]
+pub mod autoscaling;
 mod bounds;
 pub mod conversion;
 pub mod cron;

@@ -74,6 +74,13 @@ pub(super) fn of_manifests(scenario: &Scenario) -> Vec<String> {
         };
         all.push(format!("{} {why}", describe_object(object)));
     }
+    all.extend(objects.iter().filter_map(|it| {
+        Some(format!(
+            "{} {}",
+            describe_object(it),
+            apimachinery::autoscaling::obstacle(it, &objects)?
+        ))
+    }));
     all
 }
 

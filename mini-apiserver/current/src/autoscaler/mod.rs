@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use apimachinery::Resource;
+use apimachinery::{Resource, autoscaling};
 use harness_env::Env;
 use mini_apiserver_common::election::format_time;
 use mini_apiserver_common::rest_client::accessors::{self, items, number, text};
@@ -42,15 +42,41 @@ pub async fn run(
         sleep(PERIOD).await;
         let all = scalers.store.all();
         histories.retain(|uid, _| all.iter().any(|scaler| accessors::uid(scaler) == uid));
-        for scaler in all {
-            let history = histories.entry(accessors::uid(&scaler).to_owned()).or_default();
-            let result = reconcile(&env, &client, &scaler, &pods.store, history, &metrics).await;
+        for scaler in &all {
+            // Kubernetes stops all autoscalers whose pods overlap, apart from their bounds.
+            let is_ambiguous = autoscaling::has_rival(scaler, all.iter().map(|it| &**it));
+            let history = histories.entry(accessors::uid(scaler).to_owned()).or_default();
+            let metrics = |pod: &Value| if is_ambiguous { None } else { metrics(pod) };
+            let result = reconcile(&env, &client, scaler, &pods.store, history, &metrics).await;
             if let Err(error) = result {
-                let key = accessors::key(&scaler);
+                let key = accessors::key(scaler);
                 tracing::debug!(kind = "autoscaler.failed", "cannot scale for {key}: {error}");
             }
         }
     }
+}
+
+fn pod_resource() -> &'static Resource {
+    Resource::builtin().iter().find(|it| it.id() == ("", "pods")).expect("a built-in resource")
+}
+
+/// Returns the path of the scale of a target, if its kind has one.
+async fn scale_path(
+    client: &Client,
+    namespace: &str,
+    target: &Value,
+) -> Result<Option<String>, Error> {
+    let (version, name) = (text(target, "/apiVersion"), text(target, "/name"));
+    if let Some(resource) = autoscaling::built_in_target(target) {
+        return Ok(Some(format!("{}/scale", resource.path(namespace, name))));
+    }
+    let discovery = client.get(&format!("/apis/{version}")).await?;
+    let mut resources = items(&discovery, "/resources").iter();
+    let plural =
+        resources.find(|it| it["kind"] == target["kind"] && !text(it, "/name").contains('/'));
+    Ok(plural.map(|it| {
+        format!("/apis/{version}/namespaces/{namespace}/{}/{name}/scale", text(it, "/name"))
+    }))
 }
 
 async fn reconcile(
@@ -62,13 +88,10 @@ async fn reconcile(
     metrics: &(impl Fn(&Value) -> Option<Usage> + Sync),
 ) -> Result<(), Error> {
     let (namespace, spec) = (accessors::namespace(scaler), &scaler["spec"]);
-    let (kind, name) = (text(spec, "/scaleTargetRef/kind"), text(spec, "/scaleTargetRef/name"));
-    let mut resources = Resource::builtin().iter();
-    let Some(resource) = resources.find(|it| it.kind == kind && it.subresource("scale").is_some())
-    else {
+    let name = text(spec, "/scaleTargetRef/name");
+    let Some(path) = scale_path(client, namespace, &spec["scaleTargetRef"]).await? else {
         return Ok(());
     };
-    let path = format!("{}/scale", resource.path(namespace, name));
     let scale = client.get(&path).await?;
     let current = number(&scale, "/spec/replicas").unwrap_or(0);
     let min = number(spec, "/minReplicas").unwrap_or(1);
@@ -80,13 +103,14 @@ async fn reconcile(
         current.clamp(min, max)
     } else {
         let selector = text(&scale, "/status/selector");
-        let labels = apimachinery::selector::Selector::parse(selector, "", resource);
+        let labels = apimachinery::selector::Selector::parse(selector, "", pod_resource());
         let mut own = pods.namespace(namespace);
         own.retain(|pod| {
-            labels.as_ref().is_ok_and(|it| it.matches_labels(&pod["metadata"]["labels"]))
+            !selector.is_empty()
+                && labels.as_ref().is_ok_and(|it| it.matches_labels(&pod["metadata"]["labels"]))
         });
         let own: Vec<_> = own.iter().map(|pod| (&**pod, metrics(pod))).collect();
-        match proposal::of_all(items(spec, "/metrics"), &own, current, env.wall().unix()) {
+        match proposal::of_all(spec, &own, current, env.wall().unix()) {
             Some(proposed) => {
                 history.limit(&spec["behavior"], current, proposed, Instant::now()).clamp(min, max)
             }

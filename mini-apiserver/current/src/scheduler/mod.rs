@@ -8,7 +8,7 @@
 mod cluster;
 mod decision;
 mod filter;
-mod pod;
+pub(crate) mod pod;
 mod pod_affinity;
 mod preemption;
 mod queue;

@@ -10,7 +10,7 @@ use mini_apiserver_common::rest_client::informer::Store;
 use serde_json::{Value, json};
 
 /// Billionths of each resource.
-pub(super) type Amounts = BTreeMap<String, i128>;
+pub(crate) type Amounts = BTreeMap<String, i128>;
 /// Protocol, port and address.
 pub(super) type HostPort = (String, i64, String);
 
@@ -162,7 +162,7 @@ pub(super) fn amount(amounts: &Amounts, name: &str) -> i128 {
 
 /// Returns the most that a pod needs at any time (`PodRequests` of `k8s.io/component-helpers`). An
 /// init container runs beside the sidecars before it; the other containers run beside all sidecars.
-fn requests(pod: &Value, defaults: &[(&str, i128)]) -> Amounts {
+pub(crate) fn requests(pod: &Value, defaults: &[(&str, i128)]) -> Amounts {
     let of = |container: &Value| {
         let mut requests = amounts(&container["resources"]["requests"]);
         for (name, default) in defaults {
