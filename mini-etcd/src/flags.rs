@@ -17,8 +17,8 @@ use jiff::SignedDuration;
 /// The shortest interval of progress notifications (etcd 3.5 v3rpc/watch.go `minWatchProgressInterval`).
 const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
-/// A small etcd. The flags are etcd's, with one dash or two. URLs are http://ADDRESS:PORT, with an
-/// IP address or `localhost`, or unix://PATH.
+/// A small etcd. The flags are etcd's, with one dash or two. URLs are `http://ADDRESS:PORT`, with an
+/// IP address or `localhost`, or `unix://PATH`.
 /// Variables can replace flags: `ETCD_DATA_DIR` stands for `--data-dir`.
 #[derive(Parser)]
 #[command(version, args_override_self = true)]

@@ -27,8 +27,8 @@ fn received(fault: Fault) -> (Vec<u8>, u64) {
         let fault = world.begin(fault);
         world.start("a", "writer", move |env| async move {
             let port = env.bind_datagrams(PORT).unwrap();
-            for number in 0..200 {
-                if number % 20 == 0 {
+            for number in 0..200_u8 {
+                if number.is_multiple_of(20) {
                     sleep(Duration::from_secs(1)).await;
                 }
                 port.send(to, vec![number]);
