@@ -100,6 +100,6 @@ fn workers(args: &WorkerArgs) -> Workers {
         },
         build: request::program_hash(),
         launcher: args.through.clone(),
-        timeout: args.timeout,
+        timeout: args.timeout(),
     }
 }

@@ -42,7 +42,7 @@ pub fn verify(args: &VerifyArgs, runner: Runner, spawn: &Execute<'_>) -> Result<
     let mut pairs = compare(&request, seeds, jobs, runner, spawn);
     if let Some(pair) = pairs.iter_mut().find(|pair| pair.needs_calls) {
         let request = Request { seed: pair.seed, ..request };
-        pair.text += &calls::difference(&request, args.workers.timeout);
+        pair.text += &calls::difference(&request, args.workers.timeout());
     }
     let page = || pairs.iter().map(|pair| pair.text.as_str()).collect();
     args.json.print_summary(&serde_json::json!({ "seeds": pairs }), page)?;

@@ -233,7 +233,8 @@ time.sleep(1e6)
     let role =
         "{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: a b}}";
     let setup = format!(r#"cd "$OUT"; echo '{program}' >p.py; echo '{role}' >r.yaml"#);
-    let test = "anatomy test --apply r.yaml --timeout 1m --faults server-error --json";
+    let test =
+        "anatomy test --apply r.yaml --timeout 1m --faults server-error --schedules 1 --json";
     let failure = &shell(&format!("{setup}; {test} -- python3 p.py")).json()["failure"];
     assert_eq!(failure["schedule"], "server-error@POST clusterroles/edit,%20%20and%20view");
     let replay = failure["command"].as_str().expect("a command");

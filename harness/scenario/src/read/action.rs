@@ -226,7 +226,7 @@ mod tests {
             let inventory = Inventory {
                 system,
                 zones: Vec::new(),
-                machines: vec![("etcd", 3)],
+                machines: vec![("etcd", 3), ("node", 3)],
                 has_etcd: true,
                 named: Vec::new(),
                 services: Default::default(),

@@ -37,12 +37,20 @@ pub struct WorkerArgs {
     #[arg(long, value_name = "CMD...")]
     pub through: Option<String>,
     /// Restart a run that takes more real time than this; the command fails after three attempts
-    #[arg(long = "worker-timeout", visible_alias = "timeout", value_name = "DURATION", default_value = "1h",
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = value_parsers::timeout)]
+    worker_timeout: Duration,
+    /// The same as --worker-timeout
+    #[arg(long, value_name = "DURATION", conflicts_with = "worker_timeout",
           value_parser = value_parsers::timeout)]
-    pub timeout: Duration,
+    timeout: Option<Duration>,
 }
 
 impl WorkerArgs {
+    /// Returns the real time after which a worker is lost.
+    pub fn timeout(&self) -> Duration {
+        self.timeout.unwrap_or(self.worker_timeout)
+    }
+
     /// Returns the number of parallel runs.
     pub fn jobs(&self) -> usize {
         self.jobs.unwrap_or_else(pool::default_jobs)

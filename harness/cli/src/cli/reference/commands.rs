@@ -76,9 +76,6 @@ fn row(arg: &Arg) -> Vec<String> {
     }
     text.extend(arg.is_required_set().then_some(" Required."));
     text.extend(arg.get_env().map(|name| format!(" Variable: `{}`.", name.display())));
-    text.extend(
-        arg.get_visible_aliases().into_iter().flatten().map(|name| format!(" Also `--{name}`.")),
-    );
     vec![names, text]
 }
 
@@ -105,8 +102,10 @@ pub fn list() -> String {
 /// Returns a section for each command but `test`.
 pub fn options() -> String {
     let all = Vec::from_iter(groups().into_iter().flat_map(|it| it.1).filter(|it| it.0 != "test"));
-    let flags =
-        all.iter().flat_map(|(_, command)| arguments(command)).filter(|arg| !arg.is_positional());
+    let flags = all
+        .iter()
+        .flat_map(|(_, command)| arguments(command))
+        .filter(|arg| !arg.is_positional() && !arg.is_required_set());
     let rows = Vec::from_iter(flags.map(row));
     let mut shared: Vec<Vec<String>> = Vec::new();
     for row in &rows {
