@@ -37,9 +37,12 @@ enum Kind {
 /// The device, the inode and one of its times.
 type Key = ([u64; 2], Kind);
 
-/// The virtual times of the files of a run, each with the real one that it replaces. Clones share them.
+/// The real time, once we have seen it, and the virtual one that replaces it.
+type Date = (Option<Duration>, Duration);
+
+/// The times of the files of a run. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Dates(Arc<Lock<BTreeMap<Key, (Option<Duration>, Duration)>>>);
+pub(crate) struct Dates(Arc<Lock<BTreeMap<Key, Date>>>);
 
 impl Dates {
     /// Returns the time that a program sees for a real one.

@@ -12,6 +12,7 @@ use harness_env::Env;
 use harness_scenario::outcome::event_kind::{PROGRAM_EXITED, PROGRAM_WARNING};
 use harness_scenario::{Action, ObjectAction, Scenario};
 use harness_sim::World;
+use harness_vtime::Exit;
 use mini_apiserver::rest_client::accessors;
 use mini_apiserver::tls::Acceptor;
 use serde_json::Value;
@@ -147,9 +148,9 @@ pub(crate) async fn follow(notices: &mut UnboundedReceiver<Notice>) -> String {
     loop {
         match notices.recv().await.expect("the runtime has a sender") {
             Notice::Line(container, _, line) => {
-                tracing::debug!(kind = "program.output", container = container.label, "{line}");
+                tracing::info!(kind = "program.output", container = container.label, "{line}");
             }
-            Notice::Exited(container, ..) if container.is_task => {}
+            Notice::Exited(container, _, Exit::Status(0)) if container.is_task => {}
             Notice::Exited(container, _, exit) => {
                 let pod = accessors::key(&container.pod());
                 tracing::info!(kind = PROGRAM_EXITED, pod, "{} ends: {exit}", container.label);
