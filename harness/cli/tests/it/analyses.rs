@@ -192,7 +192,7 @@ fn wrong_usage_is_rejected_with_its_place_and_the_allowed_values() {
     let severities = "allowed: degraded, partial, total, data-loss";
     assert_rejected(&["fuzz", "quiet-etc"], &["quiet-etc", "did you mean `quiet-etcd`?"]);
     assert_rejected(&["fuzz", &small, "--target", "awful"], &["--target", severities]);
-    assert_rejected(&["fuzz", &small, "--seeds", "3"], &["--seeds", "A..B"]);
+    assert_rejected(&["fuzz", &small, "--seeds", "3.."], &["--seeds", "A..B"]);
     assert_rejected(&["fuzz", &small, "--set", "power-loss=no"], &["--set", "allowed: off, on"]);
     // The cache must be a folder.
     assert_rejected(&["fuzz", &small, "--cache", &small], &["--cache", &small]);
