@@ -1,4 +1,4 @@
-//! Sets: the last read returns every element that was acknowledged before it, and none that nobody added.
+//! Sets: the last read returns every element that was acknowledged before it, and only elements that a client added.
 //!
 //! This is the checker `set` of Jepsen, with two differences. An element whose addition ended after the read began may
 //! be missing, and one whose additions have all failed must be.

@@ -1,6 +1,6 @@
 //! A folder to which tar files are applied, as `layer.md` of the OCI image specification says.
 //!
-//! No link and no `..` leads out of it. All files belong to our user, who can read them, and devices are left out.
+//! No link and no `..` leads out of it. All files are readable and belong to our user, and devices are left out.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
