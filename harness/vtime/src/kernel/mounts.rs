@@ -112,7 +112,7 @@ pub(crate) fn create_store() -> io::Result<[OwnedFd; 4]> {
 
 /// Shows the processes of this namespace, or else those of `source`. Nothing of the machine can be written there.
 ///
-/// The kernel judges a write to its settings by the user outside of the namespace, who can be root. That user can also
+/// The kernel judges a write to its settings by the user outside of the namespace, possibly root. That user can also
 /// change the mode of any entry, for the whole machine.
 pub(super) fn mount_processes(source: &CStr, target: &CStr) -> Result<(), Errno> {
     let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;

@@ -1,4 +1,4 @@
-//! The staff of etcd without Kubernetes, who work with `etcdctl`.
+//! The steps that the staff take with `etcdctl`, in a scenario without Kubernetes.
 
 pub mod chaos;
 pub mod final_checks;
