@@ -3,34 +3,7 @@
 /// The characters of the names and hashes that Kubernetes generates (apimachinery `rand.String`).
 const GENERATED: &str = "bcdfghjklmnpqrstvwxz2456789";
 
-/// Returns a text with line feeds. Windows saves UTF-16, and byte order marks can also stand between joined files.
-pub(crate) fn decode(content: &[u8]) -> Option<String> {
-    let wide = |unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = content.as_chunks();
-        String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>())
-            .ok()
-            .filter(|_| rest.is_empty())
-    };
-    let text = match content {
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => wide(u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => wide(u16::from_be_bytes)?,
-        _ => String::from_utf8(content.to_vec()).ok()?,
-    };
-    let text = text.replace("\r\n", "\n").replace('\r', "\n").replace("\n\u{feff}", "\n");
-    Some(text.trim_start_matches('\u{feff}').to_owned())
-}
-
-/// Returns whether a pattern, in which `*` stands for any text, matches the whole text.
-pub(crate) fn matches(pattern: &str, text: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else { return pattern == text };
-    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = text.strip_prefix(first).and_then(|text| text.strip_suffix(last));
-    inner
-        .and_then(|inner| {
-            middle.split('*').try_fold(inner, |it, part| Some(it.split_once(part)?.1))
-        })
-        .is_some()
-}
+pub(crate) use mini_apiserver::kubelet::matches_pattern as matches;
 
 /// Replaces the generated suffixes, hashes and uids in a name by `*`. Another build of a program has other ones.
 pub(crate) fn without_random(name: &str) -> String {

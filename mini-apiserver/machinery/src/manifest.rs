@@ -1,9 +1,18 @@
-//! The objects in the text of a manifest, with their lines.
+//! The objects in the text of a manifest, with their lines, and the order of their installation.
+
+mod encoding;
+mod folder;
 
 use saphyr_parser::{Event, Parser};
 use serde_json::Value;
 
 use crate::{text_of, yaml};
+pub use encoding::{decode, normalize};
+pub use folder::Listing;
+
+/// The kinds that others refer to, in the order in which they are created.
+const FIRST_KINDS: &str = "Namespace CustomResourceDefinition Node PriorityClass StorageClass ResourceQuota LimitRange \
+                           ServiceAccount Secret ConfigMap ClusterRole ClusterRoleBinding Role RoleBinding";
 
 /// The metadata that belongs to an object in another cluster.
 const SET_BY_SERVER: [&str; 5] =
@@ -108,6 +117,24 @@ fn add(mut document: Value, push: &mut dyn FnMut(Value)) -> Result<(), &'static 
         }
     }
     Ok(())
+}
+
+/// Returns the key by which objects are sorted for their installation. Its first part orders what a cluster requires:
+/// namespaces and definitions come first, and webhooks last, so that they do not hold up their own pods.
+pub fn rank(object: &Value) -> (usize, usize) {
+    let kind = text_of(object, "kind");
+    let place = FIRST_KINDS.split(' ').position(|it| it == kind).unwrap_or(usize::MAX);
+    (if kind.ends_with("WebhookConfiguration") { 3 } else { place.min(2) }, place)
+}
+
+/// Returns the occasions at which Helm creates an object, if it is a hook of a chart.
+pub fn hooks(object: &Value) -> Option<&str> {
+    object["metadata"]["annotations"]["helm.sh/hook"].as_str()
+}
+
+/// Returns whether `helm install` creates an object. `helm template` also prints the hooks for tests and deletions.
+pub fn is_installed(object: &Value) -> bool {
+    hooks(object).is_none_or(|list| list.split(',').any(|it| it.trim().ends_with("-install")))
 }
 
 /// Returns the line of a field such as `spec.ports[0].name` in the document that begins at the line `first`. For a

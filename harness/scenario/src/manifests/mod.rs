@@ -15,24 +15,6 @@ pub use resources::ApiResource;
 pub(crate) use workloads::selects;
 pub use workloads::{InstalledWorkload, main_container, server_containers};
 
-/// The kinds that others refer to, in the order in which they are created. All others follow.
-const FIRST_KINDS: [&str; 14] = [
-    "Namespace",
-    "Node",
-    "CustomResourceDefinition",
-    "PriorityClass",
-    "StorageClass",
-    "ResourceQuota",
-    "LimitRange",
-    "ServiceAccount",
-    "Secret",
-    "ConfigMap",
-    "ClusterRole",
-    "ClusterRoleBinding",
-    "Role",
-    "RoleBinding",
-];
-
 /// The manifests of a scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
@@ -72,12 +54,6 @@ fn items<'v>(object: &'v Value, pointer: &str) -> &'v [Value] {
     object.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
-/// Whether `helm install` leaves an object out: it is a hook of a test, an upgrade or a removal.
-pub(crate) fn is_later_hook(object: &Value) -> bool {
-    let hook = object["metadata"]["annotations"]["helm.sh/hook"].as_str();
-    hook.is_some_and(|events| !events.contains("install"))
-}
-
 impl Manifests {
     /// Returns the objects of a checked manifest that the cluster can have, each with its namespace, in the order of
     /// their creation.
@@ -96,14 +72,8 @@ impl Manifests {
             }
             Some(object)
         };
-        let mut all: Vec<_> =
-            objects.filter(|it| !is_later_hook(it)).filter_map(complete).collect();
-        all.sort_by_key(|object| {
-            let first = FIRST_KINDS.iter().position(|kind| object["kind"] == *kind);
-            // A webhook must not hold up its own pods.
-            let is_last = text(object, "/kind").ends_with("WebhookConfiguration");
-            (is_last, first.unwrap_or(FIRST_KINDS.len()))
-        });
+        let mut all: Vec<_> = objects.filter(manifest::is_installed).filter_map(complete).collect();
+        all.sort_by_key(manifest::rank);
         all
     }
 

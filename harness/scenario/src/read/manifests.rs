@@ -12,7 +12,7 @@ use super::arguments::Arguments;
 use super::file::{File, WrittenManifest};
 use super::texts::Text;
 use crate::error::{Problem, not_among, problem};
-use crate::manifests::{ApiResource, ImageProgram, InstalledWorkload, Manifests, is_later_hook};
+use crate::manifests::{ApiResource, ImageProgram, InstalledWorkload, Manifests};
 use crate::object_action::describe_object;
 use crate::{ObjectAction, Selection, SystemKind, placeholder};
 
@@ -99,7 +99,7 @@ fn parse(written: &Spanned<WrittenManifest>) -> Result<Vec<Located<'_>>, Problem
         let objects = objects.map_err(|wrong| problem(text.span(wrong.line), wrong.message))?;
         all.extend(objects.into_iter().map(|(line, object)| Located { object, text, line }));
     }
-    all.retain(|it| !is_later_hook(&it.object));
+    all.retain(|it| manifest::is_installed(&it.object));
     if all.is_empty() && !written.get_ref().texts.is_empty() {
         return Err(problem(written.span(), "the manifest has no objects"));
     }

@@ -6,8 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use apimachinery::manifest::Listing;
 use toml::{Spanned, Table, Value};
 
 use super::file::{self, File, WrittenManifest};
@@ -18,8 +19,6 @@ use crate::{TEXT_BYTES_MAX, read_text};
 
 /// The first position of other files: behind a scenario and its included file.
 const START: usize = 4 * TEXT_BYTES_MAX;
-/// The depth of folders at which a link must be leading in a circle.
-const DEPTH_MAX: usize = 16;
 
 /// A manifest.
 #[derive(Clone, Debug)]
@@ -131,9 +130,9 @@ impl Attachments {
             let lines = lines(raw, span.start).skip(skipped).collect();
             return Ok(vec![Text { content: String::new(), written: value.clone(), lines }]);
         }
-        let (mut paths, mut texts) = (Vec::new(), Vec::new());
+        let mut texts = Vec::new();
         let path = Path::new(from).parent().unwrap_or(Path::new("")).join(value);
-        list(&path, 0, &mut paths).map_err(|why| problem(span.clone(), why))?;
+        let paths = Listing::of(&path, false).map_err(|why| problem(span.clone(), why))?.files;
         if paths.is_empty() {
             let message = format!("{} has no file *.yaml, *.yml or *.json", path.display());
             return Err(problem(span, message));
@@ -206,50 +205,4 @@ impl Attachments {
 fn tables<'t>(all: &'t mut Table, key: &str) -> impl Iterator<Item = &'t mut Table> + use<'t> {
     let array = all.get_mut(key).and_then(Value::as_array_mut);
     array.into_iter().flatten().filter_map(Value::as_table_mut)
-}
-
-/// Adds a file, or the manifests below a folder in the order of their names.
-fn list(path: &Path, depth: usize, found: &mut Vec<PathBuf>) -> Result<(), String> {
-    let name = path.display();
-    if !path.is_dir() {
-        found.push(path.to_owned());
-        return Ok(());
-    }
-    if depth > DEPTH_MAX {
-        return Err(format!("{name}: the folders are nested more than {DEPTH_MAX} deep"));
-    }
-    if path.join("Chart.yaml").is_file() {
-        return Err(format!("{name} is a chart; use the output of `helm template`"));
-    }
-    let failed = |error: std::io::Error| format!("cannot read {name}: {error}");
-    let entries = std::fs::read_dir(path).map_err(failed)?.map(|entry| Ok(entry?.path()));
-    let mut paths = entries.collect::<std::io::Result<Vec<_>>>().map_err(failed)?;
-    paths.sort();
-    for path in paths {
-        let is_hidden = path.file_name().is_some_and(|it| it.as_encoded_bytes().starts_with(b"."));
-        let has_ending =
-            |end: &&str| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(end));
-        if !is_hidden
-            && (path.is_dir() || ["yaml", "yml", "json"].iter().any(has_ending))
-            && !is_plain_kustomization(&path)
-        {
-            list(&path, depth + 1, found)?;
-        }
-    }
-    Ok(())
-}
-
-/// Whether a file is a kustomization that only lists what lies in its own folder.
-fn is_plain_kustomization(path: &Path) -> bool {
-    let settings = || apimachinery::manifest::documents(&read_text(path).ok()?).ok()?.pop();
-    let is_plain =
-        |(key, value): (&String, &serde_json::Value)| match (key.as_str(), value.as_array()) {
-            ("resources", Some(all)) => all
-                .iter()
-                .all(|it| it.as_str().is_some_and(|it| !it.contains("..") && !it.contains(':'))),
-            (key, _) => ["apiVersion", "kind"].contains(&key),
-        };
-    path.file_stem().is_some_and(|stem| stem == "kustomization")
-        && settings()
-            .is_some_and(|(_, it)| it.as_object().is_some_and(|all| all.iter().all(is_plain)))
 }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::case::{Check, Step};
 use super::checks::GENERAL;
 use super::connections::{Connections, program};
-use super::installer::{is_installed, runs_operator};
+use super::installer::runs_operator;
 use super::mirror::ObjectCheck;
 use super::outside::Outside;
 use super::{Manifests, Objects, OperatorTest};
@@ -78,7 +78,10 @@ impl OperatorTest {
     /// As [`OperatorTest::install`], for manifests that are read already.
     pub fn install_manifests(mut self, manifests: Manifests) -> Self {
         let is_deployed = self.case.hosting.is_deployed();
-        let objects = manifests.objects.into_iter().filter(|it| !is_deployed || is_installed(it));
+        let objects = manifests
+            .objects
+            .into_iter()
+            .filter(|it| !is_deployed || apimachinery::manifest::is_installed(it));
         self.case.installed.objects.extend(objects);
         self.case.installed.warnings.extend(manifests.warnings);
         self

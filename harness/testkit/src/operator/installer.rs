@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use apimachinery::Resource;
+use apimachinery::{Resource, manifest};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -41,16 +41,6 @@ fn describe(object: &Value) -> String {
 pub(crate) fn runs_operator(object: &Value) -> bool {
     object["apiVersion"] == "apps/v1"
         && matches!(text(object, "/kind"), "Deployment" | "StatefulSet")
-}
-
-/// Returns the occasions at which Helm creates an object, if it is a hook of a chart.
-pub(crate) fn hooks(object: &Value) -> Option<&str> {
-    object["metadata"]["annotations"]["helm.sh/hook"].as_str()
-}
-
-/// Returns whether `helm install` creates an object. `helm template` also prints the hooks for tests and deletions.
-pub(crate) fn is_installed(object: &Value) -> bool {
-    hooks(object).is_none_or(|list| list.split(',').any(|it| it.trim().ends_with("-install")))
 }
 
 /// Returns the account of the operator: that of its Deployment, or else the one to which the manifests bind roles.
@@ -132,19 +122,6 @@ fn not_served(object: &Value) -> String {
     format!("no CustomResourceDefinition for the kind {kind} of {version} is installed")
 }
 
-/// Returns the objects in the order in which a cluster accepts them.
-fn ordered(objects: &[Value]) -> Vec<&Value> {
-    let mut objects: Vec<_> = objects.iter().collect();
-    objects.sort_by_key(|object| match text(object, "/kind") {
-        "Namespace" => 0,
-        DEFINITION => 1,
-        // The operator does not run yet.
-        kind if kind.ends_with("WebhookConfiguration") => 3,
-        _ => 2,
-    });
-    objects
-}
-
 /// Creates the operator's objects, and the namespaces that they need. Returns warnings about objects and fields that
 /// are left out. If it `is_deployed`, its workloads are created too, and an unknown field is an error.
 pub(crate) async fn install(
@@ -154,8 +131,8 @@ pub(crate) async fn install(
 ) -> Result<Vec<String>, String> {
     let (mut warnings, mut definitions) = (Vec::new(), Vec::new());
     let mut namespaces = BTreeSet::from(["default"]);
-    let mut objects = ordered(objects);
-    objects.retain(|object| is_deployed || !runs_operator(object));
+    let mut objects = Vec::from_iter(objects.iter().filter(|it| is_deployed || !runs_operator(it)));
+    objects.sort_by_key(|object| manifest::rank(object));
     let is_webhook = |object: &Value| text(object, "/kind").ends_with("WebhookConfiguration");
     if is_deployed {
         objects.sort_by_key(|object| (is_webhook(object), pod_spec(object).is_some()));
@@ -233,7 +210,10 @@ async fn wait_until_served(api: &Api, definitions: Vec<String>) -> Result<(), St
 
 /// Applies or deletes objects as a user.
 pub(crate) async fn change(api: &Api, objects: &[Value], is_deletion: bool) -> Result<(), String> {
-    for object in if is_deletion { objects.iter().collect() } else { ordered(objects) } {
+    let mut objects = Vec::from_iter(objects);
+    // A test can depend on the order of its step, so only what the cluster requires is moved.
+    objects.sort_by_key(|object| (!is_deletion).then(|| manifest::rank(object).0));
+    for object in objects {
         let failed = |error: Refusal| format!("{}: {error}", describe(object));
         let collection =
             collection(api, object).await.map_err(failed)?.ok_or_else(|| not_served(object))?;

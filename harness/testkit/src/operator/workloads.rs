@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use apimachinery::manifest::hooks;
 use serde_json::Value;
 
 use super::api::{items, text};
-use super::installer::hooks;
 use super::objects::Objects;
 
 /// Returns the spec of the pods of an object, if it has any.

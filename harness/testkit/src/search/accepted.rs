@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use super::accepted_file::{self, Accepted};
 use super::findings::summarize;
 use super::{Failure, Fault, Findings, Injection, RunResult, Schedule, Settings};
-use crate::text::{counted, decode, matches, one_word, without_random};
+use crate::text::{counted, matches, one_word, without_random};
 
 /// What an entry has for the `*` of a finding, such as a generated suffix. There, `*` would also match other objects.
 const VARIES: &str = "<varies>";
@@ -146,7 +146,7 @@ impl Accepted {
 
 fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
     let read = || {
-        let text = decode(content).ok_or("it is neither UTF-8 nor UTF-16; save it as UTF-8")?;
+        let text = apimachinery::manifest::decode(content.to_vec())?;
         let entries = accepted_file::parse(&text)?;
         for (number, entry) in (1..).zip(&entries) {
             let located = |error: String| format!("finding {number}: {error}");
