@@ -241,7 +241,7 @@ impl Client {
         A: prost::Message + Default + 'static,
     {
         let after = MIN_CONNECT_TIMEOUT;
-        let mut points = self.inner.conn.next_points();
+        let mut points = self.inner.conn.next_points().into();
         let stage = Stage::default();
         let dial = self.inner.conn.dialler().dial(endpoint, self.inner.conn.next_points(), &stage);
         let transport = tokio::time::timeout(after, dial)

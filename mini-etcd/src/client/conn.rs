@@ -18,6 +18,7 @@ use super::channel::{Failure, failure};
 use super::dialler::Dialler;
 use super::error::Error;
 use super::quota::StreamKind;
+use super::race::{Calls, Place, Points};
 use super::transport::{Opened, Transport};
 
 /// The pause between two attempts. Inferred: Go retries without a pause, limited by the speed of
@@ -37,6 +38,7 @@ pub(super) struct Conn {
     addr_conns: BTreeMap<SocketAddr, Arc<AddrConn>>,
     calls: AtomicU64,
     lease_streams: AtomicU64,
+    pub directed: Calls,
     /// The number of endpoints that are not dialled again.
     abandoned: AtomicUsize,
 }
@@ -50,6 +52,7 @@ impl Conn {
             addr_conns: addr_conns.collect(),
             calls: AtomicU64::new(0),
             lease_streams: AtomicU64::new(0),
+            directed: Calls::default(),
             abandoned: AtomicUsize::new(0),
         }
     }
@@ -102,7 +105,7 @@ impl Conn {
     {
         loop {
             let transport = self.transport(wait).await?;
-            let mut points = self.next_points();
+            let mut points = self.directed.begin(self.next_points()).await;
             match (unary(&transport, path, request.clone(), &mut points).await, wait) {
                 (Ok(answer), _) => return Ok(answer),
                 (Err(failure @ Failure::Status(_)), _) | (Err(failure), WaitForReady::FailFast) => {
@@ -117,7 +120,7 @@ impl Conn {
     pub async fn open(&self, kind: StreamKind) -> Result<Opened, Status> {
         loop {
             let transport = self.transport(WaitForReady::Wait).await?;
-            let mut points = match kind {
+            let points = match kind {
                 // With its own numbers, this stream does not change the scheduling of the calls.
                 StreamKind::Lease => {
                     let stream = self.lease_streams.fetch_add(1, Ordering::Relaxed);
@@ -125,7 +128,7 @@ impl Conn {
                 }
                 _ => self.next_points(),
             };
-            match transport.open(kind, &mut points).await {
+            match transport.open(kind, &mut points.into()).await {
                 Ok(opened) => return Ok(opened),
                 Err(Failure::Status(status)) => return Err(status),
                 Err(Failure::Lost | Failure::Draining) => tokio::time::sleep(RETRY_PAUSE).await,
@@ -168,7 +171,7 @@ pub(super) async fn unary<Q, A>(
     transport: &Arc<Transport>,
     path: &'static str,
     request: Q,
-    points: &mut Preemption,
+    points: &mut Points,
 ) -> Result<A, Failure>
 where
     Q: Message + 'static,
@@ -184,6 +187,7 @@ where
     };
     // Between the response and CloseStream.
     points.point().await;
+    points.reach(Place::Answered).await;
     drop(stream);
     answer.map(tonic::Response::into_inner).map_err(failure)
 }

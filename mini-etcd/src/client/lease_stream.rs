@@ -28,6 +28,10 @@ pub(super) async fn run(conn: Arc<Conn>) {
     while hold(&conn).await.is_err_and(|status| !halts(&status)) {
         let pause = if order.chance(FIRST) { RETRY_PAUSE - LEAD } else { RETRY_PAUSE + LEAD };
         tokio::time::sleep(pause).await;
+        if let Some(race) = &conn.dialler().options.race {
+            let machine = &conn.dialler().env.identity().machine;
+            race.conduct((machine, conn.name()), &conn.directed).await;
+        }
     }
 }
 

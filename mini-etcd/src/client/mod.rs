@@ -28,6 +28,7 @@ mod model_check;
 mod options;
 mod pool;
 mod quota;
+mod race;
 pub mod recipes;
 mod retry;
 mod transport;
@@ -38,6 +39,8 @@ pub use error::Error;
 pub use generation::{Generation, UnknownGeneration};
 pub use metrics::PoolState;
 pub use options::Options;
+#[doc(hidden)]
+pub use race::{Direction, Race};
 pub use tonic::Code;
 pub use transport::Pings;
 pub use watch::WatchStream;

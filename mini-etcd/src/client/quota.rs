@@ -48,6 +48,8 @@ struct Inner {
     window: usize,
     /// The stream that has taken a token last.
     latest: StreamKind,
+    /// Whether the stream of the watches has a token.
+    is_watched: bool,
     lost: bool,
     dead: bool,
 }
@@ -59,7 +61,7 @@ struct Waiter {
 }
 
 enum Notice {
-    Lost { stranded: i64, holder: StreamKind },
+    Lost { stranded: i64, holder: StreamKind, is_watched: bool },
     Recovered,
 }
 
@@ -69,9 +71,23 @@ impl Quota {
         let pool = QuotaPool::new(generation, quota);
         let waiters = BTreeMap::new();
         let latest = StreamKind::Watch;
-        let inner =
-            Inner { pool, next: 0, waiters, short, window: 0, latest, lost: false, dead: false };
+        let inner = Inner {
+            pool,
+            next: 0,
+            waiters,
+            short,
+            window: 0,
+            latest,
+            is_watched: false,
+            lost: false,
+            dead: false,
+        };
         Quota { label, inner: Mutex::new(inner) }
+    }
+
+    /// Notes whether the stream of the watches was open before the pool existed.
+    pub fn set_watched(&self, is_watched: bool) {
+        self.lock().is_watched = is_watched;
     }
 
     /// Takes the whole quota. Waits in a queue if it is taken.
@@ -83,6 +99,7 @@ impl Quota {
     pub fn stream_closed(&self, stream: StreamKind) {
         self.change("stream closed", |inner| {
             inner.short -= usize::from(stream == StreamKind::Unary);
+            inner.is_watched &= stream != StreamKind::Watch;
             inner.pool.add(1)
         });
     }
@@ -91,6 +108,7 @@ impl Quota {
     pub fn stream_uncounted(&self, stream: StreamKind) {
         self.change("stream counted", |inner| {
             inner.short += usize::from(stream == StreamKind::Unary);
+            inner.is_watched |= stream == StreamKind::Watch;
             inner.pool.reset(-1)
         });
     }
@@ -138,8 +156,11 @@ impl Quota {
     fn log(&self, notice: Notice, why: &'static str) {
         let Label { client, endpoint } = &self.label;
         match notice {
-            Notice::Lost { stranded, holder } => {
+            Notice::Lost { stranded, holder, is_watched } => {
                 let (holder, taken) = match holder {
+                    StreamKind::Lease if is_watched => {
+                        ("lease-after-watch", "the lease stream took the last token")
+                    }
                     StreamKind::Lease => {
                         ("lease", "the lease stream took the last token, so watches are dead too")
                     }
@@ -180,6 +201,7 @@ impl Inner {
         self.short += usize::from(stream == StreamKind::Unary);
         self.window += usize::from(quota > 1);
         self.latest = stream;
+        self.is_watched |= stream == StreamKind::Watch;
     }
 
     /// Returns a notice if the quota was lost or recovered.
@@ -191,7 +213,8 @@ impl Inner {
             return None;
         }
         self.lost = lost;
-        Some(if lost { Notice::Lost { stranded, holder: self.latest } } else { Notice::Recovered })
+        let (holder, is_watched) = (self.latest, self.is_watched);
+        Some(if lost { Notice::Lost { stranded, holder, is_watched } } else { Notice::Recovered })
     }
 }
 

@@ -25,6 +25,7 @@ use super::frame_tap::FrameTap;
 use super::frames::ServerFrame;
 use super::gate::Gate;
 use super::quota::{Label, Quota, StreamKind};
+use super::race::{Place, Points};
 
 /// The flow-control windows of a client (grpc-go 1.0.4 `transport/http2_client.go`).
 const STREAM_WINDOW: u32 = 65_535;
@@ -165,7 +166,7 @@ impl Transport {
     pub async fn open(
         self: &Arc<Self>,
         kind: StreamKind,
-        points: &mut Preemption,
+        points: &mut Points,
     ) -> Result<Opened, Failure> {
         let quota = self.reachable()?.quota.clone();
         let held = match &quota {
@@ -183,6 +184,7 @@ impl Transport {
                 for _ in 0..3 {
                     points.point().await;
                 }
+                points.reach(Place::Window).await;
                 held.give_back();
                 Some(held)
             }
@@ -275,6 +277,7 @@ impl Transport {
                     state.active.values().filter(|kind| **kind == StreamKind::Unary).count();
                 let left = i64::from(limit) - state.active.len() as i64;
                 let quota = Quota::new(self.label.clone(), self.generation, left, short);
+                quota.set_watched(state.active.values().any(|kind| *kind == StreamKind::Watch));
                 state.quota = Some(Arc::new(quota));
             }
         }

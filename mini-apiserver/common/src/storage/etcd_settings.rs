@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use mini_etcd::client::{Generation, Options, Pings};
+use mini_etcd::client::{Generation, Options, Pings, Race};
 use mini_etcd::server::Embedded;
 use mini_etcd::tls::Handshake;
 
@@ -24,6 +24,9 @@ pub struct EtcdSettings {
     /// The member, if it runs in this process. Only 1.35 calls it directly.
     #[doc(hidden)]
     pub embedded: Option<Embedded>,
+    /// Dictates the race for the stream quota.
+    #[doc(hidden)]
+    pub race: Option<Race>,
 }
 
 // A handshake does not change its settings.
@@ -40,6 +43,7 @@ impl Default for EtcdSettings {
             watches_require_leader: None,
             tls: None,
             embedded: None,
+            race: None,
         }
     }
 }
@@ -57,6 +61,7 @@ impl EtcdSettings {
         // The releases without pings are those with a clientv3 before 3.2.
         options.idle_lease_stream = !has_keepalive;
         options.tls.clone_from(&self.tls);
+        options.race.clone_from(&self.race);
         options
     }
 }
