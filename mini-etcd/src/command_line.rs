@@ -1,26 +1,31 @@
 //! Turns a command line for etcd into one for [`Flags`].
 //!
 //! Go's package `flag` takes one dash or two, and any word as a value. And some flags of etcd select a feature that
-//! mini-etcd lacks: they are accepted only with a value that leaves the feature off.
+//! mini-etcd lacks: they are accepted only with a value that leaves the feature off. Others tune a part that it lacks,
+//! and no client can see their effect.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use clap::CommandFactory;
 
-use crate::flags::{Flags, boolean};
+use crate::flags::{Flags, boolean, go_duration};
 
 /// The values of a flag that describe what mini-etcd does anyway.
 #[derive(Clone, Copy)]
 enum Accepted {
     False,
     Texts(&'static [&'static str]),
+    Boolean,
+    Duration,
+    /// A whole number from this one on.
+    Number(u64),
 }
 
 const EMPTY: Accepted = Accepted::Texts(&[""]);
 
 /// The names of such flags, their values, and why others are refused.
-const FIXED: [(&str, Accepted, &str); 14] = [
+const FIXED: [(&str, Accepted, &str); 23] = [
     ("enable-v2", Accepted::False, "has no v2 API"),
     (
         "v2-deprecation",
@@ -35,13 +40,14 @@ const FIXED: [(&str, Accepted, &str); 14] = [
     ),
     (
         "cert-file key-file trusted-ca-file client-crl-file cipher-suites peer-cert-file \
-         peer-key-file peer-trusted-ca-file peer-crl-file",
+         peer-key-file peer-trusted-ca-file peer-crl-file client-cert-allowed-hostname \
+         peer-cert-allowed-cn peer-cert-allowed-hostname",
         EMPTY,
         "has no TLS",
     ),
     ("auth-token", Accepted::Texts(&["simple"]), "has no users"),
     (
-        "discovery discovery-srv discovery-proxy",
+        "discovery discovery-srv discovery-srv-name discovery-proxy",
         EMPTY,
         "finds its members only in --initial-cluster",
     ),
@@ -59,6 +65,35 @@ const FIXED: [(&str, Accepted, &str); 14] = [
         "experimental-corrupt-check-time corrupt-check-time",
         Accepted::Texts(&["0", "0s"]),
         "does not compare its data with other members",
+    ),
+    ("socket-reuse-port", Accepted::False, "shares no port"),
+    ("enable-log-rotation", Accepted::False, "does not rotate its log"),
+    ("experimental-enable-distributed-tracing", Accepted::False, "sends no traces"),
+    ("cors host-whitelist", Accepted::Texts(&["*"]), "answers every origin and host"),
+    ("max-wals max-snapshots", Accepted::Number(1), "removes the files that it no longer needs"),
+    (
+        "backend-batch-limit experimental-compaction-batch-limit compaction-batch-limit \
+         experimental-bootstrap-defrag-threshold-megabytes bcrypt-cost auth-token-ttl",
+        Accepted::Number(0),
+        "expects a number",
+    ),
+    (
+        "backend-batch-interval grpc-keepalive-min-time experimental-warning-apply-duration \
+         warning-apply-duration experimental-warning-unary-request-duration \
+         warning-unary-request-duration experimental-compaction-sleep-interval",
+        Accepted::Duration,
+        "expects a duration such as 5s",
+    ),
+    (
+        "initial-election-tick-advance socket-reuse-address \
+         experimental-txn-mode-write-with-shared-buffer",
+        Accepted::Boolean,
+        "expects true or false",
+    ),
+    (
+        "backend-bbolt-freelist-type experimental-backend-bbolt-freelist-type",
+        Accepted::Texts(&["array", "map"]),
+        "expects array or map",
     ),
 ];
 
@@ -84,7 +119,7 @@ pub fn normalize(words: Vec<OsString>) -> Result<Vec<OsString>, String> {
         let name = String::from_utf8_lossy(parts.next().unwrap_or_default());
         let fixed = FIXED.iter().find(|(names, ..)| names.split(' ').any(|it| it == name));
         let needs_value = match fixed {
-            Some((_, accepted, _)) => matches!(accepted, Accepted::Texts(_)),
+            Some((_, accepted, _)) => !matches!(accepted, Accepted::False | Accepted::Boolean),
             None => command.get_arguments().any(|it| {
                 let mut names =
                     it.get_long().into_iter().chain(it.get_all_aliases().unwrap_or_default());
@@ -101,6 +136,9 @@ pub fn normalize(words: Vec<OsString>) -> Result<Vec<OsString>, String> {
                 let is_accepted = match accepted {
                     Accepted::False => boolean(&value) == Ok(false),
                     Accepted::Texts(texts) => texts.contains(&&*value),
+                    Accepted::Boolean => boolean(&value).is_ok(),
+                    Accepted::Duration => go_duration(&value).is_ok(),
+                    Accepted::Number(least) => value.parse().is_ok_and(|it: u64| it >= *least),
                 };
                 if !is_accepted {
                     return Err(format!("--{name}={value} is not supported: mini-etcd {why}"));
@@ -141,14 +179,22 @@ mod tests {
     #[test]
     fn flag_of_a_missing_feature_passes_only_if_it_is_off() {
         for (names, accepted, why) in FIXED {
-            let off = if let Accepted::Texts(texts) = accepted { texts } else { &["false", "0"] };
+            let (off, on): (&[&str], _) = match accepted {
+                Accepted::False => (&["false", "0"], "true"),
+                Accepted::Texts(texts) => (texts, "true"),
+                Accepted::Boolean => (&["false", "true"], "yes"),
+                Accepted::Duration => (&["0", "100ms"], "5"),
+                Accepted::Number(0) => (&["0", "1000"], "-1"),
+                Accepted::Number(_) => (&["1", "5"], "0"),
+            };
             for name in names.split(' ') {
                 for value in off {
                     assert_eq!(normal(&format!("--{name}={value}")).as_deref(), Ok(""));
                 }
-                let refusal = format!("--{name}=true is not supported: mini-etcd {why}");
-                assert_eq!(normal(&format!("-{name}=true")), Err(refusal));
-                assert!(normal(&format!("--{name}")).is_err());
+                let refusal = format!("--{name}={on} is not supported: mini-etcd {why}");
+                assert_eq!(normal(&format!("-{name}={on}")), Err(refusal));
+                let is_switch = matches!(accepted, Accepted::Boolean);
+                assert_eq!(normal(&format!("--{name}")).is_ok(), is_switch);
             }
         }
     }

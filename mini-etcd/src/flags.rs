@@ -230,7 +230,7 @@ fn duration(text: &str) -> Option<Duration> {
     Duration::try_from(text.parse::<SignedDuration>().ok()?).ok()
 }
 
-fn go_duration(text: &str) -> Result<Duration, &'static str> {
+pub(crate) fn go_duration(text: &str) -> Result<Duration, &'static str> {
     duration(text)
         .or((text == "0").then_some(Duration::ZERO))
         .ok_or("expected a duration such as 5s")
