@@ -64,8 +64,8 @@ pub fn obstacle(scaler: &Value, objects: &[Value]) -> Option<String> {
     let has_defaults = near.clone().any(|it| it["kind"] == "LimitRange");
     let default = json!({ "resource": { "name": "cpu", "target": { "averageUtilization": 80 } } });
     let metrics = &scaler["spec"]["metrics"];
-    let mut metrics = items(metrics).chain(metrics[0].is_null().then_some(&default));
-    metrics.find_map(|metric| {
+    let metrics = items(metrics).chain(metrics[0].is_null().then_some(&default));
+    let obstacles = metrics.filter_map(|metric| {
         let source = metric.get("resource").or(metric.get("containerResource"))?;
         let (resource, only) = (source["name"].as_str()?, source["container"].as_str());
         // A limit is the default of its request.
@@ -88,7 +88,8 @@ pub fn obstacle(scaler: &Value, objects: &[Value]) -> Option<String> {
             format!("the container `{lacking}` of {name} has no request for it")
         };
         Some(format!("cannot follow {resource}: {why}"))
-    })
+    });
+    obstacles.reduce(|all, next| format!("{all}, and {next}"))
 }
 
 #[cfg(test)]
@@ -144,6 +145,11 @@ mod tests {
         let percent = json!({ "averageUtilization": 50 });
         let sidecar = json!([{ "name": "s", "restartPolicy": "Always" }]);
         for (spec, target, expected) in [
+            (
+                json!({ "metrics": [{ "resource": { "name": "a" } }, { "resource": { "name": "b" } }] }),
+                json!({}),
+                "measured, and cannot follow b: only cpu and memory are measured",
+            ),
             (metric(json!({ "name": "storage" })), json!({}), "only cpu and memory are measured"),
             (
                 metric(json!({ "name": "cpu", "container": "d" })),
