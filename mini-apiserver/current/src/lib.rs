@@ -11,3 +11,8 @@ pub mod scheduler;
 pub mod selection;
 mod unreadable;
 pub mod workloads;
+
+/// Returns a text; an empty one for any other value.
+fn text(value: &serde_json::Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

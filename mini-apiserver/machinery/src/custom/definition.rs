@@ -11,7 +11,7 @@ use super::{conversion, limits, schema};
 use crate::bounds::is_full;
 use crate::decode::At;
 use crate::validate::formats;
-use crate::{Cause, items};
+use crate::{Cause, items, text_of};
 
 /// The parts of a version in which all versions can agree, and their common place in the specification.
 const SHARED: [(&str, &str, &str); 4] = [
@@ -52,7 +52,7 @@ pub fn check(definition: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
 
 fn check_all(definition: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
     let (spec, metadata) = (&definition["spec"], &definition["metadata"]);
-    let name = format!("{}.{}", text(&spec["names"], "plural"), text(spec, "group"));
+    let name = format!("{}.{}", text_of(&spec["names"], "plural"), text_of(spec, "group"));
     if old.is_none() && metadata["name"] != name {
         let why = "must be spec.names.plural+\".\"+spec.group";
         causes.push(Cause::invalid("metadata.name", &metadata["name"], why));
@@ -73,17 +73,13 @@ fn check_all(definition: &Value, old: Option<&Value>, causes: &mut Vec<Cause>) {
     }
     check_stored_versions(definition, causes);
     let annotations = &metadata["annotations"];
-    let group = text(spec, "group");
+    let group = text_of(spec, "group");
     let is_protected = [".k8s.io", ".kubernetes.io"].iter().any(|end| group.ends_with(end));
     if old.is_none() && is_protected && annotations["api-approved.kubernetes.io"].is_null() {
         let why = "protected groups must have approval annotation \"api-approved.kubernetes.io\", see \
                    https://github.com/kubernetes/enhancements/pull/1111";
         causes.push(Cause::required("metadata.annotations[api-approved.kubernetes.io]", why));
     }
-}
-
-fn text<'a>(object: &'a Value, name: &str) -> &'a str {
-    object[name].as_str().unwrap_or_default()
 }
 
 /// Returns a part of the versions if it is the same in all of them.
@@ -101,7 +97,7 @@ fn check_label(text: &str, at: &At<'_>, prefix: &str, causes: &mut Vec<Cause>) {
 }
 
 fn check_group_and_scope(spec: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
-    let (group, at_group) = (text(spec, "group"), At::Field(at, "group").to_string());
+    let (group, at_group) = (text_of(spec, "group"), At::Field(at, "group").to_string());
     let faults = formats::subdomain(group);
     if group.is_empty() {
         causes.push(Cause::required(at_group, ""));
@@ -112,7 +108,7 @@ fn check_group_and_scope(spec: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
         causes.push(Cause::invalid(at_group, &group.into(), why));
     }
     let at = At::Field(at, "scope").to_string();
-    match text(spec, "scope") {
+    match text_of(spec, "scope") {
         "" => causes.push(Cause::required(at, "")),
         "Cluster" | "Namespaced" => {}
         _ => {
@@ -134,7 +130,7 @@ fn check_versions(spec: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
     let own_parts = SHARED.map(|(part, ..)| shared_part(spec, part).is_none().then_some(part));
     for (index, version) in versions.iter().enumerate() {
         let at = At::Index(&at, index);
-        check_label(text(version, "name"), &At::Field(&at, "name"), "", causes);
+        check_label(text_of(version, "name"), &At::Field(&at, "name"), "", causes);
         if version["deprecated"] != true && version["deprecationWarning"].is_string() {
             let at = At::Field(&at, "deprecationWarning").to_string();
             let why = "can only be set for deprecated versions";
@@ -144,7 +140,7 @@ fn check_versions(spec: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
             check_part(part, &version[part], &[*version], &At::Field(&at, part), causes);
         }
     }
-    let names = |version: &&Value| text(version, "name").to_string();
+    let names = |version: &&Value| text_of(version, "name").to_string();
     let mut unique: Vec<String> = versions.iter().map(names).collect();
     unique.sort();
     unique.dedup();
@@ -184,22 +180,22 @@ fn show(version: &Value, own_parts: &[Option<&str>]) -> String {
 
 fn check_names(names: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
     for name in ["plural", "singular", "kind", "listKind"] {
-        if text(names, name).is_empty() {
+        if text_of(names, name).is_empty() {
             causes.push(Cause::required(At::Field(at, name).to_string(), ""));
         }
     }
     for name in ["plural", "singular"] {
-        check_label(text(names, name), &At::Field(at, name), "", causes);
+        check_label(text_of(names, name), &At::Field(at, name), "", causes);
     }
     for name in ["kind", "listKind"] {
-        let faults = formats::service_name(&text(names, name).to_lowercase());
-        if !text(names, name).is_empty() && !faults.is_empty() {
+        let faults = formats::service_name(&text_of(names, name).to_lowercase());
+        if !text_of(names, name).is_empty() && !faults.is_empty() {
             let why =
                 format!("may have mixed case, but should otherwise match: {}", faults.join(","));
             causes.push(Cause::invalid(At::Field(at, name).to_string(), &names[name], &why));
         }
     }
-    if !text(names, "kind").is_empty() && names["kind"] == names["listKind"] {
+    if !text_of(names, "kind").is_empty() && names["kind"] == names["listKind"] {
         let at = At::Field(at, "listKind").to_string();
         causes.push(Cause::invalid(
             at,
@@ -265,7 +261,7 @@ fn check_scale(scale: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
             "should be a json path under either .spec or .status",
         ),
     ] {
-        let (path, name) = (text(scale, name), format!("scale.{name}"));
+        let (path, name) = (text_of(scale, name), format!("scale.{name}"));
         let at = At::Field(at, &name);
         if path.is_empty() {
             if parts.len() == 1 {
@@ -290,9 +286,9 @@ fn check_path(path: &str, at: &At<'_>, causes: &mut Vec<Cause>) -> bool {
 
 fn check_column(column: &Value, at: &At<'_>, causes: &mut Vec<Cause>) {
     let (ty, format, path) =
-        (text(column, "type"), text(column, "format"), text(column, "jsonPath"));
+        (text_of(column, "type"), text_of(column, "format"), text_of(column, "jsonPath"));
     let field = |name| At::Field(at, name).to_string();
-    if text(column, "name").is_empty() {
+    if text_of(column, "name").is_empty() {
         causes.push(Cause::required(field("name"), ""));
     }
     let why = format!("must be one of {COLUMN_TYPES}");
@@ -359,7 +355,7 @@ fn check_stored_versions(definition: &Value, causes: &mut Vec<Cause>) {
     let versions = || items(&definition["spec"]["versions"]);
     for version in versions().filter(|version| version["storage"] == true) {
         if !items(stored).any(|stored| *stored == version["name"]) {
-            let why = format!("must have the storage version {}", text(version, "name"));
+            let why = format!("must have the storage version {}", text_of(version, "name"));
             causes.push(Cause::invalid(at, stored, &why));
         }
     }

@@ -30,10 +30,10 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::items;
 use crate::json_path::JsonPath;
 use crate::resource::{PrinterColumn, Resource, Subresource, WriteRules};
 use crate::schema::Schema;
+use crate::{items, text_of};
 pub use properties::{Custom, FieldPath, ScalePaths, Storage};
 use structural::Structural;
 
@@ -101,7 +101,7 @@ pub fn stored_resource(definition: &Value) -> Option<Resource> {
 
 fn versions(definition: &Value, is_wanted: impl Fn(&Value) -> bool) -> Vec<Resource> {
     let (spec, names) = (&definition["spec"], &definition["status"]["acceptedNames"]);
-    let group = text(spec, "group");
+    let group = text_of(spec, "group");
     let read =
         |version: &'_ Value| Arc::new(Structural::read(&version["schema"]["openAPIV3Schema"]));
     let versions: Vec<(&Value, Arc<Structural>)> =
@@ -109,7 +109,7 @@ fn versions(definition: &Value, is_wanted: impl Fn(&Value) -> bool) -> Vec<Resou
     let stored = versions.iter().find(|(version, _)| version["storage"] == true);
     let Some((stored, stored_schema)) = stored else { return Vec::new() };
     let storage = Arc::new(Storage {
-        api_version: format!("{group}/{}", text(stored, "name")),
+        api_version: format!("{group}/{}", text_of(stored, "name")),
         schema: stored_schema.clone(),
         has_old_objects: definition["metadata"]["generation"].as_i64() != Some(1),
     });
@@ -117,7 +117,7 @@ fn versions(definition: &Value, is_wanted: impl Fn(&Value) -> bool) -> Vec<Resou
     let mut resources: Vec<Resource> = wanted
         .map(|(version, structural)| {
             let mut schema = Schema::default();
-            let ty = types::object(&mut schema, text(names, "kind"), structural);
+            let ty = types::object(&mut schema, text_of(names, "kind"), structural);
             let is_terminating = names::is_true(definition, "Terminating");
             let custom = Custom {
                 open_api: version["schema"]["openAPIV3Schema"].clone(),
@@ -128,17 +128,17 @@ fn versions(definition: &Value, is_wanted: impl Fn(&Value) -> bool) -> Vec<Resou
             };
             Resource {
                 group: group.to_string(),
-                version: text(version, "name").to_string(),
-                plural: text(names, "plural").to_string(),
-                singular: text(names, "singular").to_string(),
-                kind: text(names, "kind").to_string(),
-                list_kind: text(names, "listKind").to_string(),
+                version: text_of(version, "name").to_string(),
+                plural: text_of(names, "plural").to_string(),
+                singular: text_of(names, "singular").to_string(),
+                kind: text_of(names, "kind").to_string(),
+                list_kind: text_of(names, "listKind").to_string(),
                 is_namespaced: spec["scope"] == "Namespaced",
                 verbs: VERBS.map(str::to_string).to_vec(),
                 short_names: texts(&names["shortNames"]),
                 categories: texts(&names["categories"]),
-                subresources: subresources(version, text(names, "kind")),
-                directory: format!("{group}/{}", text(names, "plural")),
+                subresources: subresources(version, text_of(names, "kind")),
+                directory: format!("{group}/{}", text_of(names, "plural")),
                 storage_version: storage.api_version.clone(),
                 schema: Arc::new(schema),
                 ty,
@@ -149,17 +149,13 @@ fn versions(definition: &Value, is_wanted: impl Fn(&Value) -> bool) -> Vec<Resou
                     ..Default::default()
                 },
                 columns: columns(version),
-                deprecation: deprecation(spec, version, text(names, "kind")),
+                deprecation: deprecation(spec, version, text_of(names, "kind")),
                 custom: Some(Arc::new(custom)),
             }
         })
         .collect();
     resources.sort_by_cached_key(|resource| version_order(&resource.version));
     resources
-}
-
-fn text<'a>(object: &'a Value, name: &str) -> &'a str {
-    object[name].as_str().unwrap_or_default()
 }
 
 fn texts(list: &Value) -> Vec<String> {
@@ -191,22 +187,22 @@ fn scale_paths(scale: &Value) -> Option<ScalePaths> {
 }
 
 fn selectable_fields(version: &Value) -> Vec<(String, String)> {
-    let paths = items(&version["selectableFields"]).map(|field| text(field, "jsonPath"));
+    let paths = items(&version["selectableFields"]).map(|field| text_of(field, "jsonPath"));
     let paths = paths.map(|path| path.trim_start_matches('.').to_string());
     paths.map(|path| (path.clone(), path)).collect()
 }
 
 fn columns(version: &Value) -> Vec<PrinterColumn> {
     let column = |column: &Value| {
-        let path = text(column, "jsonPath");
-        let description = match text(column, "description") {
+        let path = text_of(column, "jsonPath");
+        let description = match text_of(column, "description") {
             "" => format!("Custom resource definition column (in JSONPath format): {path}"),
             description => description.to_string(),
         };
         Some(PrinterColumn {
-            name: text(column, "name").to_string(),
-            ty: text(column, "type").to_string(),
-            format: text(column, "format").to_string(),
+            name: text_of(column, "name").to_string(),
+            ty: text_of(column, "type").to_string(),
+            format: text_of(column, "format").to_string(),
             description,
             priority: column["priority"].as_i64().unwrap_or(0),
             path: JsonPath::parse(path).ok()?,
@@ -239,12 +235,12 @@ fn deprecation(spec: &Value, version: &Value, kind: &str) -> Option<String> {
     if let Some(text) = version["deprecationWarning"].as_str() {
         return Some(text.to_string());
     }
-    let (group, name) = (text(spec, "group"), text(version, "name"));
+    let (group, name) = (text_of(spec, "group"), text_of(version, "name"));
     let mut warning = format!("{group}/{name} {kind} is deprecated");
     let order = version_order(name);
     let successors = items(&spec["versions"])
         .filter(|other| other["served"] == true && other["deprecated"] != true)
-        .map(|other| text(other, "name"));
+        .map(|other| text_of(other, "name"));
     let newest = successors.filter(|other| version_order(other) < order);
     if let Some(newest) = newest.min_by_key(|other| version_order(other)) {
         warning += &format!("; use {group}/{newest} {kind}");

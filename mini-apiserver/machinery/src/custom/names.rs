@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use crate::items;
+use crate::{items, text_of};
 
 /// Returns a condition of a definition.
 pub fn condition<'a>(definition: &'a Value, ty: &str) -> Option<&'a Value> {
@@ -99,8 +99,8 @@ fn accept_names<'a>(
             let is_taken = |wanted: &&str| used.contains(wanted) && !own.contains(wanted);
             wanted.filter(is_taken).map(in_use).collect()
         } else {
-            let wanted = text(wanted, name);
-            let is_taken = wanted != text(own, name) && used.contains(wanted);
+            let wanted = text_of(wanted, name);
+            let is_taken = wanted != text_of(own, name) && used.contains(wanted);
             is_taken.then(|| in_use(wanted)).into_iter().collect()
         };
         match &faults[..] {
@@ -129,10 +129,6 @@ fn accept_names<'a>(
             }
         }
     }
-}
-
-fn text<'a>(names: &'a Value, name: &str) -> &'a str {
-    names[name].as_str().unwrap_or_default()
 }
 
 fn in_use(name: &str) -> String {

@@ -11,7 +11,7 @@ use super::structural::Structural;
 use super::{check, coerce};
 use crate::bounds::is_full;
 use crate::decode::At;
-use crate::{Cause, items};
+use crate::{Cause, items, text_of};
 
 /// The position of a schema in its definition.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,7 +60,7 @@ fn keyword_against_status(schema: &Value) -> Option<&String> {
 
 /// Adds a cause for each fault of a schema.
 pub fn check(schema: &Value, has_status: bool, at: &At<'_>, causes: &mut Vec<Cause>) {
-    if has_status && text(schema, "type") != "object" && !text(schema, "type").is_empty() {
+    if has_status && text_of(schema, "type") != "object" && !text_of(schema, "type").is_empty() {
         let why = "only \"object\" is allowed as the type at the root of the schema if the status \
                    subresource is enabled";
         causes.push(Cause::invalid(At::Field(at, "type").to_string(), &schema["type"], why));
@@ -91,10 +91,6 @@ pub fn check(schema: &Value, has_status: bool, at: &At<'_>, causes: &mut Vec<Cau
     causes.append(&mut faults);
 }
 
-fn text<'a>(schema: &'a Value, name: &str) -> &'a str {
-    schema[name].as_str().unwrap_or_default()
-}
-
 fn properties(schema: &Value) -> impl Iterator<Item = (&String, &Value)> {
     schema["properties"].as_object().into_iter().flatten()
 }
@@ -109,7 +105,7 @@ fn check_structure(
     if is_full(causes) {
         return;
     }
-    let ty = text(schema, "type");
+    let ty = text_of(schema, "type");
     let flag = |name: &str| schema[name] == true;
     let is_embedded = flag("x-kubernetes-embedded-resource");
     let keeps_unknown = flag("x-kubernetes-preserve-unknown-fields");
@@ -180,7 +176,7 @@ fn check_metadata(schema: &Value, level: Level, at: &At<'_>, causes: &mut Vec<Ca
     for (name, ty) in [("apiVersion", "string"), ("kind", "string"), ("metadata", "object")] {
         let Some(property) = schema["properties"].get(name) else { continue };
         let at = At::Key(at, name);
-        if text(property, "type") != ty {
+        if text_of(property, "type") != ty {
             let at = At::Field(&at, "type").to_string();
             causes.push(Cause::invalid(at, &property["type"], &format!("must be {ty}")));
         }

@@ -2,6 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::entries;
+
 /// Returns one document with all paths and types of `documents`.
 pub fn convert<'a>(documents: impl Iterator<Item = &'a Value>) -> Value {
     let (mut paths, mut definitions) = (Map::new(), Map::new());
@@ -24,10 +26,6 @@ pub fn convert<'a>(documents: impl Iterator<Item = &'a Value>) -> Value {
         "securityDefinitions": { "BearerToken": token },
         "security": [{ "BearerToken": [] }],
     })
-}
-
-fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    value.as_object().into_iter().flatten()
 }
 
 fn path_item(item: &Value) -> Value {

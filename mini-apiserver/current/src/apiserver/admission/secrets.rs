@@ -7,6 +7,7 @@ use super::lookup::find;
 use crate::apiserver::request::Target;
 use crate::apiserver::server::Server;
 use crate::rbac::resolve::items;
+use crate::text;
 
 /// The lists of containers, and the names of their items in messages.
 const CONTAINERS: [(&str, &str); 3] = [
@@ -16,10 +17,6 @@ const CONTAINERS: [(&str, &str); 3] = [
 ];
 /// The fields of the sources of volumes that name a Secret.
 const REFERENCES: [&str; 4] = ["secretName", "secretRef", "nodePublishSecretRef", "secret"];
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
 
 /// Returns why a mirror pod is refused. A kubelet creates such pods, so they get no credentials.
 pub fn refusal_of_mirror(spec: &Value) -> Option<&'static str> {

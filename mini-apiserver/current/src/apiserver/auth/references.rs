@@ -9,13 +9,10 @@ use super::authorize::{authorize, forbidden};
 use crate::apiserver::request::Target;
 use crate::apiserver::server::Server;
 use crate::rbac::{Attributes, User};
+use crate::text;
 
 const CERTIFICATES: &str = "certificates.k8s.io";
 const POLICIES: &str = "validatingadmissionpolicies";
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
 
 /// Checks a write. `old` is null for a new object.
 ///

@@ -15,6 +15,7 @@ use crate::rbac::User;
 use crate::rbac::resolve::items;
 use crate::rbac::rule::quote;
 use crate::rbac::user::CREDENTIAL;
+use crate::text;
 
 /// The issuer of the tokens in Secrets, which do not expire.
 const LEGACY_ISSUER: &str = "kubernetes/serviceaccount";
@@ -22,10 +23,6 @@ const LEGACY_ISSUER: &str = "kubernetes/serviceaccount";
 const LEEWAY: i64 = 60;
 const INVALID: &str = "invalid bearer token";
 const INVALIDATED: &str = "service account token has been invalidated";
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
 
 /// Returns the audiences with which the server itself accepts tokens.
 pub fn audiences(server: &Server) -> Vec<String> {

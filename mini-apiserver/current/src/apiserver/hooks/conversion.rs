@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::call::{self, Failure, Review};
 use super::client::Client;
 use crate::apiserver::server::Server;
+use crate::text;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -75,10 +76,6 @@ pub async fn convert(
         nesting::check(new).map_err(|status| fail(format!("returned invalid object: {status}")))?;
     }
     Ok(converted)
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 /// Checks that a converted object is the original one in the wanted version.

@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::client::Client;
 use super::criteria::Criteria;
 use crate::apiserver::storage::cache::{Cache, HOOKS};
+use crate::text;
 
 /// The group of the configurations. No hook sees its objects, so that a broken one can be removed.
 pub const GROUP: &str = "admissionregistration.k8s.io";
@@ -175,10 +176,6 @@ pub fn check(resource: &Resource, old: Option<&Value>, new: &Value) -> Vec<Cause
 
 /// The number of faults of an old configuration that its successor may keep.
 const FAULTS_MAX: usize = 100;
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
 
 fn items(list: &Value) -> impl Iterator<Item = (usize, &Value)> {
     list.as_array().into_iter().flatten().enumerate()

@@ -17,6 +17,7 @@ use crate::apiserver::settings::Authorization;
 use crate::rbac::resolve::items;
 use crate::rbac::user::MASTERS;
 use crate::rbac::{Attributes, User};
+use crate::text;
 
 /// Answers POST of a review.
 pub async fn create(server: &Arc<Server>, call: &Call) -> Result<Response, Status> {
@@ -56,10 +57,6 @@ pub async fn create(server: &Arc<Server>, call: &Call) -> Result<Response, Statu
     review["kind"] = resource.kind.clone().into();
     review["apiVersion"] = Value::String(resource.api_version());
     super::created(call, resource, review)
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 fn texts(list: &Value) -> Vec<String> {
