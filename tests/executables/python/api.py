@@ -8,6 +8,8 @@ from typing import Any
 from urllib.request import Request, urlopen
 
 MAPS = "/api/v1/namespaces/default/configmaps"
+FARM = "/apis/example.com/v1/namespaces/default/farms/one"
+PODS = "/api/v1/namespaces/default/pods"
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 if "KUBERNETES_SERVICE_HOST" in os.environ:

@@ -3,9 +3,8 @@
 import time
 from urllib.request import urlopen
 
-from api import MAPS, call
+from api import MAPS, PODS, call
 
-PODS = "/api/v1/namespaces/default/pods"
 POD = {
     "metadata": {"name": "db"},
     "spec": {"containers": [{"name": "db", "image": "db"}]},

@@ -227,8 +227,9 @@ impl OperatorTest {
         Ok(self)
     }
 
-    /// Switches off a general check: `end-state`, `rest`, `storm`, `deletions`, `written-once`, `commands`, `leases`,
-    /// `permissions`, `exits`, `requests`, `reaction`, `effects` or `determinism`.
+    /// Switches off a general check: `end-state`, `relations`, `rest`, `storm`, `deletions`, `written-once`,
+    /// `assignments`, `replacements`, `commands`, `leases`, `permissions`, `exits`, `requests`, `reaction`, `health`,
+    /// `races`, `effects` or `determinism`.
     ///
     /// # Panics
     /// If there is no such check.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::checks;
 use super::commands::Commands;
 use super::connections::Program;
 use super::deletions::Deletions;
@@ -18,9 +19,11 @@ use super::mirror::ObjectCheck;
 use super::outside::Outside;
 use super::pattern::Pattern;
 use super::permissions::Permission;
+use super::replacements::Replacement;
 use super::rewrites::Rewritten;
 use super::tolerance::Tolerance;
 use super::webhooks;
+use crate::search::{FailedRun, Moment};
 use crate::service::ClientSettings;
 
 /// An operator with its workload, its checks and the size of its cluster.
@@ -43,6 +46,8 @@ pub struct Operator {
     pub(crate) skipped: Vec<&'static str>,
     /// Whether the workload lacks its last steps.
     pub(crate) is_shortened: bool,
+    /// The requests and events that a control delays.
+    pub(crate) delays: Vec<(Moment, Duration)>,
 }
 
 /// A step of the workload.
@@ -71,7 +76,14 @@ pub struct Expected {
     pub(crate) span: Duration,
     pub(crate) tolerance: Tolerance,
     pub(crate) deletions: Deletions,
+    /// The most objects of each group that have lived at one time.
+    pub(crate) peaks: Deletions,
     pub(crate) rewritten: Rewritten,
+    /// The places whose assigned values change.
+    pub(crate) reassigned: Rewritten,
+    pub(crate) replacements: Vec<Replacement>,
+    /// The findings that need no fault, and after which a search can go on.
+    pub(crate) flaws: Vec<FailedRun>,
     /// The commands that every run has to execute in a pod.
     pub(crate) commands: Commands,
     /// See [`revised_later`](super::excuses::revised_later).
@@ -112,10 +124,26 @@ impl Expected {
 
     /// Returns the expected state that is most like `state`, and the differences.
     pub(crate) fn nearest(&self, state: &EndState) -> (&EndState, Vec<Difference>) {
-        let compared = self.states.iter().map(|it| (it, state.differences(it, &self.tolerance)));
-        compared
-            .min_by_key(|(_, differences)| differences.len())
-            .expect("the first run has a state")
+        self.nearest_with(state, &self.tolerance)
+    }
+
+    /// As [`Expected::nearest`], with another tolerance.
+    pub(crate) fn nearest_with(
+        &self,
+        state: &EndState,
+        tolerance: &Tolerance,
+    ) -> (&EndState, Vec<Difference>) {
+        let mut compared = Vec::new();
+        for other in &self.states {
+            let differences =
+                checks::without_skipped(state.differences(other, tolerance), tolerance);
+            if differences.is_empty() {
+                return (other, differences);
+            }
+            compared.push((other, differences));
+        }
+        let nearest = compared.into_iter().min_by_key(|(_, differences)| differences.len());
+        nearest.expect("the first run has a state")
     }
 }
 
@@ -136,6 +164,7 @@ impl Operator {
             ignored: Vec::new(),
             skipped: Vec::new(),
             is_shortened: false,
+            delays: Vec::new(),
         }
     }
 

@@ -3,11 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::end_state::{Difference, Kind};
+use super::end_state::{Difference, EndState, Kind};
 use super::fields::dotted;
+use super::hashes;
+use super::health::is_unhealthy;
+use super::names::ADDRESS;
 use super::objects::{OUTSIDE, without_group};
 use super::pattern::Pattern;
-use crate::search::{DETERMINISM, EFFECTS, Entry, Remedy, RunResult, Violation};
+use super::tolerance::Tolerance;
+use crate::search::{Basis, DETERMINISM, EFFECTS, Entry, Remedy, RunResult, Violation};
 use crate::text::without_random;
 
 pub(crate) const END_STATE: &str = "end-state";
@@ -19,14 +23,25 @@ pub(crate) const COMMANDS: &str = "commands";
 pub(crate) const LEASES: &str = "leases";
 pub(crate) const PERMISSIONS: &str = "permissions";
 pub(crate) const EXITS: &str = "exits";
+pub(crate) const ASSERTIONS: &str = "assertions";
 pub(crate) const REQUESTS: &str = "requests";
 pub(crate) const REACTION: &str = "reaction";
+pub(crate) const ASSIGNMENTS: &str = "assignments";
+pub(crate) const REPLACEMENTS: &str = "replacements";
+pub(crate) const RELATIONS: &str = "relations";
+pub(crate) const HEALTH: &str = "health";
+pub(crate) const RACES: &str = "races";
 /// The checks that a test can switch off, each with its rule for the manual.
 pub const GENERAL: &[(&str, &str)] = &[
     (
         END_STATE,
         "Within `--timeout` (15 min) after the last fault, the objects and outside systems \
         equal those of the run without faults.",
+    ),
+    (
+        RELATIONS,
+        "Addresses, ids and other free values keep their relations: two holders have two values, a copy \
+        equals its original, and an address is that of the same pod.",
     ),
     (
         REST,
@@ -44,6 +59,14 @@ pub const GENERAL: &[(&str, &str)] = &[
     ),
     (WRITTEN_ONCE, "A value that the operator writes only once without faults is not overwritten."),
     (
+        ASSIGNMENTS,
+        "A living object keeps an assigned value, such as an address, as it does without faults.",
+    ),
+    (
+        REPLACEMENTS,
+        "The operator deletes each object that it always deletes after a step without faults.",
+    ),
+    (
         COMMANDS,
         "With `--image`, the operator executes each command in a pod that it executes without \
         faults.",
@@ -51,8 +74,18 @@ pub const GENERAL: &[(&str, &str)] = &[
     (LEASES, "A replica writes nothing after it has lost its last lease."),
     (PERMISSIONS, "The roles of the installed manifests allow every request."),
     (EXITS, "The operator neither exits nor panics in the run without faults."),
+    (
+        ASSERTIONS,
+        "No [assertion of a program](real-programs.md#assertions) fails. An operator that is a \
+        function has none.",
+    ),
     (REQUESTS, "The operator sends requests, and not all of them get status 404."),
     (REACTION, "With `--image`, the operator writes something after the workload has begun."),
+    (
+        HEALTH,
+        "No pod with a program, and no custom resource of the operator, stays broken without faults.",
+    ),
+    (RACES, "Runs without faults with another seed or slower requests end equally healthy."),
     (EFFECTS, "At least one fault has an effect."),
     (DETERMINISM, "Two runs without faults are equal."),
 ];
@@ -103,8 +136,76 @@ pub(crate) fn about<'a>(
             .map(|key| without_group(key).trim_start_matches(OUTSIDE).to_owned())
             .collect(),
         remedies: patterns.iter().map(|pattern| Remedy::Ignore(pattern.to_string())).collect(),
+        basis: match check {
+            END_STATE | WRITTEN_ONCE | ASSIGNMENTS => Basis::Value,
+            DELETIONS | REPLACEMENTS => Basis::Object,
+            _ => Basis::Check,
+        },
         ..Violation::new(check, title, details)
     }
+}
+
+/// Returns a difference without its values.
+fn symptom(difference: &Difference, is_one_of_many: bool) -> String {
+    let group = &difference.group;
+    without_random(&match (&difference.kind, difference.place()) {
+        (Kind::Missing(_), _) => format!("{group} is missing"),
+        (_, None) => format!("{group} should not exist"),
+        (_, Some(place)) if place.is_empty() || is_one_of_many => format!("{group} differs"),
+        (_, Some(place)) => format!("{group}: {} differs", dotted(place)),
+    })
+}
+
+/// Returns the differences without their values.
+pub(crate) fn symptoms(differences: &[Difference]) -> BTreeSet<String> {
+    let count = |group: &str| differences.iter().filter(|it| it.group == group).count();
+    differences.iter().map(|it| symptom(it, count(&it.group) > FIELDS_MAX)).collect()
+}
+
+/// Returns whether a difference is one of the check `relations`: only addresses differ, or a relation.
+fn is_of_relations(difference: &Difference) -> bool {
+    let is_address = |value: &serde_json::Value| {
+        value.as_str().is_some_and(|it| {
+            it.parse::<std::net::IpAddr>().is_ok()
+                || (it.starts_with(&ADDRESS[..8]) && it.ends_with('>'))
+        })
+    };
+    match &difference.kind {
+        Kind::Field { actual, expected, .. } => {
+            actual.len() == expected.len() && actual.iter().chain(expected).all(is_address)
+        }
+        kind => matches!(kind, Kind::Relation { .. }),
+    }
+}
+
+/// Removes the differences of the check `relations` if it is off.
+pub(crate) fn without_skipped(
+    mut differences: Vec<Difference>,
+    tolerance: &Tolerance,
+) -> Vec<Difference> {
+    differences.retain(|it| !tolerance.skips_relations || !is_of_relations(it));
+    differences
+}
+
+/// Adds what needs both states: the fields behind hashes, and the differences as 0.2.0 has worded them. That release
+/// compared no addresses, and knew fewer of the program's choices.
+pub(crate) fn explain_end(
+    violation: &mut Violation,
+    differences: &[Difference],
+    [actual, expected]: [&EndState; 2],
+    tolerance: &Tolerance,
+) {
+    if differences.iter().all(hashes::is_hash) {
+        violation.details.extend(hashes::behind(actual, expected, differences));
+    }
+    let (mut strict, mut former) = (tolerance.clone(), differences.to_vec());
+    former.retain(|it| !is_of_relations(it));
+    let former = symptoms(&former);
+    violation.recent.extend(symptoms(differences).difference(&former).cloned());
+    (strict.masks, strict.numbered, strict.interchangeable) = Default::default();
+    let all = actual.differences(expected, &strict);
+    let spellings = all.iter().flat_map(|it| [symptom(it, false), symptom(it, true)]);
+    violation.excused.extend(spellings.chain(former));
 }
 
 /// Describes an end state that is not the expected one.
@@ -116,28 +217,17 @@ pub(crate) fn different_end(differences: &[Difference], timeout: Duration) -> Vi
     let title = format!(
         "{time} after the last fault, the cluster differs from that of the run without faults"
     );
-    let places = differences.iter().map(|difference| match &difference.kind {
-        Kind::Field { place, .. } => (difference.group.as_str(), Some(place.as_str())),
-        _ => (difference.group.as_str(), None),
-    });
-    let symptom = |difference: &Difference| {
-        let group = &difference.group;
-        let is_one_of_many =
-            || differences.iter().filter(|it| it.group == *group).count() > FIELDS_MAX;
-        without_random(&match &difference.kind {
-            Kind::Missing(_) => format!("{group} is missing"),
-            Kind::Extra => format!("{group} should not exist"),
-            Kind::Field { place, .. } if place.is_empty() || is_one_of_many() => {
-                format!("{group} differs")
-            }
-            Kind::Field { place, .. } => format!("{group}: {} differs", dotted(place)),
-        })
+    let places = differences.iter().map(|it| (it.group.as_str(), it.place()));
+    let is_of_object = |difference: &Difference| match &difference.kind {
+        Kind::Field { place, actual, .. } => actual.iter().any(|it| is_unhealthy(place, it)),
+        _ => difference.place().is_none(),
     };
-    let details = differences.iter().map(ToString::to_string).collect();
-    Violation {
-        symptoms: differences.iter().map(symptom).collect(),
-        ..about(END_STATE, title, details, places)
-    }
+    // A hash follows from other fields, which must not be cut off.
+    let (hashes, others): (Vec<_>, Vec<_>) = differences.iter().partition(|it| hashes::is_hash(it));
+    let details = others.into_iter().chain(hashes).map(ToString::to_string).collect();
+    let about = about(END_STATE, title, details, places);
+    let basis = if differences.iter().any(is_of_object) { Basis::Object } else { about.basis };
+    Violation { symptoms: symptoms(differences), basis, ..about }
 }
 
 /// Finds an exit or a panic in the run without faults.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::checks::COMMANDS;
-use crate::search::{Entry, Violation};
+use crate::search::{Basis, Entry, Violation};
 use crate::text::abridge;
 
 const SUBRESOURCE: &str = "/exec";
@@ -46,6 +46,7 @@ pub(crate) fn find_lost(expected: &Commands, history: &[Entry]) -> Option<Violat
     let violation = Violation {
         symptoms: lost.iter().map(|(command, _)| line(command)).collect(),
         subjects: lost.iter().map(|(_, pod)| format!("{pod}{SUBRESOURCE}")).collect(),
+        basis: Basis::Value,
         ..Violation::new(COMMANDS, title, details.collect())
     };
     (!lost.is_empty()).then(|| violation.skippable(true))

@@ -17,12 +17,49 @@ use crate::search::{Entry, Remedy, Violation};
 /// For each group of objects that a run has written, how often the program deleted one whose owner lived.
 pub(crate) type Deletions = BTreeMap<String, usize>;
 
-/// Counts the deletions of a run.
+/// Returns the most objects of each group that have lived at one time.
+pub(crate) fn peaks(changes: &[Change], state: &EndState, tolerance: &Tolerance) -> Deletions {
+    let mut peaks = Deletions::new();
+    follow_groups(changes, state, tolerance, |_, group, living| {
+        let peak = peaks.entry(group.to_owned()).or_default();
+        *peak = living.len().max(*peak);
+    });
+    peaks
+}
+
+/// Calls `visit` for each change of an object with a generated name, with its group and the uids of the group's
+/// living objects, the oldest first.
+fn follow_groups<'a>(
+    changes: &'a [Change],
+    state: &EndState,
+    tolerance: &Tolerance,
+    mut visit: impl FnMut(&'a str, &str, &[&'a str]),
+) {
+    let (names, mut groups) = (state.names(tolerance), BTreeMap::<_, Vec<_>>::new());
+    for change in changes {
+        let group = names.replace(&tolerance.stable_key(&change.key, change.object().value()));
+        let Some(uid) = change.object().uid().filter(|_| group.contains('*')) else { continue };
+        let living = groups.entry(group.clone()).or_default();
+        living.extend(change.before.is_none().then_some(uid));
+        visit(uid, &group, living);
+        if change.after.as_ref().is_none_or(|it| !is_alive(it.value())) {
+            living.retain(|it| *it != uid);
+        }
+    }
+}
+
+fn is_alive(object: &Value) -> bool {
+    object["metadata"]["deletionTimestamp"].is_null()
+}
+
+/// Counts the deletions of a run. It leaves out those of a surplus: of an object that has had as many older ones
+/// beside it, for all of its life, as `peaks` allows in all.
 pub(crate) fn count(
     changes: &[Change],
     history: &[Entry],
     state: &EndState,
     tolerance: &Tolerance,
+    peaks: &Deletions,
 ) -> Deletions {
     let deleted = history.iter().filter_map(Entry::api).flat_map(|api| &api.deleted);
     let names = state.names(tolerance);
@@ -31,7 +68,16 @@ pub(crate) fn count(
     };
     let changed: BTreeSet<_> = changes.iter().map(|change| &change.key).collect();
     let installed = state.objects.stored.iter().filter(|(key, _)| !changed.contains(key));
-    let deleted: BTreeSet<_> = deleted.map(String::as_str).collect();
+    let mut deleted: BTreeSet<_> = deleted.map(String::as_str).collect();
+    if !deleted.is_empty() {
+        let mut is_surplus = BTreeMap::new();
+        follow_groups(changes, state, tolerance, |uid, group, living| {
+            if let Some(older) = living.iter().position(|it| *it == uid) {
+                is_surplus.insert(uid, peaks.get(group).is_some_and(|peak| older >= *peak));
+            }
+        });
+        deleted.retain(|uid| is_surplus.get(uid) != Some(&true));
+    }
     let living = installed.filter(|_| !deleted.is_empty()).filter_map(|(_, it)| it.uid()).collect();
     let mut counts: Deletions = changes.iter().map(|change| (group(change), 0)).collect();
     counts.extend(count_in(changes, &deleted, living, group));
@@ -85,7 +131,6 @@ fn count_in<'a>(
     mut living: BTreeSet<&'a str>,
     group: impl Fn(&Change) -> String,
 ) -> Deletions {
-    let is_alive = |object: &Value| object["metadata"]["deletionTimestamp"].is_null();
     let mut counts = Deletions::new();
     for change in changes {
         let Some(uid) = change.object().uid() else { continue };

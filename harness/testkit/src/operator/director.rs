@@ -15,7 +15,7 @@ use super::rest::Rest;
 use super::stage::Stage;
 use super::{Manifests, commands, installer, permissions, readiness, workloads};
 use crate::deployed::Pods;
-use crate::search::{DOWNTIME, Fault, GATEWAY, HOST, Remedy, Settings, Violation};
+use crate::search::{Basis, DOWNTIME, Fault, GATEWAY, HOST, Remedy, Settings, Violation};
 
 /// The time that the program has to start before the workload begins.
 const HEAD_START: Duration = Duration::from_secs(1);
@@ -35,6 +35,8 @@ const RESTLESS_MAX: u32 = 4;
 const PATIENCE: Duration = Duration::from_secs(3900);
 /// The time after the limit for which it does so if the cluster is not at rest, which costs more.
 const BUSY_PATIENCE: Duration = Duration::from_secs(300);
+/// The same if pods run programs, whose timers cost as much as in the run itself.
+const POD_PATIENCE: Duration = Duration::from_secs(600);
 
 /// How a run without faults differs from the first one.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,6 +48,8 @@ pub(crate) enum Timing {
     Late,
     /// The program is started again when it has done its work.
     Restarted,
+    /// Single requests or events are late.
+    Delayed,
 }
 
 /// The states in which the first run is at rest and passes the checks of the test.
@@ -65,8 +69,8 @@ pub(crate) struct Director<'a> {
     pub start: Duration,
     /// The objects when the run was judged.
     pub end: Option<EndState>,
-    /// The time of a verdict after which the run went on, to look for a late repair.
-    pub judged_at: Option<Duration>,
+    /// The time of a verdict after which the run went on to look for a repair, and the end of the faults until then.
+    pub judged_at: Option<(Duration, Duration)>,
     /// The time at which each step of the workload began.
     pub steps: Vec<Duration>,
     /// The objects before the last deletion, if the faults were over and the cluster was at rest.
@@ -92,10 +96,12 @@ impl Director<'_> {
         EndState::of(&self.stage.mirror.lock())
     }
 
-    /// Starts the operator and executes the workload.
-    pub async fn begin(&mut self, timing: Timing) -> Result<(), Violation> {
-        let Stage { case, mirror, pods, .. } = self.stage;
-        if timing != Timing::Usual {
+    /// Starts the operator and executes the workload. `variation` is the timing of a further run without faults.
+    pub async fn begin(&mut self, variation: Option<Timing>) -> Result<(), Violation> {
+        let (Stage { case, mirror, pods, .. }, timing) =
+            (self.stage, variation.unwrap_or(Timing::Usual));
+        // A run with delays has to repeat the first one until their moments.
+        if variation.is_some_and(|it| it != Timing::Delayed) {
             self.stage.shift_versions().await;
         }
         mirror.lock().begin();
@@ -138,12 +144,17 @@ impl Director<'_> {
             while !self.is_step_due(None) {
                 self.tick().await?;
             }
-            let Stage { history, injector, .. } = self.stage;
-            let leader = history.lock().leader();
-            injector.begin(Fault::Kill, leader.replica);
-            injector.extend(TAKEOVER);
+            self.restart();
         }
         Ok(())
+    }
+
+    /// Kills the process that does the operator's work. Returns whether there is one.
+    fn restart(&self) -> bool {
+        let Stage { history, injector, replicas, .. } = self.stage;
+        let leader = history.lock().leader().replica;
+        injector.extend(TAKEOVER);
+        leader < replicas.names().len() && injector.begin(Fault::Kill, leader)
     }
 
     fn start_replicas(&self, timing: Timing) {
@@ -151,7 +162,7 @@ impl Director<'_> {
         for replica in 0..case.replicas {
             let index = usize::from(replica);
             match timing {
-                Timing::Usual | Timing::Restarted => {}
+                Timing::Usual | Timing::Restarted | Timing::Delayed => {}
                 Timing::Slow => world.set_link(
                     &replicas.machine(index),
                     GATEWAY,
@@ -343,18 +354,37 @@ impl Director<'_> {
             return Ok(());
         };
         let end = self.end.clone();
-        self.judged_at = Some(self.now());
-        let patience = if is_quiet { PATIENCE } else { limit + BUSY_PATIENCE };
-        if is_strict
-            && self.settings.is_patient
-            && matches!(self.wait_for(expected, patience, compares).await, Ok(true))
-        {
-            let minutes = (self.now() - self.calm_since()).as_secs().div_ceil(60);
-            violation.details.push(format!("the program repairs this within {minutes} min"));
-            violation.remedies = vec![Remedy::Timeout(Duration::from_secs(minutes * 60))];
+        self.judged_at = Some((self.now(), self.stage.injector.end()));
+        if is_strict && self.settings.is_patient {
+            let patience = match (is_quiet, self.stage.pods.is_some()) {
+                (true, false) => PATIENCE,
+                (true, true) => limit + POD_PATIENCE,
+                (false, _) => limit + BUSY_PATIENCE,
+            };
+            self.look_for_repair(expected, patience, &mut violation).await;
         }
         self.end = end;
         Err(violation)
+    }
+
+    /// Adds to a violation whether the program repairs it late, or else after a restart.
+    async fn look_for_repair(
+        &mut self,
+        expected: &Expected,
+        patience: Duration,
+        found: &mut Violation,
+    ) {
+        let compares = self.stage.case.has(END_STATE);
+        if matches!(self.wait_for(expected, patience, compares).await, Ok(true)) {
+            let minutes = (self.now() - self.calm_since()).as_secs().div_ceil(60);
+            found.details.push(format!("the program repairs this within {minutes} min"));
+            found.remedies = vec![Remedy::Timeout(Duration::from_secs(minutes * 60))];
+        } else if found.basis == Basis::Value && self.restart() {
+            let limit = expected.span + 2 * self.settings.quiet_time;
+            if matches!(self.wait_for(expected, limit, compares).await, Ok(true)) {
+                found.basis = Basis::Repaired;
+            }
+        }
     }
 
     fn find_lost_commands(&self, expected: &Expected) -> Option<Violation> {

@@ -1,7 +1,8 @@
 //! The comparison of the objects at the end of two runs.
 //!
 //! A fault changes when things happen, and therefore times, versions and [`names`](super::names). Objects with
-//! generated names form a group, and are compared by their number and content.
+//! generated names form a group, and are compared by their number and content. What the program chooses freely is
+//! compared up to a [`renaming`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,12 +15,16 @@ use super::api::items;
 use super::fields::{Fields, are_equivalent, changed, dotted, flatten};
 use super::interference::BROKEN_GROUP;
 use super::mirror::{Mirror, is_report};
-use super::names::Names;
+use super::names::{Names, addresses_of};
 use super::objects::{Objects, Stored};
+use super::renaming::{self, Choices, Shape};
 use super::tolerance::Tolerance;
 
 /// The number of characters of a value that a report shows.
 const VALUE_MAX: usize = 200;
+
+/// The compared fields of each object, by group.
+pub(crate) type Groups = BTreeMap<String, Vec<Fields>>;
 
 /// The objects of a cluster at rest.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -75,6 +80,34 @@ pub(crate) enum Kind {
         actual: Vec<Value>,
         expected: Vec<Value>,
     },
+    /// A free value that has lost its relation to another one. The text has the value and the relation.
+    Relation {
+        shape: Shape,
+        place: String,
+        text: String,
+    },
+}
+
+impl Difference {
+    pub fn new(group: &str, kind: Kind) -> Self {
+        Difference { group: group.to_owned(), number: 0, kind }
+    }
+
+    /// Returns the place, unless the whole object differs.
+    pub fn place(&self) -> Option<&str> {
+        match &self.kind {
+            Kind::Field { place, .. } | Kind::Relation { place, .. } => Some(place),
+            Kind::Missing(_) | Kind::Extra => None,
+        }
+    }
+
+    /// Names what differs.
+    pub fn site(&self) -> String {
+        match self.place() {
+            Some(place) => format!("{}:{}", self.group, dotted(place)),
+            None => format!("the name of {}", self.group),
+        }
+    }
 }
 
 impl EndState {
@@ -126,13 +159,32 @@ impl EndState {
                 (tolerance.stable_key(key, it.value()), it.value(), exists)
             }));
         names.date = tolerance.date.map(harness_env::WallTime);
+        // An address can pass from a pod that has ended to another one, and a pod can have that of its node.
+        let deleted = self.deleted.iter().map(|(key, stored)| (key, stored, "deleted "));
+        let holders = deleted.chain(self.objects.stored.iter().map(|(key, it)| (key, it, "")));
+        let mut holders = Vec::from_iter(holders.flat_map(|(key, stored, state)| {
+            addresses_of(key, stored).into_iter().map(move |it| (it, key, stored.value(), state))
+        }));
+        holders.sort_by_key(|(_, key, object, state)| {
+            (key.starts_with("nodes/"), state.is_empty(), object["status"]["phase"] == "Running")
+        });
+        for (address, key, object, state) in holders {
+            let holder = format!("{state}{}", tolerance.stable_key(key, object));
+            let counts = marks_deleted && !key.starts_with("nodes/");
+            names.add_address(address, counts.then_some(&holder));
+        }
         names
     }
 
     /// Returns the compared fields of each object by group, without objects that neither run has written.
-    pub fn groups(&self, other: &EndState, tolerance: &Tolerance) -> BTreeMap<String, Vec<Fields>> {
+    pub fn groups(&self, other: &EndState, tolerance: &Tolerance) -> Groups {
+        self.read(other, tolerance).0
+    }
+
+    /// Returns the groups, and the free values that they hide.
+    fn read(&self, other: &EndState, tolerance: &Tolerance) -> (Groups, Choices) {
         let names = self.names(tolerance);
-        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let (mut groups, mut choices) = (Groups::new(), Choices::new());
         for (key, stored) in &self.objects.stored {
             if is_report(key)
                 || (self.is_initial(key) && other.is_initial(key))
@@ -142,43 +194,60 @@ impl EndState {
             }
             let group = names.replace(&tolerance.stable_key(key, stored.value()));
             if !tolerance.ignores_object(key) && !tolerance.ignores_object(&group) {
-                let fields = tolerance.apply(&group, flatten(key, stored.value(), &names));
+                let fields = flatten(key, stored.value(), &names);
+                let fields = tolerance.separate(key, &group, fields, &mut choices);
                 groups.entry(group).or_default().push(fields);
             }
         }
-        groups
+        (groups, choices)
     }
 
-    /// Returns how this state differs from `expected`.
+    /// Returns how this state differs from `expected`. Relations count only if nothing else differs.
     pub fn differences(&self, expected: &EndState, tolerance: &Tolerance) -> Vec<Difference> {
-        let (mut actual, mut wanted) =
-            (self.groups(expected, tolerance), expected.groups(self, tolerance));
-        let groups: BTreeSet<_> = actual.keys().chain(wanted.keys()).cloned().collect();
-        let mut differences = Vec::new();
-        for group in groups {
-            let [mut actual, mut wanted] =
-                [&mut actual, &mut wanted].map(|it| it.remove(&group).unwrap_or_default());
-            let count = wanted.len();
-            wanted.retain(|wanted| {
-                let same =
-                    actual.iter().position(|actual| compare(actual, wanted).next().is_none());
-                same.map(|index| actual.swap_remove(index)).is_none()
-            });
-            let matched = count - wanted.len();
-            for index in 0..actual.len().max(wanted.len()) {
-                let kinds = match (actual.get(index), wanted.get(index)) {
-                    (Some(actual), Some(wanted)) => compare(actual, wanted).collect(),
-                    (None, _) if tolerance.optional.contains(&group) => Vec::new(),
-                    (None, Some(wanted)) => vec![Kind::Missing(wanted.clone())],
-                    _ => vec![Kind::Extra],
-                };
-                let difference =
-                    |kind| Difference { group: group.clone(), number: matched + index, kind };
-                differences.extend(kinds.into_iter().map(difference));
+        let (actual, own) = self.read(expected, tolerance);
+        let (wanted, usual) = expected.read(self, tolerance);
+        let mut differences = compare_groups(&actual, &wanted, tolerance);
+        for (prefix, members) in renaming::series(&wanted) {
+            if !differences.is_empty() && tolerance.interchangeable.contains(prefix) {
+                renaming::exchange_members(&members, &mut differences, [&actual, &wanted]);
             }
         }
-        differences
+        match differences.is_empty() {
+            true => renaming::broken_relations(&own, &usual, &tolerance.loose),
+            false => differences,
+        }
     }
+}
+
+/// Returns the differences of two states in which every member has to keep its role.
+pub(crate) fn compare_groups(
+    actual: &Groups,
+    wanted: &Groups,
+    tolerance: &Tolerance,
+) -> Vec<Difference> {
+    let mut differences = Vec::new();
+    for group in BTreeSet::from_iter(actual.keys().chain(wanted.keys())) {
+        let [mut actual, mut wanted] =
+            [actual, wanted].map(|it| Vec::from_iter(it.get(group).into_iter().flatten()));
+        let count = wanted.len();
+        wanted.retain(|wanted| {
+            let same = actual.iter().position(|actual| compare(actual, wanted).next().is_none());
+            same.map(|index| actual.swap_remove(index)).is_none()
+        });
+        let matched = count - wanted.len();
+        for index in 0..actual.len().max(wanted.len()) {
+            let kinds = match (actual.get(index), wanted.get(index)) {
+                (Some(actual), Some(wanted)) => compare(actual, wanted).collect(),
+                (None, _) if tolerance.optional.contains(group) => Vec::new(),
+                (None, Some(wanted)) => vec![Kind::Missing(Fields::clone(wanted))],
+                _ => vec![Kind::Extra],
+            };
+            let difference =
+                |kind| Difference { number: matched + index, ..Difference::new(group, kind) };
+            differences.extend(kinds.into_iter().map(difference));
+        }
+    }
+    differences
 }
 
 /// Returns whether the cluster keeps an object for its own purposes: an earlier revision of a Deployment, which a
@@ -226,6 +295,7 @@ impl fmt::Display for Difference {
         match &self.kind {
             Kind::Missing(_) => f.write_str(" is missing"),
             Kind::Extra => f.write_str(" should not exist"),
+            Kind::Relation { place, text, .. } => write!(f, ": {} is {text}", dotted(place)),
             Kind::Field { place, actual, expected } => {
                 let actual =
                     if actual.is_empty() { "missing".to_owned() } else { describe(actual) };

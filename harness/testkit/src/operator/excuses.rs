@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::api::text;
 use super::case::{Expected, Operator, Step};
+use super::controls::{self, Outcome};
 use super::director::Timing;
 use super::end_state::{Difference, EndState, Kind};
 use super::objects::without_group;
@@ -27,14 +28,20 @@ type Merged = Option<(EndState, Rewritten)>;
 /// Such runs by their first and last merged step.
 type MergedRuns = BTreeMap<(usize, usize), Arc<OnceLock<Merged>>>;
 
+/// The end of a run without faults, unless it has failed.
+type Control = OnceLock<Option<EndState>>;
+
 /// The results of the runs for evidence so far.
 #[derive(Clone, Default)]
 pub(crate) struct Witnesses {
     merged: Arc<Lock<MergedRuns>>,
     restarted: Arc<OnceLock<Rewritten>>,
+    /// The ends of the controls with other seeds.
+    pub seeds: Arc<Lock<BTreeMap<u64, Arc<Control>>>>,
 }
 
-fn witness(
+/// Executes a run without faults and without the checks of the test. `None` if it fails.
+pub(crate) fn witness(
     case: &Operator,
     settings: &Settings,
     expected: &Arc<Expected>,
@@ -75,13 +82,16 @@ pub(crate) fn apply(
     run: &mut RunResult,
     evidence: &Evidence,
 ) {
-    let (Some(violation), Some(end)) = (&run.violation, &evidence.end) else { return };
+    let (Some(violation), Some(end)) = (&mut run.violation, &evidence.end) else { return };
     let (nearest, differences) = expected.nearest(end);
     if differences.is_empty() {
         return;
     }
-    let is_alone =
-        violation.symptoms == checks::different_end(&differences, settings.timeout).symptoms;
+    let symptoms = checks::symptoms(&differences);
+    let is_alone = violation.symptoms == symptoms;
+    if symptoms.is_subset(&violation.symptoms) {
+        checks::explain_end(violation, &differences, [end, nearest], &expected.tolerance);
+    }
     let mut excuse = find_successor(&run.history, nearest, &differences).filter(|_| is_alone);
     if excuse.is_none()
         && let Some((steps, is_unseen)) = find_merged_steps(case, settings, expected, run, evidence)
@@ -106,13 +116,20 @@ pub(crate) fn apply(
             violation.symptoms.insert(class);
         }
     }
+    if excuse.is_none() && is_alone {
+        match (controls::judge(case, settings, expected, run, evidence), &mut run.violation) {
+            (Outcome::Excused(why), _) => excuse = Some(why),
+            (Outcome::Upheld(count), Some(violation)) => violation.controls = count,
+            (Outcome::Upheld(_), None) => {}
+        }
+    }
     if excuse.is_some() {
         (run.violation, run.tolerated) = (None, excuse);
     }
 }
 
 /// Returns whether a difference is one of an annotation or a status. The revision of a pod follows from annotations.
-fn is_remark(difference: &Difference) -> bool {
+pub(crate) fn is_remark(difference: &Difference) -> bool {
     matches!(&difference.kind, Kind::Field { place, .. } if place.starts_with("/status/")
         || place.contains("/metadata/annotations/")
         || place == "/metadata/labels/controller-revision-hash")
@@ -154,11 +171,36 @@ fn find_merged_steps(
     run: &RunResult,
     evidence: &Evidence,
 ) -> Option<(Range<usize>, bool)> {
-    let (steps, fault) = (&evidence.steps, run.history.iter().find(|it| it.fault.is_some())?);
+    let mut fitting = merged_ends(case, settings, expected, run, evidence).filter_map(|it| {
+        let is_equal = evidence.last.differences(&it.end, &expected.tolerance).is_empty();
+        is_equal.then_some((it.steps, it.is_unseen))
+    });
+    let first = fitting.next()?;
+    Some(if first.1 { first } else { fitting.find(|it| it.1).unwrap_or(first) })
+}
+
+/// The end of a run without faults in which some steps are one with the next.
+pub(crate) struct MergedEnd {
+    steps: Range<usize>,
+    /// Whether the run with faults has not acted on these steps.
+    is_unseen: bool,
+    pub end: EndState,
+}
+
+/// Returns such ends for the steps that the program has not seen in a run, or in which a fault has interrupted it.
+pub(crate) fn merged_ends(
+    case: &Operator,
+    settings: &Settings,
+    expected: &Arc<Expected>,
+    run: &RunResult,
+    evidence: &Evidence,
+) -> impl Iterator<Item = MergedEnd> {
+    let steps = &evidence.steps;
+    let fault = run.history.iter().find(|it| it.fault.is_some()).map_or(Duration::MAX, |it| it.at);
     let own = revised(run, evidence, expected, Duration::ZERO);
-    let lasts = (1..steps.len()).filter(|last| fault.at < steps[*last]);
+    let lasts = (1..steps.len()).filter(move |last| fault < steps[*last]);
     let ranges = lasts.flat_map(|last| (0..last).rev().map(move |first| first..last));
-    let mut fitting = ranges.filter_map(|range| {
+    ranges.filter_map(move |range| {
         let merged = merge(case, &range)?;
         let cell =
             expected.witnesses.merged.lock().entry((range.start, range.end)).or_default().clone();
@@ -174,11 +216,12 @@ fn find_merged_steps(
             None => !has_read(&run.history, steps[range.start]..steps[range.end]),
         };
         let is_interrupted = evidence.end_of_faults > steps[range.end];
-        let is_equal = || evidence.last.differences(state, &expected.tolerance).is_empty();
-        ((is_unseen || is_interrupted) && is_equal()).then_some((range, is_unseen))
-    });
-    let first = fitting.next()?;
-    Some(if first.1 { first } else { fitting.find(|it| it.1).unwrap_or(first) })
+        (is_unseen || is_interrupted).then(|| MergedEnd {
+            steps: range,
+            is_unseen,
+            end: state.clone(),
+        })
+    })
 }
 
 /// Returns the test in which these steps and the next one are a single step, if all of them apply manifests.

@@ -8,14 +8,12 @@ use std::collections::BTreeMap;
 use apimachinery::quantity;
 use serde_json::Value;
 
-use super::names::{Names, is_machine};
+use super::names::{ADDRESS, Names, is_machine};
 use super::times;
 
 /// The values of an object by their places. The values of a place are sorted.
 pub(crate) type Fields = BTreeMap<String, Vec<Value>>;
 
-/// The annotation that a conflict changes.
-pub(crate) const ANNOTATION: &str = "anatomy/changed-by-another-client";
 /// The annotation that lets the containers of a pod fail.
 pub(crate) const CONTAINERS: &str = "anatomy.dev/containers";
 /// The annotation that makes a ConfigMap or Endpoints the lock of a leader.
@@ -25,9 +23,8 @@ pub(crate) const LEADER: &str = "control-plane.alpha.kubernetes.io/leader";
 const TOKEN_VOLUME: &str = "kube-api-access-";
 /// Fields that the cluster fills by the history of an object.
 const METADATA: [&str; 5] = ["uid", "resourceVersion", "generation", "managedFields", "selfLink"];
-const HISTORY: [&str; 11] = [
+const HISTORY: [&str; 10] = [
     LEADER,
-    ANNOTATION,
     CONTAINERS,
     "nodePort",
     "healthCheckNodePort",
@@ -41,6 +38,8 @@ const HISTORY: [&str; 11] = [
 /// Fields that follow from the choice of the scheduler, which depends on the time.
 const PLACEMENT: [&str; 4] =
     ["nodeName", "zone", "volume.kubernetes.io/selected-node", "topology.kubernetes.io/zone"];
+/// The fields in which a pod has its own addresses.
+const POD_ADDRESSES: [&str; 3] = ["podIP", "hostIP", "ip"];
 /// Words in the names of numbers that count how much work a result took.
 const EFFORTS: [&str; 10] = [
     "attempt",
@@ -124,7 +123,6 @@ impl Walk<'_> {
         }
         let words = words(name);
         (has(&words, &["last"]) && has(&words, &["error", "failure"]) && is_record)
-            || (has(&words, &["resource"]) && has(&words, &["version"]) && integer(value).is_some())
             || (integer(value).is_some() && is_counter(place, &words, &EFFORTS))
     }
 
@@ -134,7 +132,8 @@ impl Walk<'_> {
                 if value == self.generation { "<current>" } else { "<outdated>" }.into()
             }
             _ if PLACEMENT.contains(&name) && self.is_placed() => "<node>".into(),
-            Value::String(text) if text.parse::<std::net::IpAddr>().is_ok() => "<address>".into(),
+            // The address of a pod that has ended can be that of another one.
+            _ if self.key.starts_with("pods/") && POD_ADDRESSES.contains(&name) => ADDRESS.into(),
             Value::String(text) => self.text(text).into(),
             Value::Number(number) if times::is_unix_time(&number.to_string(), self.names.date) => {
                 times::TIME.into()
@@ -265,9 +264,9 @@ mod tests {
     }
 
     #[test]
-    fn efforts_versions_and_orders_of_lists_do_not_count() {
+    fn efforts_and_orders_of_lists_do_not_count() {
         let one = json!({ "status": {
-            "attempts": 3, "lastError": "refused", "example.com/retry-count": "2", "seenResourceVersion": "17",
+            "attempts": 3, "lastError": "refused", "example.com/retry-count": "2",
             "members": ["a", "b"], "conditions": [{ "type": "A", "ok": true }, { "type": "B", "ok": false }],
         }});
         let two = json!({ "status": {

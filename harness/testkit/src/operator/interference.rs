@@ -3,16 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_env::Lock;
+use anatomy_proto::etcdserverpb::PutRequest;
+use harness_env::{Env, Lock};
 use harness_sim::World;
+use mini_etcd::client::{self, Generation};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::api::{Api, items, text};
-use super::fields::{ANNOTATION, CONTAINERS};
+use super::fields::CONTAINERS;
 use super::mirror::Mirror;
 use super::objects::Objects;
-use super::requests::{decode, resource_of, tested_finalizers};
+use super::requests::{decode, object_of_request, resource_of, tested_finalizers};
 use super::webhooks::Relay;
 use super::workloads::surges;
 use crate::search::{Effect, Exchange, Fault, Injector};
@@ -34,6 +36,8 @@ const OWNERS_MAX: usize = 3;
 pub(crate) struct OtherClients {
     pub world: World,
     pub api: Api,
+    /// The process from which they reach etcd.
+    pub env: Env,
     pub mirror: Arc<Lock<Mirror>>,
     /// `None` if the apiserver calls the webhooks of pods.
     pub webhooks: Option<Arc<Relay>>,
@@ -46,7 +50,7 @@ impl OtherClients {
         let path = head.uri.path().trim_end_matches("/status").trim_end_matches("/scale");
         let Some((status, answer)) = answer else {
             match fault {
-                Fault::Conflict => self.begin_conflict(path, &decode(body)).await,
+                Fault::Conflict => self.begin_conflict(path, &decode(body), injector).await,
                 Fault::BrokenGroup if resource_of(path).0.is_empty() => {
                     effect.record(self.add_broken_group().await);
                 }
@@ -137,19 +141,26 @@ impl OtherClients {
         created.is_ok()
     }
 
-    /// Changes what a write depends on: the finalizers if it tests them, and the version in any case.
-    async fn begin_conflict(&self, path: &str, body: &Value) {
-        let stamp = self.world.now().as_nanos().to_string();
-        let mut patch = json!({ "metadata": { "annotations": { ANNOTATION: stamp } } });
+    /// Changes what a write depends on: the finalizers if it tests them, and otherwise only the version. For that it
+    /// stores the object again as it is, because the program could copy any field that a request had changed.
+    async fn begin_conflict(&self, path: &str, body: &Value, injector: &Injector) {
         if tested_finalizers(body).is_some()
             && let Ok(object) = self.api.get(path).await
         {
-            let finalizers =
-                items(&object["metadata"]["finalizers"]).cloned().chain([FINALIZER.into()]);
-            patch["metadata"]["finalizers"] = finalizers.collect();
-            patch["metadata"]["resourceVersion"] = object["metadata"]["resourceVersion"].clone();
+            let meta = &object["metadata"];
+            let all: Value =
+                items(&meta["finalizers"]).cloned().chain([FINALIZER.into()]).collect();
+            let meta = json!({ "finalizers": all, "resourceVersion": meta["resourceVersion"] });
+            let _ = self.api.patch(path, &json!({ "metadata": meta })).await;
+            return;
         }
-        let _ = self.api.patch(path, &patch).await;
+        let object = object_of_request(&http::Method::PUT, path, &Value::Null);
+        let Some(key) = self.mirror.lock().stored_key(resource_of(path).0, &object) else { return };
+        let endpoints = vec![injector.cluster().etcd()];
+        let config = client::Config { endpoints, generation: Generation::Grpc105 };
+        let request =
+            PutRequest { key, ignore_value: true, ignore_lease: true, ..Default::default() };
+        let _ = client::Client::new(&self.env, "another-client", config).put(request).await;
     }
 
     async fn end_conflict(&self, path: &str) {

@@ -2,12 +2,14 @@
 //!
 //! etcd does not keep the changes: the apiserver compacts it.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb::WatchCreateRequest;
+use bytes::Bytes;
 use harness_env::Lock;
 use harness_sim::World;
 use mini_etcd::client::Client;
@@ -79,6 +81,8 @@ pub(crate) struct Mirror {
     /// The checks that have held so far.
     always: Vec<(String, ObjectCheck)>,
     pub objects: Objects,
+    /// The key in etcd of each object so far.
+    keys: BTreeMap<String, Bytes>,
     pub changes: Vec<Change>,
     /// The last revision before the start of the program; `None` until then.
     pub start: Option<i64>,
@@ -89,13 +93,20 @@ pub(crate) struct Mirror {
 
 impl Mirror {
     pub fn new(world: World, always: Vec<(String, ObjectCheck)>) -> Self {
-        let (objects, changes) = Default::default();
-        Mirror { world, always, objects, changes, start: None, revision: 0, violation: None }
+        let (objects, keys, changes) = Default::default();
+        Mirror { world, always, objects, keys, changes, start: None, revision: 0, violation: None }
     }
 
     /// Begins to keep changes and to check.
     pub fn begin(&mut self) {
         self.start = Some(self.revision);
+    }
+
+    /// Returns the key in etcd of an object of this API group, as a moment names it.
+    pub fn stored_key(&self, group: &str, object: &str) -> Option<Bytes> {
+        let is_same = |key: &&String| crate::text::one_word(without_group(key)) == object;
+        let any = || self.keys.get(self.keys.keys().find(is_same)?);
+        self.keys.get(&format!("{group}/{object}")).or_else(any).cloned()
     }
 
     /// Records the state of an outside system.
@@ -163,6 +174,7 @@ async fn watch(etcd: &Client, mirror: &Lock<Mirror>) -> Result<Infallible, Strin
         for kv in response.events.into_iter().filter_map(|event| event.kv) {
             mirror.revision = kv.mod_revision;
             let key = key_of(&String::from_utf8_lossy(&kv.key[PREFIX.len()..]));
+            mirror.keys.entry(key.clone()).or_insert(kv.key);
             // The value of a removed key is empty.
             mirror.set(key, (!kv.value.is_empty()).then(|| Stored::new(kv.value, kv.mod_revision)));
         }

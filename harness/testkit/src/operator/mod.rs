@@ -2,21 +2,28 @@
 //!
 //! The [`search`](crate::search) executes a [`single_run`] for each schedule of faults. A [`host`] runs the operator
 //! on a [`stage`], and the [`director`] waits until the cluster is at [`rest`] in the [`end_state`] of the run without
-//! faults. Runs with other timing show which [`variation`] of that state is harmless.
+//! faults. Runs with other timing show which [`variation`] of that state is harmless, and [`controls`] decide
+//! about the values that differ only after a fault.
 
 mod api;
+mod assertions;
+mod assignments;
+mod breakage;
 mod builder;
 mod case;
 mod certificates;
 mod checks;
 mod commands;
 mod connections;
+mod controls;
 mod deletions;
 mod director;
 mod end_state;
 mod excuses;
 mod faults;
 mod fields;
+mod given;
+mod hashes;
 mod health;
 mod host;
 mod installer;
@@ -32,6 +39,8 @@ mod permissions;
 mod protocol;
 mod random_names;
 mod readiness;
+mod renaming;
+mod replacements;
 mod requests;
 mod rest;
 mod rewrites;

@@ -1,11 +1,17 @@
-//! Replaces the uids and generated names that differ between runs with the same result.
+//! Replaces the uids, generated names and addresses that differ between runs with the same result.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use apimachinery::template_hash;
 use harness_env::WallTime;
 use serde_json::Value;
 
+use super::api::items;
+use super::objects::Stored;
+
+/// The replacement of an address whose holder does not count.
+pub(crate) const ADDRESS: &str = "<address>";
 /// The length of a uid, and the places of its hyphens.
 const UID_LENGTH: usize = 36;
 const UID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
@@ -59,12 +65,27 @@ fn stable_hash(set: &Value) -> Option<(String, String)> {
     Some((hash.to_owned(), stable))
 }
 
+/// Returns the addresses that the cluster has given to a pod, a Service or a node.
+pub(crate) fn addresses_of<'a>(key: &str, stored: &'a Stored) -> Vec<&'a str> {
+    let values = match key.split('/').next() {
+        Some("pods") => vec![&stored.value()["status"]["podIP"]],
+        Some("services") => vec![&stored.value()["spec"]["clusterIP"]],
+        Some("nodes") => {
+            items(&stored.value()["status"]["addresses"]).map(|it| &it["address"]).collect()
+        }
+        _ => Vec::new(),
+    };
+    let texts = values.into_iter().filter_map(Value::as_str);
+    texts.filter(|it| it.parse::<std::net::IpAddr>().is_ok()).collect()
+}
+
 /// Strings that differ between runs, and their replacements.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     uids: BTreeMap<String, String>,
     generated: BTreeMap<String, String>,
     hashes: BTreeMap<String, String>,
+    addresses: BTreeMap<String, String>,
     /// The beginning of the run, by which a number is recognised as a time.
     pub date: Option<WallTime>,
 }
@@ -94,9 +115,27 @@ impl Names {
         Names { uids, ..names }
     }
 
+    /// Lets an address stand for its holder, which replaces an earlier one. `None` is a holder that does not count.
+    pub fn add_address(&mut self, address: &str, holder: Option<&str>) {
+        let name = holder.map_or(ADDRESS.to_owned(), |it| format!("<address of {it}>"));
+        self.addresses.insert(address.to_owned(), name);
+    }
+
+    fn replace_addresses<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        if self.addresses.is_empty() || text.bytes().filter(|it| *it == b'.').count() < 3 {
+            return text.into();
+        }
+        let is_other = |c: char| !c.is_ascii_digit() && c != '.';
+        let parts = text.split_inclusive(is_other).flat_map(|part| {
+            let word = part.trim_end_matches(is_other).trim_end_matches('.');
+            [self.addresses.get(word).map_or(word, String::as_str), &part[word.len()..]]
+        });
+        parts.collect::<String>().into()
+    }
+
     /// Replaces names, also inside a longer text such as `pvc-UID`.
     pub fn replace(&self, text: &str) -> String {
-        let mut replaced = self.replace_uids(text);
+        let mut replaced = self.replace_uids(&self.replace_addresses(text));
         // A name can be the beginning of another one, which has to be replaced first.
         for (name, stable) in self.generated.iter().rev().chain(&self.hashes) {
             if replaced.contains(name.as_str()) {

@@ -13,9 +13,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::api::{items, text};
+use super::given::Given;
 use super::interference::OtherClients;
 use super::requests::{decode, has_precondition, object_of_event, object_of_request, resource_of};
-use super::variation;
 use crate::search::{
     ApiRequest, Body, Described, Exchange, Injector, Message, Protocol, Request, full,
 };
@@ -37,7 +37,7 @@ pub(crate) struct Kubernetes {
 pub(crate) struct Users {
     pub writes: usize,
     /// The values that they have written.
-    pub given: BTreeSet<String>,
+    pub given: Given,
     /// The resources, with their groups, for which a request was answered with status 404.
     pub not_found: BTreeSet<String>,
 }
@@ -145,6 +145,7 @@ impl Protocol for Kubernetes {
         body: &[u8],
         status: StatusCode,
         answer: &[u8],
+        is_disturbed: bool,
     ) -> bool {
         let mut users = self.users.lock();
         if status == StatusCode::NOT_FOUND {
@@ -152,9 +153,11 @@ impl Protocol for Kubernetes {
         }
         if is_write(head) && status.is_success() {
             users.writes += 1;
-            collect_values(&decode(body), &mut users.given);
+            users.given.add("", &decode(body));
         }
-        status.is_server_error() && String::from_utf8_lossy(answer).contains("webhook")
+        // A webhook can deny a request because a fault has spoilt its own reads.
+        (status.is_server_error() || (status.is_client_error() && is_disturbed))
+            && String::from_utf8_lossy(answer).contains("webhook")
     }
 
     fn expiry(&self) -> Option<Bytes> {
@@ -210,14 +213,6 @@ struct Metadata {
     name: String,
     namespace: Option<String>,
     deletion_timestamp: Option<String>,
-}
-
-fn collect_values(value: &Value, found: &mut BTreeSet<String>) {
-    match value {
-        Value::Array(items) => items.iter().for_each(|item| collect_values(item, found)),
-        Value::Object(fields) => fields.values().for_each(|field| collect_values(field, found)),
-        _ => _ = found.insert(variation::text(value)),
-    }
 }
 
 /// Returns the user that a token of a service account names.

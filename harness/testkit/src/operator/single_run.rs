@@ -5,17 +5,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use apimachinery::Resource;
+use harness_containers::Selector;
 
 use super::case::{Expected, Operator};
-use super::checks::{self, DELETIONS, EXITS, INSTALL, LEASES, REQUESTS, WORKLOAD, WRITTEN_ONCE};
+use super::checks::{
+    self, ASSIGNMENTS, DELETIONS, EXITS, INSTALL, LEASES, REQUESTS, WORKLOAD, WRITTEN_ONCE,
+};
 use super::director::{Director, Observed, Timing, certain_violation, find_breakdown, guard};
 use super::end_state::EndState;
+use super::given::Given;
 use super::mirror::Change;
 use super::pattern::Pattern;
 use super::rest::Rest;
 use super::rewrites::Rewritten;
 use super::stage::{self, Stage};
-use super::{commands, deletions, excuses, health, leases, rewrites, writes};
+use super::{
+    assignments, breakage, commands, deletions, excuses, health, leases, replacements, rewrites,
+    writes,
+};
 use crate::cluster::ClusterConfig;
 use crate::search::{Entry, HOST, RunResult, Schedule, Settings, Violation};
 
@@ -42,7 +49,11 @@ pub(crate) struct Evidence {
     pub changes: Vec<Change>,
     pub host_warnings: Vec<String>,
     /// The values that the users have written.
-    pub given: BTreeSet<String>,
+    pub given: Given,
+    /// The images that have programs.
+    pub programs: Vec<Selector>,
+    /// Whether the test makes containers fail, or the cluster lacks something that was asked for.
+    pub lacks_parts: bool,
     /// The time at which each step of the workload began.
     pub steps: Vec<Duration>,
     /// The time at which the last fault ended.
@@ -119,7 +130,7 @@ async fn direct(
     };
     let course = async {
         director
-            .begin(if let Purpose::Variation(timing) = purpose { timing } else { Timing::Usual })
+            .begin(if let Purpose::Variation(timing) = purpose { Some(timing) } else { None })
             .await?;
         match purpose {
             Purpose::First => director.observe().await.map(Some),
@@ -164,7 +175,12 @@ async fn direct(
     }
     let mut run =
         RunResult { log, ..RunResult::new(&mut stage.history.lock(), &stage.replicas, violation) };
-    let until = director.judged_at.unwrap_or(Duration::MAX);
+    let (until, end_of_faults) =
+        director.judged_at.unwrap_or((Duration::MAX, stage.injector.end()));
+    let lacks_parts = !(missing.is_empty()
+        && stage.host.warnings().is_empty()
+        && settings.cluster.is_complete()
+        && settings.cluster.container_rules.is_empty());
     run.history.retain(|entry| entry.at <= until);
     run.log.retain(|(at, _)| *at <= until);
     run.exits.retain(|(at, _)| *at <= until);
@@ -177,6 +193,9 @@ async fn direct(
         .chain(stage.host.warnings())
         .chain(missing)
         .collect();
+    if stage.case.has(checks::ASSERTIONS) {
+        super::assertions::apply(&stage.host.assertions(), until, &mut run);
+    }
     let evidence = Evidence {
         last: director.end.clone().unwrap_or_else(|| director.snapshot()),
         end: director.end,
@@ -185,7 +204,9 @@ async fn direct(
         changes: std::mem::take(&mut stage.mirror.lock().changes),
         given: std::mem::take(&mut stage.users.lock().given),
         steps: director.steps,
-        end_of_faults: stage.injector.end(),
+        end_of_faults,
+        programs: stage.pods.iter().flat_map(|it| it.runtime.selectors()).cloned().collect(),
+        lacks_parts,
         observed,
         periodic: director.rest.tolerance.periodic,
     };
@@ -232,6 +253,11 @@ fn verdict(
                 other.or(cause).or_else(|| health::find_no_reaction(case, run, evidence))
             }
         };
+        let causes = breakage::simulated_preparations(&evidence.last, &evidence.programs);
+        if let Some(exit) = first.as_mut().filter(|it| it.check == EXITS && !causes.is_empty()) {
+            exit.details.extend(causes);
+            exit.remedies.clear();
+        }
     }
     let (history, tolerance) = (&run.history, &expected.tolerance);
     let faults: Vec<_> = history.iter().filter_map(|entry| entry.fault).collect();
@@ -255,8 +281,17 @@ fn verdict(
     });
     let others =
         [damage, leases::find_former_holder(history, is_excused).filter(|_| case.has(LEASES))];
-    let mut violation =
-        first.into_iter().chain(others.into_iter().flatten()).reduce(Violation::and)?;
+    // An object that should be gone is a difference of the end state, which says enough.
+    let kept =
+        || replacements::find(&expected.replacements, &evidence.changes, history, end?, tolerance);
+    let all = first.into_iter().chain(others.into_iter().flatten());
+    let mut violation = all.reduce(Violation::and).or_else(kept)?;
+    // 0.2.0 has counted the deletion of a surplus too.
+    if let Some(end) = end {
+        let all = deletions::count(&evidence.changes, history, end, tolerance, &Default::default());
+        let former = deletions::find(&all, &expected.deletions, history, tolerance);
+        violation.excused.extend(former.into_iter().flat_map(|it| it.symptoms));
+    }
     if violation.check == WORKLOAD && !faults.is_empty() {
         violation.details.push(
             "a fault can delay the operator by minutes: a step that needs the result of an earlier one has to wait for it".into(),
@@ -281,10 +316,16 @@ pub(crate) fn find_damage(
 ) -> Option<Violation> {
     let tolerance = &expected.tolerance;
     let deleted = case.has(DELETIONS).then(|| {
-        let actual = deletions::count(changes, history, end, tolerance);
+        let actual = deletions::count(changes, history, end, tolerance, &expected.peaks);
         deletions::find(&actual, &expected.deletions, history, tolerance)
     });
     let rewritten =
         case.has(WRITTEN_ONCE).then(|| rewrites::find(changes, history, end, tolerance, allowed));
-    [deleted, rewritten].into_iter().flatten().flatten().reduce(Violation::and)
+    let reassigned = case.has(ASSIGNMENTS).then(|| {
+        assignments::find(
+            assignments::collect(changes, history, end, tolerance),
+            &expected.reassigned,
+        )
+    });
+    [deleted, rewritten, reassigned].into_iter().flatten().flatten().reduce(Violation::and)
 }

@@ -111,6 +111,7 @@ impl Stage {
         let others = OtherClients {
             world,
             api: desk,
+            env: env.clone(),
             mirror: mirror.clone(),
             webhooks: pods.is_none().then(|| relay.clone()),
         };
@@ -141,7 +142,7 @@ impl Stage {
         if schedule.0.iter().any(|injection| injection.fault == Fault::StaleCache) {
             injector.add_apiserver().await;
         }
-        let history = Arc::new(Lock::new(History::new(schedule)));
+        let history = Arc::new(Lock::new(History::new(schedule).with_delays(case.delays.clone())));
         let (shared, log) = (injector.clone(), history.clone());
         world.start(GATEWAY, "gateway", move |env| gateway::run(env, routes, shared, log));
         if webhooks.is_some() {

@@ -3,40 +3,67 @@
 use std::sync::Arc;
 
 use super::case::{Expected, Operator, Step};
-use super::checks::COMMANDS;
+use super::checks::{COMMANDS, RACES, RELATIONS, REPLACEMENTS};
 use super::director::Timing;
+use super::end_state::EndState;
 use super::health::Doubt;
 use super::single_run::{self, Evidence, Purpose};
 use super::tolerance::Tolerance;
 use super::{
-    commands, deletions, excuses, faults, health, permissions, rewrites, variation, workloads,
+    assignments, breakage, commands, deletions, excuses, faults, health, permissions, replacements,
+    rewrites, variation, workloads,
 };
 use crate::search::{
-    Coverage, Entry, Fault, HOST, RunResult, Schedule, Settings, Subject, Violation,
+    Coverage, Entry, FailedRun, Failure, Fault, HOST, RunResult, Schedule, Settings, Subject,
+    Violation,
 };
 
 impl Expected {
     /// Accepts the deletions and the repeated writes of a run without faults.
     fn add_history(&mut self, run: &RunResult, evidence: &Evidence) {
         let Some(end) = &evidence.end else { return };
-        for (group, count) in
-            deletions::count(&evidence.changes, &run.history, end, &self.tolerance)
-        {
-            let allowed = self.deletions.entry(group).or_default();
-            *allowed = count.max(*allowed);
+        let (changes, history, tolerance) = (&evidence.changes, &run.history, &self.tolerance);
+        let deleted = deletions::count(changes, history, end, tolerance, &Default::default());
+        let peaks = deletions::peaks(changes, end, tolerance);
+        for (counts, most) in [(deleted, &mut self.deletions), (peaks, &mut self.peaks)] {
+            for (group, count) in counts {
+                let allowed = most.entry(group).or_default();
+                *allowed = count.max(*allowed);
+            }
         }
+        self.reassigned.extend(assignments::collect(changes, history, end, tolerance).into_keys());
         self.rewritten.extend(rewrites::collect(evidence.changes.iter(), end, &self.tolerance));
+    }
+
+    fn add_flaw(&mut self, run: &mut RunResult, violation: Option<Violation>) {
+        // A race has the same broken objects.
+        if violation.is_some() && self.flaws.is_empty() {
+            run.violation = violation;
+            self.flaws.push(*Failure::without_faults(run, 2).0);
+            run.violation = None;
+        }
+    }
+
+    /// Accepts the health that differs in another run without faults, and returns the violation of that.
+    fn add_race(&mut self, end: &EndState, how: &str) -> Option<Violation> {
+        let differences = self.nearest(end).1;
+        let places = differences.iter().filter_map(|it| Some((it, breakage::racy_place(it)?)));
+        self.tolerance.racy.extend(places.map(|(it, place)| (it.group.clone(), place.to_owned())));
+        breakage::find_race(&differences, how)
     }
 }
 
 impl Operator {
     /// Says in the violation of [`Operator::before_deletion`] where its workload ends.
-    fn name_end(&self, mut run: RunResult) -> RunResult {
+    fn name_end_of(&self, violation: &mut Violation) {
         const START: &str = "in this run, the workload ends before the deletion of its step";
-        let details = run.violation.iter_mut().map(|violation| &mut violation.details);
-        for details in details.filter(|it| !it.iter().any(|line| line.starts_with(START))) {
-            details.push(format!("{START} {}", self.workload.len() + 1));
+        if !violation.details.iter().any(|line| line.starts_with(START)) {
+            violation.details.push(format!("{START} {}", self.workload.len() + 1));
         }
+    }
+
+    fn name_end(&self, mut run: RunResult) -> RunResult {
+        run.violation.iter_mut().for_each(|it| self.name_end_of(it));
         run
     }
 
@@ -63,6 +90,14 @@ impl Operator {
         let changes = &evidence.changes[..evidence.changes.partition_point(|it| it.at < until)];
         expected.nearest(state).1.is_empty()
             && commands::find_lost(&expected.commands, history).is_none()
+            && replacements::find(
+                &expected.replacements,
+                changes,
+                history,
+                state,
+                &expected.tolerance,
+            )
+            .is_none()
             && single_run::find_damage(self, expected, history, changes, state, &expected.rewritten)
                 .is_none()
     }
@@ -84,6 +119,7 @@ impl Subject for Operator {
         let tolerance = Tolerance {
             ignored: self.ignored.clone(),
             date: settings.cluster.date.map(|date| date.0),
+            skips_relations: !self.has(RELATIONS),
             ..Tolerance::default()
         };
         let mut expected = Expected { tolerance, ..Expected::default() };
@@ -103,17 +139,18 @@ impl Subject for Operator {
         (expected.states, expected.at, expected.span) =
             (observed.states, observed.at, observed.span);
         expected.tolerance.periodic = first.periodic.clone();
+        expected.tolerance.given = std::mem::take(&mut first.given);
         let account = self.account().ok().flatten();
         expected.permissions = account
             .map(|it| permissions::granted(&self.installed.objects, &it))
             .unwrap_or_default();
         expected.doubts = health::find_doubts(self, &run, &first);
         let mut commands = commands::collect(&run.history);
-        let mut runs = vec![(run, first)];
+        let (mut runs, mut usual) = (vec![(run, first)], 1);
         for (number, timing) in (1..).zip([Timing::Usual, Timing::Slow, Timing::Late]) {
             let settings =
                 Settings { seed: settings.seed.wrapping_add(number), ..settings.clone() };
-            let (run, evidence) =
+            let (mut run, evidence) =
                 self.run_without_faults(&settings, &expected, Purpose::Variation(timing));
             // A slow program can lose a command by its bug.
             if timing != Timing::Slow {
@@ -124,18 +161,39 @@ impl Subject for Operator {
                 continue;
             };
             let nearest = expected.nearest(end).0.clone();
-            match timing {
-                Timing::Usual => variation::learn_random(&mut expected.tolerance, &nearest, end),
-                _ => {
-                    variation::learn_timing(&mut expected.tolerance, &nearest, end, &evidence.given)
-                }
+            if timing == Timing::Usual {
+                variation::learn_random(&mut expected.tolerance, &nearest, end);
+            }
+            // A late start is a fault, whose harm the search finds.
+            if timing != Timing::Late || !self.has(RACES) {
+                let how = match timing {
+                    Timing::Usual => format!("with the seed {}", settings.seed),
+                    _ => "if requests are slow".to_owned(),
+                };
+                let race = expected.add_race(end, &how);
+                expected.add_flaw(&mut run, race.filter(|_| self.has(RACES)));
+            }
+            if timing != Timing::Usual || !expected.tolerance.racy.is_empty() {
+                variation::learn_timing(&mut expected.tolerance, &nearest, end);
             }
             // A slow program is the one that acts on an old cache, so its deletions can be the bug.
             if timing != Timing::Slow && expected.nearest(end).1.is_empty() {
+                usual += usize::from(timing == Timing::Usual);
                 runs.push((run, evidence));
             }
         }
         runs.iter().for_each(|(run, evidence)| expected.add_history(run, evidence));
+        let broken = breakage::find_broken(self, &runs[0].0, &runs[0].1);
+        expected.add_flaw(&mut runs[0].0, broken);
+        if let [one, two] = &runs[..usual]
+            && self.has(REPLACEMENTS)
+        {
+            let [mut one, two] = [one, two].map(|(run, it)| {
+                replacements::collect(&it.changes, &run.history, &it.last, &expected.tolerance)
+            });
+            one.retain(|it| two.contains(it));
+            expected.replacements = one;
+        }
         if self.hosting.is_deployed() && self.has(COMMANDS) {
             expected.commands = commands;
         }
@@ -146,6 +204,10 @@ impl Subject for Operator {
             let is_new = |it: &&Doubt| expected.doubts.iter().all(|own| own.kind != it.kind);
             let doubts: Vec<_> = learned.doubts.iter().filter(is_new).cloned().collect();
             expected.doubts.extend(doubts);
+            if expected.flaws.is_empty() {
+                expected.flaws.clone_from(&learned.flaws);
+                expected.flaws.iter_mut().for_each(|it| shorter.name_end_of(&mut it.violation));
+            }
             expected.before_deletion = Some(Arc::new(learned));
         }
         Ok(expected)
@@ -202,6 +264,12 @@ impl Subject for Operator {
         coverage.unused_permissions =
             expected.permissions.iter().map(|it| it.name.clone()).collect();
         coverage.varying = expected.tolerance.describe_varying();
+        let earlier = std::iter::successors(Some(expected), |it| it.before_deletion.as_deref());
+        coverage.values = earlier.flat_map(|it| it.tolerance.values.clone()).collect();
+    }
+
+    fn flaws(&self, expected: &Expected) -> Vec<Failure> {
+        expected.flaws.iter().map(FailedRun::to_failure).collect()
     }
 
     fn doubts(&self, expected: &Expected) -> Vec<String> {

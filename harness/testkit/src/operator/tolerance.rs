@@ -1,14 +1,19 @@
 //! What runs may differ in: the patterns of the test, and what varies between runs without faults.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::fields::Fields;
-use super::names::stable_key;
+use super::given::Given;
+use super::health::is_unhealthy;
+use super::names::{ADDRESS, stable_key};
 use super::pattern::Pattern;
 use super::random_names::RandomNames;
+use super::renaming::{self, Choice, Choices, NAME, Shape, collection, is_id};
+use super::variation::text;
 
 /// How a place varies without faults.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -21,6 +26,8 @@ pub(crate) enum Mask {
     Timing,
     /// Whether it exists depends on the timing.
     Optional,
+    /// Several objects or entries get its values in an order that depends on the timing.
+    Assigned,
 }
 
 /// The differences that are no violation. A group is the key of objects without its random parts.
@@ -37,6 +44,24 @@ pub(crate) struct Tolerance {
     pub masks: BTreeMap<String, BTreeMap<String, Mask>>,
     /// The groups whose objects can be missing.
     pub optional: BTreeSet<String>,
+    /// The parts of keys before and after a word that depends on the timing, such as a running number.
+    pub numbered: BTreeSet<(String, String)>,
+    /// The beginnings of the names of pods that can exchange their roles.
+    pub interchangeable: BTreeSet<String>,
+    /// The free values whose relations vary too.
+    pub loose: BTreeSet<Shape>,
+    /// The places, with their groups, whose health varies.
+    pub racy: BTreeSet<(String, String)>,
+    /// The values that runs without faults have had at the places that depend on the timing, by pattern.
+    pub values: BTreeMap<String, BTreeSet<String>>,
+    pub given: Given,
+    /// Whether the check `relations` is off.
+    pub skips_relations: bool,
+}
+
+/// Returns a place without its last step.
+pub(crate) fn parent(place: &str) -> &str {
+    place.rsplit_once('/').map_or(place, |(parent, _)| parent)
 }
 
 impl Tolerance {
@@ -54,11 +79,37 @@ impl Tolerance {
 
     /// Returns the key of an object without the random part of its name.
     pub fn stable_key(&self, key: &str, object: &Value) -> String {
-        self.random_names.hide(stable_key(key, object))
+        let key = self.random_names.hide(stable_key(key, object));
+        self.split_numbered(&key)
+            .map(|[prefix, _, suffix]| format!("{prefix}*{suffix}"))
+            .unwrap_or(key)
     }
 
+    /// Splits a key around the word that depends on the timing.
+    fn split_numbered<'a>(&'a self, key: &'a str) -> Option<[&'a str; 3]> {
+        self.numbered.iter().find_map(|(prefix, suffix)| {
+            let word = key.strip_prefix(prefix)?.strip_suffix(suffix)?;
+            let is_word =
+                word.chars().all(char::is_alphanumeric) && word.contains(char::is_numeric);
+            is_word.then_some([prefix, word, suffix])
+        })
+    }
+
+    /// Makes one group of the objects whose keys differ only between `prefix` and `suffix`.
+    pub fn add_numbered(&mut self, prefix: &str, suffix: &str) {
+        self.numbered.insert((prefix.to_owned(), suffix.to_owned()));
+        for (group, places) in self.masks.clone() {
+            if let Some([prefix, _, suffix]) = self.split_numbered(&group) {
+                let joined = format!("{prefix}*{suffix}");
+                places.into_iter().for_each(|(place, mask)| self.add(&joined, &place, mask));
+            }
+        }
+    }
+
+    /// Returns how a place varies. A mask can be that of a whole collection.
     pub fn mask(&self, group: &str, place: &str) -> Option<Mask> {
-        self.masks.get(group)?.get(place).copied()
+        let of = |group: &str| self.masks.get(group)?.get(place).copied();
+        of(group).or_else(|| of(collection(group)))
     }
 
     pub fn add(&mut self, group: &str, place: &str, mask: Mask) {
@@ -67,6 +118,24 @@ impl Tolerance {
 
     /// Removes from the fields of an object what is not compared.
     pub fn apply(&self, group: &str, fields: Fields) -> Fields {
+        self.separate("", group, fields, &mut Choices::new())
+    }
+
+    /// As [`Tolerance::apply`] for the object with this key. It adds the hidden values to `choices`.
+    pub fn separate(
+        &self,
+        key: &str,
+        group: &str,
+        fields: Fields,
+        choices: &mut Choices,
+    ) -> Fields {
+        let mut choose = |shape, place: &str, value, is_exclusive| {
+            let (group, place) = (group.to_owned(), place.to_owned());
+            choices.entry(shape).or_default().push(Choice { group, place, value, is_exclusive });
+        };
+        if let Some([_, word, _]) = self.split_numbered(key) {
+            choose(renaming::shape(group, NAME), NAME, word.to_owned(), false);
+        }
         let masks = self.masks.get(group).into_iter().flatten();
         let parents: Vec<_> =
             masks.filter(|it| *it.1 == Mask::RandomSteps).map(|it| it.0).collect();
@@ -77,16 +146,31 @@ impl Tolerance {
                 Some(format!("{parent}/*{}", below.find('/').map_or("", |end| &below[end..])))
             });
             let place = hidden.unwrap_or(place);
-            match self.mask(group, &place) {
-                _ if self.ignores_place(group, &place) => continue,
-                Some(Mask::Optional) => continue,
-                Some(Mask::Random | Mask::Timing) => {
-                    values
-                        .iter_mut()
-                        .filter(|it| **it != "")
-                        .for_each(|it| *it = "<any value>".into());
+            let mask = self.mask(group, &place);
+            if mask == Some(Mask::Optional) || self.ignores_place(group, &place) {
+                continue;
+            }
+            for value in &mut values {
+                let is_address = value.as_str().is_some_and(|it| it.parse::<IpAddr>().is_ok());
+                if !is_address && mask.is_none_or(|it| it == Mask::RandomSteps) {
+                    continue;
                 }
-                _ => {}
+                let own = text(value);
+                let is_assigned = mask == Some(Mask::Assigned) || (is_address && mask.is_none());
+                let is_fixed = own.is_empty()
+                    || (is_assigned && self.given.has(&own))
+                    || (is_unhealthy(&place, value)
+                        && !self.racy.contains(&(group.to_owned(), place.clone())));
+                if is_fixed {
+                    continue;
+                }
+                *value = if is_address && mask.is_none() { ADDRESS } else { "<any value>" }.into();
+                // The entries of one object can be the holders, as in a table of ports.
+                let is_entry =
+                    mask == Some(Mask::Assigned) && self.mask(collection(group), &place).is_none();
+                let field = if is_entry { parent(&place) } else { &place };
+                let is_exclusive = is_assigned || (mask == Some(Mask::Random) && is_id(&own));
+                choose(renaming::shape(group, field), &place, own, is_exclusive);
             }
             let all = compared.entry(place).or_default();
             all.append(&mut values);
@@ -97,7 +181,7 @@ impl Tolerance {
         compared
     }
 
-    fn places(&self, masks: [Mask; 2]) -> impl Iterator<Item = (&String, &String)> {
+    fn places<const N: usize>(&self, masks: [Mask; N]) -> impl Iterator<Item = (&String, &String)> {
         self.masks.iter().flat_map(move |(group, places)| {
             places
                 .iter()
@@ -117,9 +201,17 @@ impl Tolerance {
 
     /// Returns the patterns of what depends on the timing.
     pub fn describe_varying(&self) -> Vec<String> {
-        let places = self.places([Mask::Timing, Mask::Optional]);
+        let places = self.places([Mask::Timing, Mask::Optional, Mask::Assigned]);
         let places = places.map(|(group, place)| Pattern::of(group, Some(place)).to_string());
         let periodic = self.periodic.iter().map(|pattern| format!("{pattern} (periodic)"));
-        places.chain(self.optional.iter().cloned()).chain(periodic).collect()
+        let names =
+            self.numbered.iter().map(|(prefix, suffix)| format!("{prefix}*{suffix} (its name)"));
+        let roles = self.interchangeable.iter().map(|it| format!("pods/*/{it}* (their roles)"));
+        places
+            .chain(self.optional.iter().cloned())
+            .chain(names)
+            .chain(roles)
+            .chain(periodic)
+            .collect()
     }
 }

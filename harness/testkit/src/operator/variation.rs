@@ -2,16 +2,23 @@
 //!
 //! A run with other timing can also show a bug, and to learn from it would hide that bug. So nothing is learned
 //! from a run that has a surplus object, loses something that the users still want, or disagrees about a value that
-//! the users have given.
+//! the users have given, or about health.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::end_state::{Difference, EndState, Kind};
-use super::fields::{Fields, are_equivalent};
+use super::end_state::{Difference, EndState, Kind, compare_groups, describe};
+use super::excuses::is_remark;
+use super::fields::{Fields, are_equivalent, integer};
+use super::health::is_unhealthy;
+use super::pattern::Pattern;
 use super::random_names::RandomNames;
-use super::tolerance::{Mask, Tolerance};
+use super::renaming::{self, collection, shape};
+use super::tolerance::{Mask, Tolerance, parent};
+
+/// The smallest number that is not equal to one of the users by chance.
+const TELLING_MIN: i64 = 100;
 
 /// Adds the names and values that differ in a run with another seed.
 pub(crate) fn learn_random(tolerance: &mut Tolerance, expected: &EndState, other: &EndState) {
@@ -35,13 +42,107 @@ pub(crate) fn learn_random(tolerance: &mut Tolerance, expected: &EndState, other
             }
         }
     }
+    let roles = learn_members(tolerance, expected, other);
     for (group, one, two) in merged_groups(tolerance, expected, other) {
         for (place, values) in &one {
-            if two.get(place).is_some_and(|others| !are_equivalent(place, others, values)) {
+            if two.get(place).is_some_and(|others| !are_equivalent(place, others, values))
+                && values.iter().chain(&two[place]).all(|it| !is_unhealthy(place, it))
+                && !roles.iter().any(|it| it.group == group && it.place() == Some(place))
+            {
                 tolerance.add(&group, place, Mask::Random);
             }
         }
     }
+    learn_relations(tolerance, expected, other);
+}
+
+/// Adds the series of pods in which two members have exchanged their roles. Returns the differences that this explains.
+pub(crate) fn learn_members(
+    tolerance: &mut Tolerance,
+    expected: &EndState,
+    other: &EndState,
+) -> Vec<Difference> {
+    let (actual, wanted) = (other.groups(expected, tolerance), expected.groups(other, tolerance));
+    let mut all = compare_groups(&actual, &wanted, tolerance);
+    let mut open = all.clone();
+    for (prefix, members) in renaming::series(&wanted) {
+        let count = open.len();
+        if count > 0 {
+            renaming::exchange_members(&members, &mut open, [&actual, &wanted]);
+        }
+        tolerance.interchangeable.extend((open.len() < count).then(|| prefix.to_owned()));
+    }
+    all.retain(|it| open.iter().all(|other| other.site() != it.site()));
+    all
+}
+
+/// Adds the relations that hold in only one of two runs.
+fn learn_relations(tolerance: &mut Tolerance, expected: &EndState, other: &EndState) {
+    for difference in other.differences(expected, tolerance) {
+        if let Kind::Relation { shape, .. } = difference.kind {
+            tolerance.loose.insert(shape);
+        }
+    }
+}
+
+/// Splits two keys around the one word in which they differ: the beginning, both words, and the end.
+fn split_at_difference<'a>(one: &'a str, two: &'a str) -> Option<[&'a str; 4]> {
+    let is_other = |c: char| !c.is_alphanumeric();
+    let mut starts = one.match_indices(is_other).map(|(start, it)| start + it.len());
+    let start = starts.rfind(|start| two.starts_with(&one[..*start]))?;
+    let [(old, suffix), (new, other)] =
+        [&one[start..], &two[start..]].map(|it| it.split_at(it.find(is_other).unwrap_or(it.len())));
+    let are_numbered = [old, new].iter().all(|it| it.contains(char::is_numeric));
+    (suffix == other && are_numbered && start > collection(one).len()).then_some([
+        &one[..start],
+        old,
+        new,
+        suffix,
+    ])
+}
+
+/// Adds the objects that have another number or hash in their names. Returns each old word with its new one.
+fn learn_names(tolerance: &mut Tolerance, differences: &[Difference]) -> BTreeSet<[String; 2]> {
+    let mut words = BTreeSet::new();
+    for missing in differences.iter().filter(|it| matches!(it.kind, Kind::Missing(_))) {
+        let extras = differences.iter().filter(|it| matches!(it.kind, Kind::Extra));
+        let mut splits = extras.filter_map(|it| split_at_difference(&missing.group, &it.group));
+        let is_given = |word: &str| word.parse::<i64>().is_err() && tolerance.given.has(word);
+        if let Some([prefix, old, new, suffix]) = splits.find(|it| !is_given(it[1])) {
+            tolerance.add_numbered(prefix, suffix);
+            words.insert([old, new].map(str::to_owned));
+        }
+    }
+    words
+}
+
+/// Returns whether a value can be a choice of the program. `is_renamed` tells whether a name has changed with it.
+fn is_choice(tolerance: &Tolerance, place: &str, value: &Value, is_renamed: bool) -> bool {
+    let own = text(value);
+    let is_small = integer(value).is_some_and(|it| it < TELLING_MIN);
+    let is_note = place.starts_with("/status/") || place.starts_with("/metadata/");
+    let is_given = match is_small && (is_note || is_renamed) {
+        true => tolerance.given.has_at(place, &own),
+        false => tolerance.given.has(&own),
+    };
+    !value.is_boolean() && !is_given
+}
+
+/// Returns the group whose objects or entries have exchanged the values of a difference, as ports in another order.
+fn find_holders<'a>(difference: &'a Difference, all: &[Difference]) -> Option<&'a str> {
+    let (Kind::Field { place, actual, .. }, group) = (&difference.kind, &difference.group) else {
+        return None;
+    };
+    let is_numbered = matches!(&actual[..], [only] if text(only).contains(char::is_numeric));
+    all.iter().filter(|_| is_numbered).find_map(|other| match &other.kind {
+        Kind::Field { place: its, expected, .. } if expected == actual => match *group
+            == other.group
+        {
+            true => (parent(its) == parent(place)).then_some(group.as_str()),
+            false => (shape(group, place) == shape(&other.group, its)).then(|| collection(group)),
+        },
+        _ => None,
+    })
 }
 
 /// Returns the groups that have as many objects in both states, each with the values of all its objects: random
@@ -68,45 +169,79 @@ fn merged_groups(
     one.groups(two, tolerance).into_iter().filter_map(pair).collect()
 }
 
-/// Adds what differs in a run with other timing. `given` are the values that the users have written.
-pub(crate) fn learn_timing(
-    tolerance: &mut Tolerance,
-    expected: &EndState,
-    other: &EndState,
-    given: &BTreeSet<String>,
-) {
+/// Adds what differs in a run with other timing.
+pub(crate) fn learn_timing(tolerance: &mut Tolerance, expected: &EndState, other: &EndState) {
     // A program that is late never sees these objects, and so keeps no record of them.
     let gone =
         expected.deleted.iter().filter(|(key, _)| !expected.objects.stored.contains_key(key));
     let gone: Vec<_> = gone
         .filter_map(|(key, _)| key.rsplit('/').next())
-        .filter(|it| given.contains(*it))
+        .filter(|it| tolerance.given.has(it))
         .collect();
-    let is_record = |text: &str| gone.iter().any(|name| has_word(text, name));
+    learn(tolerance, expected, other, |text| gone.iter().any(|name| has_word(text, name)));
+}
+
+/// Adds the values that differ in a control.
+pub(crate) fn learn_choices(tolerance: &mut Tolerance, expected: &EndState, other: &EndState) {
+    learn(tolerance, expected, other, |_| false);
+}
+
+fn learn(
+    tolerance: &mut Tolerance,
+    expected: &EndState,
+    other: &EndState,
+    is_record: impl Fn(&str) -> bool,
+) {
     let is_record_field = |place: &str, values: &[Value]| {
         is_record(place) || values.iter().any(|it| is_record(&text(it)))
     };
-    let mut learned = tolerance.clone();
-    for Difference { group, kind, .. } in other.differences(expected, tolerance) {
+    let (mut learned, mut differences) =
+        (tolerance.clone(), other.differences(expected, tolerance));
+    if differences.is_empty() {
+        return;
+    }
+    let words = learn_names(&mut learned, &differences);
+    if !learn_members(&mut learned, expected, other).is_empty() || !words.is_empty() {
+        differences = other.differences(expected, &learned);
+    }
+    for difference @ Difference { group, kind, .. } in &differences {
         match kind {
             Kind::Missing(fields)
-                if is_record(&group)
+                if is_record(group)
                     || fields.iter().any(|(place, it)| is_record_field(place, it)) =>
             {
-                learned.optional.insert(group);
+                learned.optional.insert(group.clone());
             }
-            Kind::Field { place, expected, .. } if is_record_field(&place, &expected) => {
-                learned.add(&group, &place, Mask::Optional);
+            Kind::Missing(_) | Kind::Extra => return,
+            Kind::Relation { .. } => {}
+            Kind::Field { place, expected, .. } if is_record_field(place, expected) => {
+                learned.add(group, place, Mask::Optional);
             }
-            Kind::Field { place, actual, expected }
-                if actual.len() == expected.len()
-                    && !expected.iter().any(|it| it.is_boolean() || given.contains(&text(it))) =>
-            {
-                learned.add(&group, &place, Mask::Timing);
+            Kind::Field { place, actual, expected } => {
+                let is_racy = learned.racy.contains(&(group.clone(), place.clone()));
+                let is_renamed =
+                    words.contains(&[expected, actual].map(|it| it.iter().map(text).collect()));
+                if !is_racy && actual.iter().chain(expected).any(|it| is_unhealthy(place, it)) {
+                    return;
+                } else if actual.len() != expected.len() && is_remark(difference) {
+                    // A late program can lack a note on a step. That is not learned, but spoils nothing else.
+                    continue;
+                } else if actual.len() != expected.len()
+                    || !(is_racy
+                        || expected.iter().all(|it| is_choice(&learned, place, it, is_renamed)))
+                {
+                    return;
+                }
+                match find_holders(difference, &differences) {
+                    Some(holders) => learned.add(holders, place, Mask::Assigned),
+                    None => learned.add(group, place, Mask::Timing),
+                }
+                let seen = learned.values.entry(Pattern::of(group, Some(place)).to_string());
+                seen.or_default().extend([expected, actual].map(|it| describe(it)));
             }
-            _ => return,
         }
     }
+    learn_relations(&mut learned, expected, other);
     *tolerance = learned;
 }
 
@@ -187,7 +322,6 @@ mod tests {
         let (record, child) = (|| ("old-removed", json!({})), || ("child", json!({})));
         let mut expected = maps([data("1", "20Gi"), record(), child()]);
         expected.deleted.push(("pages/d/old".to_owned(), Stored::of_value(json!({}), None)));
-        let given = ["old", "20Gi"].map(str::to_owned).into();
         for (other, learned) in [
             (
                 maps([data("2", "20Gi"), child()]),
@@ -198,8 +332,49 @@ mod tests {
             (maps([data("2", "20Gi"), record(), child(), ("twice", json!({}))]), &[]),
         ] {
             let mut tolerance = Tolerance::default();
-            learn_timing(&mut tolerance, &expected, &other, &given);
+            tolerance.given.add("", &json!({ "name": "old", "size": "20Gi" }));
+            learn_timing(&mut tolerance, &expected, &other);
             assert_eq!(tolerance.describe_varying(), learned);
         }
+    }
+
+    #[test]
+    fn running_number_may_differ_if_names_and_fields_agree_on_it() {
+        let cluster = |child: u8, noted: u8, size: &str| {
+            let child = format!("a-{child}");
+            maps([("a", json!({ "number": noted })), (&child, json!({ "size": size }))])
+        };
+        let (expected, mut tolerance) = (cluster(2, 2, "2"), Tolerance::default());
+        tolerance.given.add("size", &json!(["1", "2"]));
+        learn_choices(&mut tolerance, &expected, &cluster(1, 1, "1"));
+        assert_eq!(tolerance.describe_varying(), [""; 0], "the size is that of the user");
+        learn_choices(&mut tolerance, &expected, &cluster(1, 1, "2"));
+        for (actual, count) in
+            [(cluster(3, 3, "2"), 0), (cluster(3, 2, "2"), 1), (cluster(3, 3, "1"), 1)]
+        {
+            assert_eq!(lines(&actual, &expected, &tolerance).len(), count);
+        }
+    }
+
+    #[test]
+    fn ports_in_another_order_stay_different_from_each_other() {
+        let ports = |a: u16, b: u16| maps([("ports", json!({ "a": a, "b": b }))]);
+        let (expected, mut tolerance) = (ports(8000, 8001), Tolerance::default());
+        learn_choices(&mut tolerance, &expected, &ports(8001, 8000));
+        assert_eq!(lines(&ports(8002, 8000), &expected, &tolerance), [""; 0]);
+        assert_eq!(lines(&ports(8000, 8000), &expected, &tolerance).len(), 1);
+    }
+
+    #[test]
+    fn state_that_varies_is_named_and_hides_no_unhealthy_one() {
+        let phase =
+            |it: &str| state([("a.io/ts/t".to_owned(), json!({ "status": { "phase": it } }))]);
+        let (expected, mut tolerance) = (phase("Updated"), Tolerance::default());
+        learn_choices(&mut tolerance, &expected, &phase("Pending"));
+        assert!(tolerance.values.is_empty());
+        learn_choices(&mut tolerance, &expected, &phase("Created"));
+        assert_eq!(tolerance.values["a.io/ts/t:.status.phase"].len(), 2);
+        assert_eq!(lines(&phase("Created"), &expected, &tolerance), [""; 0]);
+        assert_eq!(lines(&phase("Failed"), &expected, &tolerance).len(), 1);
     }
 }

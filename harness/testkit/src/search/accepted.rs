@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use super::accepted_file::{self, Accepted};
 use super::findings::summarize;
-use super::{Failure, Fault, Findings, Injection, RunResult, Schedule, Settings};
+use super::{Failure, Fault, Findings, Injection, RunResult, Schedule, Settings, Violation};
 use crate::text::{counted, matches, one_word, without_random};
 
 /// What an entry has for the `*` of a finding, such as a generated suffix. There, `*` would also match other objects.
@@ -67,7 +67,10 @@ fn request(injection: &Injection) -> String {
 }
 
 fn pattern(injections: &[Injection]) -> String {
-    let parts = injections.iter().map(|it| format!("{}@{}", it.fault.name(), request(it)));
+    let parts = injections.iter().map(|it| {
+        let program: String = it.moment.program.iter().map(|it| format!("{it}:")).collect();
+        format!("{}@{program}{}", it.fault.name(), request(it))
+    });
     parts.collect::<Vec<_>>().join(", ")
 }
 
@@ -87,7 +90,10 @@ fn schedules(failure: &Failure) -> impl Iterator<Item = &Schedule> {
 impl Accepted {
     /// Returns whether it names a schedule of the failure, with or without the numbers of its moments.
     fn has_fault_of(&self, failure: &Failure) -> bool {
-        let mut texts = schedules(failure).flat_map(|it| [pattern(&it.0), it.to_string()]);
+        let bare = |it: &Injection| Injection { fault: it.fault, moment: it.moment.bare() };
+        let forms = schedules(failure)
+            .flat_map(|it| [it.clone(), Schedule(it.0.iter().map(bare).collect())]);
+        let mut texts = forms.flat_map(|it| [pattern(&it.0), it.to_string()]);
         failure.can_be_accepted()
             && texts
                 .any(|text| self.faults.iter().any(|it| matches(&spelled(it), &one_word(&text))))
@@ -100,10 +106,27 @@ impl Accepted {
         all
     }
 
+    /// Returns whether it has the differences that 0.2.0 has reported for a failure.
+    fn has_former_wording(&self, failure: &Failure) -> bool {
+        let Violation { symptoms, recent, excused, .. } = &failure.0.violation;
+        let names = |text: &String| self.differences.iter().any(|it| matches(it, &literal(text)));
+        // With many fields, it has named only their object.
+        let names_object = |text: &str| {
+            let object = text.split_once(": .").map(|(object, _)| format!("{object} differs"));
+            object.is_some_and(|it| names(&it) && excused.contains(&it))
+        };
+        let known = Vec::from_iter(symptoms.difference(recent));
+        let all = Vec::from_iter(known.iter().copied().chain(excused).map(|it| literal(it)));
+        !known.is_empty()
+            && known.iter().all(|it| names(it) || names_object(it))
+            && self.differences.iter().all(|it| all.iter().any(|text| matches(it, text)))
+    }
+
     fn overlap(&self, failure: &Failure) -> Overlap {
         let all = Vec::from_iter(failure.differences().iter().map(|it| literal(it)));
         let found = self.differences.iter().filter(|it| all.iter().any(|text| matches(it, text)));
         match found.count() {
+            _ if self.has_former_wording(failure) => Overlap::Same,
             0 => Overlap::None,
             count if count < self.differences.len() => Overlap::Partial,
             _ if self.unnamed(failure).is_empty() => Overlap::Same,
@@ -222,6 +245,17 @@ impl AcceptedFindings {
             let (others, test) = (counted(self.others, "finding"), &self.test);
             notes.push(format!("{path} has {others}, but none for the test {test:?}"));
         }
+        for failure in accepted.iter() {
+            let entry = self.find(failure).map(|it| &self.entries[it]);
+            let mut further = entry.map(|it| it.unnamed(failure)).unwrap_or_default();
+            further.retain(|text| failure.0.violation.recent.contains(text));
+            notes.extend((!further.is_empty()).then(|| {
+                format!(
+                    "an accepted finding also has a difference of a newer check: {}",
+                    summarize(further.iter())
+                )
+            }));
+        }
         for (state, how) in
             [(State::Grown, "with further differences"), (State::Changed, "only in part")]
         {
@@ -325,7 +359,6 @@ fn lock(path: &Path) -> std::io::Result<File> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::search::Violation;
 
     const ENTRY: &str = "[[finding]]\ndifferences = ['é is missing']\nfaults = ['kill@PUT *']\n";
 
@@ -384,6 +417,20 @@ mod tests {
             let found = file.find(&failure(schedule, differences));
             assert_eq!(found.is_some(), is_accepted, "{schedule} {differences:?}");
         }
+    }
+
+    #[test]
+    fn entry_of_an_earlier_wording_may_lack_recent_differences_and_have_excused_ones() {
+        let file = file(
+            "[[finding]]\ndifferences = ['a is missing', 'b differs']\nfaults = ['kill@PUT a']",
+        );
+        let mut found = failure("kill@second:PUT a", &["a is missing", "assignments: c"]);
+        found.0.violation.recent.insert("assignments: c".to_owned());
+        assert!(file.find(&found).is_none(), "`b differs` is gone");
+        found.0.violation.excused.insert("b differs".to_owned());
+        assert!(file.find(&found).is_some());
+        found.0.violation.symptoms.insert("d is missing".to_owned());
+        assert!(file.find(&found).is_none());
     }
 
     #[test]

@@ -96,7 +96,7 @@ impl<C: Subject> Baseline<C> {
     }
 }
 
-/// Runs the program with these faults, without a plan. With a cache that takes two runs.
+/// Runs the program with these faults, without a plan. With a cache, a run that passes takes two runs.
 pub(super) fn replay<C: Subject>(
     case: &C,
     settings: &Settings,
@@ -113,8 +113,13 @@ pub(super) fn replay<C: Subject>(
         is_reused
             .then(|| format!("the cache had the runs without faults; {}", cache::limit(settings))),
     );
-    let warnings = case.doubts(&expected);
-    let mut run = case.run(&Settings { is_patient: true, ..settings.clone() }, schedule, &expected);
+    let (mut warnings, mut flaws) = (case.doubts(&expected), case.flaws(&expected));
+    if let Some(mut flaw) = flaws.pop_if(|_| schedule.0.is_empty()) {
+        flaw.0.doubts = warnings;
+        return Ok(Findings { notes, ..flaw.into() });
+    }
+    warnings.extend(flaws.iter().map(|it| it.title().to_owned()));
+    let mut run = case.run(settings, schedule, &expected);
     let is_empty = settings.replay_needs_fault && run.missed.len() == schedule.0.len();
     let mut failure = if run.violation.is_some() {
         if schedule.0.is_empty() {
@@ -131,10 +136,8 @@ pub(super) fn replay<C: Subject>(
             let timeline = Some(timeline::describe(&run));
             return Ok(Findings { timeline, state: run.state, warnings, ..findings });
         }
-        // A run that equals the stored one has shown that the program repeats.
-        if !case.has_exact_digest() && !is_reused {
-            failure.0.is_repeatable =
-                case.run(settings, schedule, &expected).steps() == run.steps();
+        if !schedule.0.is_empty() || !case.has_exact_digest() {
+            failure = confirm(case, settings, &expected, &good, failure);
         }
         failure
     } else if let Some(missed) = run.missed.first().filter(|_| is_empty && case.needs_effect()) {
@@ -149,6 +152,32 @@ pub(super) fn replay<C: Subject>(
     };
     failure.0.doubts = warnings;
     Ok(Findings { notes, ..failure.into() })
+}
+
+/// Executes a failing schedule again, to see whether it repeats, and whether the program repairs it late or after a
+/// restart.
+pub(super) fn confirm<C: Subject>(
+    case: &C,
+    settings: &Settings,
+    expected: &Arc<C::Expected>,
+    good: &RunResult,
+    mut failure: Failure,
+) -> Failure {
+    let schedule = &failure.0.schedule;
+    let settings = Settings { is_patient: !schedule.0.is_empty(), ..settings.clone() };
+    let mut again = Failure::new(
+        &case.run(&settings, schedule, expected),
+        schedule,
+        failure.0.runs,
+        Some(good),
+    );
+    let is_repeatable = case.has_exact_digest() || again.0.steps == failure.0.steps;
+    if settings.is_patient && again.differences() == failure.differences() {
+        again.0.similar = std::mem::take(&mut failure.0.similar);
+        failure = again;
+    }
+    failure.0.is_repeatable = is_repeatable;
+    failure
 }
 
 /// Describes a fault that a run has missed.

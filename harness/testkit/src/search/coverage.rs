@@ -8,10 +8,12 @@ use harness_sim::Digest;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{RunResult, Schedule};
-use crate::text::counted;
+use crate::text::{abridge, counted};
 
 /// The number of warnings, and of tolerated differences, that a short summary lists.
 const LISTED_MAX: usize = 3;
+/// The number of characters of a value that it shows.
+const VALUE_MAX: usize = 60;
 
 /// The result of a search that found no violation.
 #[derive(Clone, Debug, Serialize)]
@@ -58,6 +60,8 @@ pub struct Coverage {
     /// Objects and fields that are not compared, because they differ between runs without faults that have other
     /// timing, or change periodically.
     pub varying: Vec<String>,
+    /// The values that runs without faults have had in the fields that depend on the timing.
+    pub values: BTreeMap<String, BTreeSet<String>>,
     /// The permissions that the installed manifests grant and no run has used.
     pub unused_permissions: BTreeSet<String>,
     /// The warnings of the apiserver and of the test, for example about fields without behaviour.
@@ -69,6 +73,9 @@ pub struct Coverage {
     /// The warnings that come before all other output.
     #[serde(skip)]
     pub(crate) doubts: Vec<String>,
+    /// The assertions that some run should meet, each with its warning until one has.
+    #[serde(skip)]
+    goals: BTreeMap<String, Option<String>>,
 }
 
 /// A request that the run without faults lacks: its verb and resource, its name, and the faults that fit it.
@@ -89,6 +96,8 @@ pub struct Passed {
     simulated: Duration,
     #[serde(default)]
     tolerated: Option<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    goals: BTreeMap<String, (String, bool)>,
     #[serde(default)]
     pub(super) new_requests: Vec<NewRequest>,
 }
@@ -108,6 +117,7 @@ impl Passed {
             permissions: run.used_permissions.clone(),
             warnings: run.warnings.clone(),
             tolerated: run.tolerated.clone(),
+            goals: run.goals.clone(),
             new_requests: Vec::new(),
             simulated: run.simulated,
         }
@@ -121,11 +131,13 @@ impl Coverage {
             without_effect: 0,
             faults: BTreeMap::new(),
             varying: Vec::new(),
+            values: BTreeMap::new(),
             unused_permissions: BTreeSet::new(),
             warnings: BTreeSet::new(),
             failed: 0,
             tolerated: BTreeMap::new(),
             doubts: Vec::new(),
+            goals: BTreeMap::new(),
         }
     }
 
@@ -142,6 +154,14 @@ impl Coverage {
         run.effects.into_iter().for_each(|fault| *self.faults.entry(fault).or_default() += 1);
         self.unused_permissions.retain(|permission| !run.permissions.contains(permission));
         self.warnings.extend(run.warnings);
+        for (name, (place, is_met)) in run.goals {
+            let text = format!("no run has met the assertion {name}, at {place}");
+            let warning = self.goals.entry(name).or_insert(Some(text));
+            match warning.take_if(|_| is_met) {
+                Some(former) => _ = self.warnings.remove(&former),
+                None => self.warnings.extend(warning.clone()),
+            }
+        }
         run.tolerated.into_iter().for_each(|why| *self.tolerated.entry(why).or_default() += 1);
     }
 
@@ -172,7 +192,8 @@ impl Coverage {
     /// Returns whether the short summary only counts something.
     pub(crate) fn has_lists(&self) -> bool {
         self.lists().iter().any(|(_, items)| !items.is_empty())
-            || self.other_warnings().len().max(self.tolerated.len()) > LISTED_MAX
+            || self.other_warnings().len().max(self.tolerated.len()).max(self.values.len())
+                > LISTED_MAX
     }
 
     /// Returns the text of the summary, without the doubts. `took` is the real time of the search.
@@ -208,9 +229,15 @@ impl Coverage {
         let tolerated = self.tolerated.iter();
         let tolerated =
             tolerated.map(|(why, runs)| format!("tolerated in {}: {why}", counted(*runs, "run")));
-        for (mut lines, noun) in
-            [(tolerated.collect(), "reason"), (self.other_warnings(), "warning")]
-        {
+        let values = self.values.iter().map(|(field, values)| {
+            let values = Vec::from_iter(values.iter().map(|it| abridge(it, VALUE_MAX)));
+            format!("without faults, {field} is {}", values.join(" or "))
+        });
+        for (mut lines, noun) in [
+            (tolerated.collect(), "reason"),
+            (values.collect(), "field"),
+            (self.other_warnings(), "warning"),
+        ] {
             if !is_verbose && lines.len() > LISTED_MAX {
                 let more = lines.split_off(LISTED_MAX - 1).len();
                 lines.push(format!("… and {more} more {noun}s"));

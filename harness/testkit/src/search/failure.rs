@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +18,7 @@ const SIMILAR_MAX: usize = 3;
 /// A run that violates a check. [`Test::run`](super::Test::run) returns it, and it prints the whole report.
 pub struct Failure(pub(crate) Box<FailedRun>);
 
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct FailedRun {
     pub violation: Violation,
     pub schedule: Schedule,
@@ -32,7 +33,7 @@ pub(crate) struct FailedRun {
     pub comparison: Comparison,
     /// It can have many megabytes, so a worker does not return it.
     #[serde(skip)]
-    pub timeline: String,
+    pub timeline: Arc<str>,
     pub state: Option<BTreeMap<String, serde_json::Value>>,
     /// The reason for which a project has accepted it.
     pub reason: Option<String>,
@@ -40,6 +41,12 @@ pub(crate) struct FailedRun {
     pub doubts: Vec<String>,
     /// The name of the test, for the command that replays the run.
     pub test: String,
+}
+
+impl FailedRun {
+    pub fn to_failure(&self) -> Failure {
+        Failure(Box::new(self.clone()))
+    }
 }
 
 impl Failure {
@@ -58,7 +65,7 @@ impl Failure {
             steps: run.steps(),
             is_repeatable: true,
             comparison: Comparison::new(run, good.filter(|_| has_fault)),
-            timeline: timeline::describe(run),
+            timeline: timeline::describe(run).into(),
             state: run.state.clone(),
             test: std::thread::current().name().unwrap_or_default().to_owned(),
             ..FailedRun::default()
@@ -127,6 +134,21 @@ impl Failure {
         &self.0.violation.check
     }
 
+    /// Returns what it rests on: `check`, `object`, `repaired` or `value`, from the strongest to the weakest.
+    #[doc(hidden)]
+    pub fn basis(&self) -> &'static str {
+        self.0.violation.basis.name()
+    }
+
+    /// Returns that as a sentence.
+    #[doc(hidden)]
+    pub fn describe_basis(&self) -> String {
+        let Violation { basis, controls, .. } = self.0.violation;
+        let runs = (controls > 0)
+            .then(|| format!("; {} did not excuse it", counted(controls, "control run")));
+        format!("this rests on {}{}", basis.describe(), runs.unwrap_or_default())
+    }
+
     /// Returns the settings that together accept this run. There are none for the test's own checks.
     pub fn remedies(&self) -> &[Remedy] {
         &self.0.violation.remedies
@@ -145,7 +167,7 @@ impl Failure {
     /// Returns the requests and events of the run. If `is_short`, only the writes in which it departs from the run
     /// without faults, and the errors around them.
     pub fn timeline(&self, is_short: bool) -> String {
-        if is_short { self.0.comparison.describe() } else { self.0.timeline.clone() }
+        if is_short { self.0.comparison.describe() } else { self.0.timeline.to_string() }
     }
 
     /// Returns the rows of both runs, for a page.
@@ -190,12 +212,15 @@ impl Failure {
         let timeline = self.timeline(true);
         let heading = if timeline.is_empty() { "" } else { "\ntimeline\n" };
         let _ = writeln!(text, "{heading}{timeline}\n{replay}\n  {replay_command}");
+        if self.can_be_accepted() {
+            let _ = writeln!(text, "\n{}", self.describe_basis());
+        }
         let words: Vec<_> = self.remedies().iter().map(&remedy).collect();
         // Calls of methods form a chain, and flags a list.
         let line = words.join(if words.iter().all(|it| it.starts_with('.')) { "" } else { " " });
         if self.can_be_accepted() {
             let accept = remedy(&Remedy::Accept);
-            let _ = writeln!(text, "\nif the operator is right, accept this with\n  {accept}");
+            let _ = writeln!(text, "if the operator is right, accept this with\n  {accept}");
             // A whole object can be all that the program makes.
             let is_wide = |it: &Remedy| matches!(it, Remedy::Ignore(it) if !it.contains(":."));
             if (1..=REMEDIES_MAX).contains(&words.len()) && !self.remedies().iter().any(is_wide) {

@@ -13,7 +13,7 @@ use crate::text::counted;
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Findings {
-    /// The findings that fail the test, in the order of their first runs.
+    /// The findings that fail the test, the strongest first, and otherwise in the order of their first runs.
     pub new: Vec<Failure>,
     /// The findings that the project has accepted, and that have occurred.
     pub accepted: Vec<Failure>,

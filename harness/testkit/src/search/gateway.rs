@@ -40,6 +40,8 @@ const RETRY: Duration = Duration::from_millis(200);
 /// after the last fault at which the user gives up. A program can wait five minutes for its next start.
 const USER_RETRY: Duration = Duration::from_secs(2);
 const USER_PATIENCE: Duration = Duration::from_secs(330);
+/// The time after a fault in which the denial of a webhook can still be its effect.
+const AFTERMATH: Duration = Duration::from_secs(10);
 
 /// The header of the requests of the workload. Checks and other clients use the same port without it.
 pub(crate) const WORKLOAD: &str = "anatomy-workload";
@@ -112,6 +114,8 @@ async fn serve(executor: Executor, gateway: Arc<Gateway>, stream: Box<dyn Stream
         },
         Client::User => (None, 0),
     };
+    let name = program.and_then(|replica| Some((replica, replicas.program(replica)?)));
+    gateway.history.lock().programs.extend(name);
     let stream = match &route.tls {
         Some(acceptor) => acceptor.accept(stream).await.map(|(stream, _)| stream),
         None => Ok(stream),
@@ -200,7 +204,7 @@ impl Gateway {
         loop {
             let (server, in_flight) = self.injector.apiserver_for_user().await;
             // The apiserver is not killed during a request, so a failed one had no effect.
-            let mut pause = RETRY;
+            let (mut pause, sent) = (RETRY, self.injector.now());
             if let Some(response) = self.forward(server, head.clone(), full(body.clone())).await {
                 // An answer without a length can be a watch, for which a restart must not wait.
                 if hyper::body::Body::size_hint(response.body()).exact().is_none() {
@@ -210,7 +214,10 @@ impl Gateway {
                 let content = read(content).await?;
                 let is_patient =
                     self.injector.now() < start.max(self.injector.end()) + USER_PATIENCE;
-                if !(protocol.observe_user(&head, &body, answer.status, &content) && is_patient) {
+                let is_disturbed = !answer.status.is_success() && self.has_fault_since(sent);
+                if !(protocol.observe_user(&head, &body, answer.status, &content, is_disturbed)
+                    && is_patient)
+                {
                     return Some(Response::from_parts(answer, full(content)));
                 }
                 pause = USER_RETRY;
@@ -218,6 +225,20 @@ impl Gateway {
             drop(in_flight);
             sleep(pause).await;
         }
+    }
+
+    /// Returns whether a fault can have had an effect since this time.
+    fn has_fault_since(&self, time: Duration) -> bool {
+        let last =
+            self.history.lock().entries.iter().rfind(|it| it.fault.is_some()).map(|it| it.at);
+        last.is_some_and(|at| at.max(self.injector.end()) + AFTERMATH > time)
+    }
+
+    /// Lets a request or an event wait, if a control says so.
+    async fn delay(&self, index: usize) {
+        let Some(time) = self.history.lock().delay(index) else { return };
+        self.injector.extend(time);
+        sleep(time).await;
     }
 
     async fn forward(
@@ -280,6 +301,7 @@ impl Call {
         });
         let (index, fault) =
             history.lock().add(now, sender, &verb, &object, Kind::Request(request.clone()));
+        self.gateway.delay(index).await;
         let effect = Effect { history: history.clone(), index };
         let exchange = fault.map(|fault| Exchange {
             fault,
@@ -388,7 +410,11 @@ impl Messages {
         };
         self.number += 1;
         let injector = &self.call.gateway.injector;
-        match self.record(&message) {
+        let (index, fault) = self.record(&message).unzip();
+        if let Some(index) = index {
+            self.call.gateway.delay(index).await;
+        }
+        match fault.flatten() {
             Some(Fault::ClosedWatch) => return self.call.close().await,
             Some(Fault::ExpiredWatch) => {
                 return Some((Ok(Frame::data(self.call.protocol.expiry()?)), None));
@@ -400,8 +426,8 @@ impl Messages {
         Some((Ok(Frame::data(message)), Some(self)))
     }
 
-    /// Adds a message to the history. Returns the fault to inject.
-    fn record(&self, message: &[u8]) -> Option<Fault> {
+    /// Adds a message to the history. Returns its index and the fault to inject.
+    fn record(&self, message: &[u8]) -> Option<(usize, Option<Fault>)> {
         let Gateway { injector, history, .. } = &*self.call.gateway;
         // The messages for a program that was killed are lost.
         injector.replicas().process(self.sender.replica)?;
@@ -411,6 +437,6 @@ impl Messages {
         let (index, fault) = history.add(injector.now(), self.sender, &verb, &object, kind);
         // Each of these faults withholds the message or restarts the program.
         history.entries[index].has_effect = fault.is_some();
-        fault
+        Some((index, fault))
     }
 }

@@ -54,7 +54,10 @@ pub(crate) type Changes = BTreeMap<String, String>;
 /// A request, a watch event, or a write of a user.
 #[derive(Clone, Debug)]
 pub struct Entry {
+    /// It names its program only at the end of a run that has several.
     pub(crate) moment: Moment,
+    /// The same moment in the other form, if its sender is a container.
+    alias: Option<Moment>,
     /// Virtual time since the start of the run.
     pub(crate) at: Duration,
     /// The sender of the request; for an event, that of the watch.
@@ -117,6 +120,11 @@ pub(crate) struct ApiRequest {
 }
 
 impl Entry {
+    /// Returns whether it is this moment, with or without its program.
+    pub(crate) fn is_at(&self, moment: &Moment) -> bool {
+        self.moment == *moment || self.alias.as_ref() == Some(moment)
+    }
+
     /// Returns the request, unless this is an event.
     pub(crate) fn request(&self) -> Option<&Request> {
         match &self.kind {
@@ -189,14 +197,37 @@ pub(crate) struct History {
     pub denied: Vec<usize>,
     /// The number of writes that other servers than the apiserver have answered.
     pub outside_writes: usize,
-    /// The number of moments so far, by verb and object.
-    seen: BTreeMap<(String, String), usize>,
+    /// The number of moments so far, by program, verb and object.
+    seen: BTreeMap<(Option<String>, String, String), usize>,
     pending: Vec<Injection>,
+    /// The moments that are late in a run without faults.
+    delays: Vec<(Moment, Duration)>,
+    /// The program of each replica that is a container.
+    pub programs: BTreeMap<usize, String>,
 }
 
 impl History {
     pub fn new(schedule: &Schedule) -> Self {
         History { pending: schedule.0.clone(), ..History::default() }
+    }
+
+    pub fn with_delays(self, delays: Vec<(Moment, Duration)>) -> Self {
+        History { delays, ..self }
+    }
+
+    /// Returns the time for which the request or event with this index has to wait.
+    pub fn delay(&self, index: usize) -> Option<Duration> {
+        self.delays.iter().find(|(moment, _)| self.entries[index].is_at(moment)).map(|it| it.1)
+    }
+
+    /// Lets each moment name its program, if there are several.
+    pub fn name_programs(&mut self) {
+        let programs = self.entries.iter().filter_map(|it| it.alias.as_ref()?.program.as_ref());
+        if programs.collect::<BTreeSet<_>>().len() > 1 {
+            for Entry { moment, alias, .. } in &mut self.entries {
+                alias.iter_mut().for_each(|alias| std::mem::swap(moment, alias));
+            }
+        }
     }
 
     /// Adds an entry. Returns its index and the fault to inject.
@@ -209,13 +240,22 @@ impl History {
         kind: Kind,
     ) -> (usize, Option<Fault>) {
         let object = crate::text::one_word(object);
-        let number = self.seen.entry((verb.to_owned(), object.clone())).or_default();
-        *number += 1;
-        let moment = Moment { verb: verb.to_owned(), object, number: *number };
-        let due = self.pending.iter().position(|injection| injection.moment == moment);
+        let program = self.programs.get(&sender.replica).filter(|_| kind != Kind::User).cloned();
+        let mut count = |program: Option<String>| {
+            let number =
+                self.seen.entry((program.clone(), verb.to_owned(), object.clone())).or_default();
+            *number += 1;
+            Moment { program, verb: verb.to_owned(), object: object.clone(), number: *number }
+        };
+        let (moment, alias) = (count(None), program.map(|it| count(Some(it))));
+        let due = self
+            .pending
+            .iter()
+            .position(|it| it.moment == moment || alias.as_ref() == Some(&it.moment));
         let fault = due.map(|index| self.pending.remove(index).fault);
         self.entries.push(Entry {
             moment,
+            alias,
             at,
             sender,
             kind,
@@ -293,6 +333,20 @@ mod tests {
         }
         let names: Vec<_> = history.entries.iter().map(Entry::name).collect();
         assert_eq!(names, ["POST events/d/*", "POST events/d", "POST pods/d/a.17"]);
+    }
+
+    #[test]
+    fn moment_with_a_program_counts_only_the_requests_of_that_program() {
+        let mut history =
+            History::new(&"kill@b:PUT x#2, pause@PUT x#2".parse().expect("a schedule"));
+        history.programs = [(0, "a".to_owned()), (1, "b".to_owned())].into();
+        let faults = [1, 0, 0, 1].map(|replica| {
+            let sender = Sender { replica, ..Sender::default() };
+            history.add(Duration::ZERO, sender, "PUT", "x", Kind::Request(Request::default())).1
+        });
+        assert_eq!(faults, [None, Some(Fault::Pause), None, Some(Fault::Kill)]);
+        history.name_programs();
+        assert_eq!(history.entries[2].moment.to_string(), "a:PUT x#2");
     }
 
     #[test]

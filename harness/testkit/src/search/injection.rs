@@ -12,6 +12,8 @@ pub const USER: &str = "USER-";
 /// A request, a watch event, or a write of a user.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment {
+    /// The program whose moments `number` counts, if a test has several. Otherwise it counts those of all.
+    pub program: Option<String>,
     /// The HTTP method, or the type of the watch event, for example `PATCH` or `MODIFIED`.
     pub verb: String,
     /// The resource, the namespace if there is one, and the name, for example `configmaps/default/a`. A
@@ -21,8 +23,16 @@ pub struct Moment {
     pub number: usize,
 }
 
+impl Moment {
+    /// Returns it without its program.
+    pub(crate) fn bare(&self) -> Moment {
+        Moment { program: None, ..self.clone() }
+    }
+}
+
 impl fmt::Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.program.iter().try_for_each(|program| write!(f, "{program}:"))?;
         write!(f, "{} {}", self.verb, self.object)?;
         // A final comma would be taken for a separator.
         let needs_number =
@@ -37,7 +47,10 @@ impl FromStr for Moment {
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong =
             || format!("expected a moment such as `POST configmaps/default/a`, found {text:?}");
-        let (verb, rest) = text.split_once(' ').ok_or_else(wrong)?;
+        let named = text.split_once(':').filter(|(program, _)| !program.contains(' '));
+        let (program, rest) =
+            named.map_or((None, text), |(it, rest)| (Some(it), rest.trim_start()));
+        let (verb, rest) = rest.split_once(' ').ok_or_else(wrong)?;
         let (object, number) = match rest.rsplit_once('#') {
             Some((object, number)) => (object, number.parse().map_err(|_| wrong())?),
             None => (rest, 1),
@@ -45,6 +58,7 @@ impl FromStr for Moment {
         // A comma is missing before the next injection.
         let has_next = object.split_whitespace().skip(1).any(|word| word.contains('@'));
         if verb.is_empty()
+            || program == Some("")
             || object.is_empty()
             || object.trim() != object
             || has_next
@@ -52,7 +66,8 @@ impl FromStr for Moment {
         {
             return Err(wrong());
         }
-        Ok(Moment { verb: verb.to_owned(), object: crate::text::one_word(object), number })
+        let (program, object) = (program.map(str::to_owned), crate::text::one_word(object));
+        Ok(Moment { program, verb: verb.to_owned(), object, number })
     }
 }
 
@@ -201,6 +216,11 @@ impl Fault {
         }
     }
 
+    /// Whether a watch delivers its events late.
+    pub fn delays_events(self) -> bool {
+        self == Fault::DelayedWatch
+    }
+
     /// Whether the connection closes between a write and its answer.
     pub fn loses_answer(self) -> bool {
         matches!(self, Fault::LostAnswer | Fault::Kill | Fault::Downtime | Fault::ApiserverRestart)
@@ -239,9 +259,10 @@ pub struct Injection {
 impl Injection {
     /// Describes the injection in a sentence.
     pub fn describe(&self) -> String {
-        let moment = self.moment.to_string();
+        let moment = self.moment.bare().to_string();
         let Some(write) = moment.strip_prefix(USER) else {
-            return self.fault.sentence().replace("{}", &moment);
+            let program = self.moment.program.iter().map(|it| format!(" of `{it}`"));
+            return self.fault.sentence().replace("{}", &(moment + &program.collect::<String>()));
         };
         match self.fault {
             Fault::StaleCache => format!(
@@ -336,10 +357,23 @@ mod tests {
     }
 
     #[test]
+    fn moment_can_name_its_program() {
+        let text = "kill@second:PUT roles/d/system:a#2, kill@PUT roles/d/system:a";
+        let schedule: Schedule = text.parse().expect("a schedule");
+        assert_eq!(
+            Vec::from_iter(schedule.0.iter().map(|it| it.moment.program.as_deref())),
+            [Some("second"), None]
+        );
+        assert_eq!(schedule.to_string(), text);
+        assert_eq!(text.replace("second:", "second: ").parse(), Ok(schedule));
+        assert!("kill@:PUT a".parse::<Schedule>().is_err());
+    }
+
+    #[test]
     fn schedule_with_any_name_of_a_role_is_read_back() {
         for name in ["a b", "a, b", "a, kill@PUT b", " a ", "a\tb\n", "a\u{a0}b", "a #2", "é,"] {
             let object = crate::text::one_word(&format!("clusterroles/{name}"));
-            let moment = Moment { verb: "POST".to_owned(), object, number: 1 };
+            let moment = Moment { program: None, verb: "POST".to_owned(), object, number: 1 };
             let schedule = Schedule(vec![Injection { fault: Fault::Kill, moment }; 2]);
             assert_eq!(schedule.to_string().parse(), Ok(schedule), "{name:?}");
         }

@@ -18,7 +18,7 @@ pub(crate) enum Level {
     Error,
 }
 
-/// A line without its time, its stack and its other fields.
+/// A line without its time, its stack and its other fields. It keeps its line of code.
 #[derive(Clone, Debug)]
 pub(crate) struct LogLine {
     pub level: Level,
@@ -73,8 +73,9 @@ fn guess(line: &str) -> Level {
     }
 }
 
-fn join(message: &str, error: Option<String>) -> String {
-    error.map_or_else(|| message.to_owned(), |error| format!("{message}: {error}"))
+fn join(message: &str, error: Option<String>, caller: Option<String>) -> String {
+    let text = error.map_or_else(|| message.to_owned(), |error| format!("{message}: {error}"));
+    caller.into_iter().fold(text, |text, caller| format!("{text} ({caller})"))
 }
 
 /// Returns the first of these fields, also below `fields`, where `tracing` has them.
@@ -91,10 +92,17 @@ fn error_of(object: &Value) -> Option<String> {
 
 fn json(line: &str) -> Option<(Level, String)> {
     let object: Value = serde_json::from_str(line).ok().filter(Value::is_object)?;
-    let (message, error) = (field(&object, &["msg", "message", "event"])?, error_of(&object));
+    let (message, error) = (field(&object, &["msg", "message", "event"]), error_of(&object));
     let named = field(&object, &["level", "severity", "levelname", "lvl", "log.level"]);
-    let default = if error.is_some() { Level::Error } else { Level::Info };
-    Some((named.and_then(|it| level(&it)).unwrap_or(default), join(&message, error)))
+    // klog gives only lines of information a verbosity.
+    let default = if error.is_some() && object["v"].is_null() { Level::Error } else { Level::Info };
+    let level = named.and_then(|it| level(&it));
+    match message {
+        Some(message) => {
+            Some((level.unwrap_or(default), join(&message, error, field(&object, &["caller"]))))
+        }
+        None => Some((level?, line.to_owned())),
+    }
 }
 
 /// Returns the value of ` KEY=VALUE` or ` KEY="VALUE"`.
@@ -117,24 +125,36 @@ fn klog(line: &str) -> Option<(Level, String)> {
     };
     let message = serde_json::Deserializer::from_str(rest).into_iter::<String>().next();
     Some(match (message, pair(rest, &["err", "error"])) {
-        (Some(Ok(message)), error @ Some(_)) => (level, join(&message, error)),
+        (Some(Ok(message)), error @ Some(_)) => {
+            (level, join(&message, error, head.rsplit(' ').next().map(str::to_owned)))
+        }
         _ => (level, rest.to_owned()),
     })
 }
 
 fn logfmt(line: &str) -> Option<(Level, String)> {
-    let (level, message) = (level(&pair(line, &["level", "lvl"])?)?, pair(line, &["msg"])?);
-    Some((level, join(&message, pair(line, &["err", "error"]))))
+    let level = level(&pair(line, &["level", "lvl"])?)?;
+    let (error, caller) = (pair(line, &["err", "error"]), pair(line, &["caller", "source"]));
+    Some((
+        level,
+        pair(line, &["msg"]).map_or_else(|| line.to_owned(), |it| join(&it, error, caller)),
+    ))
 }
 
-/// Reads a line with a level in capitals near its beginning. zap ends such a line with its fields as JSON.
+/// Reads a line with a level near its beginning: in capitals, in brackets, or after a time. zap ends such a line with its fields as JSON.
 fn with_level(line: &str) -> Option<(Level, String)> {
-    let is_level = |word: &&str| !word.contains(char::is_lowercase) && level(word).is_some();
+    let has_time = line.starts_with(|c: char| c.is_ascii_digit());
+    let after_time =
+        line.split_whitespace().find(|it| !it.starts_with(|c: char| c.is_ascii_digit()));
+    let is_level = |word: &&str| {
+        let stands_out = !word.contains(char::is_lowercase) || word.starts_with('[');
+        (stands_out || (has_time && after_time == Some(word))) && level(word).is_some()
+    };
     let word = line.split_whitespace().take(HEAD_WORDS).find(is_level)?;
     let rest = line.split_once(word)?.1.trim_start_matches([' ', ']', ':', '-']);
     let fields = rest.find(" {\"").map(|start| rest.split_at(start));
     let message = fields.and_then(|(message, fields)| {
-        Some(join(message, error_of(&serde_json::from_str(fields).ok()?)))
+        Some(join(message, error_of(&serde_json::from_str(fields).ok()?), None))
     });
     Some((level(word)?, message.unwrap_or_else(|| rest.to_owned())))
 }
@@ -155,8 +175,13 @@ fn structured_line_keeps_its_message_and_its_error() {
         (
             r#"E0101 00:00:01.0 1 a.go:1] "m" err="e \"x\"" k="v""#,
             Level::Error,
-            r#"error: m: e "x""#,
+            r#"error: m: e "x" (a.go:1)"#,
         ),
+        (r#"{"caller":"a.go:7","level":"error","msg":"m"}"#, Level::Error, "error: m (a.go:7)"),
+        (r#"{"v":0,"msg":"m","err":"e"}"#, Level::Info, "m: e"),
+        (r#"{"level":"info","error":"e"}"#, Level::Info, r#"{"level":"info","error":"e"}"#),
+        ("level=info op=retry error=e", Level::Info, "level=info op=retry error=e"),
+        ("2017-01-01T00:00:01Z info no error", Level::Info, "no error"),
         (r#"I0101 00:00:01.0 1 a.go:1] "no error" k="v""#, Level::Info, r#""no error" k="v""#),
         (r#"time="1" level=warning msg="a b" err=e"#, Level::Warning, "warning: a b: e"),
         (

@@ -20,6 +20,7 @@ mod history;
 mod injection;
 mod injector;
 mod log_line;
+mod opening;
 mod order;
 mod plan;
 mod protocol;
@@ -44,13 +45,15 @@ pub(crate) use any_http::Http;
 pub(crate) use builder::test;
 pub use builder::{Outcome, Test};
 pub use coverage::{Coverage, Passed, Summary};
+pub(crate) use failure::FailedRun;
 pub use failure::Failure;
 pub use findings::Findings;
 pub use history::Entry;
 pub(crate) use history::{ApiRequest, Changes, Effect, History, Kind, Request, Sender};
-pub use injection::{Fault, Injection, Schedule};
+pub use injection::{Fault, Injection, Moment, Schedule};
 pub(crate) use injector::{DOWNTIME, GATEWAY, Injector, SECOND_CONTROL_PLANE};
 pub(crate) use log_line::{Level, LogLine};
+pub(crate) use order::steps;
 pub use plan::Plan;
 pub(crate) use plan::{DETERMINISM, EFFECTS};
 pub(crate) use protocol::{Body, Described, Exchange, Message, Protocol, full};
@@ -58,7 +61,7 @@ pub(crate) use replicas::{Launcher, Replicas, Signal};
 pub use rounds::{Rounds, Task, Tried};
 pub(crate) use user::run_to_end;
 pub use violation::Remedy;
-pub(crate) use violation::{HOST, Violation};
+pub(crate) use violation::{Basis, HOST, Violation};
 
 /// A kind of test. It executes the runs of a search. Only this crate implements it: use it as a bound.
 pub trait Subject: Sync {
@@ -99,6 +102,12 @@ pub trait Subject: Sync {
     /// Returns the signs that the program does not do its work even without faults.
     #[doc(hidden)]
     fn doubts(&self, _: &Self::Expected) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the findings of the runs without faults after which a search can go on.
+    #[doc(hidden)]
+    fn flaws(&self, _: &Self::Expected) -> Vec<Failure> {
         Vec::new()
     }
 
@@ -193,6 +202,8 @@ pub struct RunResult {
     /// The granted permissions that a request needed.
     pub(crate) used_permissions: BTreeSet<String>,
     pub(crate) warnings: BTreeSet<String>,
+    /// The assertions that some run should meet, each with its place and whether this one has.
+    pub(crate) goals: BTreeMap<String, (String, bool)>,
     /// The reason why a difference of the end state is no violation.
     pub(crate) tolerated: Option<String>,
     /// See [`Settings::shows_state`].
@@ -208,6 +219,7 @@ impl RunResult {
         replicas: &Replicas,
         violation: Option<Violation>,
     ) -> Self {
+        history.name_programs();
         RunResult {
             missed: history.pending().to_vec(),
             history: std::mem::take(&mut history.entries),

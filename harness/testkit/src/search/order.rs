@@ -1,11 +1,8 @@
 //! Orders the schedules of a search, so that a small budget goes to the faults that find most.
 //!
-//! 1. A kill after each distinct write that changes something: most bugs lie between two writes.
-//! 2. One fault at each kind of request that has had none, and a downtime and a stale cache at each step of the user.
-//!    These also get every fourth place among the kills, so that a small budget has several kinds of faults.
-//! 3. An error at each distinct write after a deletion by the user: a cleanup that swallows it gets no second attempt.
-//! 4. The faults take turns, and those that have found most bugs get more of them. Each has a queue of its moments: first
-//!    one of each class, such as "a deletion of a StatefulSet", then the other objects, then repeated requests.
+//! After the [`opening`], the faults take turns, and those that have found most bugs get more of them. Each has a queue
+//! of its moments: first one of each class, such as "a deletion of a StatefulSet", then the other objects, then repeated
+//! requests. The faults that differ from another one only in their status come last.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,15 +11,12 @@ use harness_env::Rng;
 
 use super::history::{Entry, Kind};
 use super::injection::{Fault, Injection, Schedule};
+use super::opening;
 
 /// The pause before a write of a user with which another step begins.
 const STEP_PAUSE: Duration = Duration::from_millis(500);
-/// The number of steps, of steps with one write, and of objects of one class in a step, that come before all turns.
+/// The number of steps whose moments count as different.
 const STEPS_MAX: usize = 6;
-const REPEATS_MAX: usize = 3;
-const OBJECTS_MAX: usize = 4;
-/// The number of kills between two other faults.
-const KILLS_IN_A_ROW: usize = 3;
 /// The number of turns that a fault spends on a moment of little promise.
 const MINOR_TURNS: usize = 3;
 
@@ -47,7 +41,7 @@ pub(super) fn rank_at_new_request(fault: Fault) -> (usize, Fault) {
 /// What similar moments have in common.
 type Class<'a> = (&'a str, &'a str, Option<&'a str>, bool, usize);
 
-fn class(entry: &Entry) -> Class<'_> {
+pub(super) fn class(entry: &Entry) -> Class<'_> {
     let mut parts = entry.moment.object.split('/');
     // The resource of a request for discovery is empty, so all of them have one class.
     let (resource, subresource) = (parts.next().unwrap_or_default(), parts.nth(2));
@@ -63,7 +57,7 @@ fn class(entry: &Entry) -> Class<'_> {
 }
 
 /// Returns the step of the workload in which each entry lies, from 1; 0 before the first.
-fn steps(history: &[Entry]) -> Vec<usize> {
+pub(crate) fn steps(history: &[Entry]) -> Vec<usize> {
     let (mut step, mut last) = (0, None);
     let of = |entry: &Entry| {
         if entry.kind == Kind::User {
@@ -131,80 +125,15 @@ fn queue(
         .collect()
 }
 
-/// Returns the faults that come before all turns, each with the index of its entry.
-fn opening(history: &[Entry], steps: &[usize], offers: &[Vec<Fault>]) -> Vec<(usize, Fault)> {
-    let (mut kills, mut at_steps, mut at_requests) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut writes, mut objects) =
-        (BTreeMap::<_, BTreeSet<_>>::new(), BTreeMap::<_, usize>::new());
-    for (index, entry) in history.iter().enumerate() {
-        if !offers[index].contains(&Fault::Kill) || entry.is_report() || !entry.is_change() {
-            continue;
-        }
-        let seen = writes.entry(entry.kind_name()).or_default();
-        let count = objects.entry((class(entry), steps[index])).or_default();
-        if seen.len() < REPEATS_MAX && *count < OBJECTS_MAX && seen.insert(steps[index]) {
-            *count += 1;
-            kills.push((index, Fault::Kill));
-        }
-    }
-    let mut struck: BTreeSet<_> = kills.iter().map(|(index, _)| class(&history[*index])).collect();
-    let mut begun = BTreeSet::new();
-    for (index, entry) in history.iter().enumerate() {
-        if entry.kind == Kind::User && steps[index] <= STEPS_MAX && begun.insert(steps[index]) {
-            // A cache that stops before the first step has nothing that a later one could contradict.
-            let faults = [Fault::Downtime, Fault::StaleCache].into_iter().take(steps[index]);
-            at_steps.extend(faults.filter(|it| offers[index].contains(it)).map(|it| (index, it)));
-        }
-    }
-    let requests = (0..history.len()).filter(|index| history[*index].request().is_some());
-    for (index, _) in queue(history, steps, requests.collect(), true) {
-        let fault = offers[index].iter().copied().min_by_key(|it| (interval(*it), *it));
-        at_requests
-            .extend(fault.filter(|_| struck.insert(class(&history[index]))).map(|it| (index, it)));
-    }
-    let mut all = interleave(kills, KILLS_IN_A_ROW, interleave(at_requests, 1, at_steps));
-    for error in cleanups(history).map(|index| (index, Fault::ServerError)) {
-        if offers[error.0].contains(&error.1) && !all.contains(&error) {
-            all.push(error);
-        }
-    }
-    all
-}
-
-/// Returns the indices of the distinct writes that follow a deletion by the user.
-fn cleanups(history: &[Entry]) -> impl Iterator<Item = usize> {
-    let (mut is_deleting, mut names, mut objects) = (false, BTreeSet::new(), BTreeMap::new());
-    (0..history.len()).filter(move |index| {
-        let entry = &history[*index];
-        if entry.kind == Kind::User {
-            is_deleting = entry.moment.verb.ends_with("DELETE");
-        }
-        is_deleting
-            && entry.is_change()
-            && !entry.is_report()
-            && names.insert(entry.kind_name())
-            && {
-                let count = objects.entry(class(entry)).or_insert(0);
-                *count += 1;
-                *count <= OBJECTS_MAX
-            }
-    })
-}
-
-/// Puts one of `others` after every `count` of `items`, and the rest at the end.
-fn interleave<T: Copy>(items: Vec<T>, count: usize, others: Vec<T>) -> Vec<T> {
-    let (mut all, mut others) = (Vec::new(), others.into_iter());
-    for chunk in items.chunks(count) {
-        all.extend(chunk.iter().copied().chain(others.next()));
-    }
-    all.extend(others);
-    all
+/// Returns whether a fault differs from an earlier one only in its status.
+fn is_alike(fault: Fault) -> bool {
+    fault.refusal().or(fault.false_answer()).is_some_and(|status| status != 500)
 }
 
 /// Returns every offered fault at its moment, the most promising first. `offers` has the faults of each entry.
 pub(crate) fn single_faults(history: &[Entry], offers: &[Vec<Fault>]) -> Vec<Injection> {
     let steps = steps(history);
-    let opening = opening(history, &steps, offers);
+    let opening = opening::choose(history, &steps, offers);
     let taken: BTreeSet<_> = opening.iter().copied().collect();
     let mut moments: BTreeMap<Fault, Vec<usize>> = BTreeMap::new();
     for (index, faults) in offers.iter().enumerate() {
@@ -220,7 +149,7 @@ pub(crate) fn single_faults(history: &[Entry], offers: &[Vec<Fault>]) -> Vec<Inj
             spent += cost;
         }
     }
-    turns.sort_unstable();
+    turns.sort_unstable_by_key(|turn| (is_alike(turn.1), *turn));
     let all = opening.into_iter().chain(turns.into_iter().map(|(_, fault, index)| (index, fault)));
     all.map(|(index, fault)| Injection { fault, moment: history[index].moment.clone() }).collect()
 }
@@ -263,69 +192,21 @@ mod tests {
         writes.extend(["pods/d/a", "pods/d/b", "pods/d/a/status"]);
         let all = injections(&writes, &[Fault::Kill]);
         let moments: Vec<_> = all.iter().map(|it| it.moment.to_string()).collect();
-        let first = ["pods/d/a", "pods/d/b", "pods/d/a/status", "leases/d/l"];
+        let first = ["pods/d/a", "pods/d/a/status", "pods/d/b", "leases/d/l"];
         let expected = first.into_iter().chain(["leases/d/l#2", "leases/d/l#6"]);
         assert_eq!(moments[..6], expected.map(|it| format!("PUT {it}")).collect::<Vec<_>>());
         assert_eq!(all.len(), writes.len());
     }
 
     #[test]
-    fn kills_come_first_then_steps_and_one_fault_for_each_kind_of_request() {
-        let mut history = History::default();
-        let moments =
-            "GET pods, USER-PATCH a, PUT b, PUT b, USER-PATCH a, GET c/d/e, GET c/d/f, PUT b";
-        for (second, moment) in (0..).zip(moments.split(", ")) {
-            let (verb, object) = moment.split_once(' ').expect("a moment");
-            let request =
-                Request { is_write: verb == "PUT", status: Some(200), ..Request::default() };
-            let kind = if verb == "USER-PATCH" { Kind::User } else { Kind::Request(request) };
-            history.add(Duration::from_secs(second), Sender::default(), verb, object, kind);
-        }
-        let offers = Vec::from_iter(history.entries.iter().map(Entry::faults));
-        let all = single_faults(&history.entries, &offers);
-        let expected = "kill@PUT b, kill@PUT b#3, server-error@GET c/d/e, downtime@USER-PATCH a, \
-                        server-error@GET pods, downtime@USER-PATCH a#2, stale-cache@USER-PATCH a#2";
-        assert_eq!(Schedule(all[..7].to_vec()).to_string(), expected);
-        assert_eq!(BTreeSet::from_iter(&all).len(), offers.concat().len());
-    }
-
-    #[test]
-    fn small_budget_has_other_faults_and_no_kill_after_a_lock_or_a_write_without_effect() {
-        let mut history = History::default();
-        for object in ["lock", "same", "a", "b", "c", "d"] {
-            let api = Some(Box::default());
-            let request = Request { is_write: true, status: Some(200), api, ..Request::default() };
-            let kind = Kind::Request(request);
-            let (index, _) = history.add(Duration::ZERO, Sender::default(), "PUT", object, kind);
-            history.entries[index].is_lock = object == "lock";
-            history.entries[index].changes = (object != "same").then(BTreeMap::new);
-        }
-        let offers = Vec::from_iter(history.entries.iter().map(Entry::faults));
-        let all = single_faults(&history.entries, &offers);
-        let expected = "kill@PUT a, kill@PUT b, kill@PUT c, server-error@PUT lock, kill@PUT d, \
-                        server-error@PUT same";
-        assert_eq!(Schedule(all[..6].to_vec()).to_string(), expected);
-    }
-
-    #[test]
-    fn list_and_each_write_of_a_deletion_get_an_error_before_all_turns() {
-        let mut history = History::default();
-        let moments = "USER-PATCH t/d/a, GET c/d/r, GET c/d, PUT c/d/r, PUT t/d/a, \
-                       USER-DELETE t/d/a, PUT c/d/r, PUT t/d/a";
-        for (second, moment) in (0..).zip(moments.split(", ")) {
-            let (verb, object) = moment.split_once(' ').expect("a moment");
-            let (is_write, api) = (verb == "PUT", Some(Box::default()));
-            let request = Request { is_write, status: Some(200), api, ..Request::default() };
-            let kind = if verb.starts_with("USER") { Kind::User } else { Kind::Request(request) };
-            let at = Duration::from_secs(second);
-            let (index, _) = history.add(at, Sender::default(), verb, object, kind);
-            history.entries[index].changes = is_write.then(BTreeMap::new);
-        }
-        let offers = Vec::from_iter(history.entries.iter().map(Entry::faults));
-        let first = opening(&history.entries, &steps(&history.entries), &offers);
-        let errors = first.iter().filter(|it| it.1 == Fault::ServerError);
-        let moments = Vec::from_iter(errors.map(|it| history.entries[it.0].moment.to_string()));
-        assert_eq!(moments, ["GET c/d/r", "GET c/d", "PUT c/d/r#2", "PUT t/d/a#2"]);
+    fn other_status_codes_have_one_early_turn_and_then_come_last() {
+        let all =
+            injections(&["pods/d/p"; 20], &[Fault::Forbidden, Fault::ServerError, Fault::Pause]);
+        let places = all.iter().enumerate().filter(|(_, it)| it.fault == Fault::Forbidden);
+        assert_eq!(
+            Vec::from_iter(places.map(|it| it.0)),
+            Vec::from_iter([2].into_iter().chain(41..60))
+        );
     }
 
     #[test]

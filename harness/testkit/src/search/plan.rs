@@ -12,8 +12,8 @@ use super::cache::Cache;
 use super::coverage::{Coverage, NewRequest, Passed, Summary};
 use super::rounds::{Rounds, Task, Tried};
 use super::{
-    Entry, Failure, Fault, HOST, Injection, RunResult, Schedule, Settings, Subject, Violation,
-    order,
+    Entry, FailedRun, Failure, Fault, HOST, Injection, RunResult, Schedule, Settings, Subject,
+    Violation, order,
 };
 
 /// The name of the check that a fault has had an effect.
@@ -41,6 +41,8 @@ pub struct Plan<'a, C: Subject> {
     /// The coverage of the runs without faults.
     pub(super) base: Coverage,
     pub(super) doubts: Vec<String>,
+    /// The findings of those runs, in a test that keeps going.
+    pub(super) flaws: Vec<Failure>,
     pub(super) notes: Vec<String>,
     pub(super) accepted: AcceptedFindings,
     pub(super) cache: Option<Cache>,
@@ -62,6 +64,11 @@ impl<'a, C: Subject> Plan<'a, C> {
         let accepted = AcceptedFindings::read(settings).map_err(Failure::of_host)?;
         let Baseline { expected, mut good, cache, is_reused, notes } =
             Baseline::new(case, settings, learned)?;
+        let flaws = case.flaws(&expected);
+        if let Some(flaw) = flaws.first().filter(|_| !settings.keeps_going) {
+            let doubts = case.doubts(&expected);
+            return Err(Failure(Box::new(FailedRun { doubts, ..*flaw.0.clone() })));
+        }
         let mut warnings = Vec::new();
         if !is_reused {
             let mut again = case.run(settings, &Schedule::default(), &expected);
@@ -118,6 +125,7 @@ impl<'a, C: Subject> Plan<'a, C> {
             has_first: true,
             base,
             doubts,
+            flaws,
             notes,
             accepted,
             cache,
@@ -173,7 +181,7 @@ impl<'a, C: Subject> Plan<'a, C> {
     #[doc(hidden)]
     pub fn find_unknown(&self, task: &Task) -> Option<String> {
         let first = task.schedule.0.first().filter(|_| !task.is_minimal)?;
-        self.good.history.iter().all(|it| it.moment != first.moment).then(|| first.to_string())
+        self.good.history.iter().all(|it| !it.is_at(&first.moment)).then(|| first.to_string())
     }
 
     /// Executes a schedule, and looks for a smaller one if it fails.
@@ -237,18 +245,14 @@ impl<'a, C: Subject> Plan<'a, C> {
         self.settings.faults.contains(&fault) && self.case.allows(fault)
     }
 
-    /// Executes a failing schedule again, to see whether it repeats and whether the program repairs it late.
-    pub(super) fn confirm(&self, mut failure: Failure) -> Failure {
-        let settings = Settings { is_patient: true, ..self.settings.clone() };
-        let run = self.case.run(&settings, &failure.0.schedule, &self.expected);
-        let mut again = Failure::new(&run, &failure.0.schedule, failure.0.runs, Some(&self.good));
-        let is_repeatable = self.case.has_exact_digest() || again.0.steps == failure.0.steps;
-        if again.differences() == failure.differences() {
-            again.0.similar = std::mem::take(&mut failure.0.similar);
-            failure = again;
+    /// See [`baseline::confirm`].
+    pub(super) fn confirm(&self, failure: Failure) -> Failure {
+        match failure.0.schedule.0.is_empty() {
+            true => failure,
+            false => {
+                baseline::confirm(self.case, self.settings, &self.expected, &self.good, failure)
+            }
         }
-        failure.0.is_repeatable = is_repeatable;
-        failure
     }
 
     /// Adds what the report of a new finding has besides its run.
@@ -278,6 +282,9 @@ impl<'a, C: Subject> Plan<'a, C> {
     /// # Errors
     /// No fault had an effect.
     pub fn conclude(&self, runs: impl IntoIterator<Item = Passed>) -> Result<Coverage, Failure> {
+        if let Some(flaw) = self.flaws.first() {
+            return Err(flaw.0.to_failure());
+        }
         let coverage = self.coverage(runs);
         let runs = coverage.summary.single + coverage.summary.pairs;
         self.find_no_effect(&coverage, runs + FIRST_RUN - 1).map_or(Ok(coverage), Err)

@@ -86,13 +86,15 @@ pub(crate) trait Protocol: Send + Sync {
         Box::pin(async {})
     }
 
-    /// Observes a request of a user and the status of its answer. Returns whether the user repeats it.
+    /// Observes a request of a user and the status of its answer. Returns whether the user repeats it, which can
+    /// depend on whether a fault was near.
     fn observe_user(
         &self,
         _: &request::Parts,
         _body: &[u8],
         _: StatusCode,
         _answer: &[u8],
+        _is_disturbed: bool,
     ) -> bool {
         false
     }

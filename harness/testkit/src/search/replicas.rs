@@ -11,6 +11,7 @@ use mini_apiserver::kubelet::engine::Instance;
 use tokio::time::sleep;
 
 use super::violation::{HOST, Violation};
+use crate::text::without_random;
 
 /// The pause after a kill: the kubelet starts the container again.
 const RESTART: Duration = Duration::from_secs(1);
@@ -137,6 +138,16 @@ impl Replicas {
             replicas.len() - 1
         });
         Some((replica, incarnation))
+    }
+
+    /// Returns the name of the workload of a replica that is a container, which is the same in every run.
+    pub fn program(&self, replica: usize) -> Option<String> {
+        let pod = self.replicas.lock().get(replica)?.container.as_ref()?.pod();
+        let meta = &pod["metadata"];
+        let name = meta["ownerReferences"][0]["name"].as_str().or(meta["name"].as_str())?;
+        let hash = meta["labels"]["pod-template-hash"].as_str();
+        let deployment = hash.and_then(|hash| name.strip_suffix(hash)?.strip_suffix('-'));
+        Some(deployment.map_or_else(|| without_random(name).replace("-*", ""), str::to_owned))
     }
 
     /// Returns the latest run of a replica that is a container.

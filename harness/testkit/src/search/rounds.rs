@@ -13,14 +13,17 @@ use serde::{Deserialize, Serialize};
 
 use super::accepted_file::Accepted;
 use super::failure::FailedRun;
+use super::opening::{FOLLOW_UPS, OPENING};
 use super::plan::{FIRST_RUN, Plan};
 use super::{Coverage, Failure, Findings, Injection, Passed, Schedule, Subject, cache, order};
 use crate::text::counted;
 
 /// The size of the first two rounds. Each later one doubles the number of runs, so that workers start rarely.
-const ROUND: usize = 32;
-/// While single faults are left, one of this many runs follows up an earlier one.
+const ROUND: usize = 16;
+/// While single faults are left, one of this many runs follows up an earlier one. In the opening, it is half as
+/// many.
 const FOLLOW_UP_INTERVAL: usize = 4;
+const _: () = assert!((OPENING - ROUND) / (2 * FOLLOW_UP_INTERVAL) <= FOLLOW_UPS);
 /// The number of new requests of one verb and resource that are struck, and the number of faults for each.
 const NAMES_MAX: usize = 3;
 const FAULTS_MAX: usize = 2;
@@ -56,8 +59,9 @@ pub struct Rounds<'a, C: Subject> {
     seen: BTreeMap<String, BTreeSet<String>>,
     /// The schedules of all rounds so far.
     issued: BTreeSet<String>,
-    /// The results of the current round.
+    /// The results that wait for those of earlier tasks, and the index of the next one to read.
     results: BTreeMap<usize, Tried>,
+    next: usize,
     stored: BTreeMap<String, Passed>,
     reused: usize,
     executed: usize,
@@ -77,7 +81,8 @@ impl<'a, C: Subject> Rounds<'a, C> {
         let read = plan.cache.as_ref().map(|cache| cache.passed()).transpose();
         let error = read.as_ref().err().cloned();
         let (stored, damaged) = read.ok().flatten().unwrap_or_default();
-        let mut notes = plan.notes.clone();
+        let (mut notes, mut coverage) = (plan.notes.clone(), plan.base.clone());
+        coverage.failed = plan.flaws.len();
         notes.extend((damaged > 0).then(|| {
             format!("the cache has {}, whose schedules run again", counted(damaged, "damaged line"))
         }));
@@ -88,12 +93,13 @@ impl<'a, C: Subject> Rounds<'a, C> {
             seen: BTreeMap::new(),
             issued: BTreeSet::new(),
             results: BTreeMap::new(),
+            next: 0,
             stored,
             reused: 0,
             executed: 0,
-            found: Vec::new(),
+            found: plan.flaws.iter().map(|it| (None, it.0.to_failure())).collect(),
             finished: BTreeSet::new(),
-            coverage: plan.base.clone(),
+            coverage,
             notes,
             has_stopped: false,
             error,
@@ -106,6 +112,30 @@ impl<'a, C: Subject> Rounds<'a, C> {
         let all = issued + self.planned.len() + self.follow_ups.len();
         let all = all.min(self.limit()).max(issued);
         (done, all, self.found.iter().filter(|(entry, _)| entry.is_none()).count())
+    }
+
+    /// Returns the new findings so far, in the order in which the search has met them.
+    pub fn met(&self) -> impl Iterator<Item = &Failure> {
+        self.found.iter().filter(|(entry, _)| entry.is_none()).map(|(_, failure)| failure)
+    }
+
+    /// Returns the result of a test that ends now. No finding has run again, and no accepted one counts as gone.
+    pub fn so_far(&self) -> Findings {
+        let (plan, mut coverage) = (self.plan, self.coverage.clone());
+        let mut failures = Vec::from_iter(self.found.iter().map(|(_, it)| it.0.to_failure()));
+        for Tried { run, failure, .. } in self.results.values() {
+            coverage.add(run.clone());
+            coverage.failed += usize::from(failure.is_some());
+            let failure = failure.as_ref().map(|it| it.to_failure());
+            let is_new =
+                |new: &Failure| failures.iter().all(|it| it.differences() != new.differences());
+            let failure = failure.filter(is_new);
+            failures.extend(failure);
+        }
+        let mut findings =
+            plan.accepted.review(failures, |_| false, &plan.good, false).unwrap_or_default();
+        findings.new.sort_by_key(|it| it.0.violation.basis);
+        Findings { warnings: plan.doubts.clone(), coverage: Some(coverage), ..findings }
     }
 
     /// Returns the largest number of schedules. The follow-ups of a shard displace no planned schedule, so neither do
@@ -122,7 +152,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
     /// Reads the results of the last round, and returns the tasks of the next one that the cache does not have.
     pub fn next_round(&mut self) -> Option<Vec<Task>> {
         loop {
-            self.read_results();
+            self.read_results(true);
             let is_late = self.executed > 0 && self.time_left().is_some_and(|it| it.is_zero());
             if self.has_stopped || self.error.is_some() || is_late {
                 return None;
@@ -157,7 +187,9 @@ impl<'a, C: Subject> Rounds<'a, C> {
         let mut round = Vec::new();
         while round.len() < done.max(ROUND).min(limit.saturating_sub(done)) {
             let has_single = self.planned.front().is_some_and(|it| it.0.len() == 1);
-            let is_turn = !has_single || (round.len() + 1) % FOLLOW_UP_INTERVAL == 0;
+            let number = done + round.len() + 1;
+            let interval = FOLLOW_UP_INTERVAL * if number <= OPENING { 2 } else { 1 };
+            let is_turn = !has_single || number % interval == 0;
             let is_follow_up = is_turn && !self.follow_ups.is_empty();
             let queue = if is_follow_up { &mut self.follow_ups } else { &mut self.planned };
             let Some(schedule) = queue.pop_front() else { break };
@@ -187,12 +219,17 @@ impl<'a, C: Subject> Rounds<'a, C> {
         }
         self.executed += 1;
         self.results.insert(tried.task.index, tried);
+        self.read_results(false);
     }
 
-    fn read_results(&mut self) {
-        for Tried { task, mut run, failure, is_last } in
-            std::mem::take(&mut self.results).into_values()
+    /// Reads the results in the order of their tasks. With `is_over`, no earlier one can arrive any more.
+    fn read_results(&mut self, is_over: bool) {
+        while !self.has_stopped
+            && let Some(first) =
+                self.results.first_entry().filter(|it| is_over || *it.key() == self.next)
         {
+            let Tried { task, mut run, failure, is_last } = first.remove();
+            self.next = task.index + 1;
             self.finished.insert(task.schedule.to_string());
             for (class, name, offers) in std::mem::take(&mut run.new_requests) {
                 let names = self.seen.entry(class).or_default();
@@ -206,10 +243,10 @@ impl<'a, C: Subject> Rounds<'a, C> {
                 self.coverage.failed += 1;
                 self.group(Failure(failure));
             }
-            if is_last {
-                self.has_stopped = true;
-                return;
-            }
+            self.has_stopped = is_last;
+        }
+        if self.has_stopped {
+            self.results.clear();
         }
     }
 
@@ -272,7 +309,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
 
     /// Ends the search. Each new finding runs again, on `jobs` threads.
     pub fn finish(mut self, jobs: usize) -> Findings {
-        self.read_results();
+        self.read_results(true);
         if let Some(why) = self.error {
             return Failure::of_host(why).into();
         }
@@ -304,6 +341,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
             },
         );
         let mut new: Vec<_> = confirmed.into_values().collect();
+        new.sort_by_key(|it| it.0.violation.basis);
         if new.is_empty() {
             new.extend(plan.find_no_effect(&self.coverage, done + FIRST_RUN - 1));
         }

@@ -35,16 +35,21 @@ pub(crate) fn describe(run: &RunResult) -> String {
 
 /// Describes an entry.
 pub(super) fn line(entry: &Entry, machines: &[String]) -> String {
+    let moment = entry.moment.bare();
     let mut text = match &entry.kind {
-        Kind::Event { .. } => format!("event {}", entry.moment),
-        Kind::User => entry.moment.to_string(),
+        Kind::Event { .. } => format!("event {moment}"),
+        Kind::User => moment.to_string(),
         Kind::Request(request) => match request.status {
-            Some(status) => format!("{} → {status}", entry.moment),
-            None => format!("{} → no answer", entry.moment),
+            Some(status) => format!("{moment} → {status}"),
+            None => format!("{moment} → no answer"),
         },
     };
-    if entry.sender.replica > 0 && entry.kind != Kind::User {
-        text = format!("{}: {text}", machines[entry.sender.replica]);
+    let is_replica = entry.sender.replica > 0 && entry.kind != Kind::User;
+    let machine = machines.get(entry.sender.replica);
+    match (&entry.moment.program, machine) {
+        (Some(program), _) => text = format!("{program}: {text}"),
+        (None, Some(machine)) if is_replica => text = format!("{machine}: {text}"),
+        (None, _) => {}
     }
     if let Some(fault) = entry.fault {
         let _ = write!(text, "  ← {}", fault.name());

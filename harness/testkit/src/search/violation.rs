@@ -36,6 +36,40 @@ impl fmt::Display for Remedy {
     }
 }
 
+/// What a finding rests on, the strongest first.
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) enum Basis {
+    /// A check of the user, or one that needs no comparison, as for a crash or a storm.
+    #[default]
+    Check,
+    /// An object that is unhealthy, missing or left over.
+    Object,
+    /// A value that the program repairs after a restart.
+    Repaired,
+    Value,
+}
+
+impl Basis {
+    /// Returns its name in results.
+    pub fn name(self) -> &'static str {
+        match self {
+            Basis::Check => "check",
+            Basis::Object => "object",
+            Basis::Repaired => "repaired",
+            Basis::Value => "value",
+        }
+    }
+
+    pub fn describe(self) -> &'static str {
+        match self {
+            Basis::Check => "a check that needs no comparison",
+            Basis::Object => "an object that is unhealthy, missing or left over",
+            Basis::Repaired => "a difference that the program itself repairs after a restart",
+            Basis::Value => "a difference from the run without faults",
+        }
+    }
+}
+
 /// The reason why a run fails.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 pub(crate) struct Violation {
@@ -45,6 +79,12 @@ pub(crate) struct Violation {
     pub details: Vec<String>,
     /// What went wrong, without values and times. Files of accepted findings have these texts, so they do not change.
     pub symptoms: BTreeSet<String>,
+    /// Those that 0.2.0 did not report, and those that it may have reported besides. Its entries still have to match.
+    pub recent: BTreeSet<String>,
+    pub excused: BTreeSet<String>,
+    pub basis: Basis,
+    /// The number of controls that have not excused it.
+    pub controls: usize,
     /// The objects that are wrong, as moments name them. The timeline shows their requests.
     pub subjects: Vec<String>,
     /// The settings that together accept the run. Empty if there are none.
@@ -67,11 +107,19 @@ impl Violation {
         self
     }
 
+    /// Marks it as one of a check that 0.2.0 did not have.
+    pub fn recent(self) -> Self {
+        Violation { recent: self.symptoms.clone(), ..self }
+    }
+
     /// Adds another violation of the same run. Only if both have a remedy, the run has one.
     pub fn and(mut self, other: Violation) -> Self {
         self.details.push(format!("also, {}", other.title));
         self.details.extend(other.details.iter().map(|detail| format!("  {detail}")));
         self.is_mistake |= other.is_mistake;
+        self.basis = self.basis.min(other.basis);
+        self.recent.extend(other.recent);
+        self.excused.extend(other.excused);
         self.symptoms.extend(other.symptoms);
         self.subjects.extend(other.subjects);
         if self.remedies.is_empty() || other.remedies.is_empty() {

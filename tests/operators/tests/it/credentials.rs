@@ -7,7 +7,7 @@ use serde_json::from_slice;
 
 use crate::{assert_fails, assert_passes, create_database, with_database};
 
-fn test(on_error: OnError) -> OperatorTest {
+pub fn test(on_error: OnError) -> OperatorTest {
     with_database(anatomy::operator(move |client| credentials::run(client, on_error)))
 }
 

@@ -2,6 +2,7 @@
 
 mod accepted;
 mod accidents;
+mod cases;
 mod credentials;
 mod deployments;
 mod findings;

@@ -57,7 +57,7 @@ fn second_paid_object_is_found() {
     assert_passes(test(anatomy::operator(paid_twice::fixed)), SCHEDULES);
 }
 
-async fn enlarge_volume(client: Client) -> kube::Result<()> {
+pub async fn enlarge_volume(client: Client) -> kube::Result<()> {
     create_database(client.clone(), 1).await?;
     wait_for(&api::<PersistentVolumeClaim>(&client), "data-users-0").await?;
     pause(5).await;
@@ -78,7 +78,7 @@ fn claim_that_never_grows_is_found() {
     assert_passes(test(anatomy::operator(volume_growth::fixed)), SCHEDULES);
 }
 
-async fn create_and_delete_user(client: Client) -> kube::Result<()> {
+pub async fn create_and_delete_user(client: Client) -> kube::Result<()> {
     create_parent(client.clone(), "ignored-error", json!({})).await?;
     wait_for(&Api::<ConfigMap>::namespaced(client.clone(), "kube-public"), "users-account").await?;
     maps(client).delete("users", &Default::default()).await.map(drop)
@@ -136,7 +136,7 @@ async fn replace_cluster(client: Client) -> kube::Result<()> {
     create_database(client, 1).await
 }
 
-fn with_successor(test: OperatorTest) -> OperatorTest {
+pub fn with_successor(test: OperatorTest) -> OperatorTest {
     test.crd(Database::crd()).workload(replace_cluster)
 }
 
@@ -154,7 +154,7 @@ fn deleted_set_of_a_successor_is_found() {
 }
 
 /// Creates a parent, and changes it after every fault of the leader can have begun.
-async fn change_shards(client: Client) -> kube::Result<()> {
+pub async fn change_shards(client: Client) -> kube::Result<()> {
     create_parent(client.clone(), "former-leader", json!({ "shards": "1" })).await?;
     pause(40).await;
     change_parent(client, json!({ "shards": "2" })).await

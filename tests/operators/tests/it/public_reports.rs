@@ -16,7 +16,7 @@ use crate::{assert_fails, assert_passes, create_database, pause, with_database};
 const SCHEDULES: usize = 80;
 
 #[derive(Clone)]
-struct CloudClient(HttpService);
+pub struct CloudClient(HttpService);
 
 impl Cloud for CloudClient {
     async fn call(&self, method: &str, path: &str) -> io::Result<(u16, String)> {
@@ -42,7 +42,7 @@ fn cloud(servers: &mut BTreeSet<String>, request: Request<Vec<u8>>) -> Response<
     Response::new(id)
 }
 
-fn with_cloud<F>(run: impl Fn(Client, CloudClient) -> F + Send + Sync + 'static) -> OperatorTest
+pub fn with_cloud<F>(run: impl Fn(Client, CloudClient) -> F + Send + Sync + 'static) -> OperatorTest
 where
     F: Future<Output = ()> + Send + 'static,
 {
@@ -51,7 +51,7 @@ where
     with_database(test).outside("cloud", BTreeSet::new(), cloud)
 }
 
-async fn create_and_delete(client: Client) -> kube::Result<()> {
+pub async fn create_and_delete(client: Client) -> kube::Result<()> {
     create_database(client.clone(), 1).await?;
     pause(20).await;
     api::<Database>(&client).delete("users", &Default::default()).await.map(drop)

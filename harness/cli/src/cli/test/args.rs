@@ -18,7 +18,7 @@ The first runs have no faults, and give the expected end state of the cluster. E
 injects a schedule of faults at the operator's requests, and has to reach the same state. A \
 finding is a failed check, with the fewest faults that cause it. The exit status is 0 if the test \
 passes, 1 for a new finding or lost workers, and 2 for wrong usage or a program that cannot run \
-in virtual time.
+in virtual time. After Ctrl-C or SIGTERM, the test reports what has run, and the status is not 0.
 
 Example:
   anatomy test --install config/crd --apply sample.yaml -- ./bin/manager

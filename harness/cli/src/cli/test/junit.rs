@@ -32,7 +32,11 @@ pub fn of(verdict: &Verdict, name: &str, seconds: f64) -> String {
         Case(format!("{name}: {}", finding.headline), element, attributes, text)
     };
     let mut cases: Vec<_> = verdict.findings.iter().chain(&verdict.accepted).map(case).collect();
-    if verdict.findings.is_empty() {
+    if let Some(signal) = &verdict.interrupted {
+        let attributes =
+            format!(r#" type="interrupted" message="{signal} has interrupted the test""#);
+        cases.insert(0, Case(name.to_owned(), "error", attributes, verdict.text.clone()));
+    } else if verdict.findings.is_empty() {
         cases.insert(0, Case(name.to_owned(), "system-out", String::new(), verdict.text.clone()));
     }
     suite(&cases, seconds)

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anatomy::{Findings, Operator, OperatorTest, Rounds};
+use harness_env::Lock;
 use harness_env::real::Replacement;
 use harness_explore::formats;
 use harness_explore::sweep::pool;
@@ -13,6 +15,7 @@ use harness_explore::workers::Workers;
 
 use super::args::TestArgs;
 use super::build::build;
+use super::interruption::{self, Progress};
 use super::junit;
 use super::settings::{STANDARD_STREAM, Settings};
 use super::verdict::{self, Invocation, Kind, Verdict};
@@ -58,46 +61,83 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
 
     let invocation = Invocation::new(words, seed, settings.standard_inputs() > 0)
         .with_workload(test.leaves_out_workloads());
-    let clock = Clock::start();
+    let outputs = Outputs {
+        paths: [args.json.clone(), args.junit.clone(), args.html.clone()],
+        name: settings.title() + &args.shard.map(|it| format!(", shard {it}")).unwrap_or_default(),
+        is_report_replaced,
+        clock: Arc::new(Clock::start()),
+    };
+    let (own, is_verbose) = ((outputs.clone(), invocation.clone()), args.verbose);
+    let progress = interruption::watch(move |findings, signal| {
+        let (outputs, invocation) = own;
+        if let Err(CliError::Usage(error) | CliError::Failed(error)) =
+            outputs.write(&Verdict::interrupted(findings, &invocation, is_verbose, signal))
+        {
+            output::print_labelled("error", &error);
+        }
+    });
+    let progress =
+        &*progress.map_err(|it| CliError::Failed(format!("cannot wait for signals: {it}")))?;
     let findings = match &settings.replay {
         Some(schedule) => test
             .replayed(schedule)
             .map_err(|error| CliError::Usage(format!("--replay: {error}")))?,
         None => {
-            Search { settings: &settings, accepted_file, input, jobs }.run(&test, args.shard)?
+            let (settings, invocation) = (&settings, (!args.accept).then_some(&invocation));
+            Search { settings, accepted_file, input, jobs, progress, invocation }
+                .run(&test, args.shard)?
         }
     };
     let verdict = Verdict::new(findings, &invocation, settings.replay.is_some(), args.verbose);
-    let seconds = clock.seconds();
+    progress.lock().has_ended = true;
+    outputs.write(&verdict).map(|()| verdict.exit_status())
+}
 
-    match verdict.verdict {
-        Kind::Error => {
-            let (context, error) = verdict.split_at_error();
-            output::print_message(context);
-            output::print_labelled("error", error);
+/// Where the results of a test go.
+#[derive(Clone)]
+struct Outputs {
+    /// The files of `--json`, `--junit` and `--html`.
+    paths: [Option<PathBuf>; 3],
+    name: String,
+    is_report_replaced: bool,
+    clock: Arc<Clock>,
+}
+
+impl Outputs {
+    fn write(&self, verdict: &Verdict) -> Result<(), CliError> {
+        let (name, seconds) = (&self.name, self.clock.seconds());
+        match verdict.verdict {
+            Kind::Error => {
+                let (context, error) = verdict.split_at_error();
+                output::print_message(context);
+                output::print_labelled("error", error);
+            }
+            Kind::Interrupted if verdict.result.coverage.is_none() => {
+                output::print_message(&verdict.text)
+            }
+            _ if self.is_report_replaced => {}
+            _ => output::print_result(&verdict.text),
         }
-        _ if is_report_replaced => {}
-        _ => output::print_result(&verdict.text),
-    }
-    if let Some(coverage) = &verdict.result.coverage {
-        let (runs, took) = (coverage.summary.single + coverage.summary.pairs, seconds);
-        let (rate, took) = (runs as f64 / took * 60.0, harness_report::terminal::duration(took));
-        let noun = if runs == 1 { "schedule" } else { "schedules" };
-        output::print_message(&format!("{runs} {noun} in {took}: {rate:.0} a minute\n"));
-    }
-    let name = settings.title() + &args.shard.map(|it| format!(", shard {it}")).unwrap_or_default();
-    let outputs: [(_, _, &dyn Fn() -> String); 3] = [
-        ("--json", &args.json, &|| verdict.json()),
-        ("--junit", &args.junit, &|| junit::of(&verdict, &name, seconds)),
-        ("--html", &args.html, &|| verdict.html(&name)),
-    ];
-    for (option, path, text) in outputs {
-        if let Some(path) = path {
-            output::write(path, text().as_bytes())
-                .map_err(|it| request::unwritable(option, path, &it))?;
+        if let Some(coverage) = &verdict.result.coverage {
+            let runs = coverage.summary.single + coverage.summary.pairs;
+            let (rate, took) =
+                (runs as f64 / seconds * 60.0, harness_report::terminal::duration(seconds));
+            let noun = if runs == 1 { "schedule" } else { "schedules" };
+            output::print_message(&format!("{runs} {noun} in {took}: {rate:.0} a minute\n"));
         }
+        let texts: [(_, &dyn Fn() -> String); 3] = [
+            ("--json", &|| verdict.json()),
+            ("--junit", &|| junit::of(verdict, name, seconds)),
+            ("--html", &|| verdict.html(name)),
+        ];
+        for ((option, text), path) in texts.into_iter().zip(&self.paths) {
+            if let Some(path) = path {
+                output::write(path, text().as_bytes())
+                    .map_err(|it| request::unwritable(option, path, &it))?;
+            }
+        }
+        Ok(())
     }
-    Ok(verdict.exit_status())
 }
 
 fn read_input(settings: &Settings) -> Result<Vec<u8>, String> {
@@ -147,14 +187,18 @@ struct Search<'a> {
     accepted_file: PathBuf,
     input: Vec<u8>,
     jobs: usize,
+    progress: &'a Lock<Progress>,
+    /// `None` if the test accepts its findings, and so does not announce them.
+    invocation: Option<&'a Invocation>,
 }
 
 impl Search<'_> {
     fn run(self, test: &OperatorTest, shard: Option<Shard>) -> Result<Findings, CliError> {
-        let Search { settings, accepted_file, input, jobs } = self;
+        let Search { settings, accepted_file, input, jobs, progress: shared, invocation } = self;
         let (bar, clock) = (output::spinner("runs without faults"), Clock::start());
         if bar.is_hidden() {
             output::print_message("runs without faults\n");
+            shared.lock().activity = Some("runs without faults".to_owned());
         }
         let plan = test.plan();
         bar.finish_and_clear();
@@ -167,6 +211,7 @@ impl Search<'_> {
 
         let bar = output::bar(own.len(), "schedules");
         let (mut next_line, mut warnings) = (FIRST_INTERVAL, plan.warnings());
+        let mut announced = 0;
         let mut progress = |rounds: &Rounds<'_, Operator>| {
             let (done, total, found) = rounds.progress();
             bar.set_length(total as u64);
@@ -174,10 +219,21 @@ impl Search<'_> {
             let findings =
                 if found > 0 { format!("; new findings so far: {found}") } else { String::new() };
             bar.set_message(format!("schedules{findings}"));
+            let mut shared = shared.lock();
+            shared.findings = rounds.so_far();
+            shared.activity = bar.is_hidden().then(|| format!("{done} schedules{findings}"));
+            for (failure, invocation) in rounds.met().skip(announced).zip(invocation.iter().cycle())
+            {
+                let text =
+                    format!("{}\n  {}", failure.headline(), invocation.replay(&failure.schedule()));
+                bar.suspend(|| output::print_labelled("finding", &text));
+            }
+            announced = found;
             let seconds = clock.seconds();
             if seconds < next_line {
                 return;
             }
+            shared.has_printed = true;
             next_line = seconds + INTERVAL;
             // The report begins with them, but a long test should not wait for that.
             for warning in std::mem::take(&mut warnings) {
@@ -194,10 +250,18 @@ impl Search<'_> {
         };
         let mut rounds = Rounds::new(&plan);
         progress(&rounds);
+        let finish = |rounds: Rounds<'_, Operator>, jobs| {
+            bar.finish_and_clear();
+            let activity = "each new finding runs again";
+            let bar = output::spinner(activity);
+            shared.lock().activity = bar.is_hidden().then(|| activity.to_owned());
+            let findings = rounds.finish(jobs);
+            bar.finish_and_clear();
+            findings
+        };
         let Some(launcher) = &settings.through else {
             rounds.run(jobs, progress);
-            bar.finish_and_clear();
-            return Ok(rounds.finish(jobs));
+            return Ok(finish(rounds, jobs));
         };
         let workers = Workers {
             program: std::env::current_exe().unwrap_or(request::RUNNING_PROGRAM.into()),
@@ -223,8 +287,7 @@ impl Search<'_> {
             });
             spread.inspect_err(|_| bar.finish_and_clear())?;
         }
-        bar.finish_and_clear();
         // The number of jobs is that of the workers, which this machine may not have room for.
-        Ok(rounds.finish(jobs.min(pool::default_jobs())))
+        Ok(finish(rounds, jobs.min(pool::default_jobs())))
     }
 }

@@ -35,6 +35,8 @@ pub enum Kind {
     Failed,
     /// The test could not run.
     Error,
+    /// A signal has ended the test before it had a new finding.
+    Interrupted,
 }
 
 /// The end of a test.
@@ -44,11 +46,15 @@ pub struct Verdict {
     pub accepted: Vec<Finding>,
     pub text: String,
     pub result: Findings,
+    /// The signal that has ended the test.
+    pub interrupted: Option<String>,
 }
 
 #[derive(Serialize)]
 struct Json<'a> {
     verdict: Kind,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    interrupted: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<&'a Finding>,
     findings: &'a [Finding],
@@ -69,6 +75,8 @@ struct Json<'a> {
 pub struct Finding {
     pub check: String,
     pub title: String,
+    /// What it rests on.
+    basis: &'static str,
     details: Vec<String>,
     differences: Vec<String>,
     schedule: String,
@@ -92,6 +100,7 @@ pub struct Finding {
 }
 
 /// The command line of this test, without the options that choose its runs and outputs.
+#[derive(Clone)]
 pub struct Invocation {
     options: Vec<String>,
     /// `--` and the words after it.
@@ -145,7 +154,7 @@ impl Invocation {
         ))
     }
 
-    fn replay(&self, schedule: &str) -> String {
+    pub fn replay(&self, schedule: &str) -> String {
         let own = ["--replay".to_owned(), schedule.to_owned()];
         self.line(self.options.iter().chain(&own).chain(&self.command))
     }
@@ -166,6 +175,7 @@ impl Finding {
         Finding {
             check: failure.check().to_owned(),
             title: failure.title().to_owned(),
+            basis: failure.basis(),
             details: failure.details().to_vec(),
             differences: failure.differences(),
             schedule: failure.schedule(),
@@ -227,7 +237,21 @@ impl Verdict {
             // It quotes the program, so it must have no character that controls a terminal.
             text: text.lines().map(|line| escape::terminal(line) + "\n").collect(),
             result,
+            interrupted: None,
         }
+    }
+
+    /// Returns the verdict on a test that a signal has ended.
+    pub fn interrupted(
+        mut result: Findings,
+        invocation: &Invocation,
+        is_verbose: bool,
+        signal: &str,
+    ) -> Self {
+        result.notes.push(format!("{signal} has interrupted the test"));
+        let own = Verdict::new(result, invocation, false, is_verbose);
+        let verdict = if own.verdict == Kind::Passed { Kind::Interrupted } else { own.verdict };
+        Verdict { verdict, interrupted: Some(signal.to_owned()), ..own }
     }
 
     /// Splits the text before the reason why the test could not run. A timeline or warnings can precede that.
@@ -242,7 +266,7 @@ impl Verdict {
     pub fn exit_status(&self) -> u8 {
         match self.verdict {
             Kind::Passed | Kind::Replayed => 0,
-            Kind::Failed => 1,
+            Kind::Failed | Kind::Interrupted => 1,
             Kind::Error => 2,
         }
     }
@@ -251,6 +275,7 @@ impl Verdict {
         let Verdict { verdict, findings, accepted, result, .. } = self;
         let all = Json {
             verdict: *verdict,
+            interrupted: self.interrupted.as_deref(),
             failure: findings.iter().find(|it| it.is_wrong_use()).or(findings.first()),
             findings,
             accepted,
@@ -273,7 +298,7 @@ impl Verdict {
                 "title": finding.title, "headline": finding.headline, "details": finding.details,
                 "difference": finding.differences.first(), "reason": finding.reason,
                 "faults": failure.sentences(), "others": finding.other_schedules, "run": finding.runs,
-                "command": finding.command, "repeatable": finding.repeatable,
+                "basis": failure.describe_basis(), "command": finding.command, "repeatable": finding.repeatable,
                 "comparison": failure.comparison(),
             })
         });
