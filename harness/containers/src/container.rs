@@ -200,7 +200,7 @@ impl Container {
     async fn start_command(
         self: Arc<Self>,
         words: Vec<String>,
-        has_terminal: bool,
+        terminal: Option<watch::Receiver<[u16; 2]>>,
     ) -> Result<Execution, String> {
         let running = self.state.lock().surroundings.clone().filter(|_| self.process().is_alive());
         let (program, interior) = running.ok_or("container is in CONTAINER_EXITED state")?;
@@ -210,10 +210,10 @@ impl Container {
         let seed = shared.world.rng(&stream).bits();
         let (mut launch, path) = program.launch(&program.substitute(&words), seed)?;
         launch.inside(interior, path);
-        if has_terminal {
+        if terminal.is_some() {
             launch.env("TERM", program::TERMINAL);
         }
-        let mut command = exec::Command::spawn(shared, process, launch, has_terminal).await?;
+        let mut command = exec::Command::spawn(shared, process, launch, terminal).await?;
         self.state.lock().members.push(command.child.join(&self.pod.interface));
         Ok(command.start(&self.pod.machine, &format!("{} exec", self.name)))
     }
@@ -311,9 +311,16 @@ impl Instance for Container {
         command: Vec<String>,
         has_terminal: bool,
     ) -> BoxFuture<'static, Result<Execution, String>> {
-        Box::pin(
-            self.itself.upgrade().expect("it is borrowed").start_command(command, has_terminal),
-        )
+        let terminal = has_terminal.then(|| watch::channel([0, 0]).1);
+        Box::pin(self.itself.upgrade().expect("it is borrowed").start_command(command, terminal))
+    }
+
+    fn exec_in_terminal(
+        &self,
+        command: Vec<String>,
+        size: watch::Receiver<[u16; 2]>,
+    ) -> BoxFuture<'static, Result<Execution, String>> {
+        Box::pin(self.itself.upgrade().expect("it is borrowed").start_command(command, Some(size)))
     }
 }
 
@@ -331,6 +338,7 @@ async fn spawn(
     let (mut launch, path) = program.launch(&program.command(config), seed)?;
     launch
         .root(program.root.clone(), program.ids, path)
+        .groups(program.groups.clone())
         .hostname(&pod.config.hostname)
         .address(pod.config.ip)
         .keep_output();

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 
 use harness_env::Env;
@@ -12,7 +12,7 @@ use harness_vtime::{Child, Error, Event, Exit, Host, Launch, Rest};
 use mini_apiserver::kubelet::engine::{Execution, Output};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::shared::{Shared, not_exact};
 
@@ -30,6 +30,8 @@ struct Pipes {
     queue: VecDeque<u8>,
     /// Standard output and error. The child reads a terminal itself, whose input has no end.
     outputs: Vec<File>,
+    /// The columns and rows of the terminal, while they can change.
+    size: Option<watch::Receiver<[u16; 2]>>,
 }
 
 /// A command whose real process exists.
@@ -47,9 +49,9 @@ impl Command {
         shared: Arc<Shared>,
         container: Process,
         mut launch: Launch,
-        has_terminal: bool,
+        terminal: Option<watch::Receiver<[u16; 2]>>,
     ) -> Result<Self, String> {
-        let pipes = (!has_terminal).then(Pipes::new).transpose();
+        let pipes = terminal.is_none().then(Pipes::new).transpose();
         let pipes = pipes.map_err(|error| format!("cannot create its streams: {error}"))?;
         let (pipes, streams) = pipes.unzip();
         match streams {
@@ -58,7 +60,7 @@ impl Command {
         };
         match launch.spawn_in(shared.world).await {
             Ok(mut child) => {
-                let pipes = pipes.unwrap_or_else(|| Pipes::of_terminal(&mut child));
+                let pipes = pipes.unwrap_or_else(|| Pipes::of_terminal(&mut child, terminal));
                 Ok(Command { shared, container, child, pipes })
             }
             Err(error @ Error::Start { .. }) => Err(error.to_string()),
@@ -132,12 +134,16 @@ impl Host for Run<'_> {
         self.shared.warn(not_exact(reason));
     }
 
-    async fn inspect(&mut self, _: &mut Child, rest: &Rest) -> bool {
+    async fn inspect(&mut self, child: &mut Child, rest: &Rest) -> bool {
         if !rest.output.is_empty() {
             let _ = self.outputs.send(Output::Standard(rest.output.clone()));
         }
         let (length, has_input) =
             (self.pipes.read(&self.outputs), self.pipes.write(self.inputs.is_some()));
+        if has_input && self.pipes.outputs.is_empty() {
+            // A terminal turns Ctrl-C into a signal.
+            child.expect_signal();
+        }
         let has_moved = length > 0 || has_input;
         self.written = if has_moved { self.written + length } else { 0 };
         if self.written > OUTPUT_MAX {
@@ -149,11 +155,16 @@ impl Host for Run<'_> {
         has_moved
     }
 
-    async fn give(&mut self, _: &mut Child) {
-        let Some(inputs) = &mut self.inputs else { return std::future::pending().await };
-        match inputs.recv().await {
-            Some(bytes) => self.pipes.queue.extend(bytes),
-            None => self.inputs = None,
+    async fn give(&mut self, child: &mut Child) {
+        let (inputs, size) = (self.inputs.as_mut(), self.pipes.size.as_mut());
+        tokio::select! {
+            biased;
+            Some(Ok(())) = async { Some(size?.changed().await) } => self.pipes.resize(child),
+            Some(input) = async { Some(inputs?.recv().await) } => match input {
+                Some(bytes) => self.pipes.queue.extend(bytes),
+                None => self.inputs = None,
+            },
+            else => std::future::pending().await,
         }
     }
 }
@@ -169,12 +180,20 @@ impl Pipes {
         let streams = [input.0.try_clone()?.into(), standard.1.into(), error.1.into()];
         let outputs = [standard.0, error.0].map(|it| OwnedFd::from(it).into()).into();
         let input = Some((input.0.into(), OwnedFd::from(input.1).into()));
-        Ok((Pipes { input, queue: VecDeque::new(), outputs }, streams))
+        Ok((Pipes { input, queue: VecDeque::new(), outputs, size: None }, streams))
     }
 
-    fn of_terminal(child: &mut Child) -> Self {
+    fn of_terminal(child: &mut Child, size: Option<watch::Receiver<[u16; 2]>>) -> Self {
         let input = child.take_terminal().map(|[ours, other]| (other, ours.into()));
-        Pipes { input, queue: VecDeque::new(), outputs: Vec::new() }
+        let mut pipes = Pipes { input, queue: VecDeque::new(), outputs: Vec::new(), size };
+        pipes.resize(child);
+        pipes
+    }
+
+    fn resize(&mut self, child: &mut Child) {
+        if let (Some((_, terminal)), Some(size)) = (&self.input, &mut self.size) {
+            child.resize(terminal.as_fd(), *size.borrow_and_update());
+        }
     }
 
     /// Passes on what the command has written, and returns its length.

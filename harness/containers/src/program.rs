@@ -8,9 +8,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use harness_vtime::{Error, Isolation, Launch, Root};
+use harness_vtime::{Error, Groups, Isolation, Launch, Root};
 use mini_apiserver::kubelet::engine::ContainerConfig;
-use mini_apiserver::rest_client::accessors::items;
+use mini_apiserver::rest_client::accessors::{items, key};
 use serde_json::Value;
 
 use crate::image::Image;
@@ -27,6 +27,7 @@ pub(crate) struct Program {
     pub root: Arc<Root>,
     /// The user and the group.
     pub ids: [u32; 2],
+    pub groups: Groups,
     /// The file of the termination message, in the store.
     pub message: PathBuf,
     variables: BTreeMap<OsString, OsString>,
@@ -48,6 +49,7 @@ impl Program {
         let message = volumes::pod_folder(pod.uid()).join(format!("message-{number}"));
         let mut root = create_root(shared, &image, number)?;
         let ids = users::find_ids(&root, &image, config)?;
+        let groups = users::find_groups(&root, config, ids);
         grant_privileges(shared, pod, config, ids[0] == 0, &mut root)?;
         let kept = Kept::new(&mut root, &image, config).map_err(|error| error.to_string())?;
         let directory = config.directory.as_ref().map(|it| Path::new("/").join(it));
@@ -91,7 +93,17 @@ impl Program {
         let entry_point =
             image.entry_point.iter().map(|it| kept.word(&image, it, is_moved)).collect();
         let (root, own_name) = (Arc::new(root), config.command.first().cloned());
-        Ok(Program { image, root, ids, message, variables, directory, entry_point, own_name })
+        Ok(Program {
+            image,
+            root,
+            ids,
+            groups,
+            message,
+            variables,
+            directory,
+            entry_point,
+            own_name,
+        })
     }
 
     /// Returns the command line of the container.
@@ -215,6 +227,9 @@ fn grant_privileges(
     if !may_mount {
         root.confine();
     }
+    if !items(&config.pod.object, "/spec/securityContext/sysctls").is_empty() {
+        shared.warn(format!("the `sysctls` of the pod {} have no effect", key(&config.pod.object)));
+    }
     let settings = Path::new("settings").join(&pod.machine);
     if !may_mount && !shared.store.path(&settings).exists() {
         return Ok(());
@@ -234,7 +249,7 @@ fn mount_all(
 ) -> Result<(), String> {
     let mut mounts = Vec::new();
     for volume in &config.mounts {
-        let source = volumes::source(&shared.store, &pod.machine, pod.uid(), volume);
+        let source = volumes::source(&shared.store, &pod.machine, config, volume);
         mounts.push((source, Path::new(&volume.path), volume.is_read_only));
     }
     let is_free = |path: &Path| !config.mounts.iter().any(|it| Path::new(&it.path) == path);

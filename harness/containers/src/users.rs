@@ -1,11 +1,13 @@
 //! The user of a container. Follows `verifyRunAsNonRoot` of the kubelet, and `WithUser` of containerd.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use harness_vtime::Root;
-use mini_apiserver::kubelet::engine::ContainerConfig;
+use harness_vtime::{Groups, Root};
+use mini_apiserver::kubelet::engine::{ContainerConfig, Volume};
 use mini_apiserver::rest_client::accessors;
+use serde_json::Value;
 
 use crate::image::Image;
 
@@ -56,6 +58,39 @@ pub(crate) fn find_ids(
     Ok([user, config.group.or(field(3)).unwrap_or(0)])
 }
 
+/// Returns the `fsGroup` of a container's pod.
+pub(crate) fn volume_group(config: &ContainerConfig) -> Option<u32> {
+    number(&config.pod.object["spec"]["securityContext"]["fsGroup"])
+}
+
+/// Returns the groups of a container besides its own. `root` has no volumes yet.
+pub(crate) fn find_groups(
+    root: &Root,
+    config: &ContainerConfig,
+    [user, group]: [u32; 2],
+) -> Groups {
+    let context = &config.pod.object["spec"]["securityContext"];
+    let given = accessors::items(context, "/supplementalGroups").iter().filter_map(number);
+    let mut members = BTreeSet::from_iter(given.chain(volume_group(config)).chain([group]));
+    if context["supplementalGroupsPolicy"] != "Strict"
+        && let Some(entry) = find_entry(root, Path::new(USERS), &user.to_string())
+    {
+        let has_user =
+            |it: &Vec<String>| it.get(3).is_some_and(|it| it.split(',').any(|it| it == entry[0]));
+        let lines = entries(root, Path::new("/etc/group")).into_iter().filter(has_user);
+        members.extend(lines.filter_map(|it| it[2].parse::<u32>().ok()));
+    }
+    let volumes = config.mounts.iter().map(|mount| {
+        let group = volume_group(config).filter(|_| !matches!(mount.volume, Volume::Node(_)));
+        (Path::new("/").join(&mount.path), group)
+    });
+    Groups { members: members.into_iter().collect(), volumes: volumes.collect() }
+}
+
+fn number(id: &Value) -> Option<u32> {
+    id.as_u64()?.try_into().ok()
+}
+
 /// Returns the home of a user. A volume can have replaced the list of users.
 pub(crate) fn find_home(root: &Root, user: u32) -> String {
     let entry = find_entry(root, Path::new(USERS), &user.to_string()).unwrap_or_default();
@@ -64,12 +99,15 @@ pub(crate) fn find_home(root: &Root, user: u32) -> String {
 
 /// Returns the fields of a line of `/etc/passwd` or `/etc/group`, by its first field or by the number in its third.
 pub(crate) fn find_entry(root: &Root, file: &Path, name: &str) -> Option<Vec<String>> {
-    let bytes = fs::read(root.find(file).filter(|it| it.is_file())?).ok()?;
-    let (text, number) = (String::from_utf8_lossy(&bytes), name.parse::<u32>().ok());
-    let mut lines =
-        text.lines().map(|line| Vec::from_iter(line.trim().split(':').map(str::to_owned)));
-    lines.find(|it| match number {
+    let number = name.parse::<u32>().ok();
+    entries(root, file).into_iter().find(|it| match number {
         Some(_) => it.get(2).and_then(|own| own.parse().ok()) == number,
         None => it[0] == name,
     })
+}
+
+fn entries(root: &Root, file: &Path) -> Vec<Vec<String>> {
+    let bytes = root.find(file).filter(|it| it.is_file()).and_then(|it| fs::read(it).ok());
+    let fields = |line: &str| line.trim().split(':').map(str::to_owned).collect();
+    String::from_utf8_lossy(&bytes.unwrap_or_default()).lines().map(fields).collect()
 }

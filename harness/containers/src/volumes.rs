@@ -1,19 +1,25 @@
 //! The folders of volumes in the store.
 
 use std::ffi::OsStr;
-use std::fs;
+use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use harness_vtime::Store;
-use mini_apiserver::kubelet::engine::{Files, Volume, VolumeMount};
+use mini_apiserver::kubelet::engine::{ContainerConfig, Files, Volume, VolumeMount};
+use mini_apiserver::rest_client::accessors;
+
+use crate::users;
 
 /// The link to the current files of a volume. Programs watch for its replacement.
 const CURRENT: &str = "..data";
 /// The mode of an `emptyDir`, on which the kubelet builds the other volumes of a pod too.
 const POD_VOLUME_MODE: u32 = 0o777;
 pub(crate) const FOLDER_MODE: u32 = 0o755;
+/// The bits that `fsGroup` adds to the modes in a volume.
+const SHARED_FOLDER: u32 = 0o2770;
+const SHARED_FILE: u32 = 0o660;
 /// `MAXSYMLINKS` of Linux.
 const LINKS_MAX: usize = 40;
 
@@ -29,9 +35,10 @@ pub(crate) fn of_pod(uid: &str, volume: &str) -> PathBuf {
 pub(crate) fn source(
     store: &Store,
     machine: &str,
-    pod: &str,
+    config: &ContainerConfig,
     mount: &VolumeMount,
 ) -> io::Result<PathBuf> {
+    let pod = accessors::uid(&config.pod.object);
     let (top, mode) = match &mount.volume {
         Volume::Pod(volume) => (of_pod(pod, volume), POD_VOLUME_MODE),
         Volume::Persistent(volume) => (Path::new("persistent").join(volume), FOLDER_MODE),
@@ -41,6 +48,9 @@ pub(crate) fn source(
         }
     };
     store.create_folder(&top, mode)?;
+    if users::volume_group(config).is_some() {
+        share_with_group(store, config, &mount.volume, &store.path(&top))?;
+    }
     let name = follow(store, &top, &mount.sub_path)?;
     // The folders of a subpath get the mode of their volume.
     let mode = store.path(&top).metadata()?.mode();
@@ -51,6 +61,40 @@ pub(crate) fn source(
         .rev()
         .try_for_each(|it| store.create_folder(it, mode))?;
     Ok(name)
+}
+
+/// Gives a volume the modes of `fsGroup`, once for each pod, as `SetVolumeOwnership` of the kubelet does.
+fn share_with_group(
+    store: &Store,
+    config: &ContainerConfig,
+    volume: &Volume,
+    top: &Path,
+) -> io::Result<()> {
+    let (pod, mode) = (&config.pod.object, top.metadata()?.mode());
+    let name = match volume {
+        Volume::Node(_) => return Ok(()),
+        // It is new, or the kubelet has chosen the modes of its files.
+        Volume::Pod(_) => {
+            return fs::set_permissions(top, Permissions::from_mode(mode | SHARED_FOLDER));
+        }
+        Volume::Persistent(name) => name,
+    };
+    let mark = pod_folder(accessors::uid(pod)).join("shared").join(name);
+    let is_spared = mode & SHARED_FOLDER == SHARED_FOLDER
+        && pod["spec"]["securityContext"]["fsGroupChangePolicy"] == "OnRootMismatch";
+    let mut open =
+        Vec::from_iter((!is_spared && !store.path(&mark).exists()).then(|| top.to_owned()));
+    while let Some(path) = open.pop() {
+        let file = path.symlink_metadata()?;
+        if !file.is_symlink() {
+            let added = if file.is_dir() { SHARED_FOLDER } else { SHARED_FILE };
+            fs::set_permissions(&path, Permissions::from_mode(file.mode() | added))?;
+        }
+        if file.is_dir() {
+            open.extend(fs::read_dir(path)?.flatten().map(|it| it.path()));
+        }
+    }
+    store.create_folder(mark, FOLDER_MODE)
 }
 
 /// Returns the name without links of a path below `top`. A container can have left a link there, which the kernel would

@@ -86,16 +86,16 @@ calls! {
     recvmmsg = 299,
     // Other ways to wait. Programs fall back to the first ones where a kernel lacks these.
     io_uring_setup = 425, futex_waitv = 449, futex_wait = 455,
-    // Owners of files, in a container.
-    chown = 92, fchown = 93, lchown = 94, fchownat = 260,
+    // Owners of files and groups, in a container.
+    chown = 92, fchown = 93, lchown = 94, fchownat = 260, getgroups = 115,
     // Changes to the files of a disk.
     write = 1, pwrite64 = 18, writev = 20, pwritev = 296, pwritev2 = 328, sendfile = 40, splice = 275,
     copy_file_range = 326, fallocate = 285, ftruncate = 77, truncate = 76, mmap = 9, io_submit = 209,
     creat = 85, openat2 = 437, mkdir = 83, mkdirat = 258, link = 86, linkat = 265, symlink = 88, symlinkat = 266,
     unlink = 87, unlinkat = 263, rmdir = 84, rename = 82, renameat = 264, renameat2 = 316,
     fsync = 74, fdatasync = 75, sync = 162, syncfs = 306, msync = 26,
-    // Linux has neither: the entry of a function of Go, and a number of readings of the clock.
-    point = 1000, tick = 1001,
+    // Linux has none of these: the entry of a function of Go, a number of readings of the clock, and a number of locks.
+    point = 1000, tick = 1001, locks = 1002,
     // Sockets.
     setsockopt = 54, getsockopt = 55, socket = 41, bind = 49, listen = 50, accept = 43, accept4 = 288, connect = 42,
     getsockname = 51, getpeername = 52, sendto = 44, recvfrom = 45, sendmsg = 46, recvmsg = 47, ioctl = 16,
@@ -194,7 +194,9 @@ impl Call {
                     .collect()
             }
             _ if self.is_about_sockets() && !has_own_address => return None,
-            Call::chown | Call::fchown | Call::lchown | Call::fchownat if !has_own_address => {
+            Call::chown | Call::fchown | Call::lchown | Call::fchownat | Call::getgroups
+                if !has_own_address =>
+            {
                 return None;
             }
             Call::socket => [libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK]

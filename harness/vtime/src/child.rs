@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -152,6 +152,19 @@ impl Child {
     #[doc(hidden)]
     pub fn take_terminal(&mut self) -> Option<[OwnedFd; 2]> {
         self.life.terminal.take()
+    }
+
+    /// Sets the columns and rows of that terminal.
+    #[doc(hidden)]
+    pub fn resize(&mut self, terminal: BorrowedFd<'_>, size: [u16; 2]) {
+        kernel::resize_terminal(terminal, size);
+        self.expect_signal();
+    }
+
+    /// Notes that the terminal can have sent a signal.
+    #[doc(hidden)]
+    pub fn expect_signal(&mut self) {
+        self.scheduler.note_signal();
     }
 
     /// Returns the lines that no [`Rest`] has had, after an error.

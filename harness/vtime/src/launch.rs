@@ -24,7 +24,7 @@ use crate::loopback::Loopback;
 use crate::output::Output;
 use crate::points::Points;
 use crate::root::Root;
-use crate::scheduler::{JOURNAL_VARIABLE, Journal, Scheduler, Settings, Shared};
+use crate::scheduler::{Groups, JOURNAL_VARIABLE, Journal, Scheduler, Settings, Shared};
 use crate::site::{Interior, Site, mount_failure};
 use crate::vdso::Patch;
 
@@ -53,6 +53,7 @@ pub struct Launch {
     environment: BTreeMap<OsString, OsString>,
     directory: Option<PathBuf>,
     hostname: String,
+    groups: Groups,
     seed: u64,
     busy_limit: Duration,
     has_own_address: bool,
@@ -95,6 +96,7 @@ impl Launch {
             environment: std::env::vars_os().collect(),
             directory: None,
             hostname: "localhost".to_owned(),
+            groups: Groups::default(),
             seed: 0,
             busy_limit: BUSY_LIMIT,
             has_own_address: false,
@@ -142,6 +144,13 @@ impl Launch {
     /// the files of [`Launch::file`]. `program` is the path of its first word in the container.
     pub fn root(&mut self, root: Arc<Root>, ids: [u32; 2], program: PathBuf) -> &mut Self {
         self.site = Some((Site::New(root, ids), program));
+        self
+    }
+
+    /// Sets the further groups of that container.
+    #[doc(hidden)]
+    pub fn groups(&mut self, groups: Groups) -> &mut Self {
+        self.groups = groups;
         self
     }
 
@@ -352,7 +361,8 @@ impl Launch {
                 )),
                 Stage::Program => Err(self.cannot_start(error)),
             })?;
-        let mut shared = Shared { hostname: self.hostname, ..Shared::default() };
+        let mut shared =
+            Shared { hostname: self.hostname, groups: self.groups, ..Shared::default() };
         self.site.iter().for_each(|(site, _)| site.share(&mut shared));
         let is_guest = matches!(self.site, Some((Site::Running(_), _)));
         let mut life = Life::new(pid, pidfd, self.shared).to("start /bin/sh")?;

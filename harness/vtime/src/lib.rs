@@ -40,6 +40,7 @@ mod go;
 mod kernel;
 mod kernel_settings;
 mod launch;
+mod locks;
 mod loopback;
 mod output;
 mod points;
@@ -66,6 +67,8 @@ pub use launch::{Isolation, Launch};
 pub use points::{Points, Trap};
 pub use probe::probe;
 pub use root::Root;
+#[doc(hidden)]
+pub use scheduler::Groups;
 pub use site::Interior;
 pub use sockets::{Directory, Interface, Network, Record};
 pub use store::Store;

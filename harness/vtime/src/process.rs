@@ -18,6 +18,7 @@ use rustix::process::{
 
 use crate::go::{Counter, Sites};
 use crate::kernel::PointEntry;
+use crate::locks;
 use crate::task::{fields, read, ticks};
 use crate::vdso::Patch;
 
@@ -54,6 +55,8 @@ pub(crate) struct Image {
     words: Option<u64>,
     /// The address of the counter of its readings.
     readings: u64,
+    /// Whether its loader has set the thread pointer.
+    is_loaded: bool,
     /// In a Go program, the address of the word that replaces the counter of the processor, and its first value.
     counter: Option<(u64, u64)>,
     /// In a Go program, its points and the address of its entry point.
@@ -107,6 +110,14 @@ impl Process {
 
     fn open_memory(&self) -> io::Result<File> {
         File::options().read(true).write(true).open(format!("/proc/{}/mem", self.pid))
+    }
+
+    /// Lets a program count its [locks](crate::locks), when it first sets its thread pointer.
+    pub fn count_locks(&mut self) -> Option<()> {
+        let stub =
+            self.image.words.filter(|_| !std::mem::replace(&mut self.image.is_loaded, true))?;
+        let changes = locks::redirect(self.pid, &self.file("maps"), stub);
+        changes.into_iter().try_for_each(|(address, word)| self.write_words(address, [word])).ok()
     }
 
     /// Lets a Go program count nanoseconds from `start` in place of the cycles of the processor, from the next

@@ -136,6 +136,81 @@ fn log_has_the_bytes_of_its_program_and_exec_a_terminal_of_the_container() {
 }
 
 #[test]
+fn terminal_of_exec_has_the_size_and_the_signals_of_its_client() {
+    if !test_support::requires("kubectl") {
+        return;
+    }
+    let inner = "trap \"stty size\" WINCH; trap \"echo interrupted; exit\" INT; stty size; \
+                 while :; do sleep 60 & wait; done";
+    let client = format!(
+        "import os, pty, sys, termios, time
+for websockets in ['true', 'false']:
+    child, terminal = pty.fork()
+    if not child:
+        os.environ['KUBECTL_REMOTE_COMMAND_WEBSOCKETS'] = websockets
+        os.execlp('sh', 'sh', '-c', 'stty rows 30 cols 100; exec kubectl exec -it p -c c1 -- sh -c \"$0\"', {inner:?})
+    time.sleep(3)
+    termios.tcsetwinsize(terminal, (40, 120))
+    time.sleep(1)
+    os.write(terminal, b'\\x03')
+    time.sleep(1)
+    print(websockets, *os.read(terminal, 999).decode().split())"
+    );
+    let first = json!({ "args": ["-c", "sleep 5; python3 -c \"$0\"", client] });
+    let spec = json!({ "containers": [first, script("sleep 20", json!({}))] });
+    let lines = ["| true 30 100 40 120 ^Cinterrupted\n", "| false 30 100 40 120 ^Cinterrupted\n"];
+    run_pod(RIGHTS, "sh", spec, "--install rights.json").assert(0, &lines);
+}
+
+#[test]
+fn container_has_the_groups_of_its_pod_and_image() {
+    let text = "echo groups $(id -G), $(grep Groups: /proc/self/status)";
+    let before = "mkdir -p root/etc && cp --parents -L -t root /bin/sh /usr/bin/id /usr/bin/grep \
+                  $(ldd /bin/sh /usr/bin/id /usr/bin/grep | grep -o '/[^ ]*so[^ ]*' | sort -u) && \
+                  echo app:x:7:8::/:/bin/sh > root/etc/passwd && printf 'a:x:9:other,app\\nb:x:10:apps\\n' > root/etc/group";
+    for (policy, expected) in
+        [("Merge", "8 5 9 2000, Groups: 5 8 9 2000"), ("Strict", "8 5 2000, Groups: 5 8 2000")]
+    {
+        let context = json!({
+            "runAsUser": 7, "fsGroup": 2000, "supplementalGroups": [5], "supplementalGroupsPolicy": policy,
+            "sysctls": [{ "name": "net.ipv4.tcp_syncookies", "value": "0" }],
+        });
+        let container = json!({ "command": ["/bin/sh", "-c", text] });
+        let spec = json!({ "securityContext": context, "containers": [container] });
+        let lines = [
+            &format!("| groups {expected}\n"),
+            "the `sysctls` of the pod default/p have no effect",
+        ];
+        run_pod(before, "./root", spec, "").assert(0, &lines);
+    }
+}
+
+#[test]
+fn volumes_belong_to_the_group_of_their_pod() {
+    let claim = json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "c" },
+        "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
+    });
+    let name =
+        json!({ "path": "name", "mode": 0o400, "fieldRef": { "fieldPath": "metadata.name" } });
+    let volumes = json!([
+        { "name": "empty", "emptyDir": {} },
+        { "name": "claim", "persistentVolumeClaim": { "claimName": "c" } },
+        { "name": "node", "hostPath": { "path": "/n", "type": "DirectoryOrCreate" } },
+        { "name": "fields", "downwardAPI": { "items": [name] } },
+    ]);
+    let mounts = ["empty", "claim", "node", "fields"]
+        .map(|it| json!({ "name": it, "mountPath": format!("/{it}") }));
+    let text = "touch /empty/new /tmp/new; cd /; echo $(stat -L -c %g:%a empty empty/new claim node fields/name tmp/new)";
+    let spec = json!({
+        "securityContext": { "fsGroup": 2000 }, "volumes": volumes,
+        "containers": [script(text, json!({ "volumeMounts": mounts }))],
+    });
+    run_pod(&format!("echo '{claim}' > claim.json"), "sh", spec, "--install claim.json")
+        .assert(0, &["| 2000:2777 2000:644 2000:2775 0:755 2000:440 0:644\n"]);
+}
+
+#[test]
 fn container_opens_terminals_and_has_the_input_of_its_manifest() {
     let open = "python3 -c 'import os; a, b = os.openpty(); os.write(b, b\"x\"); print(os.ttyname(b), os.read(a, 1))'";
     let input = "echo $(tty) term=$TERM; timeout 2 cat; echo cat $?";

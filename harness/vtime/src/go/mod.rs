@@ -12,8 +12,8 @@ pub(crate) use functions::is_selected;
 pub(crate) use sites::Sites;
 
 /// The device, the inode and the time of the last change of a file.
-type Version = (u64, u64, i64, i64);
+pub(crate) type Version = (u64, u64, i64, i64);
 
-fn version(program: &File) -> Option<Version> {
+pub(crate) fn version(program: &File) -> Option<Version> {
     program.metadata().ok().map(|it| (it.dev(), it.ino(), it.ctime(), it.ctime_nsec()))
 }

@@ -29,8 +29,11 @@ pub(crate) use spawn::{Container, NewContainer};
 pub(crate) use spawn::{Namespaces, Plan, Spawned, Stage, listen, reap, socket_beside, spawn, tcp};
 use stops::forget_stops;
 pub(crate) use stops::{await_stop, watch_stops};
-pub(crate) use stub::{STUB_ENTRIES, STUB_ENTRY_SIZE, TICK, stub};
+pub(crate) use stub::{
+    LOCK_ENTRIES, LOCK_ENTRY_SIZE, LOCKS_PER_CALL, STUB_ENTRIES, STUB_ENTRY_SIZE, TICK, stub,
+};
 pub use terminal::open_terminal;
+pub(crate) use terminal::resize_terminal;
 pub(crate) use timer::{send_timer_signal, set_ticks};
 pub(crate) use trace::{Registers, Stop, Tracee};
 

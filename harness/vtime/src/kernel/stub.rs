@@ -2,7 +2,7 @@
 //!
 //! It begins with four words that the scheduler stores: the monotonic time and the wall time in nanoseconds, whether
 //! each reading has to be a system call, and the address of a counter of the readings. Entries follow, one jump for
-//! each function.
+//! each function. It ends with entries that count the calls of [locking functions](crate::locks).
 
 /// Each reading with this number is a call, so that the scheduler sees a loop that only reads the clock.
 pub(crate) const TICK: u32 = 1024;
@@ -16,7 +16,12 @@ pub(crate) const STUB_ENTRIES: [&str; 5] = [
 ];
 /// The size of an entry. The first one begins after the words.
 pub(crate) const STUB_ENTRY_SIZE: usize = 8;
-const SIZE: usize = 400;
+/// Each lock with this number is a call.
+pub(crate) const LOCKS_PER_CALL: u32 = 16_384;
+/// The place of the first entry for a lock. Each has the address of its function, and then its code.
+pub(crate) const LOCK_ENTRIES: u64 = 440;
+pub(crate) const LOCK_ENTRY_SIZE: u64 = 24;
+const SIZE: usize = 512;
 
 #[cfg(target_arch = "x86_64")]
 std::arch::global_asm!(
@@ -67,11 +72,24 @@ std::arch::global_asm!(
     "test %rdi, %rdi; je 2f; mov %rax, (%rdi)",
     "2: ret",
     "3: mov $201, %eax; syscall; ret",
+    // These functions have one argument, so `rsi` is free. The counter follows that of the readings.
+    ".Lvtime_lock:",
+    "mov .Lvtime_counter(%rip), %rax; incl 4(%rax); testl ${lock_mask}, 4(%rax); jnz 2f",
+    "mov ${locks}, %eax; syscall",
+    "2: jmp *%rsi",
+    ".org harness_vtime_stub + {lock_entries}",
+    ".rept 3",
+    "2: .quad 0; mov 2b(%rip), %rsi; jmp .Lvtime_lock; .org 2b + {lock_entry}",
+    ".endr",
     // Fails to assemble if the code is longer.
     ".org harness_vtime_stub + {size}",
     ".popsection",
     size = const SIZE,
     mask = const TICK - 1,
+    lock_mask = const LOCKS_PER_CALL - 1,
+    locks = const crate::calls::Call::locks as i32,
+    lock_entries = const LOCK_ENTRIES,
+    lock_entry = const LOCK_ENTRY_SIZE,
     tick = const crate::calls::Call::tick as i32,
     options(att_syntax),
 );

@@ -1,7 +1,7 @@
 //! Pseudoterminals.
 
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
@@ -20,6 +20,13 @@ pub fn open_terminal() -> io::Result<(OwnedFd, OwnedFd)> {
 pub(super) fn open_controlling() -> Result<[OwnedFd; 2], Errno> {
     let ends = open()?;
     rustix::process::ioctl_tiocsctty(&ends[1]).map(|()| ends)
+}
+
+/// Sets the columns and rows of a terminal. Its programs get `SIGWINCH` if they change.
+pub(crate) fn resize_terminal(terminal: BorrowedFd<'_>, [ws_col, ws_row]: [u16; 2]) {
+    let size = libc::winsize { ws_row, ws_col, ws_xpixel: 0, ws_ypixel: 0 };
+    // SAFETY: the request reads one `winsize`.
+    unsafe { libc::ioctl(terminal.as_raw_fd(), libc::TIOCSWINSZ, &raw const size) };
 }
 
 fn open() -> Result<[OwnedFd; 2], Errno> {

@@ -155,7 +155,8 @@ impl Scheduler {
             let inode = [words[0], words[1]];
             (words, inode, &[(11, Kind::Modified), (13, Kind::Changed)], 9, 7)
         };
-        if !self.revise_times(inode, &mut words, places, access) {
+        let group = self.group_of_volume(&file);
+        if !self.revise_times(inode, &mut words, places, access) && group.is_none() {
             return Ok(CONTINUE);
         }
         let (process, mut bytes) =
@@ -163,6 +164,7 @@ impl Scheduler {
         for (id, map) in bytes.as_chunks_mut().0[owner..].iter_mut().zip(["uid_map", "gid_map"]) {
             *id = process.inner_id(map, u32::from_le_bytes(*id)).to_le_bytes();
         }
+        group.inspect(|it| bytes.as_chunks_mut().0[owner + 1] = it.to_le_bytes());
         process.write(address, &bytes).map(|()| DONE)
     }
 

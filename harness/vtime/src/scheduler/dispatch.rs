@@ -6,12 +6,13 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 use super::Scheduler;
-use super::spins::{ATTEMPT, EXPIRED, READINGS};
+use super::spins::{ATTEMPT, EXPIRED, LOCKS, READINGS};
 use super::thread::{State, Wait};
 use crate::calls::{Call, NOT_READING};
 use crate::clock::has_timers;
 use crate::error::Error;
 use crate::kernel::{Notification, Reply};
+use crate::process::Process;
 
 /// The units of the fraction in a `timespec` and in a `timeval`.
 pub(super) const NANOS: u64 = 1;
@@ -78,6 +79,9 @@ impl Scheduler {
                 return Ok(());
             }
             Some(Call::tick) => Ok(Effect::Poll(READINGS, Reply::Return(0))),
+            // A lone thread waits for no other.
+            Some(Call::locks) if self.threads.len() == 1 => Ok(DONE),
+            Some(Call::locks) => Ok(Effect::Poll(LOCKS, Reply::Return(0))),
             Some(Call::ptrace) => {
                 self.current = call.tid;
                 return Err(self.unfollowed("traces a process with ptrace"));
@@ -183,6 +187,12 @@ impl Scheduler {
             Call::open | Call::openat => self.file(index, call, arguments)?,
             Call::chown | Call::fchown | Call::lchown => self.change_owner(index, [second, third]),
             Call::fchownat => self.change_owner(index, [third, fourth]),
+            Call::getgroups => self.list_groups(index, first as i32, second)?,
+            Call::arch_prctl => {
+                let pid = self.threads[index].pid;
+                self.processes.get_mut(&pid).and_then(Process::count_locks);
+                CONTINUE
+            }
             Call::getrusage
             | Call::sysinfo
             | Call::adjtimex

@@ -168,7 +168,10 @@ impl Scheduler {
         match name {
             "stat" => revise_stat(&real()?, is_reader, [ticks(time), ticks(UPTIME + began), pages]),
             "statm" => Some(format!("{} {pages} 0 1 0 {pages} 0\n", real()?.split(' ').next()?)),
-            "status" => Some(revise_status(&real()?, is_reader, |map, id| own.inner_id(map, id))),
+            "status" => {
+                let groups = &self.settings.shared.groups.members;
+                Some(revise_status(&real()?, is_reader, groups, |map, id| own.inner_id(map, id)))
+            }
             "schedstat" => real().map(|_| format!("{} 0 1\n", time.as_nanos())),
             "cgroup" => real().map(|_| "0::/\n".to_owned()),
             "oom_score" => real().map(|_| "0\n".to_owned()),
@@ -245,18 +248,23 @@ fn revise_stat(real: &str, is_reader: bool, [used, began, pages]: [u64; 3]) -> O
 }
 
 /// The same for a file `status`. We have read it with the users and groups of our own namespace.
-fn revise_status(real: &str, is_reader: bool, inner_id: impl Fn(&str, u32) -> u32) -> String {
+fn revise_status(
+    real: &str,
+    is_reader: bool,
+    groups: &[u32],
+    inner_id: impl Fn(&str, u32) -> u32,
+) -> String {
     let mut text = String::new();
     for (name, value) in real.lines().filter_map(|line| line.split_once(":\t")) {
-        let ids = |map, separator| {
+        let ids = |map| {
             let ids = value.split_whitespace().filter_map(|it| it.parse().ok());
-            Vec::from_iter(ids.map(|id| inner_id(map, id).to_string())).join(separator)
+            Vec::from_iter(ids.map(|id| inner_id(map, id).to_string())).join("\t")
         };
         let value = match name {
             "State" => state(value, is_reader).to_owned(),
-            "Uid" => ids("uid_map", "\t"),
-            "Gid" => ids("gid_map", "\t"),
-            "Groups" => ids("gid_map", " "),
+            "Uid" => ids("uid_map"),
+            "Gid" => ids("gid_map"),
+            "Groups" => Vec::from_iter(groups.iter().map(u32::to_string)).join(" ") + " ",
             "VmHWM" | "VmRSS" | "RssAnon" => format!("{:>8} kB", RESIDENT >> 10),
             "RssFile" | "RssShmem" | "VmPTE" | "VmSwap" => format!("{:>8} kB", 0),
             "SigQ" => "0/65536".to_owned(),

@@ -50,6 +50,7 @@ use crate::sockets::Member;
 use crate::vdso::{self, Patch};
 pub(crate) use dates::Dates;
 pub(crate) use journal::{Journal, VARIABLE as JOURNAL_VARIABLE};
+pub use owners::Groups;
 use points::Preemption;
 use random::Device;
 use sockets::Direction;
@@ -62,6 +63,7 @@ use watch::Watch;
 pub(crate) struct Shared {
     pub hostname: String,
     pub dates: Dates,
+    pub groups: Groups,
     /// The threads of the commands.
     pub guests: Arc<Lock<BTreeSet<i32>>>,
 }

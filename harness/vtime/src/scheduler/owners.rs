@@ -1,4 +1,7 @@
-//! `chown` in a container. It has one user and one group, so the kernel could give a file to no other.
+//! Groups and `chown` in a container. The kernel gives it one user and one group, so we answer for the others.
+
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::path::PathBuf;
 
 use rustix::io::Errno;
 
@@ -7,7 +10,42 @@ use super::dispatch::{CONTINUE, DONE, Effect};
 use crate::kernel::Reply;
 use crate::process::Process;
 
+/// The groups that a container sees besides its own.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Groups {
+    /// The supplementary groups of its processes, in ascending order.
+    pub members: Vec<u32>,
+    /// The places of its volumes, each with the group that all of its files have, if there is one.
+    pub volumes: Vec<(PathBuf, Option<u32>)>,
+}
+
 impl Scheduler {
+    /// Executes `getgroups`.
+    pub(super) fn list_groups(
+        &self,
+        index: usize,
+        size: i32,
+        address: u64,
+    ) -> Result<Effect, Errno> {
+        let groups = &self.settings.shared.groups.members;
+        if size != 0 {
+            usize::try_from(size).ok().filter(|it| *it >= groups.len()).ok_or(Errno::INVAL)?;
+            let bytes = Vec::from_iter(groups.iter().flat_map(|it| it.to_le_bytes()));
+            self.process(index).write(address, &bytes)?;
+        }
+        Ok(Effect::Reply(Reply::Return(groups.len() as i64)))
+    }
+
+    /// Returns the group that a file has because of its volume.
+    pub(super) fn group_of_volume(&self, file: &OwnedFd) -> Option<u32> {
+        let volumes = &self.settings.shared.groups.volumes;
+        volumes.iter().find_map(|(_, group)| *group)?;
+        let path = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()?;
+        let around = volumes.iter().filter(|(place, _)| path.starts_with(place));
+        around.max_by_key(|(place, _)| place.as_os_str().len())?.1
+    }
+
     /// Lets a change to an owner that does not exist succeed without an effect, if Linux could allow it.
     pub(super) fn change_owner(&self, index: usize, [user, group]: [u64; 2]) -> Effect {
         let process = self.process(index);

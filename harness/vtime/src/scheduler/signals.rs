@@ -29,7 +29,7 @@ impl Scheduler {
     }
 
     /// Notes that any thread may get a signal.
-    pub(super) fn note_signal(&mut self) {
+    pub fn note_signal(&mut self) {
         (self.is_disturbed, self.has_signalled) = (true, true);
     }
 

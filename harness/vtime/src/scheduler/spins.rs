@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use super::Scheduler;
 use super::thread::Wait;
-use crate::kernel::{Reply, TICK};
+use crate::kernel::{LOCKS_PER_CALL, Reply, TICK};
 
 // The strain of what a thread does, roughly by its real cost.
 /// A reading of the clock without a call, or a `select` of Go. Each [`TICK`]th of them is a call.
 pub(super) const READINGS: u32 = TICK;
+/// So many locks of the C library are a call, and 32 of them count as a reading.
+pub(super) const LOCKS: u32 = LOCKS_PER_CALL / 32;
 /// A read that would not block.
 pub(super) const PEEK: u32 = 1;
 /// Any other call that a loop can repeat until its result changes.

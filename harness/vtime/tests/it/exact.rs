@@ -47,7 +47,7 @@ fn seed_decides_the_order_of_threads_that_block_in_the_kernel() {
 
 #[test]
 fn each_kind_of_spin_ends_after_a_count() {
-    assert_eq!(repeated(|| program("spins")).len(), 6);
+    assert_eq!(repeated(|| program("spins")).len(), 9);
 }
 
 #[test]

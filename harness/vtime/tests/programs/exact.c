@@ -145,6 +145,20 @@ static void spins(void) {
     while (!is_done) {}
     printf("flag %ld\n", milliseconds());
 
+    pthread_rwlock_t shared = PTHREAD_RWLOCK_INITIALIZER;
+    pthread_mutex_unlock(&mutex);
+    for (int kind = 0; kind < 3; kind++) {
+        long passes = 0;
+        is_done = 0;
+        pthread_create(threads, NULL, finisher, NULL);
+        for (; !is_done; passes++) {
+            if (kind == 0) pthread_mutex_lock(&mutex), pthread_mutex_unlock(&mutex);
+            if (kind == 1) pthread_mutex_trylock(&mutex);
+            if (kind == 2) pthread_rwlock_rdlock(&shared), pthread_rwlock_unlock(&shared);
+        }
+        printf("locks %ld %ld\n", milliseconds(), passes);
+    }
+
     is_done = 0;
     pthread_create(threads, NULL, finisher, NULL);
     while (!is_done) poll(NULL, 0, 0);
@@ -163,11 +177,13 @@ static void counts(void) {
     for (volatile long passes = 0; !is_done;) passes++;
 }
 
-// It reads the clock often and computes for long, and no time passes.
+// It reads the clock often, takes many locks and computes for long, and no time passes.
 static void works(void) {
     long began = milliseconds();
     pthread_create(threads, NULL, finisher, NULL);
     for (int n = 0; n < 50000; n++) milliseconds();
+    pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+    for (int n = 0; n < 1000000; n++) pthread_mutex_lock(&mutex), pthread_mutex_unlock(&mutex);
     for (volatile long n = 0; n < 200000000; n++) {}
     printf("%ld\n", milliseconds() - began);
 }

@@ -94,6 +94,16 @@ pub trait Instance: Send + Sync {
         command: Vec<String>,
         has_terminal: bool,
     ) -> BoxFuture<'static, Result<Execution, String>>;
+
+    /// The same with a terminal whose columns and rows can change.
+    #[doc(hidden)]
+    fn exec_in_terminal(
+        &self,
+        command: Vec<String>,
+        _size: watch::Receiver<[u16; 2]>,
+    ) -> BoxFuture<'static, Result<Execution, String>> {
+        self.exec(command, true)
+    }
 }
 
 /// The content and the mode of each file of a volume, by its relative path.

@@ -26,6 +26,8 @@ pub(in super::super) const SYNC_PERIOD: Duration = Duration::from_secs(60);
 const TOKEN_USE: f64 = 0.8;
 const TOKEN_USE_MAX: Duration = Duration::from_secs(24 * 3600);
 const DEFAULT_MODE: u64 = 0o644;
+/// The bits that `fsGroup` adds to the mode of each file.
+const GROUP_MODE: u32 = 0o440;
 
 /// The values of a ConfigMap or a Secret.
 type Content = BTreeMap<String, Vec<u8>>;
@@ -135,9 +137,14 @@ impl Volumes {
         kind: &str,
     ) -> Result<Files, String> {
         let mut files = Files::new();
+        let has_group = place.pod["spec"]["securityContext"]["fsGroup"].is_number();
+        let added = if has_group { GROUP_MODE } else { 0 };
         let mut add = |path: &str, item: &Value, content: &[u8]| {
             let mode = item["mode"].as_u64().or(volume[kind]["defaultMode"].as_u64());
-            files.insert(path.to_owned(), (content.to_vec(), mode.unwrap_or(DEFAULT_MODE) as u32));
+            files.insert(
+                path.to_owned(),
+                (content.to_vec(), mode.unwrap_or(DEFAULT_MODE) as u32 | added),
+            );
         };
         for holder in items(volume, "/projected/sources").iter().chain([volume]) {
             for (source, field) in [(Source::ConfigMap, "configMap"), (Source::Secret, "secret")] {
