@@ -23,25 +23,30 @@ pub enum Addition {
     Acknowledged,
 }
 
-/// Compares the additions to the set `name` with the elements that a read has returned.
+/// Compares the additions to the set `name` with the elements that a read has returned. Also returns the places of the
+/// additions that the violations are about.
 pub fn check<'e>(
     name: &str,
     additions: impl IntoIterator<Item = (&'e [u8], Addition)>,
     read: impl IntoIterator<Item = &'e [u8]>,
-) -> Vec<Violation> {
+) -> (Vec<Violation>, Vec<usize>) {
     // The strongest addition of each element with its place among them, and whether the read has the element.
     let mut elements: BTreeMap<&[u8], (Addition, usize, bool)> = BTreeMap::new();
     for (place, (element, addition)) in additions.into_iter().enumerate() {
-        let known = &mut elements.entry(element).or_insert((addition, place, false)).0;
-        *known = addition.max(*known);
+        let known = elements.entry(element).or_insert((addition, place, false));
+        if addition > known.0 {
+            *known = (addition, place, false);
+        }
     }
     for element in read {
         elements.entry(element).or_insert((Addition::Failed, usize::MAX, false)).2 = true;
     }
-    let violation = |wanted, is_read, text: &dyn Fn(usize) -> String| {
+    let mut places = Vec::new();
+    let mut violation = |wanted, is_read, text: &dyn Fn(usize) -> String| {
         let found = elements.iter().filter(|(_, it)| (it.0, it.2) == (wanted, is_read));
         let mut found = Vec::from_iter(found.map(|(element, it)| (it.1, *element)));
         found.sort_unstable();
+        places.extend(found.iter().map(|it| it.0).filter(|it| *it != usize::MAX));
         let named = found.iter().take(NAMED_MAX).map(|(_, it)| String::from_utf8_lossy(it));
         let more = if found.len() > NAMED_MAX { " and more" } else { "" };
         let text = format!("{}: {}{more}", text(found.len()), Vec::from_iter(named).join(", "));
@@ -56,7 +61,7 @@ pub fn check<'e>(
         violation(Addition::Acknowledged, false, &lost),
         violation(Addition::Failed, true, &unexpected),
     ];
-    found.into_iter().flatten().collect()
+    (found.into_iter().flatten().collect(), places)
 }
 
 #[cfg(test)]
@@ -73,7 +78,7 @@ mod tests {
             ("d", Failed),
         ];
         let additions = additions.map(|(element, it)| (element.as_bytes(), it));
-        let found = check("s", additions, read.iter().map(|it| it.as_bytes()));
+        let (found, _) = check("s", additions, read.iter().map(|it| it.as_bytes()));
         found.into_iter().map(|it| (it.text, it.data_loss)).collect()
     }
 

@@ -266,6 +266,10 @@ impl Host for Run<'_> {
         false
     }
 
+    fn report(&mut self, line: &str) {
+        self.container.shared.report(&self.container.label, line);
+    }
+
     fn doubt(&mut self, reason: &str) {
         self.container.shared.warn(not_exact(reason));
     }

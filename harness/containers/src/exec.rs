@@ -130,6 +130,10 @@ impl Run<'_> {
 impl Host for Run<'_> {
     async fn take(&mut self, _: Event) {}
 
+    fn report(&mut self, line: &str) {
+        self.shared.report("a command in a container", line);
+    }
+
     fn doubt(&mut self, reason: &str) {
         self.shared.warn(not_exact(reason));
     }

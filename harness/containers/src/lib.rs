@@ -9,7 +9,10 @@
 
 mod api_certificate;
 mod archive;
+mod assertions;
 mod container;
+#[doc(hidden)]
+pub mod control_plane;
 mod engine;
 mod exec;
 mod image;
@@ -24,6 +27,8 @@ mod volumes;
 
 #[doc(hidden)]
 pub use api_certificate::api_certificate;
+#[doc(hidden)]
+pub use assertions::{Assertion, Assertions, Failure};
 pub use container::{Container, Notice};
 pub use image::{Image, Selector};
 pub use runtime::Runtime;

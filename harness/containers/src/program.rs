@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use harness_vtime::{Error, Groups, Isolation, Launch, Root};
+use harness_vtime::{ASSERTIONS, Error, Groups, Isolation, Launch, Root};
 use mini_apiserver::kubelet::engine::ContainerConfig;
 use mini_apiserver::rest_client::accessors::{items, key};
 use serde_json::Value;
@@ -166,6 +166,7 @@ impl Program {
         let mut launch = launch.map_err(|error: Error| error.to_string())?;
         launch.env_clear().directory(&self.directory).seed(seed).own_address();
         self.variables.iter().for_each(|(name, value)| _ = launch.env(name, value));
+        launch.env(ASSERTIONS.0, ASSERTIONS.1);
         self.image.busy_limit.inspect(|limit| _ = launch.busy_limit(*limit));
         Ok((launch, path))
     }

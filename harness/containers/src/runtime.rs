@@ -50,6 +50,7 @@ impl Runtime {
             on_warning: report(Notice::Warning),
             on_failure: report(Notice::Failure),
             folders: Default::default(),
+            assertions: Default::default(),
         });
         Ok((Runtime { shared, registry: Arc::new(Registry::new(notices)), services }, receiver))
     }
@@ -109,6 +110,12 @@ impl Runtime {
             .network
             .sent(peer)
             .map(|at| self.shared.world.now().saturating_sub(at.elapsed()))
+    }
+
+    /// Returns the assertions that the programs have reported so far.
+    #[doc(hidden)]
+    pub fn assertions(&self) -> crate::Assertions {
+        self.shared.assertions.lock().clone()
     }
 
     /// Returns the selectors of the images that have programs.

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use harness_env::Lock;
 use harness_sim::World;
 use harness_vtime::{Network, Store};
 
+use crate::assertions::Assertions;
 use crate::image::{Image, Selector};
 
 /// Takes a sentence for the user.
@@ -23,6 +25,7 @@ pub(crate) struct Shared {
     pub on_failure: Report,
     /// The last number in the name of a folder of the store.
     pub folders: AtomicU64,
+    pub assertions: Lock<Assertions>,
 }
 
 impl Shared {
@@ -33,6 +36,11 @@ impl Shared {
 
     pub fn warn(&self, text: String) {
         (self.on_warning)(text);
+    }
+
+    /// Reads the report of an assertion.
+    pub fn report(&self, program: &str, line: &str) {
+        self.assertions.lock().read(line, program, (self.world.now(), self.world.wall().0));
     }
 
     /// Ends the run.

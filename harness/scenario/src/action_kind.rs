@@ -158,6 +158,13 @@ actions! {
     /// Stops a thread [inside a real Go program](real-programs.md#points-and-traps), and then kills the program. It
     /// needs `point` or `function`.
     Trap "trap", Fault, [KUBERNETES, STANDALONE], ["on", "function" = "", "point" = ""];
+    /// Runs a [command](real-programs.md#commands-as-faults) among the processes of the machines. `undo` is another
+    /// one, which runs when the fault ends.
+    Command "command", Fault, [STANDALONE], ["on", "command", "undo" = "", "duration" = ""];
+    /// Flips one bit of a [file on the disk](real-programs.md#damaged-files) of a real program.
+    FlipBit "flip-bit", Fault, [STANDALONE], ["on", "file"];
+    /// Cuts the end off such a file.
+    TruncateFile "truncate-file", Fault, [STANDALONE], ["on", "file"];
 }
 
 impl ActionKind {
@@ -166,8 +173,12 @@ impl ActionKind {
         Self::ALL
             .iter()
             .copied()
-            .filter(move |kind| kind.is_in(system) && *kind != ActionKind::Trap)
+            .filter(move |kind| kind.is_in(system) && !Self::OF_PROGRAMS.contains(kind))
     }
+
+    /// The kinds that need real programs.
+    pub(crate) const OF_PROGRAMS: [Self; 4] =
+        [Self::Trap, Self::Command, Self::FlipBit, Self::TruncateFile];
 
     /// Returns the kind with one of its [`names`](Self::names).
     pub fn named(name: &str) -> Option<Self> {

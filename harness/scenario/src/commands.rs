@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::{FaultAction, Target};
+
 /// The machine of the commands that name no other.
 pub const CLIENTS: &str = "clients";
 
@@ -21,6 +23,32 @@ pub struct Commands {
     pub files: BTreeMap<String, String>,
     /// The points of the members, if they are a real program.
     pub member_points: Points,
+    /// The roles.
+    pub roles: Vec<Role>,
+    /// The faults that only this scenario has.
+    pub faults: Vec<DeclaredFault>,
+    /// The commands of these two and of the steps. Only a run decides their machines.
+    pub(crate) of_faults: Vec<Command>,
+}
+
+/// A target that selects the machines on which a command succeeds.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Role {
+    /// Its word in a target.
+    pub name: String,
+    /// The line for `sh`.
+    pub command: String,
+    /// The machines that can have it.
+    pub on: Target,
+}
+
+/// A fault that `fuzz` may draw.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DeclaredFault {
+    /// Its name in findings.
+    pub name: String,
+    /// Its action, without a duration. Its target has all machines that it can affect.
+    pub action: FaultAction,
 }
 
 /// A line for `sh`, and where it runs.
@@ -88,7 +116,7 @@ impl Commands {
         let machines = self.machines.iter().filter_map(|it| it.command.as_ref());
         let clients = self.clients.iter().map(|it| &it.command);
         let checks = self.checks.iter().map(|it| &it.command);
-        machines.chain(clients).chain(self.journeys.values()).chain(checks)
+        machines.chain(clients).chain(self.journeys.values()).chain(checks).chain(&self.of_faults)
     }
 
     /// Whether a command or a file has this word.
@@ -97,9 +125,10 @@ impl Commands {
         texts.any(|text| has_word(text, word))
     }
 
-    /// Returns the words with which a target can select machines: their names, and those of their tables.
+    /// Returns the words with which a target can select machines: their names, those of their tables, and the roles.
     pub fn names(&self) -> Vec<String> {
         let mut names: Vec<_> = self.machines.iter().flat_map(|it| [&it.group, &it.name]).collect();
+        names.extend(self.roles.iter().map(|it| &it.name));
         names.sort();
         names.dedup();
         names.into_iter().cloned().collect()

@@ -43,6 +43,12 @@ pub enum FaultAction {
     Trap(Target, Option<String>, u32),
     /// Fails the pulls of the images that a pattern selects, on workers.
     PullError(Target, String, FaultDuration),
+    /// Runs a command among the processes of machines, and the second one when the fault ends.
+    Command(Target, String, Option<String>, FaultDuration),
+    /// Flips a bit of one of the files that a pattern selects.
+    FlipBit(Target, String),
+    /// Cuts the end off one of the files that a pattern selects.
+    TruncateFile(Target, String),
 }
 
 /// The duration of a fault; `None`: until `heal`.
@@ -128,6 +134,12 @@ impl FaultAction {
             Self::PullError(on, image, duration) => {
                 (Kind::PullError, vec![at(on), text(image), lasting(duration)])
             }
+            Self::Command(on, command, undo, duration) => (
+                Kind::Command,
+                vec![at(on), text(command), undo.as_deref().and_then(text), lasting(duration)],
+            ),
+            Self::FlipBit(on, file) => (Kind::FlipBit, vec![at(on), text(file)]),
+            Self::TruncateFile(on, file) => (Kind::TruncateFile, vec![at(on), text(file)]),
             Self::Heal => (Kind::Heal, vec![]),
             Self::Chaos(within) => (Kind::Chaos, vec![length(*within)]),
         }
@@ -139,6 +151,9 @@ impl FaultAction {
             FaultAction::Kill(_) | FaultAction::Trap(..) | FaultAction::DropConnections(..) => {
                 Some(Duration::ZERO)
             }
+            FaultAction::Command(_, _, None, _)
+            | FaultAction::FlipBit(..)
+            | FaultAction::TruncateFile(..) => Some(Duration::ZERO),
             FaultAction::Pause(_, duration) => Some(*duration),
             FaultAction::Partition(.., duration)
             | FaultAction::SlowLink(.., duration)
@@ -147,6 +162,7 @@ impl FaultAction {
             | FaultAction::DiskFull(_, duration)
             | FaultAction::DiskError(_, duration)
             | FaultAction::PullError(.., duration)
+            | FaultAction::Command(.., duration)
             | FaultAction::ClockSkew(.., duration) => *duration,
             FaultAction::PowerOff(_)
             | FaultAction::PowerOn(_)
@@ -163,6 +179,7 @@ impl FaultAction {
             | FaultAction::PacketLoss(.., duration)
             | FaultAction::DiskFull(_, duration)
             | FaultAction::PullError(.., duration)
+            | FaultAction::Command(.., duration)
             | FaultAction::DiskError(_, duration) => (None, duration.as_mut()),
             FaultAction::SlowLink(.., by, duration)
             | FaultAction::SlowDisk(_, by, duration)
@@ -186,6 +203,9 @@ impl FaultAction {
             | FaultAction::DiskFull(on, _)
             | FaultAction::DiskError(on, _)
             | FaultAction::PullError(on, ..)
+            | FaultAction::Command(on, ..)
+            | FaultAction::FlipBit(on, _)
+            | FaultAction::TruncateFile(on, _)
             | FaultAction::ClockSkew(on, ..) => vec![on],
             FaultAction::Partition(from, to, ..)
             | FaultAction::SlowLink(from, to, ..)

@@ -26,6 +26,9 @@ pub trait Host: Send {
     /// Takes an action of the program.
     fn take(&mut self, event: Event) -> impl Future<Output = ()> + Send;
 
+    /// Takes a line that the program has written to the file of [`ASSERTIONS`](crate::ASSERTIONS).
+    fn report(&mut self, _line: &str) {}
+
     /// Takes the reason why another run with the same seed can differ. It is a sentence without its subject.
     fn doubt(&mut self, reason: &str);
 
@@ -76,6 +79,7 @@ impl Child {
                 }
             };
             self.scheduler.doubt.into_iter().for_each(|reason| host.doubt(reason));
+            self.scheduler.take_reports().iter().for_each(|line| host.report(line));
             for event in std::mem::take(&mut rest.events) {
                 host.take(event).await;
             }

@@ -68,7 +68,7 @@ pub use points::{Points, Trap};
 pub use probe::probe;
 pub use root::Root;
 #[doc(hidden)]
-pub use scheduler::Groups;
+pub use scheduler::{ASSERTIONS, Groups};
 pub use site::Interior;
 pub use sockets::{Directory, Interface, Network, Record};
 pub use store::Store;

@@ -67,7 +67,11 @@ pub fn run(
     let outcome = result?;
     written?;
     if let Some((path, programs)) = args.history.as_ref().zip(outcome.real_programs.as_ref()) {
-        output::write(path, programs.history.as_bytes())
+        let write = |mut file: Replacement| {
+            programs.history.write_json(&mut file).and_then(|()| file.finish())
+        };
+        Replacement::new(path)
+            .and_then(write)
             .map_err(|error| request::unwritable("--history", path, &error))?;
     }
     if let Some(path) = &args.json {

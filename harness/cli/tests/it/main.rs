@@ -14,6 +14,7 @@ mod manifests;
 mod manual;
 mod outages;
 mod program;
+mod real_faults;
 mod real_programs;
 mod recovery;
 mod releases;

@@ -35,7 +35,7 @@ data-loss = true
 command = "echo $(wc -l < lines) of $(wc -l < acknowledged); [ $(wc -l < lines) -ge $(wc -l < acknowledged) ]"
 "#;
 
-fn file(folder: &Folder, text: &str, steps: &[&str]) -> String {
+pub fn file(folder: &Folder, text: &str, steps: &[&str]) -> String {
     let steps = steps.iter().map(|step| format!("{{ act = 'day', actor = 'test', {step} }}"));
     let path = folder.path("test.toml");
     let text = format!("{HEAD}step = [{}]\n{text}", Vec::from_iter(steps).join(", "));
@@ -44,13 +44,13 @@ fn file(folder: &Folder, text: &str, steps: &[&str]) -> String {
 }
 
 /// Returns the exit status and the outcome of a run.
-fn run(arguments: &[&str]) -> (i32, Value) {
+pub fn run(arguments: &[&str]) -> (i32, Value) {
     let output = anatomy(&[&["run", "--json", "-"], arguments].concat());
     assert!(!output.stdout.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
     (output.status.code().expect("a status"), parse(&String::from_utf8_lossy(&output.stdout)))
 }
 
-fn texts<'o>(outcome: &'o Value, kind: &str) -> Vec<&'o str> {
+pub fn texts<'o>(outcome: &'o Value, kind: &str) -> Vec<&'o str> {
     let entries = outcome["timeline"].as_array().expect("a list").iter();
     entries.filter(|it| it["kind"] == kind).filter_map(|it| it["text"].as_str()).collect()
 }
@@ -282,7 +282,14 @@ fn set_is_checked_and_exported_without_a_journey() {
     assert_eq!((status, outcome["severity"].as_str()), (1, Some("data-loss")));
     assert!(outcome["violations"][0]["text"].to_string().contains("the set has lost 1 of"));
     let page = folder.path("page.html");
-    assert!(anatomy(&["report", "--run", &file, "-o", &page]).status.success());
+    anatomy(&["report", "--run", &file, "--set", "reads=lossy", "-o", &page]);
+    let html = std::fs::read_to_string(&page).expect("a page");
+    let section =
+        html.split("<section").find(|it| it.starts_with(" id=\"operations\"")).expect("a section");
+    for part in [">kill</text>", "<path class=\"ok\"", "<path class=\"culprit\"", "<td>12:00:02.0"]
+    {
+        assert!(section.contains(part), "{part} is not in {section}");
+    }
     let explained = anatomy(&[
         "explain",
         &file,

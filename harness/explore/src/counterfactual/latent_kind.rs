@@ -181,6 +181,8 @@ fn machine_fault(fault: &FaultAction) -> Option<(bool, Option<Duration>)> {
         | FaultAction::DiskError(_, lasts)
         | FaultAction::PullError(.., lasts)
         | FaultAction::ClockSkew(.., lasts) => Some((false, *lasts)),
+        FaultAction::Command(_, _, Some(_), lasts) => Some((false, *lasts)),
+        FaultAction::FlipBit(..) | FaultAction::TruncateFile(..) | FaultAction::Command(..) => None,
         FaultAction::DropConnections(..) => Some((false, Some(TCP_TIMEOUT))),
         // systemd restarts a killed process at once. The faults of `chaos` are not on the timeline.
         FaultAction::Kill(_)

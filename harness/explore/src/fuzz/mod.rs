@@ -8,6 +8,7 @@
 //! scenario text with its own run cache ([`runs`](mod@super::runs)), so an interrupted search
 //! continues without repeating runs.
 
+mod campaign;
 mod client_generators;
 pub mod generators;
 mod lasting;

@@ -1,15 +1,18 @@
 //! The schedules for real programs, and their findings.
 //!
 //! Such a run costs seconds, so its scenario is short. A schedule therefore has few kinds of faults, each several times
-//! and no longer than the act allows.
+//! and no longer than the act allows. Without Kubernetes, [`campaign`] also chooses their targets and their rhythm.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Rng;
 use harness_env::rng::derive;
-use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, Settings};
+use harness_scenario::outcome::Goal;
+use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, Settings, SystemKind};
 
+use super::campaign;
 use super::generators::{self, Generator, SECONDS_MAX, fault, member};
 use super::schedule::{INJECTION_PART, Schedule};
 use super::search::{Finding, Open, Plan, Search, execute, failure, search_schedule};
@@ -21,8 +24,8 @@ const KINDS_MAX: u64 = 3;
 const POINTS_MAX: u64 = 1000;
 
 /// The kinds of injections that cannot affect a single machine.
-const BETWEEN_MACHINES: [&str; 5] =
-    ["isolation", "partition", "slow link", "packet loss", "replacement"];
+const BETWEEN_MACHINES: [&str; 6] =
+    ["split", "isolation", "partition", "slow link", "packet loss", "replacement"];
 
 const OF_DISKS: &[Generator] = &[
     Generator {
@@ -45,6 +48,24 @@ const OF_DISKS: &[Generator] = &[
         },
     },
 ];
+
+/// A partition between one zone and the others, or between two random groups.
+const SPLIT: Generator = Generator {
+    name: "split",
+    draw: |rng, scenario| {
+        let zones = scenario.cluster.zones.iter().cloned().map(ResolvedTarget::Zone);
+        let mut one = match Vec::from_iter(zones) {
+            zones if zones.len() > 1 && rng.chance(0.5) => zones,
+            _ => campaign::tables(scenario).concat(),
+        };
+        rng.shuffle(&mut one);
+        let most = Some(one.len() as u64 / 2).filter(|it| *it > 0)?;
+        let other = one.split_off(1 + rng.below(most) as usize);
+        let [from, to] = [one, other].map(|side| ResolvedTarget::Several(side).into());
+        let duration = Duration::from_secs(generators::seconds(rng));
+        fault(FaultAction::Partition(from, to, false, Some(duration)))
+    },
+};
 
 const TRAP_ON_MEMBER: Generator = Generator {
     name: "trap",
@@ -74,22 +95,27 @@ fn with_points(scenario: &Scenario) -> Vec<&str> {
 /// Draws the schedule of a seed.
 fn draw(scenario: &Scenario, settings: &Settings, seed: u64) -> Schedule {
     let mut rng = Rng::from_key(derive(seed, "hunt of real programs"));
-    let mut all = generators::of(scenario);
+    let (mut all, is_standalone) =
+        (generators::of(scenario), scenario.world == SystemKind::STANDALONE);
+    all.extend(OF_DISKS.iter().chain(is_standalone.then_some(&SPLIT)));
     if scenario.cluster.etcd_members as usize + scenario.commands.machines.len() == 1 {
         all.retain(|it| !BETWEEN_MACHINES.contains(&it.name));
     }
-    all.extend(OF_DISKS);
-    // Most traps meet harmless code, so they are drawn more often.
     let traps = [
         (scenario.has_real_etcd(settings), &TRAP_ON_MEMBER),
         (!with_points(scenario).is_empty(), &TRAP_ON_MACHINE),
     ];
-    all.extend(
-        traps.into_iter().filter(|(is_possible, _)| *is_possible).flat_map(|(_, it)| [it; 4]),
-    );
-    rng.shuffle(&mut all);
-    all.truncate(1 + rng.below(KINDS_MAX) as usize);
-    let mut schedule = Schedule::draw_from(&all, scenario, &mut rng);
+    let traps = traps.into_iter().filter(|(is_possible, _)| *is_possible).map(|(_, it)| it);
+    let mut schedule = if is_standalone {
+        all.extend(traps);
+        campaign::draw(&all, (scenario, settings), seed, &mut rng)
+    } else {
+        // Most traps meet harmless code, so they are drawn more often.
+        all.extend(traps.flat_map(|it| [it; 4]));
+        rng.shuffle(&mut all);
+        all.truncate(1 + rng.below(KINDS_MAX) as usize);
+        Schedule::draw_from(&all, scenario, &mut rng)
+    };
 
     let rest = scenario.main_act().lasts_at_most().as_secs_f64() * (1.0 - INJECTION_PART);
     let shorten = |seconds: f64| match seconds {
@@ -108,7 +134,12 @@ fn draw(scenario: &Scenario, settings: &Settings, seed: u64) -> Schedule {
 
 /// As [`fuzz_seed`](super::fuzz_seed). The traps of a finding name their functions, and it is run twice.
 pub(super) fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Search, String> {
-    let run = |changed: &Arc<Scenario>, cache: u64| execute(plan, &open(changed, cache)?, seed);
+    let goals = RefCell::new(Vec::new());
+    let run = |changed: &Arc<Scenario>, cache: u64| {
+        let row = execute(plan, &open(changed, cache)?, seed)?;
+        goals.replace_with(|known| Goal::merge(known.iter().chain(&row.goals)));
+        Ok::<_, String>(row)
+    };
     let row_of = |schedule: &Schedule, cache| {
         run(&Arc::new(schedule.apply_to(&plan.source, &plan.scenario)?.1), cache)
     };
@@ -132,7 +163,7 @@ pub(super) fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Se
         *found = failure(&row, plan.target).unwrap_or(found.clone());
         search.runs += 1;
     }
-    Ok(search)
+    Ok(Search { goals: goals.take(), ..search })
 }
 
 /// Replaces the number of each trap that has sprung by its function. It then stays there when the faults before it
@@ -164,33 +195,79 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn schedules_fit_a_short_act_and_have_every_fault_of_machines() {
-        let text = r#"
-            title = "Two servers"
-            world = "machines"
-            time-zero = 2026-01-01T12:00:00Z
-            machine = [{ name = "plain", command = "a" }, { name = "go", command = "b", points = ["main"] }]
-            workload = { patience = "1s", journey = [{ name = "ping", command = "c", rate = 1, objective = 0.9 }] }
-            act = [{ name = "day", starts = 2026-01-01T12:00:00Z, ends = "+20s" }]
-        "#;
-        let source = Source {
-            text: text.to_owned(),
-            ..harness_scenario::source("quiet-etcd").expect("it exists")
-        };
-        let (scenario, mut keywords) = (source.parse().expect("a valid scenario"), BTreeSet::new());
-        for seed in 0..100 {
+    const TEXT: &str = r#"
+        title = "Four servers"
+        world = "machines"
+        time-zero = 2026-01-01T12:00:00Z
+        machine = [{ name = "plain", count = 3, command = "a" }, { name = "go", command = "b", points = ["main"] }]
+        workload = { patience = "1s", journey = [{ name = "ping", command = "c", rate = 1, objective = 0.9 }] }
+        act = [{ name = "day", starts = 2026-01-01T12:00:00Z, ends = "+20s" }]
+    "#;
+
+    const DECLARED: &str = r#"
+        role = [{ name = "leader", command = "d" }]
+        fault = [
+            { name = "leave", on = "plain", command = "e", undo = "f" },
+            { name = "rot", action = "flip-bit", file = "*.log" },
+            { name = "cut", action = "truncate-file", file = "*.log" },
+        ]
+    "#;
+
+    /// Returns the steps of the schedules of 100 seeds, each of which is a valid scenario.
+    fn schedules(text: &str) -> Vec<Vec<toml::Table>> {
+        let source = harness_scenario::source("quiet-etcd").expect("it exists");
+        let source = Source { text: text.to_owned(), ..source };
+        let scenario = source.parse().expect("a valid scenario");
+        let steps = |seed| {
             let schedule = draw(&scenario, &scenario.defaults(), seed);
             schedule.apply_to(&source, &scenario).expect("a valid scenario");
-            for (_, action) in schedule.injections.iter().flat_map(|it| &it.steps) {
-                assert!(
-                    action.keyword() != "trap" || action.to_table()["on"].as_str() == Some("go")
-                );
-                keywords.insert(action.keyword());
-            }
-        }
+            schedule.injections.iter().flat_map(|it| &it.steps).map(|it| it.1.to_table()).collect()
+        };
+        (0..100).map(steps).collect()
+    }
+
+    /// Returns the values of a key in the steps whose action begins with one of `actions`.
+    fn values(steps: &[toml::Table], actions: &[&str], key: &str) -> BTreeSet<String> {
+        let text = |step: &toml::Table, key: &str| Some(step.get(key)?.as_str()?.to_owned());
+        let is_wanted = |step: &&toml::Table| {
+            text(step, "action").is_some_and(|it| actions.iter().any(|start| it.starts_with(start)))
+        };
+        steps.iter().filter(is_wanted).filter_map(|step| text(step, key)).collect()
+    }
+
+    #[test]
+    fn schedules_fit_a_short_act_and_have_every_fault_of_machines() {
+        let steps = schedules(TEXT).concat();
         let expected = "clock-skew disk-error disk-full kill packet-loss partition pause power-off power-on slow-disk \
                         slow-link trap";
-        assert_eq!(Vec::from_iter(keywords).join(" "), expected);
+        assert_eq!(Vec::from_iter(values(&steps, &[""], "action")).join(" "), expected);
+        assert_eq!(Vec::from_iter(values(&steps, &["trap"], "on")), ["go"]);
+    }
+
+    #[test]
+    fn any_ten_seeds_have_a_burst_of_kills() {
+        let kills = |steps: &Vec<toml::Table>| {
+            steps.iter().filter(|it| it["action"].as_str() == Some("kill")).count()
+        };
+        assert!(schedules(TEXT).windows(10).all(|some| some.iter().map(kills).max() >= Some(4)));
+    }
+
+    #[test]
+    fn roles_and_declared_faults_are_drawn_and_damage_stays_on_one_machine() {
+        let all = schedules(&format!("{TEXT}{DECLARED}"));
+        let (steps, damages) = (all.concat(), ["flip-bit", "truncate-file"]);
+        let killed = values(&steps, &["kill"], "on");
+        assert!(
+            ["leader", "plain-2", "plain-1, plain-2, plain-3"]
+                .iter()
+                .all(|it| killed.contains(*it))
+        );
+        assert_eq!(
+            Vec::from_iter(values(&steps, &["command"], "on")),
+            ["plain-1", "plain-2", "plain-3"]
+        );
+        assert!(values(&steps, &["command"], "duration").len() > 1);
+        assert_eq!(values(&steps, &damages, "action").len(), 2);
+        assert!(all.iter().all(|steps| values(steps, &damages, "on").len() <= 1));
     }
 }

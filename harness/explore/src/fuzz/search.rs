@@ -12,7 +12,7 @@ use harness_analysis::cutsets::StopReason;
 use harness_analysis::shrink::{Faults, shrink};
 use harness_analysis::stats::Verdict;
 use harness_scenario::Source;
-use harness_scenario::outcome::Severity;
+use harness_scenario::outcome::{Goal, Severity};
 use harness_scenario::{Scenario, Settings};
 
 /// The input of a search.
@@ -54,6 +54,10 @@ pub struct Search {
     pub found: Option<Finding>,
     /// The number of runs that the search needed, including cached ones.
     pub runs: usize,
+    /// The assertions of real programs that some run should meet.
+    #[doc(hidden)]
+    #[serde(rename = "assertions", skip_serializing_if = "Vec::is_empty")]
+    pub goals: Vec<Goal>,
 }
 
 /// A failing schedule.
@@ -228,7 +232,7 @@ pub(super) fn search_schedule(
             })
         }
     };
-    Ok(Search { seed, drawn: schedule.injections.len(), found, runs })
+    Ok(Search { seed, drawn: schedule.injections.len(), found, runs, goals: Vec::new() })
 }
 
 /// Checks that the scenario is healthy without injections.

@@ -7,7 +7,7 @@ use crate::sweep::RunKey;
 use harness_scenario::escape;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
-    ActSpan, Outage, OutagePeriod, PoolState, Reached, Severity, StepOutcome, TimelineEntry,
+    ActSpan, Goal, Outage, OutagePeriod, PoolState, Reached, Severity, StepOutcome, TimelineEntry,
     Violation,
 };
 use harness_scenario::{Outcome, Scenario};
@@ -52,6 +52,10 @@ pub struct RunSummary {
     pub stuck_pools: Vec<PoolState>,
     /// The broken invariants.
     pub violations: Vec<Violation>,
+    /// The assertions of real programs that some run should meet.
+    #[doc(hidden)]
+    #[serde(default, rename = "assertions", skip_serializing_if = "Vec::is_empty")]
+    pub goals: Vec<Goal>,
     /// The timeline.
     #[serde(rename = "marks")]
     pub timeline: Vec<TimelineEntry>,
@@ -133,6 +137,7 @@ impl RunSummary {
             irrelevant_factors: outcome.irrelevant_factors.clone(),
             stuck_pools: outcome.stuck_pools().cloned().collect(),
             violations: outcome.violations.clone(),
+            goals: outcome.real_programs.iter().flat_map(|it| it.goals.clone()).collect(),
             timeline: outcome.timeline.clone(),
             digest: outcome.digest.clone(),
             events: outcome.digest_trace.len() as u64,

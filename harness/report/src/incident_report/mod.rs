@@ -21,6 +21,7 @@ mod interactions;
 mod latent_bands;
 mod lessons_learned;
 mod markdown;
+mod operations;
 mod overview;
 mod page;
 mod policies;

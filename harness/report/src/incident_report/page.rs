@@ -15,8 +15,9 @@ use harness_explore::sweep::RecoveryMap;
 use harness_scenario::{Format, escape};
 
 /// The templates. Their extensions turn on escaping.
-const TEMPLATES: [(&str, &str); 7] = [
+const TEMPLATES: [(&str, &str); 8] = [
     ("findings.html", include_str!("findings.html")),
+    ("operations.html", include_str!("operations.html")),
     ("page.html", include_str!("page.html")),
     ("replay.html", include_str!("replay.html")),
     ("sealing.html", include_str!("sealing.html")),
@@ -49,6 +50,7 @@ pub fn html(report: &Report, found: Option<&Sealing>, maps: &[RecoveryMap]) -> S
             maps => Value::from(Serde(map_view::views(report.scenario, maps))),
             map_legend => map_view::LEGEND,
             timeline => Value::from(Serde(timeline::timeline(report))),
+            operations => Value::from(Serde(super::operations::chart(report))),
             health => Value::from(Serde(health::health(report))),
             explained => Value::from(Serde(but_for::explained(report))),
             matrices => Value::from(Serde(cutsets::matrices(report))),

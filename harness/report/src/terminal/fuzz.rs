@@ -10,7 +10,7 @@ use super::text::{command, heading, paragraph};
 use harness_analysis::stats::wilson;
 use harness_explore::counterfactual::removal::describe_action;
 use harness_explore::fuzz::{Failure, Finding, SavedFinding};
-use harness_scenario::outcome::Severity;
+use harness_scenario::outcome::{Goal, Severity};
 use harness_scenario::{Action, Scenario, escape};
 
 type Find<'t> = (&'t SavedFinding<'t>, &'t Finding);
@@ -96,6 +96,15 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
             );
         }
         command(&mut page, 2, one.replay.as_deref().unwrap_or_default());
+    }
+    let mut unmet = Goal::merge(results.iter().flat_map(|one| &one.search.goals));
+    unmet.retain(|goal| !goal.met);
+    if !unmet.is_empty() {
+        page.push('\n');
+        heading(&mut page, "Assertions that no schedule has met");
+    }
+    for Goal { assertion, place, .. } in unmet {
+        paragraph(&mut page, "  ", 4, &format!("{assertion}, at {place}"));
     }
     page
 }

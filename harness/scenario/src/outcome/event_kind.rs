@@ -132,6 +132,7 @@ event_kinds! {
         .causes(&[CLIENT_WITHOUT_ENDPOINTS]).lasting();
     CLIENT_WITHOUT_ENDPOINTS "etcd-client.endpoints.exhausted" Always ControlPlane Bad
         .causes(&[ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED]).link().lasting();
+    COMMAND_UNDONE           "command.undone"              Always     Faults       Neutral;
     DISK_WRITES_LOST         "disk.writes-lost"            Always     Faults       Neutral;
     ENDPOINTS_GIVEN_UP       "endpoints.given-up"          HalfHourly ControlPlane Bad .lasting();
     ENDPOINTS_UPDATE_FAILED  "endpoints.update-failed"     HalfHourly ControlPlane Bad

@@ -13,6 +13,8 @@ mod failing;
 mod failure;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
+#[doc(hidden)]
+pub mod history;
 mod journeys;
 mod outages;
 mod periods;
@@ -40,6 +42,8 @@ pub use failure::{
 pub use journeys::{JourneyOutcome, MissedObjectives};
 pub use outages::{FailingJourney, OutagePeriod};
 pub use phases::{Outage, Phase};
+#[doc(hidden)]
+pub use real_programs::Goal;
 pub use real_programs::{CANNOT_RUN, ProgramLog, RealPrograms};
 pub use service::{ServiceFigures, ServiceOutcome};
 pub use severity::{Reached, Severity, reached};

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use super::arguments::Arguments;
+use super::commands::shell_text;
+use super::declared::file_pattern;
 use super::file;
 use super::inventory::Inventory;
 use super::keys;
@@ -61,6 +63,7 @@ fn action(kind: ActionKind, args: &Arguments) -> Result<Action, Problem> {
     let length = || args.duration("duration", &step.duration);
     let lasting = || step.duration.as_ref().map(duration).transpose();
     let each = || step.duration.as_ref().map_or(Ok(REPLACEMENT_TIME), duration);
+    let files = || file_pattern(args.required("file", &step.file)?);
     let is_set = |flag: &Option<toml::Spanned<bool>>| flag.as_ref().is_some_and(|it| *it.get_ref());
     Ok(match kind {
         Kind::Deploy => Action::Deploy {
@@ -118,6 +121,16 @@ fn action(kind: ActionKind, args: &Arguments) -> Result<Action, Problem> {
             let image = step.image.as_ref().map_or("*", |pattern| pattern.get_ref());
             Fault(FaultAction::PullError(on, image.to_owned(), lasting()?))
         }
+        Kind::Command => {
+            let command = args.required("command", &step.command)?;
+            if let Some(duration) = step.duration.as_ref().filter(|_| step.undo.is_none()) {
+                return Err(problem(duration.span(), "a command with `duration` needs `undo`"));
+            }
+            let undo = step.undo.as_ref().map(shell_text).transpose()?;
+            Fault(FaultAction::Command(on()?, shell_text(command)?, undo, lasting()?))
+        }
+        Kind::FlipBit => Fault(FaultAction::FlipBit(on()?, files()?)),
+        Kind::TruncateFile => Fault(FaultAction::TruncateFile(on()?, files()?)),
         Kind::Heal => Fault(FaultAction::Heal),
         Kind::Chaos => Fault(FaultAction::Chaos(within()?)),
 
@@ -205,7 +218,7 @@ mod tests {
         let mut values = toml! {
             service = "shop" version = "1.35" replicas = 3 members = 5 within = "10s"
             on = "member 1" from = "member 2" to = "member 3" member = "the leader"
-            function = "a.F" point = 7
+            function = "a.F" point = 7 command = "Stop" undo = "Start" file = "*.Log"
             one-way = true serializable = true amount = "20s" duration = "30s"
             journey = "browse" rate = 2.5 set = { start-time = "5s" }
             object = "pods" namespace = "n" selector = "app=a" patch = "spec: {}" image = "a:*"
@@ -236,7 +249,9 @@ mod tests {
             };
             // A manifest is read with its file.
             let kinds = ActionKind::of(system).filter(|kind| *kind != ActionKind::Apply);
-            for kind in kinds.chain([ActionKind::Trap]) {
+            for kind in
+                kinds.chain(ActionKind::OF_PROGRAMS.into_iter().filter(|it| it.is_in(system)))
+            {
                 let text = format!("act = 'a'\nat = '+0s'\nactor = 'b'\n{}", step(kind));
                 let written = toml::from_str(&text).expect("the keys of a step");
                 let action = resolve(&written, &Named::factors(&[]), &inventory);
@@ -256,6 +271,10 @@ mod tests {
                 }
                 // `delete` needs one of two keys.
                 for (key, default) in kind.arguments().filter(|_| kind != ActionKind::Delete) {
+                    if key == "undo" {
+                        assert_eq!(with(key, None), None, "`duration` needs it");
+                        continue;
+                    }
                     assert_eq!(with(key, None).is_some(), default.is_some(), "{kind:?}: {key}");
                     if let Some(text) = default.filter(|text| !text.is_empty()) {
                         let value = text.parse().map_or(text.into(), Value::Integer);

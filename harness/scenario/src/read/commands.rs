@@ -149,17 +149,18 @@ pub(super) fn load(file: &mut File, from: &str) -> Result<bool, Problem> {
     let commands = (file.machine.iter().filter_map(|it| it.command.as_ref()))
         .chain(file.client.iter().filter_map(|it| it.command.as_ref()))
         .chain(file.workload.journey.iter().filter_map(|it| it.command.as_ref()))
-        .chain(file.check.iter().map(|it| &it.command));
+        .chain(file.check.iter().map(|it| &it.command))
+        .chain(super::declared::commands(file));
     let files = file.file.iter().filter_map(|it| it.text.as_ref());
     let texts: Vec<&String> = commands.map(Spanned::get_ref).chain(files).collect();
     let names = file.factor.iter().map(|it| &it.name).chain(file.number.iter().map(|it| &it.name));
     // Without etcd, the names of its switches are free.
     let is_free = |name: &&String| is_of_machines || known_names::levels(name).is_none();
-    for name in names.map(Spanned::get_ref).filter(is_free) {
-        if texts.iter().any(|text| commands::has_word(text, &commands::variable(name))) {
-            file.parameters.insert(name.clone());
-        }
-    }
+    let is_used = |name: &&String| {
+        texts.iter().any(|text| commands::has_word(text, &commands::variable(name)))
+    };
+    let used = Vec::from_iter(names.map(Spanned::get_ref).filter(is_free).filter(is_used).cloned());
+    file.parameters.extend(used);
     Ok(has_read)
 }
 
@@ -176,6 +177,8 @@ pub(super) fn read(file: &File, system: SystemKind) -> Result<Commands, Problem>
     let journeys = || file.workload.journey.iter();
     let first = (file.machine.iter().map(|it| it.name.span()))
         .chain(file.check.iter().map(|it| it.name.span()))
+        .chain(file.role.iter().map(|it| it.name.span()))
+        .chain(file.fault.iter().map(|it| it.name.span()))
         .chain(journeys().filter_map(|it| Some(it.command.as_ref()?.span())))
         .next();
     match (first, &file.world) {
@@ -242,6 +245,9 @@ pub(super) fn read(file: &File, system: SystemKind) -> Result<Commands, Problem>
         return Err(problem(patterns.span(), "without etcd, `points` belongs to a [[machine]]"));
     }
     all.member_points = points(patterns, pauses)?;
+    for text in super::declared::commands(file) {
+        all.of_faults.push(Command { text: shell_text(text)?, ..Command::default() });
+    }
     Ok(Commands { machines, ..all })
 }
 
@@ -309,11 +315,17 @@ fn machines(file: &File) -> Result<Vec<Machine>, Problem> {
 }
 
 fn command(text: &Spanned<String>, machine: &str) -> Result<Command, Problem> {
-    if text.get_ref().trim().is_empty() || text.get_ref().contains('\0') {
-        return Err(problem(text.span(), "expected a command for `sh`"));
-    }
-    let (text, machine) = (text.get_ref().trim().to_owned(), machine.to_owned());
+    let (text, machine) = (shell_text(text)?, machine.to_owned());
     Ok(Command { text, machine, number: 1, points: Points::default() })
+}
+
+pub(super) fn shell_text(text: &Spanned<String>) -> Result<String, Problem> {
+    match text.get_ref().trim() {
+        line if line.is_empty() || line.contains('\0') => {
+            Err(problem(text.span(), "expected a command for `sh`"))
+        }
+        line => Ok(line.to_owned()),
+    }
 }
 
 fn points(patterns: &Patterns, pauses: &Option<Spanned<f64>>) -> Result<Points, Problem> {

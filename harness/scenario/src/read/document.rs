@@ -67,7 +67,7 @@ const SIZES: [&str; 4] = ["memory", "leak", "size", "quota"];
 /// The tables whose keys are names of components or factors, and whose values are levels.
 const LEVEL_TABLES: [&str; 2] = ["versions", "forbid"];
 /// The keys whose values real programs read.
-const OF_PROGRAMS: [&str; 4] = ["command", "user", "points", "function"];
+const OF_PROGRAMS: [&str; 6] = ["command", "undo", "file", "user", "points", "function"];
 
 /// A parsed scenario file or included file.
 pub(super) struct Document<'t> {

@@ -15,6 +15,7 @@ use toml::{Spanned, Value};
 
 use super::client::KINDS;
 use super::commands::{COMMAND, WrittenCheck, WrittenFile, WrittenMachine};
+use super::declared::{WrittenFault, WrittenRole};
 use super::resolve::{BANK_ENTRIES, ETCD_ENTRIES, PHASES, WORLDS};
 use super::schema::{self, implied, optional_keys};
 use super::texts::Text;
@@ -81,6 +82,12 @@ tables! {
         /// Text files on the disks of the machines.
         #[serde(default)]
         pub file: Vec<WrittenFile>,
+        /// Targets that a command selects, such as the leader of a real system.
+        #[serde(default)]
+        pub role: Vec<WrittenRole>,
+        /// Further faults of a real system, which `anatomy fuzz` may draw.
+        #[serde(default)]
+        pub fault: Vec<WrittenFault>,
         /// The simulated time windows.
         #[serde(default)]
         pub act: Vec<Act>,
@@ -389,6 +396,12 @@ tables! {
         pub function: Option<Spanned<String>>,
         /// The number of the point at which the thread stops, from 1.
         pub point: Option<Spanned<u32>>,
+        /// A command for `sh`.
+        pub command: Option<Spanned<String>>,
+        /// A command that undoes the `command` when the fault ends.
+        pub undo: Option<Spanned<String>>,
+        /// A path below `/data`, in which `*` stands for any text.
+        pub file: Option<Spanned<String>>,
         /// The keys to change, with their new values.
         pub set: Option<Spanned<WrittenKeys>>,
         /// The name of a journey.
@@ -457,6 +470,9 @@ impl Step {
             place("serializable", &self.serializable),
             place("function", &self.function),
             place("point", &self.point),
+            place("command", &self.command),
+            place("undo", &self.undo),
+            place("file", &self.file),
             place("set", &self.set),
             place("journey", &self.journey),
             place("rate", &self.rate),

@@ -27,6 +27,8 @@ pub(super) fn check_lists(file: &File) -> Result<(), Problem> {
     for path in file.workload.journey.iter().filter_map(|journey| journey.path.as_ref()) {
         list("services in a path", path.get_ref(), 100, |hop| hop.span())?;
     }
+    list("roles", &file.role, 100, |role| role.name.span())?;
+    list("faults", &file.fault, 100, |fault| fault.name.span())?;
     list("acts", &file.act, 1000, |act| act.name.span())?;
     list("steps", &file.step, STEPS_MAX, |step| step.action.span())?;
     list("factors", &file.factor, STEPS_MAX, |factor| factor.name.span())?;

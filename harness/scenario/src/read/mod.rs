@@ -11,6 +11,7 @@ mod arguments;
 mod client;
 mod commands;
 mod constraint;
+mod declared;
 mod document;
 mod file;
 mod include;

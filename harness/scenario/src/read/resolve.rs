@@ -94,10 +94,11 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
     let manifests = Arc::new(manifests::read(file, world)?);
     let services = services::read(file, &platform, &manifests)?;
     let cluster = cluster(&file.cluster, world, commands::is_of_machines(file))?;
-    let (numbers, commands) = (number::numbers(file, &services)?, commands::read(file, world)?);
+    let (numbers, mut commands) = (number::numbers(file, &services)?, commands::read(file, world)?);
     let (named, inventory) =
         (Named::factors(&factors), Inventory::of(file, world, &numbers, &platform, &manifests));
-    let inventory = inventory.with_machines(&commands, cluster.etcd_members > 0);
+    let mut inventory = inventory.with_machines(&commands, cluster.etcd_members > 0);
+    super::declared::read(file, &named, &mut commands, &mut inventory)?;
     let acts = acts::resolve(file, &calendar, &named, &services, &inventory)?;
     check_factors(file, world, &acts)?;
     #[cfg(feature = "defects")]
@@ -387,8 +388,9 @@ fn check_factors(file: &File, world: SystemKind, acts: &[Act]) -> Result<(), Pro
     for factor in &file.factor {
         let name = factor.name.get_ref();
         if file.parameters.contains(name) {
-            let is_known =
-                !super::commands::is_of_machines(file) && known_names::levels(name).is_some();
+            let is_known = !super::commands::is_of_machines(file)
+                && known_names::levels(name).is_some()
+                && name != known_names::PRE_VOTE;
             if governors.contains_key(name) || is_known {
                 let message = format!(
                     "`{name}` stands in braces, so it cannot also decide a step, a version or a switch"

@@ -206,6 +206,12 @@ impl Host for Run {
         Vec::from_iter(self.warnings.lock().clone())
     }
 
+    fn assertions(&self) -> harness_containers::Assertions {
+        let mut all = self.pods.runtime.assertions();
+        self.children.iter().for_each(|children| all.extend(children.assertions()));
+        all
+    }
+
     fn finish(&self) -> Vec<(Duration, String)> {
         let mut lines = std::mem::take(&mut *self.log.lock()).into_lines();
         lines.extend(self.children.iter().flat_map(|children| children.finish()));

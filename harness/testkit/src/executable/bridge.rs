@@ -27,6 +27,7 @@ pub(super) struct Shared {
     pub sent: Lock<BTreeMap<SocketAddr, Duration>>,
     /// Why another run with the same seed can differ.
     pub doubt: Lock<Option<String>>,
+    pub assertions: Lock<harness_containers::Assertions>,
     /// The reasons why a child cannot go on.
     pub failures: UnboundedSender<String>,
 }
@@ -83,6 +84,11 @@ impl Host for Run {
             }
             Event::Closed(connection) => drop(self.connections.remove(&connection)),
         }
+    }
+
+    fn report(&mut self, line: &str) {
+        let Bridge { world, shared, name, .. } = &self.bridge;
+        shared.assertions.lock().read(line, name, (world.now(), world.wall().0));
     }
 
     fn doubt(&mut self, reason: &str) {

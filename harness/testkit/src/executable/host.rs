@@ -71,6 +71,7 @@ impl Hosting for Children {
                 log: Lock::default(),
                 sent: Lock::default(),
                 doubt: Lock::default(),
+                assertions: Lock::default(),
                 failures,
             }),
             failures: receiver.into(),
@@ -181,6 +182,10 @@ impl Host for Run {
 
     fn warnings(&self) -> Vec<String> {
         Vec::from_iter(self.shared.doubt.lock().clone())
+    }
+
+    fn assertions(&self) -> harness_containers::Assertions {
+        self.shared.assertions.lock().clone()
     }
 
     fn finish(&self) -> Vec<(Duration, String)> {

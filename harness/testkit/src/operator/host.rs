@@ -83,6 +83,11 @@ pub(crate) trait Host: Send + Sync {
         Vec::new()
     }
 
+    /// Returns the assertions that the programs have reported.
+    fn assertions(&self) -> harness_containers::Assertions {
+        Default::default()
+    }
+
     /// Ends the run, in the director's task. Returns the program's log.
     fn finish(&self) -> Vec<(Duration, String)> {
         Vec::new()

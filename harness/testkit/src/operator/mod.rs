@@ -138,8 +138,8 @@ where
 /// Tests an operator that a host runs.
 pub(crate) fn hosted(hosting: impl Hosting + 'static) -> OperatorTest {
     // Many correct operators wait without a time limit, and leave alone what a person has changed.
-    let faults = Fault::ALL
-        .iter()
-        .filter(|it| !matches!(it, Fault::DroppedConnections | Fault::ChangedChild));
+    let faults = Fault::ALL.iter().filter(|it| {
+        !matches!(it, Fault::DroppedConnections | Fault::ChangedChild | Fault::LaggingWatch)
+    });
     test(Operator::new(Arc::new(hosting)), faults.copied().collect())
 }

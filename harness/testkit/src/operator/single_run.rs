@@ -191,6 +191,7 @@ async fn direct(
     run.warnings = answered
         .chain(stage.warnings.lock().clone())
         .chain(stage.host.warnings())
+        .chain(stage.injector.cluster().doubt())
         .chain(missing)
         .collect();
     if stage.case.has(checks::ASSERTIONS) {

@@ -5,6 +5,7 @@
 //! The writes through a [`mapping`] get their records afterwards.
 
 mod content;
+mod damage;
 mod files;
 mod mapping;
 mod names;

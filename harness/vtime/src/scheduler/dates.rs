@@ -45,6 +45,14 @@ type Date = (Option<Duration>, Duration);
 pub(crate) struct Dates(Arc<Lock<BTreeMap<Key, Date>>>);
 
 impl Dates {
+    /// Hides that we have changed a file, as a fault of its medium changes no time.
+    pub fn conceal_change(&self, inode: [u64; 2]) {
+        let mut dates = self.0.lock();
+        for kind in [Kind::Modified, Kind::Changed] {
+            dates.entry((inode, kind)).and_modify(|(real, _)| *real = None);
+        }
+    }
+
     /// Returns the time that a program sees for a real one.
     fn translate(&self, key: Key, real: Duration, now: Duration) -> Duration {
         if real < *BEGINNING || real > real_date() {

@@ -184,7 +184,7 @@ impl Scheduler {
             Call::openat if third as i32 & NOT_READING == 0 => {
                 self.open(index, (first as i32, second), third as i32)?
             }
-            Call::open | Call::openat => self.file(index, call, arguments)?,
+            Call::open | Call::openat => self.open_to_write(index, call, arguments)?,
             Call::chown | Call::fchown | Call::lchown => self.change_owner(index, [second, third]),
             Call::fchownat => self.change_owner(index, [third, fourth]),
             Call::getgroups => self.list_groups(index, first as i32, second)?,

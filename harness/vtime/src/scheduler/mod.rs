@@ -19,6 +19,7 @@ mod loops;
 mod owners;
 mod points;
 mod random;
+mod reports;
 mod signals;
 mod sockets;
 mod spins;
@@ -53,6 +54,7 @@ pub(crate) use journal::{Journal, VARIABLE as JOURNAL_VARIABLE};
 pub use owners::Groups;
 use points::Preemption;
 use random::Device;
+pub use reports::ASSERTIONS;
 use sockets::Direction;
 use thread::{Parked, State, Thread};
 use timers::Timer;
@@ -126,6 +128,9 @@ pub(crate) struct Scheduler {
     /// The time limits of sockets, by their inodes.
     time_limits: BTreeMap<(u64, Direction), Duration>,
     devices: Vec<Device>,
+    /// The files for assertions, by their processes, and the lines that were read from them early.
+    reports: BTreeMap<i32, reports::Report>,
+    reported: Vec<String>,
     /// The files that the last call may have changed, each with its folder.
     changes: Vec<(OwnedFd, PathBuf)>,
     pub member: Option<Member>,
@@ -172,6 +177,8 @@ impl Scheduler {
             next_timer: timers::FIRST,
             time_limits: BTreeMap::new(),
             devices: Vec::new(),
+            reports: BTreeMap::new(),
+            reported: Vec::new(),
             member: None,
         };
         scheduler.register(pid, None).map(|()| scheduler)

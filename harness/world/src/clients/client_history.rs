@@ -51,6 +51,8 @@ pub struct HistoryData {
     pub compacted: i64,
     /// Violations that were found during the run.
     pub violations: Vec<Violation>,
+    /// The operations that violations are about, each by the order of its call.
+    pub culprits: Vec<u64>,
 }
 
 impl ClientHistory {

@@ -109,7 +109,16 @@ async fn request(
 }
 
 /// Runs the checks, one after the other.
-pub(crate) async fn run_checks(world: World, programs: &Programs, checks: &[Check]) {
+pub(crate) async fn run_checks(
+    world: World,
+    programs: &Programs,
+    checks: &[Check],
+    printed: &Printed,
+) {
+    let stored = checks.first().map(|_| programs.store_history(&printed.operations()));
+    if let Some(Err(error)) = stored {
+        return programs.fail(format!("cannot store the history: {error}")).await;
+    }
     for check in checks {
         let (programs, own, name) =
             (programs.clone(), check.clone(), format!("check-{}", check.name));

@@ -4,11 +4,11 @@
 //! an operation is that of its two lines.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
+use harness_scenario::outcome::history::{End, Ending, Operation, Stamp};
 use serde_json::Value;
 
-use super::printed::{End, Operation, Printed};
+use super::printed::Printed;
 
 /// In a violation, the first process of a client has the client's number, and each further one this much more.
 const NUMBER_STEP: usize = 1000;
@@ -24,10 +24,18 @@ const MISNOMERS: [(&str, &[&str]); 2] =
 pub(super) struct Operations {
     printed: Printed,
     first: usize,
-    /// The number of each of its processes, and the operation that this has open.
-    processes: BTreeMap<String, (usize, Option<usize>)>,
+    /// Each of its processes, by the value of `process`.
+    processes: BTreeMap<String, Process>,
     /// A moment, and the number of operations that have begun and ended at it.
-    instant: (Duration, usize),
+    instant: (u64, usize),
+}
+
+struct Process {
+    number: usize,
+    /// The operation that it has open.
+    open: Option<usize>,
+    /// Its number in the export, while the results of all its operations are known.
+    exported: Option<u32>,
 }
 
 impl Operations {
@@ -84,9 +92,11 @@ impl Operations {
             }
         }
         let next = self.first + NUMBER_STEP * self.processes.len();
-        let (number, open) =
-            self.processes.entry(entry["process"].to_string()).or_insert((next, None));
+        let new = Process { number: next, open: None, exported: None };
+        let Process { number, open, exported } =
+            self.processes.entry(entry["process"].to_string()).or_insert(new);
         let (now, mut all) = (self.printed.history.moment(), self.printed.operations());
+        let now = Stamp { order: now.order, nanos: now.at.as_nanos() as u64 };
         if entry["type"] == "invoke" {
             let is_pair = value.as_array().is_some_and(|it| it.len() == 2);
             let mistake = match f {
@@ -102,10 +112,19 @@ impl Operations {
             if !mistake.is_empty() {
                 return Err(mistake.to_owned());
             }
-            *open = Some(all.len());
-            let (client, f, key, value) =
-                (*number as u32, f.into(), key.clone(), value.to_string().into());
-            all.push(Operation { client, f, key, value, called: now, end: None });
+            let process = exported.take().unwrap_or(all.processes);
+            all.processes = all.processes.max(process + 1);
+            let operation = Operation {
+                client: *number as u32,
+                process,
+                f: all.store_name(f)?,
+                key: all.store_name(&key.to_string())?,
+                value: all.store(&value.to_string())?,
+                called: now,
+                end: None,
+                is_culprit: false,
+            };
+            *open = Some(all.begin(operation));
             return Ok(());
         }
         let Some(index) = open.take() else {
@@ -115,16 +134,21 @@ impl Operations {
                 .then_some(())
                 .ok_or("its `process` has no line with the type invoke".to_owned());
         };
-        let operation = &mut all[index];
-        if *operation.f != *f || !(key.is_null() || *key == operation.key) {
+        let operation = all.operations[index].clone();
+        let has_key = || key.is_null() || all.text(operation.key) == key.to_string().as_str();
+        if all.text(operation.f) != f || !has_key() {
             let why = "it does not end the open operation of its process; give concurrent operations a `process` each";
             return Err(why.to_owned());
         }
-        let kind = TYPES.into_iter().find(|kind| entry["type"] == *kind).unwrap_or_default();
-        let value = (f == "read" || !value.is_null()).then(|| value.to_string().into());
-        operation.end = Some(End { kind, value, at: now });
-        if kind == "ok" && operation.called.at == now.at {
-            self.instant = (now.at, if self.instant.0 == now.at { self.instant.1 + 1 } else { 1 });
+        let kind = Ending::ALL.into_iter().find(|kind| entry["type"] == kind.name());
+        let kind = kind.expect("it is no call");
+        let has_value = f == "read" || !value.is_null();
+        let value = if has_value { all.store(&value.to_string())? } else { operation.value };
+        all.end(index, End { kind, value, at: now });
+        *exported = (kind != Ending::Info).then_some(operation.process);
+        if kind == Ending::Ok && operation.called.nanos == now.nanos {
+            let before = if self.instant.0 == now.nanos { self.instant.1 } else { 0 };
+            self.instant = (now.nanos, before + 1);
         }
         match self.instant.1 < INSTANT_MAX {
             true => Ok(()),

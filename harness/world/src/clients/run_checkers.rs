@@ -16,10 +16,10 @@ const VIOLATIONS_MAX: usize = 5;
 
 /// The violations of a run.
 pub fn violations(history: &ClientHistory, observers: &MemberObservers) -> Vec<Violation> {
-    let data = history.data();
+    let mut data = history.data();
     let mut found = data.violations.clone();
     found.extend(observers.raft.violations());
-    found.extend(check_linearizability(&data));
+    found.extend(check_linearizability(&mut data));
     found.extend(revisions::check(&data.stamps));
     found.extend(lock::check(&data.holds));
     let readings = data.readings.iter().filter(|reading| !reading.balances.is_empty());
@@ -36,11 +36,15 @@ pub fn violations(history: &ClientHistory, observers: &MemberObservers) -> Vec<V
     found
 }
 
-fn check_linearizability(data: &HistoryData) -> Option<Violation> {
+fn check_linearizability(data: &mut HistoryData) -> Option<Violation> {
     let report = linearizability::check(&data.operations, linearizability::BUDGET);
     let text = match report.verdict {
         Verdict::Linearizable => return None,
-        Verdict::NotLinearizable(found) => found.to_string(),
+        Verdict::NotLinearizable(found) => {
+            let culprits = found.before.iter().chain([&found.operation]);
+            data.culprits.extend(culprits.map(|it| it.called.order));
+            found.to_string()
+        }
         // Not a known violation, but the check has no result.
         Verdict::Unknown => "not decided within the budget of the search".to_owned(),
     };

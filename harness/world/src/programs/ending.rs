@@ -40,6 +40,10 @@ const NOT_STARTED: [Exit; 2] = [Exit::Status(126), Exit::Status(127)];
 /// The statuses with which programs give up in order. Go ends with 2 after a panic.
 const GIVEN_UP: [Exit; 2] = [Exit::Status(1), Exit::Status(255)];
 
+/// The signals with which a command stops a program: `SIGHUP`, `SIGINT`, `SIGKILL` and `SIGTERM`. A shell or a JVM then
+/// exits with 128 more than their number.
+const STOP_SIGNALS: [i32; 4] = [1, 2, 9, 15];
+
 impl Ended {
     /// Returns its exit, with its last line if it has one.
     pub fn describe(&self) -> String {
@@ -86,7 +90,8 @@ fn message(line: &str) -> String {
 }
 
 impl Programs {
-    /// Returns the program of a unit. One that ends with success stays so until it is killed.
+    /// Returns the program of a unit. One that ends with success stays so until it is killed, unless a command
+    /// can have stopped it.
     pub fn supervised(
         &self,
         spec: impl Fn() -> Spec + Send + Sync + 'static,
@@ -102,9 +107,10 @@ impl Programs {
                 };
                 let ended =
                     programs.run(&env, &spec, stop_requested(&mut stop_signal), on_line).await;
+                let is_final = !programs.was_commanded(&env.identity().machine, &ended);
                 match ended.exit {
                     _ if ended.is_asked => {}
-                    Exit::Status(0) if spec.role == Role::Server => {
+                    Exit::Status(0) if spec.role == Role::Server && is_final => {
                         stop_requested(&mut stop_signal).await
                     }
                     Exit::Status(0) => {}
@@ -137,7 +143,7 @@ impl Programs {
     }
 
     /// Judges the failure of a supervised program.
-    async fn judge(&self, machine: &str, spec: &Spec, ended: &Ended) {
+    pub(super) async fn judge(&self, machine: &str, spec: &Spec, ended: &Ended) {
         let (world, scenario) = (self.0.world, &self.0.request.scenario);
         let label = format!("{} on {machine}", spec.name);
         self.check_started(&label, ended).await;
@@ -172,8 +178,18 @@ impl Programs {
         }
     }
 
+    /// Records that a process is killed, or is paused for `time` from now on, or that a power loss ends.
+    pub fn note_disturbance(&self, time: Duration) {
+        let until = &mut self.0.state.lock().disturbed_until;
+        *until = (self.0.world.now() + time).max(*until);
+    }
+
     /// Returns whether a fault explains the failure of a program.
     fn is_excused(&self, machine: &str, spec: &Spec, ended: &Ended) -> bool {
+        let is_stop = |it: &i32| [Exit::Signal(*it), Exit::Status(128 + it)].contains(&ended.exit);
+        if STOP_SIGNALS.iter().any(is_stop) && self.was_commanded(machine, ended) {
+            return true;
+        }
         let (world, state) = (self.0.world, self.0.state.lock());
         let mut faults = world.faults();
         faults.retain(|it| it.until.is_none_or(|until| until >= ended.began));
@@ -190,9 +206,11 @@ impl Programs {
         // A member gives up if it cannot join, and the final checks show whether that lasts.
         let is_disturbed = spec.role == Role::Member
             || !faults.is_empty()
+            || state.disturbed_until > ended.began
+            || state.commanded.values().any(|at| *at >= ended.began)
             || state.machines.keys().any(|name| !world.has_power(name));
         faults.iter().any(is_of_disk)
-            || state.machines.get(machine).is_some_and(|it| it.is_replaced)
+            || state.machines.get(machine).is_some_and(|it| it.is_replaced || it.damages > 0)
             || (GIVEN_UP.contains(&ended.exit) && is_disturbed)
     }
 }

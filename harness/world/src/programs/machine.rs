@@ -12,6 +12,7 @@ use harness_env::Env;
 use harness_env::disk::{File, Open};
 use harness_scenario::commands::Command;
 use harness_scenario::outcome::event_kind::DISK_WRITES_LOST;
+use harness_sim::World;
 use harness_vtime::{Disk, Interface, Loss};
 use tokio::sync::watch;
 
@@ -28,8 +29,17 @@ pub(super) struct Machine {
     pub disk: Disk,
     /// Whether it has lost an earlier disk.
     pub is_replaced: bool,
+    /// How often a fault has damaged a file.
+    pub damages: u32,
     /// The number of its last boot, and its interface once that has ended.
     boot: Option<(u64, watch::Receiver<Option<Interface>>)>,
+}
+
+impl Machine {
+    /// Returns whether its power was lost after its last boot.
+    pub fn has_lost_power(&self, world: World, name: &str) -> bool {
+        !world.has_power(name) || self.boot.as_ref().is_some_and(|it| it.0 != world.boot(name))
+    }
 }
 
 impl Programs {
@@ -57,7 +67,7 @@ impl Programs {
     /// Gives a machine without power an empty disk.
     pub fn replace_disk(&self, name: &str) {
         let Ok(disk) = self.0.surroundings.disk() else { return };
-        let machine = Machine { disk, is_replaced: true, boot: None };
+        let machine = Machine { disk, is_replaced: true, damages: 0, boot: None };
         let old = self.0.state.lock().machines.insert(name.to_owned(), machine);
         drop(old);
     }
@@ -66,7 +76,10 @@ impl Programs {
         let (world, machines) = (self.0.world, &mut self.0.state.lock().machines);
         if !machines.contains_key(name) {
             let disk = self.0.surroundings.disk()?;
-            machines.insert(name.to_owned(), Machine { disk, is_replaced: false, boot: None });
+            machines.insert(
+                name.to_owned(),
+                Machine { disk, is_replaced: false, damages: 0, boot: None },
+            );
         }
         let (machine, boot) =
             (machines.get_mut(name).expect("it was just added"), world.boot(name));
@@ -123,7 +136,7 @@ async fn device(env: &Env) -> Arc<dyn File> {
     }
 }
 
-fn log_loss(machine: &str, loss: &Loss) {
+pub(super) fn log_loss(machine: &str, loss: &Loss) {
     let files = |what: &str, paths: &[PathBuf]| match paths.len() {
         0 => None,
         1..=FILES_MAX => {

@@ -6,11 +6,16 @@
 //! * `surroundings`: the files, names, users and variables that a program sees
 //! * `machine`: the address and the disk, from one boot to the next
 //! * `process`: one run of a program; `ending`: what its end means
-//! * [`member`]: a real etcd as a member; `trap`: the fault of that name
+//! * [`member`]: a real etcd as a member; [`kubernetes`]: the programs of the masters; `trap`: the fault of that name
+//! * `command`: the commands of steps and roles; `damage`: faults of files; `assertions`: those of the programs
 //! * `pods`: real programs for the images of manifests; `api_writes`: the log of their writes
 
 mod api_writes;
+mod assertions;
+mod command;
+mod damage;
 mod ending;
+pub(crate) mod kubernetes;
 mod machine;
 pub(crate) mod member;
 pub mod pods;
@@ -24,15 +29,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_checkers::Violation;
+use harness_containers::Assertions;
 use harness_env::Lock;
 use harness_scenario::commands::{Command, Points};
 use harness_scenario::outcome::RealPrograms;
+use harness_scenario::outcome::history::History;
 use harness_scenario::{Action, FaultAction, Request, RunError};
 use harness_sim::World;
 use tokio::sync::watch;
 
 use crate::base::wording::join_names;
 use crate::record::leaders::Leaders;
+pub(crate) use command::quote;
+pub(crate) use damage::Damage;
 pub(crate) use process::Ended;
 use surroundings::Surroundings;
 
@@ -51,6 +60,8 @@ struct Shared {
     has_traps: bool,
     /// Why the run cannot go on.
     failure: watch::Sender<Option<String>>,
+    /// Each command of a step has a receiver, until it has ended.
+    busy: watch::Sender<()>,
     state: Lock<State>,
 }
 
@@ -63,6 +74,13 @@ struct State {
     failed_starts: BTreeMap<String, u32>,
     /// The time and the text of its last failure since then.
     failures: BTreeMap<String, (Duration, String)>,
+    /// The end of the last kill, pause or power loss of any process. The simulator does not list those as faults.
+    disturbed_until: Duration,
+    /// The container of each supervised program.
+    containers: BTreeMap<String, command::Container>,
+    /// When a command of a step has last begun or ended on each machine.
+    commanded: BTreeMap<String, Duration>,
+    assertions: Assertions,
     leaders: Leaders,
     record: Record,
 }
@@ -94,6 +112,8 @@ pub(crate) enum Role {
     Client,
     /// It can read the history of the operations.
     Check,
+    /// It runs in the container of the supervised program, if there is one.
+    Command,
     Other,
 }
 
@@ -140,6 +160,7 @@ pub(crate) async fn around<T>(
         surroundings: Surroundings::new(request, addresses).map_err(RunError::CannotRun)?,
         has_traps: steps.any(|it| matches!(it.action, Action::Fault(FaultAction::Trap(..)))),
         failure: watch::Sender::new(None),
+        busy: watch::Sender::new(()),
         state: Lock::default(),
     }));
     let mut failures = programs.0.failure.subscribe();
@@ -150,7 +171,9 @@ pub(crate) async fn around<T>(
         }
         result = director(Some(programs.clone())) => result,
     };
-    let State { machines, mut record, .. } = std::mem::take(&mut *programs.0.state.lock());
+    let State { machines, mut record, assertions, .. } =
+        std::mem::take(&mut *programs.0.state.lock());
+    record.add_assertions(&assertions, &request.scenario.calendar);
     let mut ways = BTreeMap::<String, Vec<String>>::new();
     for (name, machine) in machines {
         machine
@@ -178,12 +201,22 @@ impl Programs {
         std::future::pending().await
     }
 
-    /// Gives the history of the printed operations to the checks and to the outcome.
-    pub async fn set_history(&self, history: String) {
-        match self.0.surroundings.write_history(&history) {
-            Ok(()) => self.0.state.lock().record.programs.history = history,
-            Err(error) => self.fail(format!("cannot store the history: {error}")).await,
-        }
+    /// Gives the printed operations to the checks.
+    ///
+    /// # Errors
+    /// The store is full.
+    pub fn store_history(&self, history: &History) -> std::io::Result<()> {
+        self.0.surroundings.write_history(history)
+    }
+
+    /// Gives the printed operations to the outcome.
+    pub fn set_history(&self, history: History) {
+        self.0.state.lock().record.programs.history = Arc::new(history);
+    }
+
+    /// Adds the assertions of the pods.
+    pub fn add_assertions(&self, assertions: Assertions) {
+        self.0.state.lock().assertions.extend(assertions);
     }
 
     /// Adds a sentence to the outcome, unless that has it.

@@ -6,15 +6,19 @@ use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use harness_env::Env;
-use harness_vtime::{Child, Event, Exit, Host, Points, Rest};
+use harness_vtime::{Child, Disk, Event, Exit, Host, Launch, Points, Rest};
 
+use super::command::Container;
 use super::trap::Traps;
-use super::{Programs, Role, Spec};
+use super::{Programs, Role, Shared, Spec};
 
 /// The number of lines that are kept for a message. The traceback of a crash can be long.
 const LINES_MAX: usize = 500;
 /// The length at which the line of a client is cut.
 const OPERATION_BYTES_MAX: usize = 16 << 20;
+/// The lines of JSON that each client adds to the events. Later ones enter only the digest and the history, which
+/// needs a tenth of the memory for them.
+const RECORDS_MAX: usize = 5000;
 /// What a program with points needs. A stopped goroutine keeps its processor, and the signals with which Go would
 /// preempt it cost time and change nothing.
 const FOR_POINTS: [(&str, &str); 2] = [("GOMAXPROCS", "2"), ("GODEBUG", "asyncpreemptoff=1")];
@@ -37,6 +41,8 @@ struct Machine<'a, Stop, OnLine> {
     label: String,
     began: Duration,
     lines: VecDeque<(f64, String)>,
+    /// The number of lines of a client that look like JSON.
+    records: usize,
     on_line: OnLine,
     /// The output of a client since its last line feed. The lines of events are cut, and an operation must not be.
     open_line: Option<Vec<u8>>,
@@ -54,7 +60,13 @@ where
 {
     async fn take(&mut self, event: Event) {
         let Event::Line(line) = event else { return };
-        tracing::info!(kind = "program.line", "{line}");
+        let is_record = self.open_line.is_some() && line.starts_with('{');
+        self.records += usize::from(is_record);
+        if is_record && self.records > RECORDS_MAX {
+            tracing::debug!(kind = "program.line", "{line}");
+        } else {
+            tracing::info!(kind = "program.line", "{line}");
+        }
         if self.open_line.is_none()
             && let Err(why) = (self.on_line)(&line)
         {
@@ -64,6 +76,11 @@ where
         self.lines.drain(..self.lines.len().saturating_sub(LINES_MAX - 1));
         self.lines
             .push_back((shared.request.scenario.calendar.offset_of(shared.world.wall()), line));
+    }
+
+    fn report(&mut self, line: &str) {
+        let Shared { world, state, .. } = &*self.programs.0;
+        state.lock().assertions.read(line, &self.label, (world.now(), world.wall().0));
     }
 
     fn doubt(&mut self, reason: &str) {
@@ -121,13 +138,28 @@ impl Programs {
         stop: impl Future<Output = ()> + Send,
         on_line: impl FnMut(&str) -> Result<(), String> + Send,
     ) -> Ended {
-        let (world, name) = (self.0.world, &env.identity().machine);
-        let (mut child, stop) = (self.spawn(env, spec).await, pin!(stop));
+        let (mut child, _) = self.spawn(env, spec).await;
+        let _entrance =
+            spec.is_supervised().then(|| self.admit_commands(&env.identity().machine, &child));
+        self.drive(env, spec, &mut child, stop, on_line).await
+    }
+
+    /// As [`Programs::run`], for a program that has started.
+    pub(super) async fn drive(
+        &self,
+        env: &Env,
+        spec: &Spec,
+        child: &mut Child,
+        stop: impl Future<Output = ()> + Send,
+        on_line: impl FnMut(&str) -> Result<(), String> + Send,
+    ) -> Ended {
+        let (world, name, stop) = (self.0.world, &env.identity().machine, pin!(stop));
         let mut machine = Machine {
             programs: self,
             label: format!("{} on {name}", spec.name),
             began: world.now(),
             lines: VecDeque::new(),
+            records: 0,
             on_line,
             open_line: (spec.role == Role::Client).then(Vec::new),
             stop: Some(stop),
@@ -142,10 +174,38 @@ impl Programs {
         }
     }
 
-    async fn spawn(&self, env: &Env, spec: &Spec) -> Child {
-        let machine = &env.identity().machine;
-        let (disk, interface) = self.boot(machine).await;
-        let mut launch = match self.0.surroundings.launch(spec, machine, &disk) {
+    /// Starts a program. Also returns the container of another one, if it runs in that.
+    pub(super) async fn spawn(&self, env: &Env, spec: &Spec) -> (Child, Option<Container>) {
+        let (disk, interface) = self.boot(&env.identity().machine).await;
+        loop {
+            let container =
+                self.container(&env.identity().machine).filter(|_| spec.role == Role::Command);
+            match self
+                .prepare(env, spec, &disk, container.as_ref())
+                .await
+                .spawn_in(self.0.world)
+                .await
+            {
+                Ok(mut child) => {
+                    child.join(&interface);
+                    return (child, container);
+                }
+                Err(_) if container.is_some_and(|it| !it.is_alive()) => {}
+                Err(error) => self.fail(error).await,
+            }
+        }
+    }
+
+    async fn prepare(
+        &self,
+        env: &Env,
+        spec: &Spec,
+        disk: &Disk,
+        container: Option<&Container>,
+    ) -> Launch {
+        let (machine, interior) =
+            (&env.identity().machine, container.map(|it| it.interior.clone()));
+        let mut launch = match self.0.surroundings.launch(spec, (machine, disk), interior) {
             Ok(launch) => launch,
             Err(why) => self.fail(why).await,
         };
@@ -161,11 +221,6 @@ impl Programs {
             let variables = FOR_POINTS.map(|(name, value)| format!("{name}={value}")).join(" and ");
             self.note(format!("programs with points run with {variables}"));
         }
-        let mut child = match launch.spawn_in(self.0.world).await {
-            Ok(child) => child,
-            Err(error) => self.fail(error).await,
-        };
-        child.join(&interface);
-        child
+        launch
     }
 }

@@ -9,8 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fs, io};
 
+use harness_scenario::outcome::history::History;
 use harness_scenario::{Request, commands};
-use harness_vtime::{Base, Directory, Disk, Isolation, Launch, Network, Record, Root, Store};
+use harness_vtime::{
+    ASSERTIONS, Base, Directory, Disk, Interior, Isolation, Launch, Network, Record, Root, Store,
+};
 
 use super::{Role, Spec};
 
@@ -73,7 +76,8 @@ impl Surroundings {
             .programs()
             .flat_map(|(_, path)| [Some(path.to_owned()), path.canonicalize().ok()]);
         let needed: Vec<PathBuf> = given.flatten().chain(folders.clone()).collect();
-        let fixed = [("HOME", Disk::PATH), ("LANG", "C.UTF-8"), ("PYTHONUNBUFFERED", "1")];
+        let fixed =
+            [("HOME", Disk::PATH), ("LANG", "C.UTF-8"), ("PYTHONUNBUFFERED", "1"), ASSERTIONS];
         let mut variables: BTreeMap<_, OsString> =
             fixed.map(|(name, it)| (name.to_owned(), it.into())).into();
         variables.insert("PATH".to_owned(), std::env::join_paths(folders).unwrap_or(own));
@@ -110,23 +114,35 @@ impl Surroundings {
         Ok(disk)
     }
 
-    pub fn write_history(&self, text: &str) -> io::Result<()> {
-        self.store.write("history", text, 0o644)
+    pub fn write_history(&self, history: &History) -> io::Result<()> {
+        self.store.write("history", "", 0o644)?;
+        history.write_json(&mut fs::File::create(self.store.path("history"))?)
     }
 
-    /// Prepares the start of a program on a machine.
-    pub fn launch(&self, spec: &Spec, machine: &str, disk: &Disk) -> Result<Launch, String> {
+    /// Prepares the start of a program on a machine, in a container that runs or in a new one.
+    pub fn launch(
+        &self,
+        spec: &Spec,
+        (machine, disk): (&str, &Disk),
+        container: Option<Interior>,
+    ) -> Result<Launch, String> {
         let mut launch =
             Launch::new(&spec.words, &Isolation::Namespaces).map_err(|it| it.to_string())?;
-        let ids = self.users.get(machine).copied().unwrap_or_default();
-        let root = self.root(disk, ids[0] == 0).and_then(|mut root| {
-            if spec.role == Role::Check {
-                root.mount(Path::new("history"), Path::new(HISTORY), true)?;
-            }
-            Ok(root)
-        });
-        let root = root.map_err(|error| format!("cannot create its files: {error}"))?;
-        launch.root(Arc::new(root), ids, spec.words[0].clone().into()).directory(Disk::PATH);
+        let program = PathBuf::from(&spec.words[0]);
+        if let Some(container) = container {
+            launch.inside(container, program);
+        } else {
+            let ids = self.users.get(machine).copied().unwrap_or_default();
+            let root = self.root(disk, ids[0] == 0).and_then(|mut root| {
+                if spec.role == Role::Check {
+                    root.mount(Path::new("history"), Path::new(HISTORY), true)?;
+                }
+                Ok(root)
+            });
+            let root = root.map_err(|error| format!("cannot create its files: {error}"))?;
+            launch.root(Arc::new(root), ids, program);
+        }
+        launch.directory(Disk::PATH);
         launch.own_address().hostname(machine).disk(disk.clone()).shuffle_threads().env_clear();
         self.variables.iter().for_each(|(name, value)| _ = launch.env(name, value));
         launch.env("MACHINE", machine).env("NUMBER", spec.number.to_string());

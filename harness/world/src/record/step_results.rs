@@ -7,6 +7,9 @@ use harness_scenario::outcome::{FaultRecord, StepOutcome, StepResult};
 use harness_scenario::{Action, EtcdctlAction, FaultAction, Scenario};
 use harness_sim::Event;
 
+/// The kind of the event with the machines that have a role.
+pub(crate) const ROLE_FOUND: &str = "role.found";
+
 /// What the events and the faults of one step show.
 #[derive(Default)]
 struct Traces<'r> {
@@ -31,6 +34,12 @@ pub(crate) fn assign(
     for event in events {
         let Some(n) = event.process_id.and_then(|id| numbers.get(&id)) else { continue };
         traces[*n].is_announced |= event.kind.strip_prefix("step.") == Some(&steps[*n].action);
+        if event.kind == ROLE_FOUND {
+            let known = &mut steps[*n].machines;
+            let holders = event.fields["machines"].split_whitespace().map(str::to_owned);
+            let new = Vec::from_iter(holders.filter(|it| !known.contains(it)));
+            known.extend(new);
+        }
         if event.kind == STEP_NO_EFFECT {
             traces[*n].no_effect = event.fields.get("why").map(String::as_str);
         }

@@ -21,6 +21,8 @@ use crate::cluster::control_plane::{self, ControlPlane};
 use crate::cluster::downtimes::{Apiservers, Downtimes};
 use crate::cluster::etcd::Etcd;
 use crate::cluster::etcd_clients::{self, Certificates};
+use crate::cluster::leases::Leases;
+use crate::cluster::real_masters::RealMasters;
 use crate::cluster::{cloud, nodes};
 use crate::programs::Programs;
 use crate::programs::pods::{self, ImagePrograms, ProgramImages};
@@ -49,11 +51,13 @@ pub(crate) async fn run(
     }
     let (programs, mut notices) = ImagePrograms::start(world, &topology, &request.scenario, images)
         .map_err(RunError::CannotRun)?;
-    tokio::select! {
+    let result = tokio::select! {
         biased;
         why = pods::follow(&mut notices) => Err(RunError::CannotRun(why)),
-        result = run_cluster(world, request, (topology, external), Some(&programs), real) => result,
-    }
+        result = run_cluster(world, request, (topology, external), Some(&programs), real.clone()) => result,
+    };
+    real.inspect(|real| real.add_assertions(programs.runtime.assertions()));
+    result
 }
 
 async fn run_cluster(
@@ -80,7 +84,9 @@ async fn run_cluster(
     let keys = Arc::new(Lock::new(scenario.platform.control_plane.clone()));
     let configure = {
         let (leaders, certificates, keys) = (leaders.clone(), certificates.clone(), keys.clone());
+        let has_pre_vote = scenario.has_pre_vote(settings);
         Arc::new(move |config: &mut server::Config| {
+            config.pre_vote = has_pre_vote;
             config.observer = Some(leaders.on(&config.name));
             certificates.install(config);
             config.quota_bytes = Some(platform::ControlPlane::of(&keys.lock()).etcd_quota);
@@ -106,7 +112,16 @@ async fn run_cluster(
         burst: settings.number("controller-burst") as u32,
     };
     let root = programs.map_or("", |programs| &programs.root_certificate);
-    let control_plane = ControlPlane::start_with(world, &topology, &config, limit, keys, root);
+    let binaries = real.as_ref().and_then(Programs::of_masters);
+    let has_real_masters = binaries.is_some();
+    let control_plane = match real.as_ref().zip(binaries) {
+        Some((programs, binaries)) => {
+            let etcd = config.apiserver.etcd.clone();
+            RealMasters { programs, binaries, etcd, limit, root_certificate: root }
+                .start(world, &topology, keys)
+        }
+        None => ControlPlane::start_with(world, &topology, &config, limit, keys, root),
+    };
     let applications = Arc::new(generated_objects::applications_with(scenario, settings));
     let backends = balance(world, &topology, &applications);
     let apiservers = Apiservers { units: control_plane.apiservers(), backends };
@@ -115,14 +130,23 @@ async fn run_cluster(
         external.start_database(world, &topology);
     }
     let runtime = programs.map(|programs| &programs.runtime);
-    let workers = Arc::new(nodes::Workers::start(world, &topology, &images, version, runtime));
+    let workers = Arc::new(nodes::Workers::start(
+        world,
+        &topology,
+        &images,
+        version,
+        runtime,
+        has_real_masters,
+    ));
     programs.inspect(|programs| programs.register_in(workers.pods.clone(), scenario.clone()));
     let (others, zones) = (
         [control_plane.masters.clone(), workers.machines.clone()].concat(),
         &scenario.cluster.zones,
     );
+    let leases = scenario.names_lease_holder().then(|| Leases::follow(world, &topology));
     let faults = FaultInjector::new(world, etcd.clone(), leaders.clone(), others, zones, settings)
         .with_programs(real, &scenario.commands)
+        .with_leases(leases.unwrap_or_default())
         .with_pods(workers.pods.clone(), images.registry.clone());
 
     let context = StaffContext {

@@ -31,6 +31,7 @@ use crate::steps::MachineStaff;
 use crate::steps::etcd_staff::{EtcdStaff, StaffContext, final_checks};
 use crate::steps::faults::FaultInjector;
 use crate::steps::runner::StepRunner;
+use harness_scenario::outcome::ActSpan;
 use harness_scenario::{Action, ClientKind, EntryPoint, EtcdctlAction, FaultAction, Request};
 
 /// How long etcd runs before the first act. The strict reconfiguration check wants all members
@@ -101,6 +102,9 @@ pub(crate) async fn run(
             // An action that waited for a quorum continues now, and can still change the members.
             drop(timeout(OPERATOR_PATIENCE, context.acting.write()).await);
         }
+        if let Some(programs) = &programs {
+            programs.await_commands().await;
+        }
         sleep(RECOVERY_TIME).await;
         stop.send_replace(true);
         futures_util::future::join_all(clients.iter().map(Unit::stop)).await;
@@ -109,17 +113,23 @@ pub(crate) async fn run(
             world.start(&runner.machine, "auditor", audit).exited().await;
         }
     }
-    if let Some(programs) = &programs {
-        programs.set_history(printed.to_json()).await;
-        if state.complete && !scenario.commands.clients.is_empty() {
-            printed.check(end).into_iter().for_each(|sentence| programs.note(sentence));
-        }
-    }
     if state.complete {
         if let Some(programs) = &programs {
-            commands::run_checks(world, programs, &scenario.commands.checks).await;
+            if !scenario.commands.clients.is_empty() {
+                printed.check(end).into_iter().for_each(|sentence| programs.note(sentence));
+            }
+            commands::run_checks(world, programs, &scenario.commands.checks, &printed).await;
         }
         violations = run_checkers::violations(&history, &observers);
+    }
+    if let Some(programs) = &programs {
+        let began = world.now().saturating_sub(history.moment().at);
+        let act = |(span, (_, end)): (&ActSpan, &(String, Duration))| {
+            (end.saturating_sub(began).as_secs_f64() - (span.end - span.start), span.start)
+        };
+        let mut operations = printed.finish();
+        operations.acts = state.acts.iter().zip(&state.ends).map(act).collect();
+        programs.set_history(operations);
     }
     let samples = samples.during(&state.acts, scenario.calendar.zero());
     Ok(SimulatedRun { state, samples, violations, irrelevant_factors: Vec::new() })
@@ -138,11 +148,13 @@ fn start_etcd(
     let members = standalone::members(scenario, settings, request.seed);
     let programs = programs.and_then(|it| it.of_members(&observers.leaders));
     let (observers, count) = (observers.clone(), settings.number("snapshot-count") as u64);
+    let has_pre_vote = scenario.has_pre_vote(settings);
     #[cfg(feature = "defects")]
     let defects = harness_scenario::defect_factor::defects(settings);
     let configure = Arc::new(move |config: &mut server::Config| {
         config.observer = Some(observers.on(&config.name));
         config.snapshot_count = count;
+        config.pre_vote = has_pre_vote;
         // Small portions, so that even these small snapshots are written in several.
         config.snapshot_portion = count as usize * 10;
         config.catch_up_entries = count / 2;

@@ -8,24 +8,28 @@
 //! master, or a kubelet. Pods run on without their kubelet. A power loss ends all processes.
 //! A target can also name single programs, pods included.
 
+mod commands;
+mod leases;
 mod programs;
 mod record;
 mod state;
 mod targets;
 mod text;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
+use harness_scenario::commands::Role;
 use harness_scenario::{Action, FaultAction, FaultDuration, Settings, Target};
 use harness_sim::{Fault, Link, Process, Side, World};
 
 use crate::base::unit::{SupervisedMachine, Unit};
 use crate::base::wording::log_no_effect;
 use crate::cluster::etcd::Etcd;
-use crate::programs::Programs;
+use crate::cluster::leases::Leases;
+use crate::programs::{Damage, Programs};
 use crate::record::leaders::Leaders;
 use crate::services::pods::StartedPods;
 use crate::services::pods::registry::Registry;
@@ -42,12 +46,16 @@ pub struct FaultInjector {
     etcd: Option<Arc<Etcd>>,
     programs: Option<Programs>,
     leaders: Leaders,
+    leases: Leases,
     others: Arc<[SupervisedMachine]>,
     pods: StartedPods,
     zones: Arc<[String]>,
     /// The machines with commands, each with the name of its table, and all these words.
     groups: Arc<[(String, String)]>,
     named: Arc<[String]>,
+    roles: Arc<[Role]>,
+    /// The machines of the roles that were asked for the step of this clone.
+    holders: BTreeMap<String, Vec<String>>,
     settings: Settings,
     record: Arc<Lock<Record>>,
     registry: Registry,
@@ -84,11 +92,14 @@ impl FaultInjector {
             etcd: None,
             programs: None,
             leaders: Leaders::default(),
+            leases: Leases::default(),
             others: machines.into(),
             zones: zones.into(),
             settings: settings.clone(),
             groups: Arc::default(),
             named: Arc::default(),
+            roles: Arc::default(),
+            holders: BTreeMap::new(),
             pods: Arc::default(),
             record: Arc::default(),
             registry: Registry::default(),
@@ -100,8 +111,16 @@ impl FaultInjector {
     /// has no duration.
     ///
     /// # Errors
-    /// `fault` is `Chaos`, which only the simulation of etcd alone executes.
+    /// `fault` is `Chaos`, which only the simulation of etcd alone executes, or a command fails.
     pub async fn inject(&self, fault: &FaultAction, because: &str) -> Result<(), String> {
+        match self.with_holders(&Action::Fault(fault.clone())).await {
+            Some(injector) => injector.inject_now(fault, because).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn inject_now(&self, fault: &FaultAction, because: &str) -> Result<(), String> {
+        let fault = &self.with_lease_holders(fault);
         if let Some(why) = self.obstacle(fault) {
             log_no_effect(Action::Fault(fault.clone()).keyword(), &why);
             return Ok(());
@@ -129,6 +148,7 @@ impl FaultInjector {
             }
             FaultAction::Kill(target) => {
                 log(format!("{} killed", self.programs_are(target)));
+                self.note_disturbance(Duration::ZERO);
                 self.victims(target).iter().for_each(|process| self.world.kill(process));
             }
             FaultAction::Trap(target, function, point) => {
@@ -198,6 +218,15 @@ impl FaultInjector {
                 let number = self.registry.begin_fault(machines, image);
                 self.hold(Injection::Pulls(number), *duration).await;
             }
+            FaultAction::Command(target, command, undo, duration) => {
+                self.run_command(target, (command, undo), *duration, log).await?;
+            }
+            FaultAction::FlipBit(target, files) => {
+                self.damage(target, files, Damage::FlippedBit, fault.name(), log)?;
+            }
+            FaultAction::TruncateFile(target, files) => {
+                self.damage(target, files, Damage::CutEnd, fault.name(), log)?;
+            }
             FaultAction::Heal => {
                 if self.needs_healing() {
                     log("all faults end, and all machines have power".to_owned());
@@ -228,6 +257,11 @@ impl FaultInjector {
             (FaultAction::PowerOn(_), [machines]) => format!("{} power already", have(machines)),
             (FaultAction::PowerOff(target), [machines]) if self.with_power(target).is_empty() => {
                 format!("{} without power already", are(machines))
+            }
+            (FaultAction::Command(target, ..), [machines])
+                if self.with_power(target).is_empty() =>
+            {
+                format!("{} without power", are(machines))
             }
             (
                 FaultAction::Kill(target)
@@ -269,6 +303,7 @@ impl FaultInjector {
     /// Restores the power of machines.
     pub fn power_on(&self, machines: &[String]) {
         self.record.lock().cut.retain(|(_, machine)| !machines.contains(machine));
+        machines.first().inspect(|_| self.note_disturbance(Duration::ZERO));
         machines.iter().for_each(|machine| self.world.power_on(machine));
     }
 
@@ -319,10 +354,17 @@ impl FaultInjector {
             Some(async move { programs.trap(machine, &victim, place, because).await })
         });
         futures_util::future::join_all(traps).await;
+        self.note_disturbance(Duration::ZERO);
+    }
+
+    /// Lets real programs give up because of what happens now, as a leader does that has lost its lease.
+    fn note_disturbance(&self, time: Duration) {
+        self.programs.iter().for_each(|programs| programs.note_disturbance(time));
     }
 
     /// Kills the supervised processes of machines.
     pub fn kill(&self, machines: &[String]) {
+        self.note_disturbance(Duration::ZERO);
         for process in machines.iter().flat_map(|machine| self.processes(machine)) {
             self.world.kill(&process);
         }
@@ -335,6 +377,7 @@ impl FaultInjector {
     }
 
     async fn pause_processes(&self, paused: Vec<Process>, duration: Duration) {
+        self.note_disturbance(duration);
         paused.iter().for_each(|process| self.world.pause(process));
         self.hold(Injection::Pause(paused), Some(duration)).await;
     }

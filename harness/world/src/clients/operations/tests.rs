@@ -12,6 +12,8 @@ const END: &str = "the end";
 
 struct Checked {
     violations: Vec<String>,
+    /// The indices of their operations.
+    culprits: Vec<usize>,
     notes: String,
     history: Value,
 }
@@ -29,9 +31,13 @@ fn check<L: AsRef<str>>(lines: &[L]) -> Result<Checked, String> {
         }
         let notes = printed.check(end).join("\n");
         let violations = run_checkers::violations(&printed.history, &MemberObservers::default());
-        let history = serde_json::from_str(&printed.to_json()).expect("JSON");
+        let (all, mut json) = (printed.finish(), Vec::new());
+        all.write_json(&mut json).expect("memory");
+        let history = serde_json::from_slice(&json).expect("JSON");
+        let culprits = (0..).zip(&all.operations).filter(|(_, it)| it.is_culprit);
         Ok(Checked {
             violations: violations.into_iter().map(|it| it.text).collect(),
+            culprits: culprits.map(|(index, _)| index).collect(),
             notes,
             history,
         })
@@ -100,6 +106,16 @@ fn last_read_after_the_acts_decides_a_set() {
         let checked = with(more);
         assert!(checked.violations.is_empty() && checked.notes.contains(note), "{}", checked.notes);
     }
+}
+
+#[test]
+fn operations_of_a_violation_are_marked() {
+    let culprits = |all: &[_]| check(&lines(all)).expect("valid lines").culprits;
+    let (list, text) = (r#"{"a": [1, "],"]}"#, r#""a,\"b""#);
+    let adds = [("add", "ok", list), ("add", "ok", "2"), ("add", "ok", text), (END, "", "")];
+    let read = format!("[{text}, {list}]");
+    assert_eq!(culprits(&[&adds[..], &[("read", "ok", &*read)]].concat()), [1, 3]);
+    assert_eq!(culprits(&[("write", "ok", "1"), ("read", "ok", "1"), ("read", "ok", "2")]), [0, 2]);
 }
 
 #[test]

@@ -90,7 +90,12 @@ impl StaffContext {
                 Ok(())
             }
             Action::Fault(fault) => self.faults.inject(fault, because).await,
-            Action::Etcdctl(command) => self.run_etcdctl(env, command, because).await,
+            Action::Etcdctl(command) => match self.faults.with_holders(&step.action).await {
+                Some(faults) => {
+                    StaffContext { faults, ..self.clone() }.run_etcdctl(env, command, because).await
+                }
+                None => Ok(()),
+            },
             other => self.etcd.execute(env, other, None, because).await,
         }
     }

@@ -20,6 +20,8 @@ pub(super) enum Injection {
     Pause(Vec<Process>),
     /// A fault of the registry.
     Pulls(u64),
+    /// A command that has run on these machines.
+    Command { machines: Vec<String>, undo: String },
 }
 
 /// What one activation of a rule has injected.
@@ -131,6 +133,7 @@ impl FaultInjector {
                 processes.iter().filter(is_free).for_each(|process| self.world.resume(process));
             }
             Some((Injection::Pulls(number), _)) => self.registry.end_fault(number),
+            Some((Injection::Command { machines, undo }, _)) => self.undo(machines, &undo),
             None => {}
         }
     }
@@ -139,7 +142,7 @@ impl FaultInjector {
         let record = self.record.lock();
         let all = record.active.values().flat_map(|(injection, _)| match injection {
             Injection::Pause(processes) => &processes[..],
-            Injection::Faults(_) | Injection::Pulls(_) => &[],
+            _ => &[],
         });
         all.filter(|process| process.is_alive()).cloned().collect()
     }
@@ -148,7 +151,7 @@ impl FaultInjector {
         let record = self.record.lock();
         let all = record.active.values().flat_map(|(injection, _)| match injection {
             Injection::Faults(ids) => &ids[..],
-            Injection::Pause(_) | Injection::Pulls(_) => &[],
+            _ => &[],
         });
         all.copied().collect()
     }
@@ -158,9 +161,12 @@ impl FaultInjector {
         names.filter(|name| !self.world.has_power(name)).collect()
     }
 
-    /// Whether a machine has no power, a program is paused, a connection is dropped or pulls fail.
+    /// Whether a machine has no power, a program is paused, a connection is dropped, pulls fail or a command is not undone.
     fn is_anything_stopped(&self) -> bool {
-        !self.without_power().is_empty()
+        let is_command = |(it, _): &(Injection, _)| matches!(it, Injection::Command { .. });
+        let has_commands = self.record.lock().active.values().any(is_command);
+        has_commands
+            || !self.without_power().is_empty()
             || !self.paused().is_empty()
             || self.world.has_dropped_connections()
             || self.registry.has_faults()

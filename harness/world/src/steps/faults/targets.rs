@@ -11,7 +11,8 @@ impl FaultInjector {
     /// Lets faults trap real programs, and select the machines with commands, which have to be among its others.
     pub(crate) fn with_programs(self, programs: Option<Programs>, commands: &Commands) -> Self {
         let groups = commands.machines.iter().map(|it| (it.name.clone(), it.group.clone()));
-        FaultInjector { programs, groups: groups.collect(), named: commands.names().into(), ..self }
+        let (named, roles) = (commands.names().into(), commands.roles.clone().into());
+        FaultInjector { programs, groups: groups.collect(), named, roles, ..self }
     }
 
     fn members(&self) -> Vec<&Host> {
@@ -61,10 +62,14 @@ impl FaultInjector {
                 members.into_iter().chain(others).map(|host| host.name.clone()).collect()
             }
             ResolvedTarget::AllMembers => members.iter().map(|host| host.name.clone()).collect(),
+            ResolvedTarget::Named(role) if self.holders.contains_key(&role) => {
+                self.holders[&role].clone()
+            }
             ResolvedTarget::Named(word) => {
                 let own = self.groups.iter().filter(|(name, group)| [name, group].contains(&&word));
                 own.map(|(name, _)| name.clone()).collect()
             }
+            ResolvedTarget::Holder(lease) => self.select(self.holder(&lease)),
             ResolvedTarget::AllMasters => of_kind("master"),
             ResolvedTarget::AllNodes => of_kind("node"),
             ResolvedTarget::LoadBalancer => vec![API_BALANCER.to_owned()],

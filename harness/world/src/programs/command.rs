@@ -1,0 +1,166 @@
+//! The commands of steps and roles. They run among the processes of a machine's program, as `docker exec` does.
+
+use std::future::pending;
+use std::time::Duration;
+
+use harness_env::Env;
+use harness_scenario::commands::Command;
+use harness_scenario::outcome::event_kind::COMMAND_UNDONE;
+use harness_vtime::{Child, Exit, Interior};
+use tokio::sync::{oneshot, watch};
+use tokio::time::{sleep, timeout};
+
+use super::{Ended, Programs, Role, Spec};
+
+/// The time limit of a command, and of the one that undoes it.
+const COMMAND_TIME: Duration = Duration::from_secs(60);
+/// That of a role. The fault waits for it.
+const ROLE_TIME: Duration = Duration::from_secs(1);
+/// How often a command that waits for the power of its machine looks at it.
+const RETRY: Duration = Duration::from_secs(1);
+/// The characters of a command that an event has.
+const SHOWN_MAX: usize = 60;
+
+/// The container of the supervised program of a machine.
+#[derive(Clone)]
+pub(super) struct Container {
+    pub interior: Interior,
+    /// Its sender ends with the program.
+    life: watch::Receiver<()>,
+}
+
+impl Container {
+    pub fn is_alive(&self) -> bool {
+        self.life.has_changed().is_ok()
+    }
+}
+
+/// The end of a command.
+enum Completion {
+    Succeeded,
+    Failed(String),
+    /// It has ended with the program of its machine, which it may have stopped itself.
+    Interrupted,
+}
+
+/// Returns the beginning of a command, for a sentence.
+pub(crate) fn quote(command: &str) -> String {
+    let shown = String::from_iter(command.chars().take_while(|it| *it != '\n').take(SHOWN_MAX));
+    format!("`{shown}{}`", if shown.len() < command.len() { " …" } else { "" })
+}
+
+impl Programs {
+    /// Lets commands run in the container of a program, until the result is dropped.
+    pub(super) fn admit_commands(&self, machine: &str, child: &Child) -> watch::Sender<()> {
+        let (sender, life) = watch::channel(());
+        let container =
+            child.interior().map(|interior| (machine.to_owned(), Container { interior, life }));
+        self.0.state.lock().containers.extend(container);
+        sender
+    }
+
+    pub(super) fn container(&self, machine: &str) -> Option<Container> {
+        self.0.state.lock().containers.get(machine).filter(|it| it.is_alive()).cloned()
+    }
+
+    /// Returns whether a command of a step has run on the machine of a program since that began.
+    pub(super) fn was_commanded(&self, machine: &str, ended: &Ended) -> bool {
+        self.0.state.lock().commanded.get(machine).is_some_and(|at| *at >= ended.began)
+    }
+
+    /// Runs the command of a step on a machine with power.
+    ///
+    /// # Errors
+    /// A sentence on its failure.
+    pub async fn command(&self, machine: &str, text: &str) -> Result<(), String> {
+        let _busy = self.0.busy.subscribe();
+        let note_time =
+            || self.0.state.lock().commanded.insert(machine.to_owned(), self.0.world.now());
+        note_time();
+        let completion = self.execute(machine, "command", text, COMMAND_TIME).await;
+        note_time();
+        match completion {
+            Completion::Failed(why) => Err(format!("on {machine}, {} {why}", quote(text))),
+            Completion::Succeeded | Completion::Interrupted => Ok(()),
+        }
+    }
+
+    /// Begins the command that undoes a fault, as soon as its machine has power.
+    pub fn undo(&self, machine: String, text: String) {
+        let (programs, world, busy) = (self.clone(), self.0.world, self.0.busy.subscribe());
+        world.spawn(async move {
+            let _busy = busy;
+            while !world.has_power(&machine) {
+                sleep(RETRY).await;
+            }
+            tracing::info!(kind = COMMAND_UNDONE, "{machine} undoes a fault with {}", quote(&text));
+            if let Err(why) = programs.command(&machine, &text).await {
+                programs.note(format!("a fault may not be undone: {why}"));
+            }
+        });
+    }
+
+    /// Waits until no command of a step runs or is about to.
+    pub async fn await_commands(&self) {
+        self.0.busy.closed().await;
+    }
+
+    /// Returns whether the command of a role succeeds on a machine with power.
+    pub async fn has_role(&self, machine: &str, role: &str, text: &str) -> bool {
+        let completion = self.execute(machine, &format!("role-{role}"), text, ROLE_TIME).await;
+        matches!(completion, Completion::Succeeded)
+    }
+
+    async fn execute(&self, machine: &str, name: &str, text: &str, limit: Duration) -> Completion {
+        let mut tables = self.0.request.scenario.commands.machines.iter();
+        let has_number = !tables.any(|it| it.group == machine);
+        let number =
+            machine.rsplit('-').next().filter(|_| has_number).and_then(|it| it.parse().ok());
+        let command =
+            Command { text: text.to_owned(), number: number.unwrap_or(1), ..Command::default() };
+        let spec = Spec::of(name, &command).with_role(Role::Command);
+        let (programs, (sender, completion)) = (self.clone(), oneshot::channel());
+        self.0.world.start(machine, name, move |env| async move {
+            programs.run_command(&env, &spec, limit, sender).await;
+            Ok(())
+        });
+        completion.await.unwrap_or(Completion::Interrupted)
+    }
+
+    async fn run_command(
+        &self,
+        env: &Env,
+        spec: &Spec,
+        limit: Duration,
+        sender: oneshot::Sender<Completion>,
+    ) {
+        let (mut child, container) = self.spawn(env, spec).await;
+        let is_guest = container.is_some();
+        let end_of_container = async {
+            match container {
+                Some(mut container) => _ = container.life.changed().await,
+                None => pending().await,
+            }
+        };
+        let run = async {
+            let first = timeout(limit, self.drive(env, spec, &mut child, pending(), |_| Ok(())));
+            let Ok(ended) = first.await else {
+                let why = format!("has not ended within {} s", limit.as_secs());
+                return drop(sender.send(Completion::Failed(why)));
+            };
+            let label =
+                format!("the {} on {}", spec.name.replacen('-', " ", 1), env.identity().machine);
+            self.check_started(&label, &ended).await;
+            let _ = sender.send(match ended.exit {
+                Exit::Status(0) => Completion::Succeeded,
+                _ => Completion::Failed(format!("ends with {}", ended.describe())),
+            });
+            if is_guest {
+                // What it has started in the background stays in the container.
+                child.linger();
+                self.drive(env, spec, &mut child, pending(), |_| Ok(())).await;
+            }
+        };
+        tokio::select! { biased; () = end_of_container => {}, () = run => {} }
+    }
+}
