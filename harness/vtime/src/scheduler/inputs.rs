@@ -60,6 +60,12 @@ impl Scheduler {
             ["proc", "uptime"] => {
                 format!("{:.2} {:.2}\n", uptime.as_secs_f64(), (uptime - busy).as_secs_f64())
             }
+            // It has to agree with the `cgroup` of a process, which is that of version 2. Otherwise JMX fails.
+            ["proc", "cgroups"] => {
+                let names = ["cpuset", "cpu", "cpuacct", "blkio", "memory", "pids"];
+                let rows = names.map(|name| format!("{name}\t0\t1\t1\n")).concat();
+                format!("#subsys_name\thierarchy\tnum_cgroups\tenabled\n{rows}")
+            }
             ["proc", "loadavg"] => "0.01 0.01 0.01 1/100 1\n".to_owned(),
             ["proc", "stat"] => {
                 let times = format!("{} 0 0 {} 0 0 0 0 0 0", ticks(busy), ticks(uptime - busy));

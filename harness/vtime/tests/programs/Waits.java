@@ -1,3 +1,4 @@
+import java.lang.management.ManagementFactory;
 import java.nio.channels.Selector;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
@@ -5,6 +6,8 @@ import java.util.concurrent.TimeUnit;
 /** Waits for 10 s in each way. */
 public class Waits {
     public static void main(String[] arguments) throws Exception {
+        // Servers do this for JMX. It reads the control groups.
+        ManagementFactory.getOperatingSystemMXBean();
         Thread.sleep(10_000);
         System.out.println("sleep");
         synchronized (Waits.class) {
