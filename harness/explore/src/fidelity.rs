@@ -1,7 +1,7 @@
-//! Compares what clients see of the simulated etcd with what they see of a real one, over several seeds.
+//! Compares what clients see of the simulated etcd or Kubernetes with what they see of a real one, over several seeds.
 //!
 //! The two share no random numbers, so single runs cannot be compared. Each observation has a set of values over the
-//! seeds, or a range. The sides agree if the sets have a value in common, or the ranges nearly overlap.
+//! seeds, or a range. The sides agree if the sets are equal, or if the median of each is near the other's range.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ const FAILURE_MARGIN: f64 = WIDTH as f64;
 pub struct Row {
     /// What is observed.
     pub what: String,
-    /// Its values with the simulated etcd, and with the real one.
+    /// Its values with the simulated program, and with the real one.
     pub sides: [String; 2],
     /// Whether they agree.
     pub agrees: bool,
@@ -126,14 +126,22 @@ fn range(values: &[Value]) -> Option<(f64, f64, f64)> {
     times.reduce(|(least, most, margin), (time, ..)| (least.min(time), most.max(time), margin))
 }
 
+fn median(values: &[Value]) -> f64 {
+    let time = |value: &Value| if let Value::Time(time, _) = value { Some(*time) } else { None };
+    let mut times = Vec::from_iter(values.iter().filter_map(time));
+    times.sort_by(f64::total_cmp);
+    times[(times.len() - 1) / 2].midpoint(times[times.len() / 2])
+}
+
 fn agree([one, other]: &[Vec<Value>; 2], runs: usize) -> bool {
-    // Whether a fault hits the leader is a matter of luck, so an observation can be missing on both sides.
-    if one.len() < runs && other.len() < runs && (one.is_empty() || other.is_empty()) {
-        return true;
-    }
+    let is_near = |values, (least, most, margin): (f64, f64, f64)| {
+        (least - margin..=most + margin).contains(&median(values))
+    };
     match (range(one), range(other)) {
-        (Some((a, b, margin)), Some((c, d, _))) => a.max(c) <= b.min(d) + margin,
-        _ => words(one).keys().any(|word| words(other).contains_key(word)),
+        (Some(own), Some(theirs)) => is_near(one, theirs) && is_near(other, own),
+        // Whether a fault hits the leader is a matter of luck, so a time can be missing on both sides.
+        (Some(_), None) | (None, Some(_)) => one.len() < runs && other.len() < runs,
+        (None, None) => words(one).keys().eq(words(other).keys()),
     }
 }
 
@@ -158,16 +166,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_agree_within_the_margin_and_words_if_one_is_common() {
+    fn times_agree_by_their_medians_and_words_if_all_are_common() {
         let times = |all: &[f64]| Vec::from_iter(all.iter().map(|it| Value::Time(*it, 1.0)));
         let words =
             |all: &[&str]| Vec::from_iter(all.iter().map(|it| Value::Word((*it).to_owned())));
         for (sides, expected) in [
-            ([times(&[1.0, 2.0]), times(&[2.9, 5.0])], true),
-            ([times(&[1.0, 2.0]), times(&[3.1, 5.0])], false),
+            ([times(&[1.0, 2.0]), times(&[2.4, 3.5])], true),
+            ([times(&[1.0, 2.0]), times(&[2.6, 3.0])], false),
+            ([times(&[1.0, 2.0]), times(&[1.0, 50.0])], false),
             ([times(&[1.0, 2.0]), times(&[])], false),
             ([times(&[1.0]), times(&[])], true),
-            ([words(&["ok", "total"]), words(&["total", "total"])], true),
+            ([words(&["ok", "total"]), words(&["total", "total"])], false),
+            ([words(&["ok", "total"]), words(&["total", "ok"])], true),
+            ([words(&["fails"]), words(&[])], false),
             ([words(&["ok", "ok"]), words(&["total", "total"])], false),
         ] {
             let described = sides.each_ref().map(|side| describe(side, 2));

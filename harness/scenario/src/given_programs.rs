@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::{Action, Scenario, Settings};
+use crate::{Action, Scenario, Settings, SystemKind};
 
 /// The beginning of the name of such a setting.
 pub const PREFIX: &str = "program.";
@@ -18,6 +18,10 @@ pub const PREFIX: &str = "program.";
 pub const ETCD: &str = "etcd";
 /// The version of an upgrade that only a real program has.
 pub const NEXT: &str = "next";
+/// The name of the folder with the programs of the masters.
+#[doc(hidden)]
+pub const KUBERNETES: &str = "kubernetes";
+const MASTER_PROGRAMS: [&str; 3] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 const HASH_DIGITS: usize = 16;
 
 impl Settings {
@@ -51,10 +55,24 @@ impl Scenario {
         self.has_etcd() && settings.program(ETCD).is_some()
     }
 
-    /// Whether a run with `settings` has members, commands or images that are real programs.
+    /// Returns the folder with the programs of the masters, if they are real in a run with `settings`.
+    #[doc(hidden)]
+    pub fn real_kubernetes<'a>(&self, settings: &'a Settings) -> Option<&'a Path> {
+        settings.program(KUBERNETES).filter(|_| self.can_have_real_masters())
+    }
+
+    /// Whether `--program kubernetes` names the programs of its masters, and not that of a command.
+    fn can_have_real_masters(&self) -> bool {
+        self.world == SystemKind::KUBERNETES && !self.commands.mentions(KUBERNETES)
+    }
+
+    /// Whether a run with `settings` has members, masters, commands or images that are real programs.
     pub fn has_real_programs(&self, settings: &Settings) -> bool {
         let has_images = !self.manifests.images.is_empty();
-        has_images || self.has_real_etcd(settings) || self.commands.all().next().is_some()
+        has_images
+            || self.has_real_etcd(settings)
+            || self.real_kubernetes(settings).is_some()
+            || self.commands.all().next().is_some()
     }
 
     /// Returns the versions to which steps upgrade etcd.
@@ -76,17 +94,36 @@ pub(crate) fn read(
     let members: Vec<String> =
         scenario.has_etcd().then(|| ETCD.to_owned()).into_iter().chain(upgrades).collect();
     let is_word = !name.is_empty() && !name.contains('/') && name.trim_matches('.') == name;
-    if !(members.iter().any(|it| it == name) || is_word && scenario.commands.mentions(name)) {
+    let is_folder = name == KUBERNETES && scenario.can_have_real_masters();
+    if !(is_folder
+        || members.iter().any(|it| it == name)
+        || is_word && scenario.commands.mentions(name))
+    {
         let help = match &members[..] {
+            _ if name == KUBERNETES => "only a scenario with Kubernetes has masters".to_owned(),
+            _ if MASTER_PROGRAMS.contains(&name) && scenario.can_have_real_masters() => {
+                format!("give all programs of the masters with --program {KUBERNETES}=FOLDER")
+            }
             [] => "NAME is the word with which a command starts it".to_owned(),
             _ => format!("the members are {}", members.join(", then ")),
         };
         return Err((format!("`{}` starts no program `{name}`", scenario.name), help));
     }
     let (written, expected) = split_hash(given);
-    let remedy = || "give the path of a program for Linux on x86-64".to_owned();
-    let path = find(written).map_err(|why| (why, remedy()))?;
-    let hash = hash(&path).map_err(|error| (format!("cannot read it: {error}"), remedy()))?;
+    let remedy = || match is_folder {
+        true => format!(
+            "give a folder with {}, such as `bin` of conda-forge's kubernetes-server",
+            MASTER_PROGRAMS.join(", ")
+        ),
+        false => "give the path of a program for Linux on x86-64".to_owned(),
+    };
+    let found = if is_folder {
+        find_folder(written)
+    } else {
+        find(written).map(|it| (it.clone(), vec![it]))
+    };
+    let (path, files) = found.map_err(|why| (why, remedy()))?;
+    let hash = hash(&files).map_err(|error| (format!("cannot read it: {error}"), remedy()))?;
     if expected.is_some_and(|expected| expected != hash) {
         let help = "every machine needs the same file at this path, until the command ends";
         return Err((format!("{written} is not the file that it was"), help.to_owned()));
@@ -121,14 +158,26 @@ fn find(written: &str) -> Result<PathBuf, String> {
     }
 }
 
-fn hash(path: &Path) -> io::Result<String> {
-    let (mut file, mut hash, mut part) = (File::open(path)?, Xxh3::new(), vec![0; 1 << 18]);
-    loop {
-        match file.read(&mut part)? {
-            0 => return Ok(format!("{:0HASH_DIGITS$x}", hash.digest())),
-            length => hash.update(&part[..length]),
+/// Returns the absolute path of the folder of the masters' programs, and the paths of those.
+fn find_folder(written: &str) -> Result<(PathBuf, Vec<PathBuf>), String> {
+    if written.is_empty() {
+        return Err("the path is empty".to_owned());
+    }
+    let program =
+        |name: &&str| find(&format!("{written}/{name}")).map_err(|why| format!("{name}: {why}"));
+    let files = MASTER_PROGRAMS.iter().map(program).collect::<Result<Vec<_>, _>>()?;
+    Ok((files[0].parent().expect("it is in the folder").to_owned(), files))
+}
+
+fn hash(files: &[PathBuf]) -> io::Result<String> {
+    let (mut hash, mut part) = (Xxh3::new(), vec![0; 1 << 18]);
+    for path in files {
+        let mut file = File::open(path)?;
+        while let length @ 1.. = file.read(&mut part)? {
+            hash.update(&part[..length]);
         }
     }
+    Ok(format!("{:0HASH_DIGITS$x}", hash.digest()))
 }
 
 #[cfg(test)]

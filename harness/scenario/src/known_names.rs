@@ -14,6 +14,9 @@ pub const COMPONENTS: &[(&str, &[&str])] = &[
     ("linkerd", &["1.0.0", "0.9.1"]),
 ];
 
+/// A switch that is newer than some files, whose factor of this name keeps its meaning.
+pub(crate) const PRE_VOTE: &str = "etcd-pre-vote";
+
 /// The switches of a bank with their levels, the default first.
 pub const SWITCHES: &[(&str, &[&str])] = &[
     ("leader-lock", &["configmaps", "endpoints"]),
@@ -21,6 +24,7 @@ pub const SWITCHES: &[(&str, &[&str])] = &[
     ("etcd-keepalive", &["release", "on", "off"]),
     ("etcd-require-leader", &["release", "on", "off"]),
     ("etcd-tls", &["off", "on"]),
+    (PRE_VOTE, &["off", "on"]),
 ];
 
 /// The switches without a bank.
@@ -29,6 +33,7 @@ pub const ETCD_SWITCHES: &[(&str, &[&str])] = &[
     ("reads", &["quorum", "serializable"]),
     ("etcd-keepalive", &["off", "on"]),
     ("failed-client", &["replaced", "kept"]),
+    (PRE_VOTE, &["off", "on"]),
 ];
 
 /// The numbers with their defaults and useful ranges.

@@ -178,11 +178,25 @@ pub struct RareEvent {
     /// The resources that must be affected: for each, at least one apiserver's etcd client has lost
     /// its quota at the end of the act.
     pub lost_quota: Vec<String>,
+    /// The further resources whose race `race=directed` dictates, in the apiserver of the first proxy's node.
+    #[doc(hidden)]
+    pub with_first_proxy: Vec<String>,
     /// A description.
     pub doc: String,
 }
 
 impl Scenario {
+    /// Returns the rare event, if it has the factor `race` and no factor of the file has that name.
+    pub(crate) fn race(&self) -> Option<&RareEvent> {
+        self.rare_event.as_ref().filter(|_| self.factors.iter().all(|it| it.name != "race"))
+    }
+
+    /// Returns the rare event, if `settings` dictate its race.
+    #[doc(hidden)]
+    pub fn directed_race(&self, settings: &Settings) -> Option<&RareEvent> {
+        self.race().filter(|_| settings.level("race") == "directed")
+    }
+
     /// Returns the settings of a run without overrides.
     pub fn defaults(&self) -> Settings {
         let levels = self
@@ -204,6 +218,26 @@ impl Scenario {
             Some(version) => version,
             None => settings.level(component),
         }
+    }
+
+    /// Whether the members hold a pre-vote before an election. A factor with the name of that switch that decides a
+    /// step or stands in braces is none.
+    #[doc(hidden)]
+    pub fn has_pre_vote(&self, settings: &Settings) -> bool {
+        let name = known_names::PRE_VOTE;
+        let mut steps = self.acts.iter().flat_map(|act| &act.steps);
+        settings.level(name) == "on"
+            && !self.parameters.contains(name)
+            && steps.all(|step| step.factor.as_deref() != Some(name))
+    }
+
+    /// Whether a target can be the holder of a Lease, at any level of its factor.
+    #[doc(hidden)]
+    pub fn names_lease_holder(&self) -> bool {
+        let is_holder = |text: &str| text.contains(crate::target::HOLDER);
+        let mut actions = self.acts.iter().flat_map(|act| &act.steps).map(|it| it.action.clone());
+        actions.any(|mut action| action.targets_mut().iter().any(|it| is_holder(it.text())))
+            || self.factors.iter().flat_map(|it| &it.levels).any(|it| is_holder(it))
     }
 
     /// Returns the components whose version the file does not name, with the assumed version.

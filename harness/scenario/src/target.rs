@@ -45,8 +45,13 @@ pub enum ResolvedTarget {
     Programs(Programs, Box<ResolvedTarget>),
     /// A machine of a `[[machine]]` table, or all of that table.
     Named(String),
+    /// The program that holds the Lease `NAMESPACE/NAME`, or its machine.
+    #[doc(hidden)]
+    Holder(String),
 }
 
+/// The beginning of the text of [`ResolvedTarget::Holder`].
+pub(crate) const HOLDER: &str = "the holder of ";
 const LOAD_BALANCER: &str = "load-balancer";
 
 impl ResolvedTarget {
@@ -61,6 +66,15 @@ impl ResolvedTarget {
     }
 
     pub(super) fn parse_one(text: &str, zones: &[String]) -> Option<Self> {
+        if let Some(lease) = text.strip_prefix(HOLDER) {
+            let (namespace, name) = lease.split_once('/').unwrap_or(("kube-system", lease));
+            let is_allowed = |it: char| it.is_ascii_alphanumeric() || "-.".contains(it);
+            let is_name = |text: &&str| !text.is_empty() && text.chars().all(is_allowed);
+            return [namespace, name]
+                .iter()
+                .all(is_name)
+                .then(|| Self::Holder(format!("{namespace}/{name}")));
+        }
         let (what, on) =
             text.split_once(" on ").or(text.split_once(" in ")).unwrap_or((text, "all"));
         match Programs::parse(what) {
@@ -128,6 +142,7 @@ impl fmt::Display for ResolvedTarget {
                 write!(f, "{kind}-{first} to {kind}-{last}")
             }
             ResolvedTarget::Named(name) => f.write_str(name),
+            ResolvedTarget::Holder(lease) => write!(f, "{HOLDER}{lease}"),
             ResolvedTarget::LoadBalancer => f.write_str(LOAD_BALANCER),
             ResolvedTarget::Member(n) => write!(f, "member {n}"),
             ResolvedTarget::FirstRunning(1) => f.write_str("1 running member"),
@@ -220,7 +235,9 @@ impl Target {
         rest.split_once('}').map(|(name, _)| name)
     }
 
-    pub(super) fn text(&self) -> &str {
+    /// Returns it as it is written.
+    #[doc(hidden)]
+    pub fn text(&self) -> &str {
         &self.0
     }
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness_containers::control_plane::{Binary, SECURE_PORT, storage};
 use harness_env::{Lock, WallTime};
 use harness_sim::{Config, Exit, MachineSpec, Process, Report, World};
 use mini_apiserver::cluster::{Description, Program, pod_addresses};
@@ -12,6 +13,8 @@ use mini_apiserver::rest_client::{Client, Identity};
 use tokio::time::sleep;
 
 use crate::deployed::{Images, Pods};
+use crate::real_plane::{RealParts, RealPlane};
+use crate::search::GATEWAY;
 use crate::seeds;
 
 /// The machine of etcd, apiserver, controllers and scheduler.
@@ -20,6 +23,8 @@ const ETCD_PORT: u16 = 2379;
 const APISERVER_PORT: u16 = 6443;
 /// The interval at which a client asks whether the cluster is ready.
 const READY_INTERVAL: Duration = Duration::from_millis(100);
+/// The time in which real programs have to become ready.
+const READY_MAX: Duration = Duration::from_secs(120);
 
 /// The machines and programs of a cluster.
 ///
@@ -51,6 +56,7 @@ pub struct ClusterConfig {
     pub(crate) date: Option<WallTime>,
     /// What the kubelets start as programs.
     pub(crate) images: Option<Images>,
+    pub(crate) real: RealParts,
 }
 
 impl ClusterConfig {
@@ -138,7 +144,10 @@ pub struct Cluster {
     description: Arc<Description>,
     /// The program of every apiserver.
     program: Program,
-    apiserver: Arc<Lock<Process>>,
+    /// What runs in its place.
+    real_apiserver: Option<Binary>,
+    real: Option<Arc<RealPlane>>,
+    apiserver: Arc<Lock<Option<Process>>>,
     /// An error is the reason why its containers cannot run.
     pods: Result<Option<Arc<Pods>>, String>,
 }
@@ -151,7 +160,9 @@ impl Cluster {
     async fn start(world: World, config: &ClusterConfig) -> Self {
         let address = SocketAddr::new(world.ip(CONTROL_PLANE), APISERVER_PORT);
         let mut description = Description::new(address).nodes(config.nodes);
-        description.has_scheduler = config.nodes > 0;
+        let parts = &config.real;
+        description.has_scheduler =
+            config.nodes > 0 && parts.scheduler.is_none() && !parts.tests_scheduler;
         description.container_rules.clone_from(&config.container_rules);
         description.has_controllers = !config.lacks_controllers;
         if config.is_bare {
@@ -160,17 +171,77 @@ impl Cluster {
         let pods = config.images.clone().map(|images| Pods::new(world, images, &mut description));
         let pods = pods.transpose().map(|pods| pods.map(Arc::new));
         let program = description.apiserver_program();
-        let mut apiserver = None;
-        for one in description.programs() {
-            let one = one.node.map_or(one, |number| kubelet(&description, &pods, number));
-            let process = start(world, &one.node.map_or(CONTROL_PLANE.to_owned(), node_name), &one);
-            apiserver = apiserver.or((one.name == program.name).then_some(process));
+        description.controllers = parts.own_controllers();
+        let cluster = Cluster {
+            world,
+            description: Arc::new(description),
+            program,
+            real_apiserver: parts.apiserver.clone(),
+            real: parts.has_programs().then(|| RealPlane::new(world)),
+            apiserver: Arc::default(),
+            pods,
+        };
+        for one in cluster.description.programs() {
+            match one.node {
+                Some(number) => {
+                    _ = start(
+                        world,
+                        &node_name(number),
+                        &kubelet(&cluster.description, &cluster.pods, number),
+                    )
+                }
+                None if one.name == cluster.program.name => {
+                    *cluster.apiserver.lock() = Some(cluster.start_apiserver(CONTROL_PLANE))
+                }
+                None if parts
+                    .manager
+                    .as_ref()
+                    .is_some_and(|it| it.component.name() == one.name) => {}
+                None => _ = start(world, CONTROL_PLANE, &one),
+            }
         }
-        let apiserver = Arc::new(Lock::new(apiserver.expect("a cluster has an apiserver")));
-        let cluster =
-            Cluster { world, description: Arc::new(description), program, apiserver, pods };
-        cluster.wait_until_ready(address).await;
+        if let Some(real) = &cluster.real {
+            cluster.start_real_clients(real, parts).await;
+        }
+        if parts.needs_storage_driver() {
+            world.start(CONTROL_PLANE, "volume-driver", move |env| storage::run(env, address));
+        }
+        cluster.wait_until_ready(address, cluster.description.has_controllers).await;
         cluster
+    }
+
+    fn start_apiserver(&self, machine: &str) -> Process {
+        let Some((real, binary)) = self.real.clone().zip(self.real_apiserver.clone()) else {
+            return start(self.world, machine, &self.program);
+        };
+        let role = RealPlane::server(self.etcd(), APISERVER_PORT, machine == CONTROL_PLANE);
+        self.world.start(machine, self.program.name, move |env| real.run(env, binary, role))
+    }
+
+    /// Starts them when the apiserver is ready, because a controller-manager without an election gives up after 10 s.
+    async fn start_real_clients(&self, real: &Arc<RealPlane>, parts: &RealParts) {
+        if let Ok(Some(pods)) = &self.pods {
+            let gateway = SocketAddr::new(self.world.ip(GATEWAY), crate::deployed::APISERVER_PORT);
+            pods.runtime.redirect(SocketAddr::new(self.apiserver().ip(), SECURE_PORT), gateway);
+        }
+        self.wait_until_ready(self.apiserver(), false).await;
+        let root = self.description.root_certificate.as_deref().unwrap_or_default();
+        for binary in parts.clients() {
+            let (real, role) = (real.clone(), RealPlane::client(parts, self.apiserver(), root));
+            self.world.start(CONTROL_PLANE, binary.component.name(), move |env| {
+                real.run(env, binary, role)
+            });
+        }
+    }
+
+    /// Returns why one of its real programs cannot go on.
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.real.as_ref()?.failure()
+    }
+
+    /// Returns why another run with these real programs can differ.
+    pub(crate) fn doubt(&self) -> Option<String> {
+        self.real.as_ref()?.doubt()
     }
 
     /// Returns the simulation.
@@ -183,9 +254,9 @@ impl Cluster {
         SocketAddr::new(self.world.ip(CONTROL_PLANE), APISERVER_PORT)
     }
 
-    /// Returns its containers, if it has images.
+    /// Returns its containers, if it has images. An error is the reason why the cluster cannot run.
     pub(crate) fn pods(&self) -> Result<Option<Arc<Pods>>, String> {
-        self.pods.clone()
+        self.failure().map_or_else(|| self.pods.clone(), Err)
     }
 
     /// Returns the machines of its nodes.
@@ -201,16 +272,16 @@ impl Cluster {
     /// Kills the apiserver and starts it again after `pause`.
     pub async fn restart_apiserver(&self, pause: Duration) {
         let process = self.apiserver.lock().clone();
-        self.world.kill(&process);
+        process.iter().for_each(|process| self.world.kill(process));
         sleep(pause).await;
-        *self.apiserver.lock() = start(self.world, CONTROL_PLANE, &self.program);
+        *self.apiserver.lock() = Some(self.start_apiserver(CONTROL_PLANE));
     }
 
     /// Starts another apiserver and returns its address when it is ready.
     pub(crate) async fn add_apiserver(&self, machine: &str) -> SocketAddr {
-        start(self.world, machine, &self.program);
+        self.start_apiserver(machine);
         let server = SocketAddr::new(self.world.ip(machine), APISERVER_PORT);
-        self.wait_until_ready(server).await;
+        self.wait_until_ready(server, self.description.has_controllers).await;
         server
     }
 
@@ -227,16 +298,25 @@ impl Cluster {
         })
     }
 
-    /// Waits until pods can be created: the namespace `default` has the service account that a controller gives it.
-    async fn wait_until_ready(&self, server: SocketAddr) {
-        let path = match self.description.has_controllers {
+    /// Waits for an apiserver, and optionally until pods can be created: the namespace `default` has the service
+    /// account that a controller gives it. A real program that fails ends the wait.
+    async fn wait_until_ready(&self, server: SocketAddr, needs_account: bool) {
+        let (world, real) = (self.world, self.real.clone());
+        let deadline = world.now() + READY_MAX;
+        let path = match needs_account {
             true => "/api/v1/namespaces/default/serviceaccounts/default",
             false => "/api/v1/namespaces/default",
         };
         let probe = self.world.start(CONTROL_PLANE, "readiness-probe", move |env| async move {
             let user = Identity::User("system:readiness-probe".to_owned());
             let client = Client::new(&env, "readiness-probe", server, user);
-            while client.get(path).await.is_err() {
+            while let Err(error) = client.get(path).await {
+                if let Some(real) =
+                    real.as_ref().filter(|it| it.failure().is_some() || world.now() > deadline)
+                {
+                    real.fail(format!("the real control plane is not ready after 2 min: {error}"));
+                    break;
+                }
                 sleep(READY_INTERVAL).await;
             }
             Ok(())

@@ -16,8 +16,10 @@ mod deployed;
 mod executable;
 #[cfg(feature = "kube")]
 mod kube_client;
+mod kubernetes;
 mod operator;
 mod program;
+mod real_plane;
 mod search;
 mod seeds;
 mod service;
@@ -44,15 +46,17 @@ pub use http;
 pub use hyper::body;
 #[cfg(feature = "kube")]
 pub use kube_client::kube_client;
+#[doc(hidden)]
+pub use kubernetes::Kubernetes;
 #[cfg(feature = "kube")]
 pub use operator::operator;
 pub use operator::{Connections, Manifests, Objects, Operator, OperatorTest, operator_with};
 pub use program::{ProgramTest, Programs, Servers, programs};
+#[doc(hidden)]
+pub use search::{Confirmation, ConfirmationResult, Rounds, Task as RoundTask, Tried};
 pub use search::{
     Coverage, Failure, Findings, Outcome, Passed, Plan, Remedy, Subject, Summary, Test,
 };
-#[doc(hidden)]
-pub use search::{Rounds, Task as RoundTask, Tried};
 pub use service::{ClientSettings, HttpService};
 
 /// The definitions from which the program `anatomy` generates its reference.

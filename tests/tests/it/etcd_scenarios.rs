@@ -231,8 +231,9 @@ fn partitioned_member_deposes_the_leader_only_without_pre_vote() {
     let elections = |outcome: &Outcome| {
         outcome.timeline.iter().filter(|e| e.kind == "etcd.leader" && e.at > 0.0).count()
     };
-    let pre_vote = run("partial-partition", &["etcd=3.4"], None);
+    let pre_vote = run("partial-partition", &["etcd=3.4", "etcd-pre-vote=on"], None);
     assert!(elections(&outcome) > 0, "without pre-vote");
+    assert!(elections(&run("partial-partition", &["etcd=3.4"], None)) > 0, "3.4 needs the flag");
     assert_eq!(elections(&pre_vote), 0, "with pre-vote");
 }
 

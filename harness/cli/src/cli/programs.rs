@@ -22,7 +22,8 @@ pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
 /// Adds the option to a command and its subcommands.
 pub fn with_option(command: clap::Command) -> clap::Command {
     let help = "Run the real program at PATH wherever a command of the scenario says NAME. \
-                `etcd=PATH` replaces the simulated members by a real etcd. Can be repeated";
+                `etcd=PATH` replaces the simulated members by a real etcd, and `kubernetes=FOLDER` \
+                the programs of the masters by those in that folder. Can be repeated";
     let option = Arg::new(OPTION).long(OPTION).value_name("NAME=PATH").action(ArgAction::Append);
     let order = command.get_arguments().find(|it| it.get_id() == "set").map(Arg::get_display_order);
     match order.filter(|_| command.get_name() != "test") {

@@ -42,6 +42,9 @@ const REQUEST: f64 = 0.7e-3;
 const PROGRAM: f64 = 10e-3;
 const MEMBER_REQUEST: f64 = 1e-3;
 const COMMAND: f64 = 30e-3;
+/// The same for the start of a master with real programs, and for each of its seconds.
+const MASTER_START: f64 = 6.0;
+const MASTER: f64 = 30e-3;
 /// The seconds for which real programs run before and after the acts.
 const AROUND_THE_ACTS: f64 = 30.0;
 
@@ -80,6 +83,8 @@ impl RunCost {
             (f64::from(members) + servers as f64) * PROGRAM * (simulated + AROUND_THE_ACTS)
                 + f64::from(members) * MEMBER_REQUEST * requests
                 + started.map(|it| it.rate).sum::<f64>() * COMMAND * simulated;
+        let masters = scenario.real_kubernetes(settings).map_or(0, |_| scenario.cluster.apiservers);
+        let programs = programs + f64::from(masters) * (MASTER_START + MASTER * simulated);
         RunCost {
             seconds: programs + machines * simulated + REQUEST * requests,
             requests,

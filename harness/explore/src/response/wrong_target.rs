@@ -69,6 +69,7 @@ impl StepTarget<'_> {
             ResolvedTarget::All
             | ResolvedTarget::AllMembers
             | ResolvedTarget::LoadBalancer
+            | ResolvedTarget::Holder(_)
             | ResolvedTarget::Machines(..)
             | ResolvedTarget::Programs(..)
             | ResolvedTarget::Several(_) => return None,
@@ -117,7 +118,9 @@ impl StepTarget<'_> {
                 }]
             }
             ResolvedTarget::Several(targets) => targets.first().cloned().into_iter().collect(),
-            ResolvedTarget::LoadBalancer | ResolvedTarget::Named(_) => Vec::new(),
+            ResolvedTarget::LoadBalancer | ResolvedTarget::Named(_) | ResolvedTarget::Holder(_) => {
+                Vec::new()
+            }
             ResolvedTarget::Programs(programs, on) => {
                 let first = ResolvedTarget::Machine(programs.machine_kind(), 1);
                 let other = if *on == ResolvedTarget::All { first } else { ResolvedTarget::All };

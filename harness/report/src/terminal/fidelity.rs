@@ -8,20 +8,31 @@ use harness_scenario::{Scenario, escape};
 /// Renders the page.
 #[doc(hidden)]
 pub fn fidelity_table(scenario: &Scenario, compared: &[u64], rows: &[Row]) -> String {
+    fidelity_table_of("etcd", scenario, compared, rows)
+}
+
+/// As [`fidelity_table`], for any part of the system.
+#[doc(hidden)]
+pub fn fidelity_table_of(
+    part: &str,
+    scenario: &Scenario,
+    compared: &[u64],
+    rows: &[Row],
+) -> String {
     let (name, different) =
         (escape::terminal(&scenario.name), rows.iter().filter(|it| !it.agrees).count());
     let mut page = match different {
         0 => format!(
-            "{name}: the simulated etcd and the real one agree in all {} observations\n",
+            "{name}: the simulated {part} and the real one agree in all {} observations\n",
             rows.len()
         ),
         _ => format!(
-            "{name}: the simulated etcd and the real one differ in {different} of {} observations\n",
+            "{name}: the simulated {part} and the real one differ in {different} of {} observations\n",
             rows.len()
         ),
     };
-    let method = "Results agree if both sides have one in common. Times agree if their ranges are at most 1 s apart \
-                  for an election, and 10 s for requests.";
+    let method = "Results agree if both sides have the same ones. Times agree if the median of each side is at most \
+                  1 s from the range of the other for an election, and 10 s for requests.";
     note(&mut page, &format!("seeds {}. {method}", seeds(compared)));
     let mut table = Table::new(&["observation", "simulated", "real", ""]);
     for Row { what, sides: [model, real], agrees } in rows {

@@ -30,6 +30,8 @@ pub use comparison::comparison;
 pub use cutsets::cut_sets;
 pub use explanation::explained;
 pub use fidelity::fidelity_table;
+#[doc(hidden)]
+pub use fidelity::fidelity_table_of;
 pub use fuzz::{fuzz_results, lasting_results};
 pub use odds::odds;
 pub use recovery_map::recovery_maps;

@@ -442,9 +442,10 @@ fn rare_event(written: &file::RareEvent, file: &File) -> Result<RareEvent, Probl
     if written.lost_quota.get_ref().is_empty() {
         return Err(problem(written.lost_quota.span(), "`lost-quota` needs at least one resource"));
     }
-    distinct("the resource", written.lost_quota.get_ref().iter())?;
+    distinct("the resource", written.lost_quota.get_ref().iter().chain(&written.with_first_proxy))?;
     Ok(RareEvent {
         act: written.act.get_ref().clone(),
+        with_first_proxy: written.with_first_proxy.iter().map(|it| it.get_ref().clone()).collect(),
         lost_quota: written
             .lost_quota
             .get_ref()

@@ -87,7 +87,7 @@ fn check(
         Some(ResolvedTarget::Programs(_, on)) => {
             return check(&on.to_string(), Reach::Machine, span, inventory);
         }
-        Some(ResolvedTarget::AllMasters) => has("master", 1),
+        Some(ResolvedTarget::AllMasters | ResolvedTarget::Holder(_)) => has("master", 1),
         Some(ResolvedTarget::AllNodes) => has("node", 1),
         Some(ResolvedTarget::LoadBalancer) if reach != Reach::Path && has("master", 1) => {
             let message = "`load-balancer` is a service of the cloud provider, not a machine: only \
@@ -117,7 +117,7 @@ fn unknown_target(text: &str, span: Range<usize>, inventory: &Inventory) -> Prob
     let mut help = format!("machines: {machines}; {zones}");
     if inventory.system == SystemKind::KUBERNETES {
         help += "; programs, also with \"on MACHINES\": apiservers, controller-managers, schedulers, \
-                 kubelets, proxies, pods, service NAME, pod NAME";
+                 kubelets, proxies, pods, service NAME, pod NAME; the holder of NAMESPACE/LEASE";
     }
     let message = format!("the target `{text}` does not exist; allowed: {forms}");
     Problem { span, message, help: Some(help) }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::checks;
 use super::commands::Commands;
 use super::connections::Program;
+use super::definitions::Definitions;
 use super::deletions::Deletions;
 use super::end_state::{Difference, EndState};
 use super::excuses::Witnesses;
@@ -34,8 +35,10 @@ pub struct Operator {
     pub(crate) replicas: u8,
     pub(crate) nodes: u8,
     pub(crate) client: ClientSettings,
-    pub(crate) installed: Manifests,
+    pub(crate) installed: Arc<Manifests>,
     pub(crate) account: Option<Account>,
+    /// Whether it may do everything, whatever accounts the manifests have.
+    pub(crate) is_administrator: bool,
     pub(crate) webhooks: Option<webhooks::Handler>,
     pub(crate) outside: Vec<Outside>,
     pub(crate) workload: Vec<Step>,
@@ -90,6 +93,8 @@ pub struct Expected {
     pub(crate) revised: Rewritten,
     #[serde(skip)]
     pub(crate) witnesses: Witnesses,
+    #[serde(skip)]
+    pub(crate) definitions: Definitions,
     /// The signs that the program does not do its work.
     pub(crate) doubts: Vec<Doubt>,
     pub(crate) permissions: Vec<Permission>,
@@ -154,8 +159,9 @@ impl Operator {
             replicas: 1,
             nodes: 0,
             client: ClientSettings::kube(5),
-            installed: Manifests::default(),
+            installed: Arc::default(),
             account: None,
+            is_administrator: false,
             webhooks: None,
             outside: Vec::new(),
             workload: Vec::new(),
@@ -189,6 +195,9 @@ impl Operator {
 
     /// Returns the service account of the operator; `None` if it may do everything.
     pub(crate) fn account(&self) -> Result<Option<Account>, String> {
+        if self.is_administrator && self.account.is_none() {
+            return Ok(None);
+        }
         self.account
             .clone()
             .map_or_else(|| installer::find_account(&self.installed.objects), |it| Ok(Some(it)))

@@ -441,6 +441,7 @@ pub(crate) fn find_breakdown(stage: &Stage) -> Option<Violation> {
         }
         _ => Some(format!("{name} has ended")),
     });
+    let ended = ended.or_else(|| stage.injector.cluster().failure());
     (stage.replicas.unsupported())
         .or_else(|| ended.map(|why| Violation::new(HOST, why, Vec::new())))
         .or_else(|| stage.mirror.lock().violation.clone().filter(|it| it.check == HOST))

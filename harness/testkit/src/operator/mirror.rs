@@ -19,11 +19,12 @@ use super::objects::{OUTSIDE, Objects, Stored, key_of, without_group};
 use crate::search::{Entry, HOST, Violation};
 
 /// The first key of the objects in etcd, and the first one after them ('0' follows '/').
-const PREFIX: &str = "/registry/";
-const PREFIX_END: &str = "/registry0";
+pub(crate) const PREFIX: &str = "/registry/";
+pub(crate) const PREFIX_END: &str = "/registry0";
 
-/// Resources that report what happened, not what should exist.
-const REPORTS: [&str; 3] = ["events/", "leases/", "controllerrevisions/"];
+/// Resources that report what happened, not what should exist. The last two are records of a real apiserver.
+const REPORTS: [&str; 5] =
+    ["events/", "leases/", "controllerrevisions/", "masterleases/", "ranges/"];
 
 /// A check of a test that looks at all objects at once.
 pub(crate) type ObjectCheck = Arc<dyn Fn(&Objects) -> Result<(), CheckError> + Send + Sync>;

@@ -16,6 +16,7 @@ mod checks;
 mod commands;
 mod connections;
 mod controls;
+mod definitions;
 mod deletions;
 mod director;
 mod end_state;

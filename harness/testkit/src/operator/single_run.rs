@@ -78,10 +78,11 @@ pub(crate) fn run(
         Err(why) => return failure(Violation::new(HOST, why, Vec::new())),
     };
     let config = stage::machines(case).fold(config, ClusterConfig::machine);
+    let stored = expected.definitions.get(&case.installed.objects, &settings.cluster);
     let own = (Arc::new(case.clone()), settings.clone(), schedule.clone(), expected.clone());
     let report = config.run(settings.seed, move |cluster| async move {
         let (case, settings, schedule, expected) = own;
-        match Stage::new(case, cluster, &schedule).await {
+        match Stage::new(case, cluster, &schedule, &stored).await {
             Ok(stage) => direct(&stage, &settings, &expected, purpose, &schedule).await,
             Err(violation) => failure(violation),
         }

@@ -81,8 +81,8 @@ impl<C: Subject> Test<C> {
         self
     }
 
-    /// Injects only these kinds of faults. Default: for operators, all except `dropped-connections` and
-    /// `changed-child`.
+    /// Injects only these kinds of faults. Default: for operators, all except `dropped-connections`,
+    /// `changed-child` and `lagging-watch`.
     ///
     /// `dropped-connections` drops the connections of the program without a reset, as a router does that has
     /// lost its state. The default client of `kube` 5 then waits forever for an answer, so an operator passes

@@ -419,7 +419,9 @@ impl Messages {
             Some(Fault::ExpiredWatch) => {
                 return Some((Ok(Frame::data(self.call.protocol.expiry()?)), None));
             }
-            Some(Fault::DelayedWatch) => injector.delay_watch().await,
+            Some(fault @ (Fault::DelayedWatch | Fault::LaggingWatch)) => {
+                injector.delay_watch(fault).await
+            }
             Some(fault) => _ = injector.begin(fault, self.sender.replica),
             None => {}
         }

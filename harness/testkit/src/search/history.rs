@@ -125,6 +125,11 @@ impl Entry {
         self.moment == *moment || self.alias.as_ref() == Some(moment)
     }
 
+    /// As [`Moment::fits`], with or without the name of its program.
+    pub(crate) fn fits(&self, pattern: &Moment) -> bool {
+        [&self.moment].into_iter().chain(&self.alias).any(|it| it.fits(pattern))
+    }
+
     /// Returns the request, unless this is an event.
     pub(crate) fn request(&self) -> Option<&Request> {
         match &self.kind {
@@ -142,7 +147,9 @@ impl Entry {
     pub(crate) fn faults(&self) -> Vec<Fault> {
         use Fault::*;
         match self.kind {
-            Kind::Event { .. } => return vec![ClosedWatch, DelayedWatch, ExpiredWatch, StaleCache],
+            Kind::Event { .. } => {
+                return vec![ClosedWatch, DelayedWatch, ExpiredWatch, StaleCache, LaggingWatch];
+            }
             Kind::User => return vec![Downtime, StaleCache, Partition],
             Kind::Request(_) => {}
         }
@@ -248,10 +255,16 @@ impl History {
             Moment { program, verb: verb.to_owned(), object: object.clone(), number: *number }
         };
         let (moment, alias) = (count(None), program.map(|it| count(Some(it))));
-        let due = self
-            .pending
-            .iter()
-            .position(|it| it.moment == moment || alias.as_ref() == Some(&it.moment));
+        let is_due = |wanted: &Moment| {
+            let mut names = [&moment].into_iter().chain(&alias);
+            match wanted.object.contains('*') && names.clone().any(|it| it.fits(wanted)) {
+                true => {
+                    self.entries.iter().filter(|it| it.fits(wanted)).count() + 1 == wanted.number
+                }
+                false => names.any(|it| it == wanted),
+            }
+        };
+        let due = self.pending.iter().position(|it| is_due(&it.moment));
         let fault = due.map(|index| self.pending.remove(index).fault);
         self.entries.push(Entry {
             moment,

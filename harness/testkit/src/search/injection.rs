@@ -30,6 +30,15 @@ impl Moment {
     }
 }
 
+impl Moment {
+    /// Returns whether it is one of the moments that `pattern` counts. In the object of a pattern, `*` stands for the
+    /// generated parts of a name.
+    pub(crate) fn fits(&self, pattern: &Moment) -> bool {
+        (&self.program, &self.verb) == (&pattern.program, &pattern.verb)
+            && crate::text::without_random(&self.object) == pattern.object
+    }
+}
+
 impl fmt::Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.program.iter().try_for_each(|program| write!(f, "{program}:"))?;
@@ -191,6 +200,9 @@ faults! {
     LostNode "lost-node" "the node of a pod is lost for 7 min after {}",
     /// The apiserver cannot reach the program's webhooks for 1 min.
     WebhookOutage "webhook-outage" "the webhooks are down for 1 min, beginning with {}",
+    /// The event and those after it arrive 6 min late. The controllers of Kubernetes wait only 5 min for the events
+    /// of their own writes.
+    LaggingWatch "lagging-watch" "the watch delivers {} 6 min late",
 }
 
 impl Fault {
@@ -218,7 +230,7 @@ impl Fault {
 
     /// Whether a watch delivers its events late.
     pub fn delays_events(self) -> bool {
-        self == Fault::DelayedWatch
+        matches!(self, Fault::DelayedWatch | Fault::LaggingWatch)
     }
 
     /// Whether the connection closes between a write and its answer.

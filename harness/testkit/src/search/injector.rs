@@ -24,6 +24,8 @@ pub(crate) const SECOND_CONTROL_PLANE: &str = "control-plane-2";
 pub(super) const PARTITION: Duration = Duration::from_secs(120);
 /// The delay of [`Fault::DelayedWatch`].
 const WATCH_DELAY: Duration = Duration::from_secs(30);
+/// The delay of [`Fault::LaggingWatch`]: longer than `ExpectationsTimeout` in `pkg/controller` of Kubernetes.
+const WATCH_LAG: Duration = Duration::from_secs(360);
 /// The pause of [`Fault::ApiserverRestart`].
 const APISERVER_RESTART: Duration = Duration::from_secs(5);
 /// The duration of the other faults. It is longer than the lease of a leader, usually 15 s.
@@ -159,9 +161,10 @@ impl Injector {
     }
 
     /// Delays the events of a watch.
-    pub async fn delay_watch(&self) {
-        self.extend(WATCH_DELAY);
-        sleep(WATCH_DELAY).await;
+    pub async fn delay_watch(&self, fault: Fault) {
+        let delay = if fault == Fault::LaggingWatch { WATCH_LAG } else { WATCH_DELAY };
+        self.extend(delay);
+        sleep(delay).await;
     }
 
     /// Starts a fault of the machines or processes, at a moment that concerns `replica`. Returns whether it has an

@@ -29,7 +29,7 @@ enum Lane {
     Others,
 }
 
-/// Most bugs lie between two writes, so a search begins with three kills.
+/// Most bugs lie between two writes, so a search begins with three kills, in the order of their writes.
 const FIRST: [Lane; 3] = [Lane::Kills; 3];
 const TURNS: [Lane; 15] = {
     use Lane::*;
@@ -192,6 +192,7 @@ impl Opening<'_> {
         let weigh = |(index, it): (usize, &Candidate<'_>)| {
             self.offers[index].contains(&fault).then_some(())?;
             let (struck, rank) = (self.ids.get(&it.id), it.rank(fault, last));
+            let rank = rank.max(usize::from(fault == Kill && self.chosen.len() < FIRST.len()));
             let is_repeated = struck.is_some_and(|all| all.contains(&own));
             let similar = self.classes.get(&(own, it.class)).copied().unwrap_or(0);
             let is_write = it.entry.request().is_some_and(|it| it.is_write);
@@ -292,7 +293,7 @@ mod tests {
                 history.add(Duration::from_secs(second), Sender::default(), verb, object, kind);
             history.entries[index].changes = (is_write && object != "same").then(BTreeMap::new);
         }
-        let of_events = [ClosedWatch, DelayedWatch, ExpiredWatch, StaleCache];
+        let of_events = [ClosedWatch, DelayedWatch, ExpiredWatch, StaleCache, LaggingWatch];
         let offer = |entry: &Entry| match entry.is_accepted_write() {
             true => Fault::ALL.iter().copied().filter(|it| !of_events.contains(it)).collect(),
             false => entry.faults(),
@@ -324,8 +325,8 @@ mod tests {
             "GET c/d, USER-PATCH t/d/a, PUT same, POST c/d/r, USER-DELETE t/d/a, DELETE c/d/r";
         let all = opening(&Vec::from_iter(moments.split(", ").map(str::to_owned)));
         let expected = [
-            "kill@DELETE c/d/r",
             "kill@POST c/d/r",
+            "kill@DELETE c/d/r",
             "server-error@DELETE c/d/r",
             "downtime@USER-DELETE t/d/a",
         ];

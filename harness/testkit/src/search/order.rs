@@ -25,7 +25,7 @@ fn interval(fault: Fault) -> usize {
     use Fault::*;
     match fault {
         ServerError => 1,
-        ExpiredLease | DelayedWatch | ResourceOutage | Downtime => 2,
+        ExpiredLease | DelayedWatch | LaggingWatch | ResourceOutage | Downtime => 2,
         Kill | LostAnswer | StaleCache | SecondReplica | ExpiredWatch | Partition => 3,
         Pause | Conflict | SlowClock | DeletedChild | ReplacedChild | ChangedChild => 4,
         DroppedConnections | GroupOutage | BrokenGroup | ErrorAfterWrite | Terminate => 6,

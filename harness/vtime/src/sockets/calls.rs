@@ -305,7 +305,10 @@ impl Stack {
         (socket.local, socket.peer) = (Some(from), Some(to));
         socket.attempt = Some(if is_blocking { Attempt::Blocking } else { Attempt::InProgress });
         let directory = self.network.directory.clone();
-        let result = if self.is_local(to.ip()) {
+        let is_within = |ip: std::net::IpAddr| {
+            ip.is_loopback() || self.is_local(ip) && !directory.has_shared_addresses()
+        };
+        let result = if is_within(to.ip()) {
             self.connect_within(from, to)
         } else if self.is_name_server(to, None) {
             let [client, server] = local::pair(from, to);
@@ -313,7 +316,7 @@ impl Stack {
             Ok(client)
         } else {
             match directory.route(self.ip, to) {
-                Some(target) if self.is_local(target.ip()) => self.connect_within(from, target),
+                Some(target) if is_within(target.ip()) => self.connect_within(from, target),
                 Some(target) => {
                     net::send(&request.theirs, &self.buffer[..FILLER], AT_ONCE)?;
                     let env = self.env.clone();

@@ -62,6 +62,13 @@ pub trait Directory: Send + Sync + 'static {
     ) -> Option<SocketAddr> {
         former.or_else(|| self.route(from, to))
     }
+
+    /// Whether several interfaces have one address, as the processes of a machine do. A connection to the own address
+    /// then leaves its interface.
+    #[doc(hidden)]
+    fn has_shared_addresses(&self) -> bool {
+        false
+    }
 }
 
 /// What all programs of a run share. Clones are the same network.

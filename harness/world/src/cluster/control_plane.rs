@@ -139,6 +139,12 @@ impl ControlPlane {
         ControlPlane { masters, versions, keys }
     }
 
+    /// Returns the control plane of masters whose programs have one release.
+    pub(crate) fn of_masters(masters: Vec<SupervisedMachine>, keys: Arc<Lock<Keys>>) -> Self {
+        let versions = masters.iter().map(|_| Arc::new(Lock::new(Version::V1_35))).collect();
+        ControlPlane { masters, versions, keys }
+    }
+
     /// Changes keys for the next start of each program. Returns the settings before and after.
     pub(crate) fn configure(
         &self,

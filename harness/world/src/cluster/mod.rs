@@ -6,4 +6,6 @@ pub mod control_plane;
 pub mod downtimes;
 pub mod etcd;
 pub mod etcd_clients;
+pub(crate) mod leases;
 pub mod nodes;
+pub(crate) mod real_masters;

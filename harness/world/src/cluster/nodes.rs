@@ -38,7 +38,7 @@ pub fn start(
     images: &Arc<Images>,
     version: Version,
 ) -> Vec<SupervisedMachine> {
-    Workers::start(world, topology, images, version, None).machines
+    Workers::start(world, topology, images, version, None, false).machines
 }
 
 /// The workers, with the spare ones at the end.
@@ -54,9 +54,20 @@ pub(crate) struct Workers {
 }
 
 /// Returns the capacity that a kubelet reports.
-fn capacity(nodes: &Nodes) -> Value {
+fn capacity(nodes: &Nodes, has_storage: bool) -> Value {
     let mut resources = template::resources(Some(nodes.cpu), Some(nodes.memory));
     resources.insert("pods".to_owned(), "110".into());
+    resources.extend(
+        has_storage
+            .then(|| ("ephemeral-storage".to_owned(), nodes.ephemeral_storage.to_string().into())),
+    );
+    json!({ "capacity": resources, "allocatable": resources })
+}
+
+/// Returns a capacity into which every pod fits. The real scheduler places none on a node that reports no capacity.
+fn ample_capacity() -> Value {
+    let resources =
+        json!({ "cpu": "100000", "memory": "1Pi", "ephemeral-storage": "1Pi", "pods": "1000" });
     json!({ "capacity": resources, "allocatable": resources })
 }
 
@@ -67,6 +78,7 @@ impl Workers {
         images: &Arc<Images>,
         version: Version,
         programs: Option<&harness_containers::Runtime>,
+        has_real_scheduler: bool,
     ) -> Self {
         let mut workers = Workers {
             machines: Vec::new(),
@@ -76,6 +88,8 @@ impl Workers {
             versions: Vec::new(),
             joined: Lock::default(),
         };
+        // A scenario that never mentions it has the same runs as before workers had any.
+        let has_storage = images.scenario.source.contains("ephemeral-storage");
         for worker in &topology.workers {
             let installed = Arc::new(Lock::new(version));
             workers.versions.push(installed.clone());
@@ -103,7 +117,12 @@ impl Workers {
                 node: worker.host.name.clone(),
                 zone: worker.host.zone.clone(),
                 labels: BTreeMap::new(),
-                status: topology.nodes.as_ref().map_or(Value::Null, capacity),
+                status: topology
+                    .nodes
+                    .as_ref()
+                    .map(|it| capacity(it, has_storage))
+                    .or(has_real_scheduler.then(ample_capacity))
+                    .unwrap_or_default(),
                 has_token_secrets: version < Version::V1_35,
                 server: topology.api(),
                 pod_ips: Vec::new(),

@@ -114,7 +114,14 @@ fn flags(config: &Config) -> Vec<String> {
         ("snapshot-count", config.snapshot_count.to_string()),
     ];
     let quota = config.quota_bytes.map(|bytes| ("quota-backend-bytes", bytes.to_string()));
-    flags.into_iter().chain(quota).map(|(name, value)| format!("--{name}={value}")).collect()
+    // Without the flag, a release keeps its own default.
+    let pre_vote = config.pre_vote.then(|| ("pre-vote", "true".to_owned()));
+    flags
+        .into_iter()
+        .chain(quota)
+        .chain(pre_vote)
+        .map(|(name, value)| format!("--{name}={value}"))
+        .collect()
 }
 
 #[test]

@@ -92,7 +92,9 @@ impl ImagePrograms {
     ) -> Result<(Self, UnboundedReceiver<Notice>), String> {
         let ((runtime, notices), api) = (Runtime::new(world, images)?, topology.api());
         let secure = topology.api_balancer.port(port::APISERVER_TLS);
-        topology.masters.iter().for_each(|it| runtime.redirect(it.port(port::APISERVER), secure));
+        for port in [port::APISERVER, harness_containers::control_plane::SECURE_PORT] {
+            topology.masters.iter().for_each(|it| runtime.redirect(it.port(port), secure));
+        }
         let services = runtime.clone();
         world.start(&topology.office.name, "services", move |env| async move {
             services.follow_services(env, api).await;

@@ -13,8 +13,9 @@ use mini_apiserver::controllers::{LeaderLock, RateLimit};
 use mini_etcd::server;
 use tokio::time::sleep;
 
-use super::director::{DirectorState, end_scenario, run_acts};
+use super::director::{DirectorState, end_scenario, run_acts, start_warm_up_rules};
 use super::outcome::SimulatedRun;
+use super::race::DirectedRace;
 use crate::base::topology::{Topology, port};
 use crate::cluster::balancer::{self, Backends};
 use crate::cluster::control_plane::{self, ControlPlane};
@@ -99,6 +100,9 @@ async fn run_cluster(
     let mut cluster = Description::new(address).release(version).etcd_servers(listed);
     cluster.apiserver.etcd_client = generation;
     etcd_clients::configure(&mut cluster.apiserver, request, &certificates);
+    let directed =
+        scenario.directed_race(settings).map(|event| (event, mini_etcd::client::Race::default()));
+    cluster.apiserver.etcd_settings.race = directed.as_ref().map(|(_, race)| race.clone());
     let config = control_plane::Config {
         apiserver: cluster.apiserver,
         leader_lock: match settings.level("leader-lock") {
@@ -124,7 +128,7 @@ async fn run_cluster(
     };
     let applications = Arc::new(generated_objects::applications_with(scenario, settings));
     let backends = balance(world, &topology, &applications);
-    let apiservers = Apiservers { units: control_plane.apiservers(), backends };
+    let apiservers = Apiservers { units: control_plane.apiservers(), backends: backends.clone() };
     let images = Arc::new(Images::new(&topology, scenario, &applications));
     if scenario.has_database() {
         external.start_database(world, &topology);
@@ -166,6 +170,12 @@ async fn run_cluster(
         images,
         external: external.clone(),
     };
+    let runner = StepRunner::new(world, &topology.office.name, scenario.calendar);
+    let staff = {
+        let context = context.clone();
+        move |env, actor: &str| staff::ClusterStaff::new(env, context.clone(), actor)
+    };
+    start_warm_up_rules(request, &runner, &staff);
     context.deploy_bank(&mesh).await?;
     programs
         .map_or(Ok(()), |programs| programs.check_used(scenario))
@@ -177,13 +187,17 @@ async fn run_cluster(
     }
     sleep(SETTLE_TIME).await;
 
-    let runner = StepRunner::new(world, &topology.office.name, scenario.calendar);
-    let staff = {
-        let context = context.clone();
-        move |env, actor: &str| staff::ClusterStaff::new(env, context.clone(), actor)
-    };
     let downtimes = Downtimes::watch(world, etcd, leaders, Some(apiservers));
-    let state = run_acts(request, &runner, &context.faults, &external.history.samples, staff).await;
+    let race =
+        directed.map(|(event, race)| DirectedRace { race, event, context: &context, backends });
+    let state = run_acts(
+        request,
+        &runner,
+        (&context.faults, race.as_ref()),
+        &external.history.samples,
+        staff,
+    )
+    .await;
     external.drain_requests().await;
     let state = end_scenario(state, &runner, &downtimes, &context.faults);
     if state.complete && scenario.has_database() {

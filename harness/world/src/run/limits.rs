@@ -36,6 +36,7 @@ pub fn check_capacity(scenario: &Scenario, settings: &Settings) -> Result<(), St
     if scenario.world == SystemKind::STANDALONE {
         return Ok(());
     }
+    crate::programs::kubernetes::check(scenario, settings)?;
     let workers = settings.number("workers") as usize;
     let applications = generated_objects::as_deployed(
         scenario,

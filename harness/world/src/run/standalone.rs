@@ -89,10 +89,11 @@ pub(crate) async fn run(
     let (downtimes, samples) = (context.as_ref().map(watch).unwrap_or_default(), &history.samples);
     let state = if let Some(context) = context.clone() {
         let staff = move |env, _: &str| EtcdStaff { env, context: context.clone() };
-        run_acts(request, &runner, &faults, samples, staff).await
+        run_acts(request, &runner, (&faults, None), samples, staff).await
     } else {
         let own = faults.clone();
-        run_acts(request, &runner, &faults, samples, move |_, _| MachineStaff(own.clone())).await
+        run_acts(request, &runner, (&faults, None), samples, move |_, _| MachineStaff(own.clone()))
+            .await
     };
     sleep(scenario.workload.patience).await;
     let state = end_scenario(state, &runner, &downtimes, &faults);

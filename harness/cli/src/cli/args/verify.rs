@@ -23,10 +23,13 @@ pub struct VerifyArgs {
     #[arg(long, value_name = "N|A..B", conflicts_with_all = ["scenario", "set", "then", "until"],
           value_parser = value_parsers::count_or_range)]
     pub random: Option<Range<u64>>,
-    /// Compare the simulated etcd with the real one at PATH: run each seed on both, and show what
-    /// the clients saw
-    #[arg(long, value_name = "etcd=PATH", conflicts_with = "random")]
+    /// Compare a simulated part with the real one, given as `etcd=PATH` or `kubernetes=FOLDER`: run
+    /// each seed on both, and show what the clients saw
+    #[arg(long, value_name = "NAME=PATH", conflicts_with = "random")]
     pub against: Option<String>,
+    /// Check only the stories of planted steps, and also save the scenarios of the incomplete ones
+    #[arg(long, requires = "random")]
+    pub stories: bool,
     /// The folder in which random scenarios that break a law are saved
     #[arg(long, value_name = "DIR", default_value = ".anatomy/laws", requires = "random")]
     pub out: PathBuf,

@@ -39,6 +39,12 @@ pub struct TestArgs {
     /// image that no other --image names. Can be repeated
     #[arg(long, value_name = "[NAME=]COMMAND", value_parser = Image::parse)]
     image: Vec<Image>,
+    /// Use a real program of Kubernetes 1.33 or newer in place of the simulated one. NAME is
+    /// `kube-controller-manager` or `kube-scheduler`, and flags can follow the PATH. Without an
+    /// operator, that program is tested. `kubernetes=FOLDER` replaces the apiserver too, and with
+    /// --replay says whether the finding is confirmed. Can be repeated
+    #[arg(long, value_name = "NAME=PATH")]
+    program: Vec<String>,
     /// A file with the settings of the test. Options add to its lists and replace its other values
     /// [default: anatomy.toml, if it exists]
     #[arg(long, value_name = "FILE")]
@@ -72,7 +78,7 @@ pub struct TestArgs {
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout, help_heading = TEST)]
     max_time: Option<Duration>,
     /// Inject only these kinds of faults, such as `kill,lost-answer` [default: all except
-    /// dropped-connections and changed-child]
+    /// dropped-connections, changed-child and lagging-watch]
     #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = TEST)]
     faults: Option<Vec<String>>,
     /// Inject these kinds of faults in addition to the default ones
@@ -86,7 +92,7 @@ pub struct TestArgs {
     #[arg(long, value_name = "N", help_heading = TEST)]
     replicas: Option<u8>,
     /// Number of nodes in the cluster, up to 100; without nodes, pods stay pending [default: 0, or
-    /// 3 with --image]
+    /// 3 with --image, or 2 in a test of Kubernetes]
     #[arg(long, value_name = "N", help_heading = TEST)]
     nodes: Option<u8>,
     /// Leave out the cluster's own controllers, to test a program that replaces
@@ -199,6 +205,7 @@ impl TestArgs {
         Settings {
             command: self.command.clone(),
             image: self.image.clone(),
+            program: self.program.clone(),
             date: self.date,
             install: self.install.clone(),
             workload: self.workload.0.clone(),

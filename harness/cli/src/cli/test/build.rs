@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anatomy::{Executable, Image, Manifests, OperatorTest, StandIn, WallTime};
+use anatomy::{Executable, Image, Kubernetes, Manifests, OperatorTest, StandIn, WallTime};
 
 use super::settings::{STANDARD_STREAM, Settings, Step};
 
@@ -14,20 +14,30 @@ const NODES_MAX: u8 = 100;
 /// Returns the test, and a warning if its program has no namespaces. `input` is the content of standard input.
 pub fn build(
     settings: &Settings,
+    kubernetes: &Kubernetes,
     accepted_file: &Path,
     input: &[u8],
 ) -> Result<(OperatorTest, Option<String>), String> {
-    let (test, warning) = match settings.image.is_empty() {
-        true => {
-            let executable = executable(settings)?;
-            let warning = executable.check()?;
-            (anatomy::executable(executable), warning)
-        }
-        false => (anatomy::deployed(images(settings)?), None),
-    };
     let read = |path: &Path| match path == Path::new(STANDARD_STREAM) {
         true => Manifests::parse("standard input", input),
         false => Manifests::read(path),
+    };
+    let (test, warning) = match settings.image.is_empty() {
+        _ if settings.without_controllers && !settings.program.is_empty() => {
+            return Err(
+                "--program does not go with --without-controllers: it leaves out what it replaces"
+                    .to_owned(),
+            );
+        }
+        _ if !settings.has_operator() && !settings.program.is_empty() => {
+            (test_of_kubernetes(settings, kubernetes, read)?, None)
+        }
+        true => {
+            let executable = executable(settings)?;
+            let warning = executable.check()?;
+            (kubernetes.beside(anatomy::executable(executable)), warning)
+        }
+        false => (kubernetes.beside(anatomy::deployed(images(settings)?)), None),
     };
     let mut test = test.name(settings.name()).accepted_file(accepted_file);
     test.check_accepted()?;
@@ -93,6 +103,22 @@ pub fn build(
     }
     test.check_images()?;
     Ok((if settings.without_controllers { test.without_controllers() } else { test }, warning))
+}
+
+fn test_of_kubernetes(
+    settings: &Settings,
+    kubernetes: &Kubernetes,
+    read: impl Fn(&Path) -> Result<Manifests, String>,
+) -> Result<OperatorTest, String> {
+    if settings.workload.is_empty() {
+        return Err("a test of Kubernetes needs a workload: give one with --apply".to_owned());
+    }
+    let steps = settings.workload.iter().map(|step| match step {
+        Step::Apply(path) => Ok((read(path)?, false)),
+        Step::Delete(path) => Ok((read(path)?, true)),
+    });
+    let steps = steps.collect::<Result<Vec<_>, String>>()?;
+    kubernetes.test(&steps, settings.replicas.unwrap_or(1), |words| program(settings, words, &None))
 }
 
 fn names(typed: &[String]) -> Vec<String> {

@@ -7,6 +7,7 @@ pub mod args;
 mod build;
 mod interruption;
 pub mod junit;
+mod programs;
 pub mod run;
 pub mod settings;
 mod verdict;

@@ -43,7 +43,15 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     let seed = options.seed;
     let settings = file.unwrap_or_default().with(options);
     let input = read_input(&settings).map_err(CliError::Usage)?;
-    let (mut test, warning) = build(&settings, &accepted_file, &input).map_err(CliError::Usage)?;
+    let kubernetes = super::programs::find(&settings.program).map_err(CliError::Usage)?;
+    let (mut test, warning) =
+        build(&settings, &kubernetes, &accepted_file, &input).map_err(CliError::Usage)?;
+    let confirms = kubernetes.is_whole() && settings.replay.is_some();
+    if args.accept && confirms {
+        return Err(CliError::Usage(
+            "--accept does not go with a confirmation: leave out --program kubernetes".to_owned(),
+        ));
+    }
     if args.accept {
         Replacement::check(&accepted_file)
             .map_err(|it| request::unwritable("--accept", &accepted_file, &it))?;
@@ -60,7 +68,9 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     warning.inspect(|warning| output::print_labelled("warning", warning));
 
     let invocation = Invocation::new(words, seed, settings.standard_inputs() > 0)
-        .with_workload(test.leaves_out_workloads());
+        .with_workload(test.leaves_out_workloads())
+        .with_kubernetes(&kubernetes);
+    test.describe_controllers().inspect(|line| output::print_message(&format!("{line}\n")));
     let outputs = Outputs {
         paths: [args.json.clone(), args.junit.clone(), args.html.clone()],
         name: settings.title() + &args.shard.map(|it| format!(", shard {it}")).unwrap_or_default(),
@@ -78,7 +88,17 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     });
     let progress =
         &*progress.map_err(|it| CliError::Failed(format!("cannot wait for signals: {it}")))?;
+    let mut confirmation = None;
     let findings = match &settings.replay {
+        Some(schedule) if confirms => {
+            let ours = kubernetes.on_model(settings.has_operator());
+            let (model, _) =
+                build(&settings, &ours, &accepted_file, &input).map_err(CliError::Usage)?;
+            let wrong = |error| CliError::Usage(format!("--replay: {error}"));
+            let findings;
+            (findings, confirmation) = test.confirm(&model, schedule).map_err(wrong)?;
+            findings
+        }
         Some(schedule) => test
             .replayed(schedule)
             .map_err(|error| CliError::Usage(format!("--replay: {error}")))?,
@@ -88,7 +108,8 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
                 .run(&test, args.shard)?
         }
     };
-    let verdict = Verdict::new(findings, &invocation, settings.replay.is_some(), args.verbose);
+    let verdict = Verdict::new(findings, &invocation, settings.replay.is_some(), args.verbose)
+        .with_confirmation(confirmation);
     progress.lock().has_ended = true;
     outputs.write(&verdict).map(|()| verdict.exit_status())
 }

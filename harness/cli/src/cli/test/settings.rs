@@ -14,7 +14,8 @@ use crate::cli::value_parsers;
 
 const FORMAT: Format = Format::new("file of test settings", 1);
 /// The keys whose values keep their letter case.
-const FREE_TEXT: [&str; 16] = [
+const FREE_TEXT: [&str; 17] = [
+    "program",
     "cache",
     "image",
     "date",
@@ -51,6 +52,8 @@ tables! {
         pub directory: Option<PathBuf>,
         /// The programs of images, as with `--image`.
         pub image: Vec<Image>,
+        #[serde(deserialize_with = "list")]
+        pub program: Vec<String> => text_or_list(),
         pub date: Option<Date>,
         #[serde(deserialize_with = "list")]
         pub install: Vec<PathBuf> => text_or_list(),
@@ -247,6 +250,7 @@ impl Settings {
         let Some(folder) = path.parent().filter(|folder| *folder != Path::new("")) else {
             return Ok(settings);
         };
+        settings.program.iter_mut().for_each(|it| *it = super::programs::relative_to(folder, it));
         let steps = settings.workload.iter_mut().map(|(Step::Apply(it) | Step::Delete(it))| it);
         let directories = settings.stand_in.iter_mut().map(|it| &mut it.directory);
         let images = settings.image.iter_mut().map(|it| &mut it.directory);
@@ -274,6 +278,7 @@ impl Settings {
             command,
             directory,
             image: [self.image, options.image].concat(),
+            program: [self.program, options.program].concat(),
             date: options.date.or(self.date),
             install: [self.install, options.install].concat(),
             workload: if options.workload.is_empty() { self.workload } else { options.workload },
@@ -327,6 +332,10 @@ impl Settings {
             words => words.join(" "),
         };
         let images = self.image.iter().map(|it| it.command.join(" "));
+        let own = match self.has_operator() {
+            true => own,
+            false => self.program.last().cloned().unwrap_or_default(),
+        };
         let commands: Vec<_> = images.chain([own]).filter(|it| !it.is_empty()).collect();
         let (jobs, through, worker_timeout, cache) = Default::default();
         let (format, schedules, max_time, keep_going) = Default::default();
@@ -339,6 +348,11 @@ impl Settings {
         let text: String = given.map(|(key, value)| format!("{key}={value}\n")).collect();
         let hash = xxhash_rust::xxh3::xxh3_64(text.as_bytes());
         format!("{} ({}; {:06x})", commands.join(", "), self.name(), hash >> 40)
+    }
+
+    /// Returns whether it names an operator. Otherwise a program of Kubernetes is tested.
+    pub fn has_operator(&self) -> bool {
+        !self.command.is_empty() || !self.image.is_empty()
     }
 
     /// Returns how many manifests come from standard input.

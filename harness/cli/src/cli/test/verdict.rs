@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anatomy::{Coverage, Failure, Findings, Remedy};
+use anatomy::{Confirmation, ConfirmationResult, Coverage, Failure, Findings, Kubernetes, Remedy};
 use harness_scenario::{Format, escape, format_duration};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -21,6 +21,8 @@ const NOT_REPEATED: [(&str, bool); 9] = [
     ("--json", false),
     ("--junit", false),
 ];
+/// The word for the folder of the real control plane, if none is known.
+const FOLDER: &str = "FOLDER";
 /// Those without any value.
 const FLAGS_NOT_REPEATED: [&str; 3] = ["--keep-going", "--accept", "--verbose"];
 
@@ -46,6 +48,7 @@ pub struct Verdict {
     pub accepted: Vec<Finding>,
     pub text: String,
     pub result: Findings,
+    confirmation: Option<Confirmation>,
     /// The signal that has ended the test.
     pub interrupted: Option<String>,
 }
@@ -68,6 +71,8 @@ struct Json<'a> {
     timeline: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     state: Option<&'a BTreeMap<String, Value>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    confirmation: Option<&'a Confirmation>,
 }
 
 /// A [`Failure`] in the words of the command line.
@@ -87,6 +92,9 @@ pub struct Finding {
     repeatable: bool,
     /// The command that executes the schedule.
     command: String,
+    /// The same on the real control plane, unless the run was there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    confirm_command: Option<String>,
     /// The options that together accept the run.
     remedies: Vec<String>,
     /// Only an accepted finding has one.
@@ -108,6 +116,8 @@ pub struct Invocation {
     has_input: bool,
     /// Whether the manifests have a workload that could run the command.
     has_workload: bool,
+    /// The folder in the command that confirms a finding; `None` if the test has the real control plane.
+    folder: Option<String>,
 }
 
 impl Invocation {
@@ -128,11 +138,27 @@ impl Invocation {
         if !options.iter().any(|word| word.split('=').next() == Some("--seed")) {
             options.extend(seed.map(|seed| format!("--seed={seed}")));
         }
-        Invocation { options, command, has_input, has_workload: false }
+        Invocation { options, command, has_input, has_workload: false, folder: None }
     }
 
     pub fn with_workload(self, has_workload: bool) -> Self {
         Invocation { has_workload, ..self }
+    }
+
+    pub fn with_kubernetes(self, kubernetes: &Kubernetes) -> Self {
+        let folder = kubernetes.folder().map_or(FOLDER.to_owned(), |it| it.display().to_string());
+        Invocation { folder: (!kubernetes.is_whole()).then_some(folder), ..self }
+    }
+
+    /// Returns the command that replays a finding on the real control plane.
+    fn confirm(&self, failure: &Failure) -> Option<String> {
+        let folder = self
+            .folder
+            .as_ref()
+            .filter(|_| !failure.faults().is_empty() && failure.check() != "host")?;
+        let own = ["--replay", &failure.schedule(), "--program", &format!("kubernetes={folder}")]
+            .map(str::to_owned);
+        Some(self.line(self.options.iter().chain(&own).chain(&self.command)))
     }
 
     /// Proposes `--image` for a program that fails at its start.
@@ -169,6 +195,12 @@ impl Finding {
     /// Describes a failure. With `has_all_requests`, the report begins with the whole timeline.
     fn new(failure: &Failure, invocation: &Invocation, has_all_requests: bool) -> Self {
         let command = invocation.replay(&failure.schedule());
+        let confirm_command = invocation.confirm(failure);
+        let confirm = confirm_command.as_ref().map(|line| {
+            let is_known = invocation.folder.as_deref() != Some(FOLDER);
+            let place = if is_known { "" } else { ", whose programs are in FOLDER" };
+            format!("\nconfirm this on the real control plane{place}\n  {line}\n")
+        });
         let timeline =
             has_all_requests.then(|| failure.timeline(false)).filter(|it| !it.is_empty());
         let timeline = timeline.map(|timeline| timeline + "\n").unwrap_or_default();
@@ -187,7 +219,9 @@ impl Finding {
             reason: failure.reason().map(str::to_owned),
             report: timeline
                 + &failure.report(&command, option)
+                + &confirm.unwrap_or_default()
                 + &invocation.advice(failure).unwrap_or_default(),
+            confirm_command,
             command,
             headline: failure.headline(),
             is_mistake: failure.is_mistake(),
@@ -238,7 +272,19 @@ impl Verdict {
             text: text.lines().map(|line| escape::terminal(line) + "\n").collect(),
             result,
             interrupted: None,
+            confirmation: None,
         }
+    }
+
+    /// Ends the text with the result of a replay on the real control plane.
+    pub fn with_confirmation(mut self, confirmation: Option<Confirmation>) -> Self {
+        if let Some(Confirmation { result, text }) = &confirmation {
+            self.text += &format!("\n{}\n", escape::terminal(text));
+            if *result == ConfirmationResult::NotInjected {
+                self.verdict = Kind::Error;
+            }
+        }
+        Verdict { confirmation, ..self }
     }
 
     /// Returns the verdict on a test that a signal has ended.
@@ -256,6 +302,9 @@ impl Verdict {
 
     /// Splits the text before the reason why the test could not run. A timeline or warnings can precede that.
     pub fn split_at_error(&self) -> (&str, &str) {
+        if self.confirmation.is_some() {
+            return self.text.split_at(self.text.trim_end().rfind('\n').map_or(0, |it| it + 1));
+        }
         let finding = self.findings.iter().find(|it| it.is_wrong_use());
         let title = finding.and_then(|it| it.title.lines().next()).map(escape::terminal);
         let start =
@@ -285,6 +334,7 @@ impl Verdict {
             coverage: result.coverage.as_ref(),
             timeline: result.timeline.as_deref(),
             state: result.state.as_ref(),
+            confirmation: self.confirmation.as_ref(),
         };
         serde_json::to_string_pretty(&FORMAT.stamp(&all)).expect("all keys are strings") + "\n"
     }

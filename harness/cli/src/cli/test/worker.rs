@@ -91,7 +91,8 @@ pub fn answer(own_build: &str) -> Result<u8, CliError> {
     std::env::set_current_dir(directory).map_err(|error| {
         CliError::Usage(format!("a worker needs {}: {error}", directory.display()))
     })?;
-    let (test, _) = build(settings, accepted_file, input).map_err(CliError::Usage)?;
+    let kubernetes = super::programs::find(&settings.program).map_err(CliError::Usage)?;
+    let (test, _) = build(settings, &kubernetes, accepted_file, input).map_err(CliError::Usage)?;
     let write = |bytes: &[u8]| {
         let written = std::io::stdout().write_all(bytes).and_then(|()| std::io::stdout().flush());
         written.map_err(|error| CliError::Failed(format!("cannot write the answer: {error}")))

@@ -1,4 +1,4 @@
-//! `anatomy verify --against`: the simulated etcd beside a real one.
+//! `anatomy verify --against`: the simulated etcd or control plane beside a real one.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use super::super::{output, request};
 use harness_explore::fidelity;
 use harness_explore::runs::Execute;
 use harness_report::terminal;
-use harness_scenario::given_programs::{ETCD, PREFIX};
+use harness_scenario::given_programs::{ETCD, KUBERNETES, PREFIX};
 use harness_scenario::{Outcome, Request};
 
 const SEEDS: Range<u64> = 0..5;
@@ -17,13 +17,16 @@ const SEEDS: Range<u64> = 0..5;
 pub fn verify(args: &VerifyArgs, program: &str, spawn: &Execute<'_>) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let model = request::request(&scenario, &args.options, None)?;
-    if program.split_once('=').is_none_or(|(name, _)| name != ETCD)
-        || scenario.has_real_etcd(&model.settings)
-    {
-        return Err(CliError::Usage(format!(
-            "--against {program}: expected {ETCD}=PATH, and no --program {ETCD}"
-        )));
-    }
+    let name = program.split_once('=').map(|(name, _)| name);
+    let part = match name.filter(|name| model.settings.program(name).is_none()) {
+        Some(ETCD) => ETCD,
+        Some(KUBERNETES) => "control plane",
+        _ => {
+            return Err(CliError::Usage(format!(
+                "--against {program}: expected {ETCD}=PATH or {KUBERNETES}=FOLDER, and no --program of that name"
+            )));
+        }
+    };
     let set = args.options.set.iter().cloned().chain([format!("{PREFIX}{program}")]).collect();
     let real = request::request(&scenario, &RunOptions { set, ..args.options.clone() }, None)
         .map_err(|error| CliError::Usage(error.text().replacen("--program", "--against", 1)))?;
@@ -51,7 +54,7 @@ pub fn verify(args: &VerifyArgs, program: &str, spawn: &Execute<'_>) -> Result<u
     });
     args.json.print_summary(
         &serde_json::json!({ "observations": Vec::from_iter(observations) }),
-        || terminal::fidelity_table(&scenario, &Vec::from_iter(seeds), &rows),
+        || terminal::fidelity_table_of(part, &scenario, &Vec::from_iter(seeds), &rows),
     )?;
     Ok(u8::from(rows.iter().any(|row| !row.agrees)))
 }

@@ -31,6 +31,8 @@ const WATCH_TIMEOUT: Duration = Duration::from_secs(45);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two reads.
 const POLL: Duration = Duration::from_secs(1);
+/// The number of last writes after which members that compact each one are no longer compared.
+const ATTEMPTS_MAX: u32 = 5;
 /// The key of the last write.
 const LAST_KEY: &[u8] = b"the-end";
 
@@ -84,39 +86,68 @@ pub async fn run(env: Env, context: StaffContext) -> Result<(), String> {
     }
     let members = context.etcd.members();
     let hosts: Vec<&Host> = members.iter().map(|n| &context.etcd.hosts()[*n]).collect();
+    for attempt in 1.. {
+        let last = match write_last_key(&env, &hosts).await {
+            Ok(last) => last,
+            Err(why) => {
+                let text = format!("a write after all faults ended: {why}");
+                history.record_violation(CONVERGENCE, text, false);
+                break;
+            }
+        };
+        let mut contents = Vec::new();
+        for host in &hosts {
+            contents.push((host.name.as_str(), read_at(&env, host, last).await));
+        }
+        let is_compacted =
+            |(_, content): &(_, Option<Content>)| content.as_ref().is_some_and(|it| !it.is_exact);
+        if attempt == ATTEMPTS_MAX || !contents.iter().any(is_compacted) {
+            compare(history, &contents, last);
+            await_watches(history, last).await;
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the revision of the write.
+async fn write_last_key(env: &Env, hosts: &[&Host]) -> Result<i64, String> {
     let key = Bytes::from_static(LAST_KEY);
     let put = pb::PutRequest { key, value: Bytes::from("x"), ..Default::default() };
-    let result = timeout(RECOVERY_MAX, client(&env, &hosts).put(put)).await;
-    let result = result.map_err(|_| "no answer".to_owned());
-    let last = match result.and_then(|result| result.map_err(|error| error.to_string())) {
-        Ok(answer) => answer.header.map_or(0, |header| header.revision),
-        Err(why) => {
-            let text = format!("a write after all faults ended: {why}");
-            history.record_violation(CONVERGENCE, text, false);
-            return Ok(());
-        }
-    };
-    let mut first: Option<(&str, Vec<KeyValue>)> = None;
-    for host in &hosts {
-        let Some(kvs) = read_at(&env, host, last).await else {
-            let text = format!("{} is behind revision {last} for {RECOVERY_MAX:?}", host.name);
-            history.record_violation(CONVERGENCE, text, false);
-            continue;
-        };
-        match &first {
-            None => first = Some((&host.name, kvs)),
-            Some((other, theirs)) if *theirs != kvs => {
-                let text = format!("{} and {other} differ at revision {last}", host.name);
+    let result = timeout(RECOVERY_MAX, client(env, hosts).put(put)).await;
+    let answer = result.map_err(|_| "no answer")?.map_err(|error| error.to_string())?;
+    Ok(answer.header.map_or(0, |header| header.revision))
+}
+
+/// The keys of a member.
+struct Content {
+    kvs: Vec<KeyValue>,
+    /// Whether they are those of the wanted revision. Otherwise a client has compacted it, and they are newer.
+    is_exact: bool,
+}
+
+/// Compares the members with each other, and the first one with the acknowledged writes.
+fn compare(history: &ClientHistory, contents: &[(&str, Option<Content>)], last: i64) {
+    let mut first: Option<(&str, &[KeyValue])> = None;
+    for (name, content) in contents {
+        match (content, first) {
+            (None, _) => {
+                let text = format!("{name} is behind revision {last} for {RECOVERY_MAX:?}");
+                history.record_violation(CONVERGENCE, text, false);
+            }
+            (Some(Content { is_exact: false, .. }), _) => {}
+            (Some(content), None) => first = Some((name, &content.kvs)),
+            (Some(content), Some((other, theirs))) if *theirs != content.kvs => {
+                let text = format!("{name} and {other} differ at revision {last}");
                 history.record_violation(REPLICAS, text, true);
             }
-            Some(_) => {}
+            (Some(_), Some(_)) => {}
         }
     }
-    if let Some((name, kvs)) = &first {
-        check_acknowledged(history, name, kvs);
+    if let Some((name, content)) = contents.iter().find_map(|(name, it)| Some((name, it.as_ref()?)))
+    {
+        check_acknowledged(history, name, &content.kvs);
     }
-    await_watches(history, last).await;
-    Ok(())
 }
 
 /// Waits until all members serve. Returns the hosts of those that do not.
@@ -140,15 +171,25 @@ async fn await_all_serving(env: &Env, context: &StaffContext) -> Vec<usize> {
     }
 }
 
-/// The content of a member once it has reached `revision`.
-async fn read_at(env: &Env, host: &Host, revision: i64) -> Option<Vec<KeyValue>> {
+/// Returns the content of a member at `revision`, once it has reached that. Programs can still write.
+async fn read_at(env: &Env, host: &Host, revision: i64) -> Option<Content> {
     let began = Instant::now();
     while began.elapsed() < RECOVERY_MAX {
         let client = client(env, &[host]);
-        if let Ok(Ok(answer)) = timeout(RECOVERY_MAX, client.range(everything(true))).await
-            && answer.header.is_some_and(|header| header.revision >= revision)
+        if let Ok(Ok(newest)) = timeout(RECOVERY_MAX, client.range(everything(true))).await
+            && let Some(header) = newest.header.filter(|header| header.revision >= revision)
         {
-            return Some(answer.kvs);
+            if header.revision == revision {
+                return Some(Content { kvs: newest.kvs, is_exact: true });
+            }
+            let past = pb::RangeRequest { revision, ..everything(true) };
+            match timeout(RECOVERY_MAX, client.range(past)).await {
+                Ok(Ok(answer)) => return Some(Content { kvs: answer.kvs, is_exact: true }),
+                Ok(Err(error)) if error.to_string().contains("has been compacted") => {
+                    return Some(Content { kvs: newest.kvs, is_exact: false });
+                }
+                _ => {}
+            }
         }
         sleep(POLL).await;
     }

@@ -1,0 +1,161 @@
+//! Runs kube-apiserver, kube-controller-manager and kube-scheduler, unchanged, as processes of simulated machines.
+//!
+//! Each program owns its sockets, so a fault can select it as it selects ours. Our kubelets, staff and gateway speak
+//! plain HTTP, and the real apiserver speaks only TLS. Its process therefore also has a [`front`] at the port of our
+//! apiserver, and an adapter for its calls to the [`kubelets`]. A cluster with the real volume controllers needs a
+//! [`storage`] driver, which in ours is a part of those controllers.
+
+mod binary;
+mod flags;
+mod front;
+mod kubelets;
+pub mod storage;
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+
+use futures_util::future::OptionFuture;
+use harness_env::Env;
+use harness_sim::World;
+use harness_vtime::{Child, Directory, Event, Exit, Host, Isolation, Launch, Network, Record};
+use mini_apiserver::tls::{Acceptor, Authority, Connector, KeyPair};
+
+pub use binary::{Binary, Component};
+pub use flags::{Client, Server, client_flags};
+
+/// The port of a real apiserver.
+pub const SECURE_PORT: u16 = 8443;
+/// The name in its certificate that its clients verify.
+const SERVER_NAME: &str = "localhost";
+/// The name in the certificate of the front.
+const FRONT: &str = "front";
+
+/// What the real programs of one run share.
+pub struct Plane {
+    world: World,
+    network: Network,
+    authority: String,
+    /// The certificate of the apiservers. Its key also signs the tokens of service accounts.
+    pair: KeyPair,
+    connector: Connector,
+    acceptor: Acceptor,
+}
+
+/// The part that a program plays.
+#[derive(Clone, Debug)]
+pub enum Role {
+    Server(Server),
+    Client(Client),
+}
+
+/// What a running program reports.
+pub enum Report<'a> {
+    Line(&'a str),
+    /// Why another run with the same seed can differ, as a sentence without its subject.
+    Doubt(&'a str),
+}
+
+struct Addresses;
+
+impl Directory for Addresses {
+    fn resolve(&self, _: &str) -> Vec<Record> {
+        Vec::new()
+    }
+
+    fn route(&self, from: Ipv4Addr, to: SocketAddr) -> Option<SocketAddr> {
+        let is_kubelet = to.port() == mini_apiserver::kubelet::server::PORT;
+        Some(if is_kubelet { (from, kubelets::PORT).into() } else { to })
+    }
+
+    fn has_shared_addresses(&self) -> bool {
+        true
+    }
+}
+
+impl Plane {
+    /// Makes the keys of a run. Call it inside the simulation, so that they depend only on the seed.
+    pub fn new(world: World) -> Arc<Self> {
+        let make = || -> Result<Self, mini_apiserver::tls::Error> {
+            let authority = Authority::new("control-plane-ca")?;
+            let (pair, front) = (authority.server(&[SERVER_NAME])?, authority.client(FRONT, None)?);
+            let authority = authority.certificate().to_owned();
+            Ok(Plane {
+                world,
+                network: Network::new(Arc::new(Addresses)),
+                connector: Connector::new(authority.as_bytes())?.with_certificate(&front)?,
+                acceptor: Acceptor::new(&pair)?,
+                authority,
+                pair,
+            })
+        };
+        Arc::new(make().expect("a run has random numbers, and the names are valid"))
+    }
+
+    /// Runs a program in the process of `env`. It gets `SIGTERM` when `stop` ends, and is killed when this is dropped.
+    ///
+    /// # Errors
+    /// It cannot run in virtual time.
+    pub async fn run(
+        &self,
+        env: &Env,
+        (binary, role): (&Binary, &Role),
+        stop: impl Future<Output = ()> + Send,
+        report: impl FnMut(Report<'_>) + Send,
+    ) -> Result<Exit, String> {
+        let failed = |error: harness_vtime::Error| error.to_string();
+        let (own, files) = match role {
+            Role::Server(server) => self.server_flags(env.ip(), server),
+            Role::Client(client) => self.client_flags(binary.component, client),
+        };
+        let flags = own.into_iter().chain(binary.flags.iter().cloned());
+        let words = [binary.path.clone().into_os_string()].into_iter().chain(flags.map(Into::into));
+        let mut launch = Launch::new(words, &Isolation::Namespaces).map_err(failed)?;
+        launch.env_clear().own_address().hostname(&env.identity().machine).directory("/");
+        launch.seed(env.rng(&format!("program at {:?}", self.world.now())).bits());
+        files.into_iter().for_each(|(name, content)| _ = launch.file(name, content));
+        let mut child = launch.spawn_in(self.world).await.map_err(failed)?;
+        let (interface, tasks) = (self.network.attach(env), env.tasks());
+        child.join(&interface);
+        if let Role::Server(server) = role {
+            let front = front::Front::new(env, tasks.executor(), interface, self.connector.clone());
+            tasks.spawn(kubelets::serve(env.clone(), front.clone(), self.acceptor.clone()));
+            tasks.spawn(front.serve(server.plain_port));
+        }
+        let stop = pin!(stop);
+        child
+            .drive(self.world, env, &mut Observer { stop: Some(stop), report })
+            .await
+            .map_err(failed)
+    }
+}
+
+struct Observer<'a, Stop, OnReport> {
+    /// `None` once the program was told to stop.
+    stop: Option<Pin<&'a mut Stop>>,
+    report: OnReport,
+}
+
+impl<Stop, OnReport> Host for Observer<'_, Stop, OnReport>
+where
+    Stop: Future<Output = ()> + Send,
+    OnReport: FnMut(Report<'_>) + Send,
+{
+    async fn take(&mut self, event: Event) {
+        if let Event::Line(line) = event {
+            (self.report)(Report::Line(&line));
+        }
+    }
+
+    fn doubt(&mut self, reason: &str) {
+        (self.report)(Report::Doubt(reason));
+    }
+
+    async fn give(&mut self, child: &mut Child) {
+        if OptionFuture::from(self.stop.as_mut()).await.is_none() {
+            return std::future::pending().await;
+        }
+        self.stop = None;
+        child.terminate();
+    }
+}

@@ -1,0 +1,166 @@
+//! The real programs of Kubernetes as parts of a test's cluster.
+//!
+//! The controllers of a cluster are divided by their names in `--controllers`: the tested program runs some, and the
+//! cluster's controller-manager, real or ours, runs the others.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use harness_containers::control_plane::{Binary, Client, Plane, Report, Role, SECURE_PORT, Server};
+use harness_env::{Env, Lock};
+use harness_sim::World;
+use mini_apiserver::current::selection::{Controller, Controllers};
+
+/// The controllers that the cluster keeps in any case: without them, no user can create a pod before the tested
+/// program has started.
+const KEPT: [&str; 2] = ["serviceaccount-controller", "root-ca-certificate-publisher-controller"];
+/// The last lines of a program that its failure shows.
+const LINES_SHOWN: usize = 6;
+
+/// The parts of a cluster that are not ours.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RealParts {
+    pub apiserver: Option<Binary>,
+    pub manager: Option<Binary>,
+    pub scheduler: Option<Binary>,
+    /// The `--controllers` of the tested program, if it is a controller-manager.
+    pub tested_controllers: Option<Vec<String>>,
+    pub tests_scheduler: bool,
+}
+
+impl RealParts {
+    /// Returns the `--controllers` of the cluster's own controller-manager, if a tested one leaves it only some.
+    fn remaining(&self) -> Option<Vec<String>> {
+        let tested = self.tested_controllers.as_ref()?;
+        let has_all = tested.iter().any(|it| it == "*");
+        let opposite =
+            tested.iter().filter(|it| *it != "*").map(|name| match name.strip_prefix('-') {
+                Some(name) if has_all => name.to_owned(),
+                Some(_) => "*".to_owned(),
+                None => format!("-{name}"),
+            });
+        let kept = KEPT.into_iter().map(str::to_owned);
+        Some(kept.chain(opposite).chain((!has_all).then(|| "*".to_owned())).collect())
+    }
+
+    /// Returns the controllers that are ours.
+    pub fn own_controllers(&self) -> Controllers {
+        if self.manager.is_some() {
+            return Controllers::NONE;
+        }
+        let Some(mut names) = self.remaining() else { return Controllers::ALL };
+        names.retain(|name| name.parse::<Controllers>().is_ok());
+        names.join(",").parse().expect("each name is known")
+    }
+
+    /// Returns whether a real controller binds the volumes, and so needs a storage driver.
+    pub fn needs_storage_driver(&self) -> bool {
+        !self.own_controllers().has(Controller::VolumeBinder)
+    }
+
+    /// Returns the real clients of the apiserver that the cluster starts.
+    pub fn clients(&self) -> impl Iterator<Item = Binary> {
+        let mut manager = self.manager.clone();
+        if let Some((manager, names)) = manager.as_mut().zip(self.remaining()) {
+            manager.flags.push(format!("--controllers={}", names.join(",")));
+        }
+        manager.into_iter().chain(self.scheduler.clone())
+    }
+
+    pub fn has_programs(&self) -> bool {
+        self.apiserver.is_some() || self.manager.is_some() || self.scheduler.is_some()
+    }
+}
+
+/// The real programs of one run.
+pub(crate) struct RealPlane {
+    plane: Arc<Plane>,
+    /// The end of a program, which no fault of a test causes.
+    failure: Lock<Option<String>>,
+    /// Why another run with the same seed can differ.
+    doubt: Lock<Option<String>>,
+}
+
+impl RealPlane {
+    pub fn new(world: World) -> Arc<Self> {
+        Arc::new(RealPlane {
+            plane: Plane::new(world),
+            failure: Lock::default(),
+            doubt: Lock::default(),
+        })
+    }
+
+    /// Returns the role of an apiserver. Only the first one is an endpoint, so that a second changes no object.
+    pub fn server(etcd: SocketAddr, plain_port: u16, is_first: bool) -> Role {
+        Role::Server(Server {
+            etcd: vec![etcd],
+            plain_port,
+            stores_json: true,
+            is_advertised: is_first,
+        })
+    }
+
+    /// Returns the role of a client of the apiserver whose plain port is at `server`.
+    pub fn client(parts: &RealParts, mut server: SocketAddr, root_certificate: &str) -> Role {
+        if parts.apiserver.is_some() {
+            server.set_port(SECURE_PORT);
+        }
+        Role::Client(Client {
+            server,
+            is_elected: false,
+            root_certificate: root_certificate.to_owned(),
+        })
+    }
+
+    /// Runs a program until it is dropped or fails.
+    pub async fn run(self: Arc<Self>, env: Env, binary: Binary, role: Role) -> Result<(), String> {
+        let (name, mut lines) = (binary.component.name(), VecDeque::new());
+        let report = |report: Report<'_>| match report {
+            Report::Line(line) => {
+                lines.drain(..lines.len().saturating_sub(LINES_SHOWN - 1));
+                lines.push_back(format!("\n  {line}"));
+            }
+            Report::Doubt(reason) => {
+                self.doubt
+                    .lock()
+                    .get_or_insert_with(|| format!("{name} {reason}, and two runs can differ"));
+            }
+        };
+        let end = self.plane.run(&env, (&binary, &role), std::future::pending(), report).await;
+        let end = end.map_or_else(
+            |error| format!("cannot run: {error}"),
+            |exit| format!("ends with {exit}"),
+        );
+        let why = format!("the cluster's {name} {end}{}", String::from_iter(lines));
+        self.fail(why.clone());
+        Err(why)
+    }
+
+    pub fn fail(&self, why: String) {
+        self.failure.lock().get_or_insert(why);
+    }
+
+    pub fn failure(&self) -> Option<String> {
+        self.failure.lock().clone()
+    }
+
+    pub fn doubt(&self) -> Option<String> {
+        self.doubt.lock().clone()
+    }
+}
+
+#[test]
+fn cluster_runs_the_controllers_that_the_tested_program_does_not() {
+    let own = |tested: &str| {
+        let tested_controllers = Some(tested.split(',').map(str::to_owned).collect());
+        RealParts { tested_controllers, ..RealParts::default() }.own_controllers()
+    };
+    let kept = Controllers::NONE
+        .with(Controller::ServiceAccount)
+        .with(Controller::RootCertificatePublisher);
+    assert_eq!(RealParts::default().own_controllers(), Controllers::ALL);
+    assert_eq!(own("job,ttl,serviceaccount,-namespace"), Controllers::ALL.without(Controller::Job));
+    assert_eq!(own("*"), kept);
+    assert_eq!(own("*,-garbagecollector,-ttl"), kept.with(Controller::GarbageCollector));
+}

@@ -1,0 +1,130 @@
+//! The real programs of Kubernetes as the units of the masters.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use harness_containers::control_plane::{self, Binary, Plane, Report};
+use harness_scenario::commands::Command;
+use harness_scenario::given_programs::KUBERNETES;
+use harness_scenario::{Action, ChangeAction, Scenario, Settings};
+use harness_vtime::Exit;
+
+use super::{Ended, Programs, Role, Spec};
+use crate::base::unit::{Program, stop_requested};
+
+/// The release whose kubelets and generated objects fit a real control plane.
+const RELEASE: &str = "1.35";
+/// The keys of `[control-plane]` that concern objects or etcd.
+const KEYS: [&str; 2] = ["default-priority", "etcd-quota"];
+/// The levels with which the etcd clients of our apiserver behave as those of a real one.
+const CLIENT: [(&str, &str); 4] = [
+    ("etcd-client", "grpc-1.27"),
+    ("etcd-keepalive", "release"),
+    ("etcd-require-leader", "release"),
+    ("etcd-tls", "off"),
+];
+/// The number of lines that are kept for a message.
+const LINES_MAX: usize = 500;
+
+/// Checks that the masters of a run can be the programs that it has.
+pub(crate) fn check(scenario: &Scenario, settings: &Settings) -> Result<(), String> {
+    let is_current = scenario.version(settings, KUBERNETES) == RELEASE;
+    if scenario.names_lease_holder() && !is_current {
+        return Err(format!("a target is the holder of a Lease, which needs Kubernetes {RELEASE}"));
+    }
+    let Some(folder) = scenario.real_kubernetes(settings) else { return Ok(()) };
+    let refusal = find_obstacle(scenario, settings)
+        .map(|why| format!("the real control plane cannot run this scenario: {why}"));
+    refusal.map_or_else(|| Binary::find_all(folder).map(drop), Err)
+}
+
+fn find_obstacle(scenario: &Scenario, settings: &Settings) -> Option<String> {
+    let release = scenario.version(settings, KUBERNETES);
+    if release != RELEASE {
+        return Some(format!("it is one of Kubernetes {release}, and has to be one of {RELEASE}"));
+    }
+    let mut keys = Vec::from_iter(scenario.platform.control_plane.keys());
+    for step in scenario.acts.iter().flat_map(|act| &act.steps) {
+        match &step.action {
+            Action::Change(ChangeAction::ConfigureControlPlane(changed)) => {
+                keys.extend(changed.keys())
+            }
+            Action::Change(
+                ChangeAction::UpgradeMasters(Some(to), _) | ChangeAction::UpgradeNodes(Some(to), _),
+            ) if to != RELEASE => {
+                return Some(format!("a step installs Kubernetes {to}"));
+            }
+            _ => {}
+        }
+    }
+    if let Some(key) = keys.into_iter().find(|key| !KEYS.contains(&key.as_str())) {
+        return Some(format!(
+            "the key `{key}` of [control-plane] models the inside of the simulated apiserver"
+        ));
+    }
+    let is_declared = |name: &str| {
+        scenario.versions.contains_key(name) || scenario.factors.iter().any(|it| it.name == name)
+    };
+    let (name, real) = CLIENT
+        .into_iter()
+        .find(|(name, real)| is_declared(name) && scenario.version(settings, name) != *real)?;
+    let level = scenario.version(settings, name);
+    Some(format!(
+        "{name}={level} models the inside of the simulated apiserver; a real one has {name}={real}"
+    ))
+}
+
+impl Programs {
+    /// Returns the programs of the masters, if they are real.
+    pub fn of_masters(&self) -> Option<[Binary; 3]> {
+        let request = &self.0.request;
+        request.scenario.real_kubernetes(&request.settings).map(Binary::of_folder)
+    }
+
+    /// Returns the program of a master's unit.
+    pub fn of_plane(
+        &self,
+        plane: &Arc<Plane>,
+        binary: Binary,
+        role: control_plane::Role,
+    ) -> Program {
+        let (programs, plane, own) = (self.clone(), plane.clone(), Arc::new((binary, role)));
+        Arc::new(move |env, mut stop_signal| {
+            let (programs, plane, own) = (programs.clone(), plane.clone(), own.clone());
+            Box::pin(async move {
+                let (shared, name, machine) =
+                    (&programs.0, own.0.component.name(), &env.identity().machine);
+                let (began, mut lines) = (shared.world.now(), VecDeque::new());
+                let report = |report: Report<'_>| match report {
+                    Report::Line(line) => {
+                        tracing::info!(kind = "program.line", "{line}");
+                        lines.drain(..lines.len().saturating_sub(LINES_MAX - 1));
+                        let at = shared.request.scenario.calendar.offset_of(shared.world.wall());
+                        lines.push_back((at, line.to_owned()));
+                    }
+                    Report::Doubt(reason) => {
+                        let record = &mut shared.state.lock().record;
+                        record
+                            .programs
+                            .not_exact
+                            .get_or_insert_with(|| format!("{name} on {machine} {reason}"));
+                    }
+                };
+                let exit = match plane
+                    .run(&env, (&own.0, &own.1), stop_requested(&mut stop_signal), report)
+                    .await
+                {
+                    Ok(exit) => exit,
+                    Err(error) => programs.fail(format!("{name} on {machine}: {error}")).await,
+                };
+                let ended = Ended { exit, is_asked: *stop_signal.borrow(), began, lines };
+                if ended.is_asked || ended.exit == Exit::Status(0) {
+                    return Ok(());
+                }
+                let spec = Spec::of(name, &Command::default()).with_role(Role::Server);
+                programs.judge(machine, &spec, &ended).await;
+                Err(ended.describe())
+            })
+        })
+    }
+}
