@@ -16,12 +16,10 @@ while True:
         if roles and "leader" not in roles.values():
             labels = {"role": "leader"}
             call("PATCH", f"{PODS}/{min(roles)}", {"metadata": {"labels": labels}})
-        elif missing := sorted({"db-0", "db-1"} - set(roles)):
-            is_first = missing[0] == "db-0" if "--faulty" in sys.argv else not roles
-            labels = {"role": "leader" if is_first else "follower"}
-            call(
-                "POST",
-                PODS,
-                {"metadata": {"name": missing[0], "labels": labels}, "spec": SPEC},
-            )
+        else:
+            for name in sorted({"db-0", "db-1"} - set(roles)):
+                is_leader = name == "db-0" and ("--faulty" in sys.argv or not roles)
+                labels = {"role": "leader" if is_leader else "follower"}
+                meta = {"name": name, "labels": labels}
+                call("POST", PODS, {"metadata": meta, "spec": SPEC})
     time.sleep(5)

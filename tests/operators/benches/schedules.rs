@@ -1,4 +1,4 @@
-//! Measures the schedules for each CPU minute of four example operators.
+//! Measures the schedules for each CPU minute of four example operators, and of one with megabytes of definitions.
 //!
 //! It uses only faults, operators and methods that earlier releases of the library have too, so that the figures of
 //! releases can be compared. Only `ignored-error` does more than in c2033d1: it also watches its children.
@@ -9,7 +9,7 @@ use example_operators::public_bugs::{former_leader, ignored_error};
 use example_operators::{deployments, shards};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
-use serde_json::{from_value, json};
+use serde_json::{Map, Value, from_value, json};
 
 const FAULTS: &str = "kill lost-answer conflict server-error apiserver-restart partition pause slow-clock \
                       expired-lease closed-watch delayed-watch expired-watch stale-cache";
@@ -24,7 +24,25 @@ fn cpu_seconds() -> f64 {
         / TICKS
 }
 
+/// Returns a definition of 400 kB, which is usual for one that contains the template of a pod.
+fn large_definition(number: usize) -> Value {
+    let object = |count: usize, field: &Value| {
+        let fields = Map::from_iter((0..count).map(|it| (format!("field{it}"), field.clone())));
+        json!({ "type": "object", "properties": fields })
+    };
+    let text = json!({ "type": "string", "description": "A field of the example. ".repeat(6) });
+    let schema = object(10, &object(15, &object(14, &text)));
+    let version = json!({ "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": schema } });
+    let names = json!({ "plural": format!("large{number}s"), "kind": format!("Large{number}") });
+    let spec = json!({ "group": "example.com", "scope": "Namespaced", "names": names, "versions": [version] });
+    json!({ "metadata": { "name": format!("large{number}s.example.com") }, "spec": spec })
+}
+
 fn measure(name: &'static str, test: OperatorTest) {
+    measure_as(name, name, test);
+}
+
+fn measure_as(label: &str, name: &'static str, test: OperatorTest) {
     let test = test.faults(FAULTS.split_whitespace()).workload(move |client| async move {
         let meta = json!({ "name": "users", "labels": { "operator": name } });
         let parent = json!({ "metadata": meta, "data": { "shards": "3", "replicas": "3" } });
@@ -35,7 +53,7 @@ fn measure(name: &'static str, test: OperatorTest) {
     let summary = test.try_test().expect("the operator is correct");
     let schedules = summary.single + summary.pairs;
     let rate = schedules as f64 * 60.0 / (cpu_seconds() - start);
-    println!("{name:<14} {schedules:>4} schedules  {rate:>6.0} for each CPU minute");
+    println!("{label:<18} {schedules:>4} schedules  {rate:>6.0} for each CPU minute");
 }
 
 fn main() {
@@ -43,4 +61,7 @@ fn main() {
     measure("ignored-error", anatomy::operator(ignored_error::fixed));
     measure("deployments", anatomy::operator(deployments::run).nodes(2));
     measure("former-leader", anatomy::operator(former_leader::fixed).replicas(2));
+    let large =
+        (0..10).map(large_definition).fold(anatomy::operator(shards::run), OperatorTest::crd);
+    measure_as("shards, 4 MB CRDs", "shards", large.schedules(60));
 }

@@ -9,9 +9,9 @@ use serde_json::Value;
 
 use super::checks::{self, ASSIGNMENTS};
 use super::end_state::{EndState, describe};
-use super::fields::{dotted, flatten};
+use super::fields::dotted;
 use super::mirror::Change;
-use super::names::{Names, addresses_of};
+use super::names::addresses_of;
 use super::renaming::shape;
 use super::rewrites::Rewritten;
 use super::tolerance::{Mask, Tolerance};
@@ -43,21 +43,22 @@ pub(crate) fn collect(
                 && !(value.is_empty() || reported.contains(&*value) || tolerance.given.has(&value))
         };
         for version in [before, after] {
-            for (place, mut new) in flatten(&change.key, version.value(), &Names::default()) {
-                new.retain(|it| is_assigned(&place, it));
-                if new.is_empty() || tolerance.ignores_place(&group, &place) {
+            for (place, values) in version.fields(&change.key) {
+                let new =
+                    Vec::from_iter(values.iter().filter(|it| is_assigned(place, it)).cloned());
+                if new.is_empty() || tolerance.ignores_place(&group, place) {
                     continue;
                 }
-                let holder = (&change.key, after.uid(), place.clone());
+                let holder = (&change.key, after.uid(), place);
                 let old = held.insert(holder, new.clone()).unwrap_or_default();
                 if old.iter().any(|it| !new.contains(it)) && new.iter().any(|it| !old.contains(it))
                 {
                     let (old, new, at) = (describe(&old), describe(&new), change.at.as_secs_f64());
                     let line = format!(
                         "{group}: {} changes from {old} to {new} at {at:.3} s",
-                        dotted(&place)
+                        dotted(place)
                     );
-                    found.entry((group.clone(), place)).or_insert(line);
+                    found.entry((group.clone(), place.clone())).or_insert(line);
                 }
             }
         }

@@ -58,7 +58,7 @@ impl OperatorTest {
             fields.entry("apiVersion").or_insert("apiextensions.k8s.io/v1".into());
             fields.entry("kind").or_insert("CustomResourceDefinition".into());
         }
-        self.case.installed.objects.push(definition);
+        Arc::make_mut(&mut self.case.installed).objects.push(definition);
         self
     }
 
@@ -82,8 +82,9 @@ impl OperatorTest {
             .objects
             .into_iter()
             .filter(|it| !is_deployed || apimachinery::manifest::is_installed(it));
-        self.case.installed.objects.extend(objects);
-        self.case.installed.warnings.extend(manifests.warnings);
+        let installed = Arc::make_mut(&mut self.case.installed);
+        installed.objects.extend(objects);
+        installed.warnings.extend(manifests.warnings);
         self
     }
 
@@ -163,7 +164,7 @@ impl OperatorTest {
     /// Adds a step to the workload: a user applies these objects. Each step begins when nothing has changed for 30 s,
     /// which can also be because a fault has stopped the operator.
     pub fn apply(mut self, mut manifests: Manifests) -> Self {
-        self.case.installed.warnings.append(&mut manifests.warnings);
+        Arc::make_mut(&mut self.case.installed).warnings.append(&mut manifests.warnings);
         self.case.workload.push(Step::Apply(manifests));
         self
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::search::{ApiRequest, Entry, Fault, Request};
+use crate::search::{ApiRequest, Entry, Fault, Kind, Request};
 
 /// Resources whose pods the cluster replaces.
 const WORKLOADS: [&str; 4] =
@@ -22,14 +22,17 @@ pub(crate) struct Setting {
 }
 
 /// Returns the faults that fit each entry.
-pub(crate) fn offer(history: &[Entry], setting: &Setting) -> Vec<Vec<Fault>> {
+pub(crate) fn offer<'a>(history: &'a [Entry], setting: &Setting) -> Vec<Vec<Fault>> {
     let watches =
         history.iter().filter(|entry| entry.moment.verb == "WATCH").filter_map(Entry::request);
     let watched: BTreeSet<_> = watches.map(|request| request.resource.as_str()).collect();
     let uses =
         history.iter().filter(|entry| entry.request().is_some_and(|it| !it.resource.is_empty()));
     let used: BTreeSet<_> = uses.filter_map(Entry::api).map(|api| api.group.as_str()).collect();
-    let at = |entry: &Entry| {
+    // A pod that is lost as soon as it runs has no peers yet. The writes of its owner come later, and so test a failover.
+    let (mut given, mut has_workload) = (BTreeSet::new(), false);
+    let at = |entry: &'a Entry| {
+        given.extend((entry.kind == Kind::User).then_some(entry.moment.object.as_str()));
         let mut faults = entry.faults();
         let Some(request) = entry.request() else { return faults };
         faults.extend((!request.resource.is_empty()).then_some(Fault::ResourceOutage));
@@ -43,6 +46,13 @@ pub(crate) fn offer(history: &[Entry], setting: &Setting) -> Vec<Vec<Fault>> {
         if entry.is_accepted_write() {
             let is_watched = setting.is_chosen || watched.contains(request.resource.as_str());
             faults.extend(at_write(entry, request, api, setting, is_watched));
+            let has_pods = faults.contains(&Fault::EvictedPod);
+            let is_owner = given.contains(entry.moment.object.trim_end_matches("/status"));
+            if has_workload && is_owner && !has_pods && entry.moment.verb != "DELETE" {
+                faults.push(Fault::EvictedPod);
+                faults.extend((setting.nodes > 1).then_some(Fault::LostNode));
+            }
+            has_workload |= has_pods && api.is_child;
         }
         faults
     };
@@ -79,4 +89,28 @@ fn at_write(
         (WebhookOutage, setting.has_webhooks && api.holder.is_none()),
     ];
     offers.into_iter().filter(|(_, fits)| *fits).map(|(fault, _)| fault).collect()
+}
+
+#[test]
+fn write_of_an_owner_can_lose_a_pod_once_it_has_a_workload() {
+    use crate::search::{History, Sender};
+    let mut history = History::default();
+    let (at, sender) = (std::time::Duration::ZERO, Sender::default());
+    history.add(at, sender, "USER-PATCH", "dbs/d/a", Kind::User);
+    for (object, resource) in [
+        ("dbs/d/a/status", "dbs"),
+        ("statefulsets/d/a", "statefulsets.apps"),
+        ("dbs/d/a/status", "dbs"),
+    ] {
+        let api =
+            Some(Box::new(ApiRequest { is_child: resource != "dbs", ..ApiRequest::default() }));
+        let request = Request { is_write: true, status: Some(200), resource: resource.into(), api };
+        history.add(at, sender, "PUT", object, Kind::Request(request));
+    }
+    let offers =
+        offer(&history.entries, &Setting { nodes: 2, has_webhooks: false, is_chosen: false });
+    assert_eq!(
+        Vec::from_iter(offers.iter().map(|it| it.contains(&Fault::LostNode))),
+        [false, false, true, true]
+    );
 }

@@ -205,7 +205,10 @@ impl OtherClients {
 /// Returns a running pod that is the object or belongs to it.
 fn running_pod(objects: &Objects, owner: &Value) -> Option<Value> {
     let mut uids = vec![&owner["metadata"]["uid"]];
-    let candidates: Vec<_> = objects.list("replicasets").chain(objects.list("pods")).collect();
+    let candidates: Vec<_> = ["deployments", "statefulsets", "daemonsets", "replicasets", "pods"]
+        .into_iter()
+        .flat_map(|it| objects.list(it))
+        .collect();
     for _ in 0..OWNERS_MAX {
         let is_owned = |it: &&&Value| {
             items(&it["metadata"]["ownerReferences"]).any(|it| uids.contains(&&it["uid"]))

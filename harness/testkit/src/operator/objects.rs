@@ -7,6 +7,9 @@ use apimachinery::{Resource, json_text};
 use bytes::Bytes;
 use serde_json::Value;
 
+use super::fields::{Fields, flatten};
+use super::names::Names;
+
 /// The beginning of the keys of outside systems.
 pub(crate) const OUTSIDE: &str = "outside/";
 
@@ -17,15 +20,26 @@ pub(crate) struct Stored {
     /// The revision of etcd; `None` for the state of an outside system.
     pub revision: Option<i64>,
     value: OnceLock<Value>,
+    fields: OnceLock<Fields>,
 }
 
 impl Stored {
     pub fn new(text: Bytes, revision: i64) -> Arc<Self> {
-        Arc::new(Stored { text, revision: Some(revision), value: OnceLock::new() })
+        Arc::new(Stored {
+            text,
+            revision: Some(revision),
+            value: OnceLock::new(),
+            fields: OnceLock::new(),
+        })
     }
 
     pub fn of_value(value: Value, revision: Option<i64>) -> Arc<Self> {
-        Arc::new(Stored { text: Bytes::new(), revision, value: value.into() })
+        Arc::new(Stored {
+            text: Bytes::new(),
+            revision,
+            value: value.into(),
+            fields: OnceLock::new(),
+        })
     }
 
     /// Returns the object. A text that is no JSON stays a text, so that it is compared all the same.
@@ -40,6 +54,11 @@ impl Stored {
             }
             value
         })
+    }
+
+    /// Returns its fields with the names of its run, for a comparison with another version. `key` is its own.
+    pub fn fields(&self, key: &str) -> &Fields {
+        self.fields.get_or_init(|| flatten(key, self.value(), &Names::default()))
     }
 
     pub fn uid(&self) -> Option<&str> {

@@ -11,8 +11,9 @@ use super::end_state::{Difference, Groups, Kind};
 use super::fields::dotted;
 use super::variation::text;
 
-/// The number of characters from which two values are not equal by chance.
+/// The number of characters from which two values are not equal by chance. Shorter numbers can be sizes or counts.
 const ID_LENGTH_MIN: usize = 6;
+const NUMBER_LENGTH_MIN: usize = 12;
 /// The number of members of a series whose pairs are tried.
 const MEMBERS_MAX: usize = 9;
 /// The place that stands for the chosen part of a name.
@@ -20,7 +21,8 @@ pub(crate) const NAME: &str = "/metadata/name";
 
 /// Returns whether a value is long enough to identify something.
 pub(crate) fn is_id(value: &str) -> bool {
-    value.len() >= ID_LENGTH_MIN && value.contains(|c: char| c.is_ascii_digit())
+    let length = if value.parse::<f64>().is_ok() { NUMBER_LENGTH_MIN } else { ID_LENGTH_MIN };
+    value.len() >= length && value.contains(|c: char| c.is_ascii_digit())
 }
 
 /// Returns the key of an object without its name.
@@ -178,7 +180,8 @@ pub(crate) fn broken_relations(
         });
         let stray = || {
             let mut originals = expected.iter().filter(|(other, originals)| {
-                let is_telling = other.1 == NAME || wanted.iter().all(|it| is_id(&it.value));
+                let is_telling =
+                    other.1 == NAME || (is_exclusive && wanted.iter().all(|it| is_id(&it.value)));
                 *other != shape && is_telling && find_stray(wanted, originals).is_none()
             });
             originals.find_map(|(other, originals)| {

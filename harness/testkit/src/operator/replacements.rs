@@ -87,7 +87,7 @@ pub(crate) fn collect(
     all
 }
 
-/// Finds the expected replacements whose objects have all survived.
+/// Finds the expected replacements whose objects have all survived as they were. A change in place can do instead.
 pub(crate) fn find(
     expected: &[Replacement],
     changes: &[Change],
@@ -96,15 +96,16 @@ pub(crate) fn find(
     tolerance: &Tolerance,
 ) -> Option<Violation> {
     expected.first()?;
-    let survivors: BTreeSet<_> =
-        end.written().filter(|(_, it)| is_alive(it)).filter_map(|(_, it)| it.uid()).collect();
     let is_missing = |wanted: &&Replacement| {
         let mut writes = history.iter().filter(|it| it.kind == Kind::User);
         writes.find(|it| it.moment.to_string() == wanted.step).is_some_and(|step| {
-            let mut old = living(changes, end, step.at, tolerance, |it, _| it == wanted.group);
-            old.retain(|(_, form, _)| *form == wanted.form);
-            let survives = |stored: &Stored| stored.uid().is_some_and(|it| survivors.contains(it));
-            !old.is_empty() && old.iter().all(|(.., stored)| survives(stored))
+            let [old, last] = [step.at, Duration::MAX].map(|time| {
+                let all =
+                    living(changes, end, time, tolerance, |it, _| it == wanted.group).into_iter();
+                let same = all.filter(|(_, form, _)| *form == wanted.form);
+                BTreeSet::from_iter(same.filter_map(|(.., stored)| stored.uid().map(str::to_owned)))
+            });
+            !old.is_empty() && old.is_subset(&last)
         })
     };
     let compared = expected.iter().filter(|it| !tolerance.ignores_object(&it.group));

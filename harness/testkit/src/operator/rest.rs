@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::checks::{self, REST, STORM};
-use super::fields::{changed, dotted, flatten};
+use super::fields::{changed, dotted};
 use super::mirror::Change;
-use super::names::{Names, stable_key};
+use super::names::stable_key;
 use super::objects::without_group;
 use super::pattern::Pattern;
 use super::tolerance::Tolerance;
@@ -54,9 +54,7 @@ impl Rest {
             let key = stable_key(&change.key, change.object().value());
             let places = match (&change.before, &change.after) {
                 (Some(before), Some(after)) => {
-                    let [before, after] =
-                        [before, after].map(|it| flatten(&key, it.value(), &Names::default()));
-                    changed(&before, &after).cloned().map(Some).collect()
+                    changed(before.fields(&key), after.fields(&key)).cloned().map(Some).collect()
                 }
                 _ => vec![None],
             };

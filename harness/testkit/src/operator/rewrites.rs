@@ -9,9 +9,8 @@ use serde_json::Value;
 
 use super::checks::{self, WRITTEN_ONCE};
 use super::end_state::{EndState, describe};
-use super::fields::{Fields, are_equivalent, dotted, flatten, integer};
+use super::fields::{are_equivalent, dotted, integer};
 use super::mirror::Change;
-use super::names::Names;
 use super::tolerance::{Mask, Tolerance};
 use crate::search::{Entry, Violation};
 
@@ -30,15 +29,11 @@ fn each_rewrite<'a>(
     for change in changes {
         let (Some(before), Some(after)) = (&change.before, &change.after) else { continue };
         let group = names.replace(&tolerance.stable_key(&change.key, after.value()));
-        let [before, after] = [before, after].map(|it| fields(&change.key, it.value()));
+        let [before, after] = [before, after].map(|it| it.fields(&change.key));
         for (place, old) in before.iter().filter(|(place, old)| after.get(*place) != Some(old)) {
             visit(change, &group, place, [old, after.get(place).map_or(&[], Vec::as_slice)]);
         }
     }
-}
-
-fn fields(key: &str, object: &Value) -> Fields {
-    flatten(key, object, &Names::default())
 }
 
 /// Returns the places that a run has written more than once.
@@ -79,9 +74,7 @@ pub(crate) fn find(
                 .stored
                 .get(&change.key)
                 .filter(|end| end.uid() == change.object().uid());
-            end.is_some_and(|end| {
-                fields(&change.key, end.value()).get(place).is_some_and(|end| end == old)
-            })
+            end.is_some_and(|end| end.fields(&change.key).get(place).is_some_and(|end| end == old))
         };
         let is_damage = match tolerance.mask(group, place) {
             // Numbers that differ between seeds can be counters or versions.

@@ -15,6 +15,7 @@ use super::case::{Check, Operator};
 use super::certificates;
 use super::checks::{INSTALL, WORKLOAD};
 use super::connections::{Connections, Program, program};
+use super::definitions;
 use super::host::{Host, Launch, Launches};
 use super::installer;
 use super::interference::OtherClients;
@@ -52,7 +53,7 @@ pub(crate) struct Stage {
     pub warnings: Lock<Vec<String>>,
     /// The containers of an operator that is deployed.
     pub pods: Option<Arc<Pods>>,
-    /// The installed objects.
+    /// The installed objects. Large definitions have only their names.
     pub installed: Vec<Value>,
     /// The processes that must not end: stand-ins and servers of webhooks, each with its description.
     pub helpers: Vec<(String, Process)>,
@@ -77,6 +78,7 @@ impl Stage {
         case: Arc<Operator>,
         cluster: Cluster,
         schedule: &Schedule,
+        stored: &definitions::Stored,
     ) -> Result<Self, Violation> {
         let world = cluster.world();
         let failed =
@@ -93,8 +95,17 @@ impl Stage {
         let pods = cluster.pods().map_err(failed(HOST))?;
         let namespace = &case.namespace().map_err(failed(INSTALL))?;
         let account = case.account().ok().flatten().filter(|_| pods.is_none());
+        let all = case.installed.objects.iter();
+        let (shared, own): (Vec<_>, Vec<_>) =
+            all.partition(|it| !stored.is_empty() && definitions::is_shared(it));
         let (mut objects, mut warnings) =
-            (case.installed.objects.clone(), case.installed.warnings.clone());
+            (Vec::from_iter(own.into_iter().cloned()), case.installed.warnings.clone());
+        if !shared.is_empty() {
+            let to = (&env, &cluster, &api(cluster.apiserver()));
+            definitions::restore(stored, &case.installed.objects, to)
+                .await
+                .map_err(failed(INSTALL))?;
+        }
         installer::set_namespace(&mut objects, namespace);
         let webhooks = match &pods {
             Some(pods) => certificates::issue(&mut objects, namespace, &pods.runtime)
@@ -105,6 +116,7 @@ impl Stage {
         let installed =
             installer::install(&api(cluster.apiserver()), &objects, pods.is_some()).await;
         warnings.extend(installed.map_err(failed(INSTALL))?);
+        objects.extend(shared.into_iter().map(definitions::outline));
 
         let (users, relay) = (Arc::<Lock<Users>>::default(), Arc::<Relay>::default());
         let desk = api(SocketAddr::new(world.ip(GATEWAY), USER_PORT));
@@ -300,7 +312,7 @@ fn routes(
 }
 
 /// Starts a process that does nothing, and returns its environment.
-async fn start_idle(world: World, machine: &str, name: &str) -> Env {
+pub(crate) async fn start_idle(world: World, machine: &str, name: &str) -> Env {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     world.start(machine, name, |env| async move {
         let _ = sender.send(env);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::case::{Expected, Operator, Step};
 use super::checks::{COMMANDS, RACES, RELATIONS, REPLACEMENTS};
+use super::definitions::Definitions;
 use super::director::Timing;
 use super::end_state::EndState;
 use super::health::Doubt;
@@ -110,19 +111,19 @@ impl Operator {
     ) -> (RunResult, Evidence) {
         single_run::run(self, settings, &Schedule::default(), &Arc::new(expected.clone()), purpose)
     }
-}
 
-impl Subject for Operator {
-    type Expected = Expected;
-
-    fn learn(&self, settings: &Settings) -> Result<Expected, Box<RunResult>> {
+    fn learn_with(
+        &self,
+        settings: &Settings,
+        definitions: Definitions,
+    ) -> Result<Expected, Box<RunResult>> {
         let tolerance = Tolerance {
             ignored: self.ignored.clone(),
             date: settings.cluster.date.map(|date| date.0),
             skips_relations: !self.has(RELATIONS),
             ..Tolerance::default()
         };
-        let mut expected = Expected { tolerance, ..Expected::default() };
+        let mut expected = Expected { tolerance, definitions, ..Expected::default() };
         let (mut run, mut first) = self.run_without_faults(settings, &expected, Purpose::First);
         if run
             .violation
@@ -199,7 +200,9 @@ impl Subject for Operator {
         }
         expected.revised = excuses::revised_later(&runs[0].0, &runs[0].1, &expected);
         if let Some(shorter) = self.before_deletion() {
-            let learned = shorter.learn(settings).map_err(|run| shorter.name_end(*run))?;
+            let learned = shorter
+                .learn_with(settings, expected.definitions.clone())
+                .map_err(|run| shorter.name_end(*run))?;
             // The deletion has removed the objects with their conditions.
             let is_new = |it: &&Doubt| expected.doubts.iter().all(|own| own.kind != it.kind);
             let doubts: Vec<_> = learned.doubts.iter().filter(is_new).cloned().collect();
@@ -211,6 +214,14 @@ impl Subject for Operator {
             expected.before_deletion = Some(Arc::new(learned));
         }
         Ok(expected)
+    }
+}
+
+impl Subject for Operator {
+    type Expected = Expected;
+
+    fn learn(&self, settings: &Settings) -> Result<Expected, Box<RunResult>> {
+        self.learn_with(settings, Definitions::default())
     }
 
     fn run(&self, settings: &Settings, schedule: &Schedule, expected: &Arc<Expected>) -> RunResult {

@@ -22,9 +22,14 @@ const TELLING_MIN: i64 = 100;
 
 /// Adds the names and values that differ in a run with another seed.
 pub(crate) fn learn_random(tolerance: &mut Tolerance, expected: &EndState, other: &EndState) {
-    let [one, two] = [expected, other].map(|state| {
+    let [one, two] = [(expected, other), (other, expected)].map(|(state, other)| {
         let names = state.names(tolerance);
-        let all = state.written().chain(state.deleted.iter().map(|(key, stored)| (key, stored)));
+        // The cluster can write an object just before the start of the program in one run, and after it in the other.
+        let early = other.written().filter_map(|(key, _)| state.objects.stored.get_key_value(key));
+        let all = state
+            .written()
+            .chain(early)
+            .chain(state.deleted.iter().map(|(key, stored)| (key, stored)));
         all.map(|(key, it)| names.replace(&tolerance.stable_key(key, it.value())))
             .collect::<Vec<_>>()
     });

@@ -150,7 +150,7 @@ impl Candidate<'_> {
             (Kind::Event { .. }, _) => 4,
             // Libraries repeat what fails at the start.
             (Kind::Request(request), _) if !request.is_write => 6 + 2 * usize::from(is_start),
-            (_, EvictedPod | LostNode) => early,
+            (_, EvictedPod | LostNode) => 4 * usize::from(is_cleanup),
             _ if !entry.is_change() => MINOR,
             _ if is_start => 3,
             (_, Kill) => usize::from(verb != "DELETE"),
@@ -204,10 +204,16 @@ impl Opening<'_> {
             let struck = struck.map_or(0, BTreeSet::len);
             // The last places go to the writes that no lane has reached.
             let rank = rank + 2 * similar + if lane.is_none() { 3 * struck.min(1) } else { 0 };
+            // The latest write finds the pods of a cluster that has formed.
+            let order = if matches!(fault, EvictedPod | LostNode) {
+                (0, usize::MAX - index)
+            } else {
+                (struck, 0)
+            };
             (lane.is_none() || (fits && !is_repeated && rank < MINOR)).then_some((
                 is_repeated,
                 rank,
-                struck,
+                order,
                 index,
             ))
         };

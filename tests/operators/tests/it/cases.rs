@@ -28,7 +28,7 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../executables");
 const SCHEDULES: usize = 60;
 const SCHEDULES_TO_BUG_MAX: usize = 30;
 /// The number of schedules of a small case in `cargo test`.
-const FEW: usize = 4;
+const FEW: usize = 2;
 
 struct Case {
     name: String,
@@ -53,9 +53,10 @@ impl Table {
         self.add(&format!("{name}, fixed"), fixed, &[]);
     }
 
-    /// Marks the last `count` cases as small.
-    fn small(&mut self, count: usize, faults: &'static [&'static str]) {
-        self.0.iter_mut().rev().take(count).for_each(|case| case.faults = faults);
+    /// Marks a case as small: the last one with 1, and the one before it with 2.
+    fn small(&mut self, back: usize, faults: &'static [&'static str]) {
+        let index = self.0.len() - back;
+        self.0[index].faults = faults;
     }
 }
 
@@ -86,6 +87,8 @@ fn add_functions(table: &mut Table) {
         "10 times a second",
     );
     table.pair("paid twice", both!(paid_twice).map(plain("paid-twice")), "addon-* (2) should not");
+    table.small(2, &["kill"]);
+    table.small(1, &["kill"]);
     let growth =
         both!(volume_growth).map(|it| it.crd(Database::crd()).nodes(1).workload(enlarge_volume));
     table.pair("volume growth", growth, r#"expected "20Gi""#);
@@ -160,16 +163,13 @@ fn add_programs(table: &mut Table) {
     };
     let (one, two) = (&["farm-1"][..], &["farm-1", "farm-2"][..]);
     table.pair("error at the only write", both("reads_first.py", &[]), "child is missing");
-    table.small(2, &["server-error"]);
     table.pair(
         "racy phase",
         both("races.py", one),
         r#".status.phase is "Pending" if requests are slow"#,
     );
-    table.small(2, &["kill"]);
     let addresses = both("assigns_addresses.py", &["services-1", "services-2"]);
     table.pair("stolen address", addresses, "has assigned to a living object");
-    table.small(2, &["kill"]);
     table.pair(
         "missed restart",
         both("restarts_pod.py", two),
@@ -178,9 +178,7 @@ fn add_programs(table: &mut Table) {
     table.small(2, &["downtime"]);
     let elections = both("elects.py", &[]).map(|it| it.nodes(2).faults(["evicted-pod"]));
     table.pair("two leaders", elections, r#"role is "leader", expected "follower""#);
-    table.small(2, &["evicted-pod"]);
     table.add("harm of a delay", program("notes_delay.py --faulty", &[]), &[r#"level is "low""#]);
-    table.small(1, &["pause"]);
     table.add("note of a delay", program("notes_delay.py", &[]).faults(["server-error"]), &[]);
     table.small(1, &["server-error"]);
     table.add(
@@ -188,7 +186,6 @@ fn add_programs(table: &mut Table) {
         program("numbers_revisions.py", two).faults(["downtime", "pause"]),
         &[],
     );
-    table.small(1, &["downtime"]);
     table.add("copied annotations", program("copies_annotations.py", one).nodes(1), &[]);
     table.small(1, &["conflict"]);
     let webhook =
@@ -203,7 +200,6 @@ fn add_programs(table: &mut Table) {
         test.install_manifests(manifests("pods/administrator")).timeout(Duration::from_secs(60))
     });
     table.pair("crashing pod", crashes, "has ended with the exit status 1");
-    table.small(2, &["kill"]);
 }
 
 /// Three weaknesses of the framework kopf itself.

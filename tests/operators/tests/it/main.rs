@@ -13,6 +13,7 @@ mod repeatability;
 mod shards;
 mod snapshots;
 mod sound;
+mod verdicts;
 
 use std::time::Duration;
 

@@ -1,0 +1,95 @@
+//! What `anatomy test` does for a job of a CI system and for its reader: signals, programs, ranks and earlier entries.
+
+use crate::test_command::shell;
+
+#[test]
+fn finding_is_printed_when_it_is_met_and_sigterm_writes_all_results() {
+    // The first schedule loses `b`. A later one lets the program compute for ever, so that the test cannot end.
+    let program = "import time\nfrom api import *\n\
+                   if not call('POST', MAPS, {'metadata': {'name': 'a'}}): time.sleep(1e6)\n\
+                   while not call('POST', MAPS, {'metadata': {'name': 'b'}}): exec('while True: pass')\n\
+                   time.sleep(1e6)";
+    let line = format!(
+        r#"cp python/api.py "$OUT" && cd "$OUT" && cat > p.py <<'END'
+{program}
+END
+        anatomy test --jobs 1 --timeout 10s --faults kill,server-error --keep-going --busy-limit 1h \
+            --json r.json --junit r.xml --html r.html -- python3 -B p.py >report 2>log &
+        until grep -qs '^finding: .*b is missing' log; do kill -0 $! || exit 1; sleep 0.05; done
+        kill -s TERM $!; wait $!; echo "status $?"; cat report r.json r.xml; grep '<h1>' r.html"#
+    );
+    let parts = [
+        "status 143\n",
+        "the program is killed after POST configmaps/default/a",
+        "\nSIGTERM has interrupted the test\n",
+        "\"verdict\": \"failed\",\n  \"interrupted\": \"SIGTERM\"",
+        r#"<error type="interrupted""#,
+        r#"<failure type="end-state""#,
+        " new finding",
+    ];
+    shell(&line).assert(0, &parts);
+}
+
+#[test]
+fn moment_names_its_program_and_so_does_the_timeline() {
+    let program = "python3 -B python/reads_first.py";
+    let test = format!(
+        "anatomy test --install pods/administrator.yaml --install pods/second.yaml --timeout 10s \
+         --image 'operator={program}' --image 'second={program}'"
+    );
+    let parts = [
+        "second: GET secrets/default → 500  ← server-error",
+        "operator: GET secrets/default → 200",
+    ];
+    shell(&format!("{test} --replay 'server-error@second:GET secrets/default'")).assert(0, &parts);
+}
+
+#[test]
+fn exit_after_a_simulated_init_container_proposes_its_image() {
+    let ended = shell("anatomy test --install pods/prepared.yaml --image operator=sh");
+    ended.assert(1, &["the init container `fill` was only simulated", "--image bundle=COMMAND"]);
+    assert!(!ended.output.contains("--skip-check"), "{}", ended.output);
+}
+
+#[test]
+fn race_is_one_finding_of_a_test_that_keeps_going_and_its_line_accepts_it() {
+    let test = |options: &str| {
+        let workload = "--install manifests/farms.yaml --apply manifests/farm-1.yaml --timeout 10s";
+        shell(&format!(
+            "anatomy test {workload} --schedules 1 {options} -- python3 -B python/races.py --faulty"
+        ))
+    };
+    let result = test("--keep-going --json").json();
+    assert_eq!(
+        [&result["failure"]["check"], &result["failure"]["basis"]],
+        ["races", "object"],
+        "{result}"
+    );
+    assert_eq!(result["coverage"]["summary"]["single"], 1);
+    test("--skip-check races").assert(0, &[r#".status.phase is "Pending" or "Running""#]);
+}
+
+#[test]
+fn entries_of_the_second_release_accept_findings_that_are_now_worded_otherwise() {
+    let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/4fa67815/worded.accepted.toml");
+    for (options, program, note) in [
+        (
+            "--name revisions --install manifests/farms.yaml --apply manifests/farm-1.yaml \
+             --apply manifests/farm-2.yaml --replay 'downtime@POST configmaps/default/first'",
+            "numbers_revisions.py",
+            "of which 1 occurred",
+        ),
+        (
+            "--name addresses --apply manifests/services-1.yaml --apply manifests/services-2.yaml \
+             --replay 'kill@POST configmaps/default/first, kill@PATCH services/default/a/status'",
+            "assigns_addresses.py --faulty",
+            "also has a difference of a newer check: assignments: services/default/",
+        ),
+    ] {
+        let line = format!(
+            r#"cp -r python manifests "$OUT" && cd "$OUT" && cp '{stored}' anatomy.accepted.toml &&
+            anatomy test {options} --timeout 10s --accept -- python3 -B python/loses_child.py python/{program}"#
+        );
+        shell(&line).assert(0, &["0 findings added to anatomy.accepted.toml, and 0 removed", note]);
+    }
+}
