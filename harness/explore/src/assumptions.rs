@@ -8,5 +8,6 @@ pub fn assumptions(scenario: &Scenario, settings: &Settings) -> Vec<String> {
     let factors = scenario.factors.iter().filter(|factor| factor.assumption);
     let levels = factors.map(|factor| format!("{}={}", factor.name, settings.level(&factor.name)));
     let acts = scenario.acts.iter().filter(|act| act.assumption);
-    levels.chain(acts.map(|act| format!("the act {}", act.name))).collect()
+    let race = scenario.directed_race(settings).map(|_| "race=directed".to_owned());
+    levels.chain(race).chain(acts.map(|act| format!("the act {}", act.name))).collect()
 }

@@ -83,6 +83,15 @@ impl Settings {
             self.replace_text(&name, is_off.then(|| "off".to_owned()));
             return Ok(());
         }
+        // As a switch, it is no condition of the incident that an analysis could vary.
+        if name == "race" && scenario.race().is_some() {
+            if !["chance", "directed"].contains(&value) {
+                let help = suggest::allowed(value, ["chance", "directed"].into_iter());
+                return Err(wrong(format!("`race` has no level `{value}`"), help));
+            }
+            self.replace_text(name, (value == "directed").then(|| value.to_owned()));
+            return Ok(());
+        }
         let setting = if let Some(factor) = scenario.factors.iter().find(|f| f.name == name) {
             let (level, time) = split_level_time(value);
             let Some(known) = factor.levels.iter().find(|it| it.eq_ignore_ascii_case(level)) else {

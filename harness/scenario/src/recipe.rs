@@ -200,7 +200,12 @@ impl Scenario {
     pub fn decides_only_steps(&self, name: &str) -> bool {
         let mut steps = self.acts.iter().flat_map(|act| &act.steps);
         let placeholder = format!("{{{name}}}");
-        let names_it = |step: &Step| step.action.to_table().to_string().contains(&placeholder);
+        let is_early = |step: &Step| {
+            step.is_switched_by(name) && step.rule.as_ref().is_some_and(|it| it.acts_in_warm_up)
+        };
+        let names_it = |step: &Step| {
+            is_early(step) || step.action.to_table().to_string().contains(&placeholder)
+        };
         known_names::levels(name).is_none()
             && steps.clone().any(|step| step.is_switched_by(name))
             && !steps.any(names_it)

@@ -7,7 +7,8 @@ use crate::{Action, Scenario, describe_duration, placeholder};
 
 /// The variables of every expression. With `for-each` there is also `it`, and in `until` also `was`.
 #[doc(hidden)]
-pub const RULE_VARIABLES: [&str; 5] = ["objects", "journeys", "services", "machines", "etcd"];
+pub const RULE_VARIABLES: [&str; 6] =
+    ["objects", "journeys", "services", "containers", "machines", "etcd"];
 
 /// The conditions of a step that is a rule. They are expressions in CEL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +26,9 @@ pub struct Rule {
     pub every: Option<Duration>,
     /// How often the action runs at most, for each item.
     pub times: Option<u32>,
+    /// Whether it begins before the first act.
+    #[doc(hidden)]
+    pub acts_in_warm_up: bool,
     /// The variables that its expressions name.
     pub variables: Vec<&'static str>,
     /// The resources that they read below `objects`, each with the path of its list.

@@ -168,3 +168,15 @@ fn outage_stays_partial_without_a_restart_of_the_mesh() {
     let outcome = run_without_mesh_restart();
     assert_eq!((&outcome.violations[..], outcome.severity), (&[][..], Severity::Partial));
 }
+
+#[test]
+fn directed_race_loses_the_quota_only_of_the_client_with_the_bug() {
+    let lost = |set: &[&str]| {
+        let mut request = request(short_incident(), &[&["race=directed"], set].concat(), 1);
+        request.until = Some("morning".to_owned());
+        let outcome = harness_world::run(&request).expect("the cluster can be built");
+        assert!(outcome.assumptions.contains(&"race=directed".to_owned()));
+        lost_quotas(&outcome).contains(&"endpoints")
+    };
+    assert!(lost(&[]) && !lost(&["etcd-client=grpc-1.0.5"]));
+}

@@ -2,8 +2,8 @@
 
 use super::args::CheckArgs;
 use super::error::CliError;
+use super::request;
 use super::run_cost::RunCost;
-use super::{output, request};
 use harness_scenario::{Scenario, escape, known_names};
 
 /// Checks a scenario and settings, and prints what a run would simulate.
@@ -32,9 +32,6 @@ pub fn check(args: &CheckArgs) -> Result<u8, CliError> {
     let assumed =
         scenario.describe_assumed_versions().filter(|_| !scenario.has_real_etcd(settings));
     let assumed = assumed.map_or(String::new(), |assumed| format!("  {assumed}\n"));
-    for warning in &scenario.manifests.warnings {
-        output::print_message(&format!("warning: {}\n", escape::terminal(warning)));
-    }
     let cost = RunCost::of(&request);
     let summary = serde_json::json!({
         "scenario": scenario.name,

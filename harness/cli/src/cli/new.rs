@@ -1,6 +1,7 @@
 //! `anatomy new`.
 
 mod from_manifests;
+mod guesses;
 mod prerequisites;
 
 use std::fs::File;
@@ -29,10 +30,11 @@ pub fn new(args: &NewArgs) -> Result<u8, CliError> {
     // The printed command must not take it for a flag.
     let path = if path.starts_with('-') { format!("./{path}") } else { path };
     let directive = format!("#:schema ./{FOLDER}/{SCHEMA}");
+    let mut guesses = String::new();
     let text = match (&args.from, &args.from_manifests) {
         (Some(from), _) => copy(from, &path)?,
         (None, Some(manifests)) => {
-            format!("{directive}\n{}", from_manifests::scenario(manifests, &path)?)
+            format!("{directive}\n{}", from_manifests::scenario(manifests, &path, &mut guesses)?)
         }
         (None, None) => format!("{directive}\n{TEMPLATE}"),
     };
@@ -44,6 +46,7 @@ pub fn new(args: &NewArgs) -> Result<u8, CliError> {
         _ => CliError::Usage(format!("cannot write {path}: {error}")),
     })?;
     let (shown, word) = (escape::terminal(&path), escape::terminal(&escape::shell(&path)));
+    output::print_message(&guesses);
     output::print_message(&format!("wrote {shown}; run it with: anatomy run {word}\n"));
     let folder = Path::new(&path).with_file_name(FOLDER);
     let schema = schema::text(FileKind::Scenario);

@@ -24,11 +24,11 @@ fn graph(report: &str) -> Vec<String> {
 fn each_outage_has_its_own_candidate_end_and_node() {
     let file = scenario("later-outage");
     let expected = [
-        "of pay failed (outage 2)",
-        "of find failed too (outage 1)",
-        "after 2 s. not tested At 12:02:00 the pods of find are paused for 90 s; 2 other steps precede it",
-        "Outage 2 ends after ops scales bank to 1 at 12:01:20",
-        "outage 1 ends after the pause is over at 12:03:30",
+        "of pay failed, a partial outage;",
+        "observed At 12:00:10 ops scales bank to 0; then bank has no pod.",
+        "after 2 s. observed At 12:02:00 the pods of find are paused for 90 s.",
+        "The earlier outage ends after ops scales bank to 1 at 12:01:20, and bank has a ready pod",
+        "the later outage ends after the pause is over at 12:03:30",
         "candidates 12:00:10: ops scales bank to 0 12:02:00: the pods of find are paused",
         "later steps 12:01:20: ops scales bank to 1",
     ];
@@ -92,7 +92,7 @@ fn fault_that_recurs_is_not_named_as_the_end_of_its_failures() {
     let services =
         "service = [{ name = 'web', calls = ['cart'] }, { name = 'cart', start-time = '4s' }]\n";
     let expected =
-        ["the first of 3 actions until 12:00:40", "ends for a reason that the run does not show"];
+        ["the first of 3 actions until 12:00:40", "ends after the new pod of cart serves"];
     Shop::with("recurs", &format!("{services}{rule}")).prints("run", &[], &expected);
 }
 
@@ -110,7 +110,100 @@ fn outage_that_outlasts_a_pull_error_by_the_back_off_ends_after_it() {
     let expected = [
         "to 12:02:40",
         "At 12:00:05 node-1, node-2 cannot pull any image",
-        "The outage ends after the pull error is over at 12:01:25.",
+        "The outage ends after the pull error is over at 12:01:25, and cart has a ready pod",
     ];
     shop.prints("run", &[], &expected);
+}
+
+const CALLS: &str = "service = [{ name = 'web', calls = ['cart'] }]\n";
+
+#[test]
+fn short_fault_before_a_mistake_is_no_cause_of_its_outage() {
+    let pause = step("+2s", "action = 'pause'\non = 'service cart'\nduration = '8s'");
+    let scale = step("+20s", "action = 'scale'\nservice = 'cart'\nreplicas = 0");
+    let shop = Shop::with("blip", &format!("{CALLS}{pause}{scale}"));
+    let cache = shop.folder.join("cache").to_string_lossy().into_owned();
+    let page = shop.prints(
+        "explain",
+        &["--cache", &cache],
+        &["team scales cart to 0; then cart has no pod"],
+    );
+    assert!(!page.contains("does not happen without the step pause"), "{page}");
+}
+
+#[test]
+fn network_policy_and_local_traffic_drop_calls() {
+    let policy = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny}, \
+                  spec: {podSelector: {matchLabels: {app: cart}}}}";
+    let deny = step("+10s", &format!("action = 'apply'\nmanifest = '{policy}'"));
+    let allow = step("+40s", "action = 'delete'\nobject = 'networkpolicy/deny'");
+    let expected = [
+        "then a NetworkPolicy drops the packets to cart",
+        "team deletes networkpolicy/deny at 12:00:40",
+    ];
+    Shop::with("policy", &format!("{CALLS}{deny}{allow}")).prints("run", &[], &expected);
+
+    let patch = |object: &str, patch: &str| {
+        step("+5s", &format!("action = 'patch'\nobject = '{object}'\npatch = '{patch}'"))
+    };
+    let place = |name: &str, node: &str| {
+        let spec = format!(
+            "spec: {{template: {{spec: {{nodeSelector: {{kubernetes.io/hostname: {node}}}}}}}}}"
+        );
+        patch(&format!("deployment/{name}"), &spec)
+    };
+    let steps = [
+        place("web", "node-1"),
+        place("cart", "node-2"),
+        patch("service/cart", "spec: {internalTrafficPolicy: Local}"),
+    ];
+    let expected = ["on the way to cart (its traffic policy is Local"];
+    Shop::with("local", &format!("{CALLS}{}", steps.concat())).prints("run", &[], &expected);
+}
+
+#[test]
+fn rule_acts_in_the_warm_up_and_reads_containers_and_nodes() {
+    let rule = "[[rule]]\nname = 'watcher'\nwarm-up = true\nfor-each = 'containers'\ntimes = 1\n\
+                when = \"it.service == 'web' && it.rate > 0.0 && machines.exists(m, m.name == it.node && m.rate >= it.rate)\"\n\
+                action = 'patch'\nobject = 'service/web'\npatch = 'metadata: {labels: {seen: here}}'\n";
+    let shop = Shop::with("early-rule", rule);
+    let json = shop.folder.join("run.json").to_string_lossy().into_owned();
+    shop.prints("run", &["--json", &json], &["all objectives met"]);
+    let outcome =
+        harness_scenario::Outcome::from_json(&std::fs::read_to_string(json).expect("a file"))
+            .expect("an outcome");
+    assert!(outcome.steps[0].taken && outcome.steps[0].decided_at() < 0.0, "{:?}", outcome.steps);
+}
+
+#[test]
+fn new_follows_the_kustomization_keeps_braces_and_gives_workers_storage() {
+    let shop = Shop::with("literal", "");
+    let manifest = std::fs::read_to_string(shop.folder.join("shop.yaml")).expect("the manifest");
+    let job = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: batch}, spec: {selector: {matchLabels: {a: b}}, \
+               template: {metadata: {labels: {a: b}}, spec: {containers: [{name: a, image: a, args: ['${workers}'], \
+               resources: {requests: {ephemeral-storage: 1Gi}}}]}}}}";
+    shop.write("shop.yaml", &format!("{manifest}\n---\n{job}\n"));
+    shop.write("retired.yaml", &job.replace("batch", "retired"));
+    shop.write("kustomization.yaml", "resources: [shop.yaml]\n");
+    let (folder, file) = (shop.folder.to_string_lossy(), shop.file.replace(".toml", "-2.toml"));
+    let said = |arguments: &[&str]| {
+        String::from_utf8_lossy(&crate::program::anatomy(arguments).stderr).into_owned()
+    };
+    let guesses = said(&["new", &file, "--from-manifests", &folder]);
+    assert!(
+        guesses.contains("guessed entries: web")
+            && guesses.contains("batch")
+            && !guesses.contains("retired"),
+        "{guesses}"
+    );
+    let text = std::fs::read_to_string(&file).expect("the scenario").replace("12:08", "12:01");
+    shop.write("shop-2.toml", &text);
+    assert!(!said(&["check", &file]).contains("workers}"));
+    prints(&["run", &file], &["all objectives met"]);
+    shop.write("shop-2.toml", &text.replace("literal-manifests = true\n", ""));
+    let warnings = said(&["check", &file]);
+    assert!(
+        warnings.contains("`${workers}`") && warnings.contains("a kustomization says otherwise"),
+        "{warnings}"
+    );
 }

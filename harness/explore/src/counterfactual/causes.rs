@@ -35,6 +35,11 @@ pub struct Cause {
     pub severity: Option<Severity>,
     /// Whether the rare event occurs in only one of the two runs.
     pub rare_event_differs: bool,
+    /// The requests that still fail without them in the period of the outage, if these are more than a tenth of its
+    /// failed requests.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remaining: Option<u64>,
     /// The other seeds.
     pub seeds: Vec<u64>,
     /// Their results with and without the conditions.
@@ -54,6 +59,7 @@ impl Cause {
             undecided: false,
             severity: None,
             rare_event_differs: false,
+            remaining: None,
             seeds: Vec::new(),
             pairs: Pairs::default(),
             necessity: Pairs::default().averted(),
@@ -88,9 +94,12 @@ impl Cause {
             return "untested: a constraint forbids the run without it".to_owned();
         };
         let mut text = match self.conditions.len() {
-            1 if Severity::ALL.iter().all(|one| one.name() != target) => {
-                format!("without it {target} does not happen, and the run is {severity}")
-            }
+            1 if Severity::ALL.iter().all(|one| one.name() != target) => match self.remaining {
+                Some(count) => format!(
+                    "without it {count} requests still fail in that time, and the run is {severity}"
+                ),
+                None => format!("without it {target} does not happen, and the run is {severity}"),
+            },
             1 => format!("without it the run is {severity}"),
             n => format!(
                 "redundant: if nothing else changes, {target} remains as long as one of these {n} \

@@ -169,6 +169,11 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
         (found.causes, found.redundancy_searched) =
             find_causes(runs, &base, &found, &found.changes().collect::<Vec<_>>(), usize::MAX)?;
     }
+    if let Some(period) = &base.degradation {
+        let mut causes = std::mem::take(&mut found.causes);
+        super::outages::count_remaining(runs, (&base, period), &found, &mut causes)?;
+        found.causes = causes;
+    }
     found.outages = explain_outages(runs, &base, &found)?;
     found.violations = explain_violations(runs, &base, &found)?;
     found.assign_roles(runs.scenario());

@@ -82,7 +82,9 @@ pub(super) fn explain_outages(
                 ended_by.push(change.factor.clone());
             }
             if change.from == "off" && period.is_none() {
-                barriers.push(change.factor.clone());
+                barriers.extend(
+                    row.remaining_of(&focus.outage).is_none().then(|| change.factor.clone()),
+                );
             } else if !is_later(scenario, base, &change.factor, decided) {
                 changes.push(ButFor { reaches: period.is_some(), ..change.clone() });
             }
@@ -96,6 +98,7 @@ pub(super) fn explain_outages(
             }
         };
         causes.retain(|one| one.tested || !is_later(scenario, base, &one.conditions[0], decided));
+        count_remaining(runs, (base, &focus.outage), found, &mut causes)?;
         worsened_by.retain(|name| causes.iter().all(|cause| !cause.conditions.contains(name)));
         Ok(OutageCauses {
             outage: focus.outage,
@@ -107,6 +110,21 @@ pub(super) fn explain_outages(
         })
     };
     (1..=base.outages.len()).map(explain).collect()
+}
+
+/// Notes for each cause of an outage how many requests of its period fail without it.
+pub(super) fn count_remaining(
+    runs: &Runs,
+    (base, outage): (&RunSummary, &OutagePeriod),
+    found: &Explanation,
+    causes: &mut [Cause],
+) -> Result<(), String> {
+    for cause in causes.iter_mut().filter(|cause| cause.tested) {
+        let changes =
+            Vec::from_iter(found.changes().filter(|it| cause.conditions.contains(&it.factor)));
+        cause.remaining = run_without(runs, base, &changes)?.remaining_of(outage);
+    }
+    Ok(())
 }
 
 /// Whether the only outage of a run has the causes of the target, so that no further run is needed:

@@ -14,6 +14,7 @@ mod reasons;
 mod recovery;
 mod severity;
 mod steps;
+mod stories;
 #[cfg(test)]
 mod tests;
 
@@ -56,6 +57,12 @@ pub enum Law {
     Reasons,
     /// No apiserver runs while the verdict says so.
     Downtimes,
+    /// The story of a planted step names no harmless one, and its tested sentences agree with their runs.
+    #[doc(hidden)]
+    TrueStory,
+    /// That story has the step, the reason and the end. This one is only counted, and never broken.
+    #[doc(hidden)]
+    CompleteStory,
 }
 
 impl Law {
@@ -74,6 +81,10 @@ impl Law {
         Law::Downtimes,
     ];
 
+    /// The laws of stories. They have a case of their own for each number.
+    #[doc(hidden)]
+    pub const OF_STORIES: [Law; 2] = [Law::TrueStory, Law::CompleteStory];
+
     /// Returns the law as a sentence.
     pub fn describe(self) -> &'static str {
         match self {
@@ -88,6 +99,10 @@ impl Law {
             Law::Replays => "the replay command reproduces the digest",
             Law::Reasons => "every failed request has a reason and a place",
             Law::Downtimes => "no apiserver runs while the verdict says so",
+            Law::TrueStory => "the story of a planted step says nothing false",
+            Law::CompleteStory => {
+                "that story names the step, the reason and the end (only counted)"
+            }
         }
     }
 }
@@ -153,12 +168,35 @@ impl Checker<'_> {
                 Law::Replays => replay(),
                 Law::Reasons => reasons::are_complete(&outcome),
                 Law::Downtimes => reasons::none_runs_while_down(&outcome),
+                Law::TrueStory | Law::CompleteStory => Ok(false),
             };
             if finding.map_err(|evidence| Broken { law, evidence })? {
                 applied.insert(law);
             }
         }
         Ok(applied)
+    }
+
+    /// Checks the laws of stories on the planted case with a number. Returns those that hold, and what the story lacks.
+    ///
+    /// # Errors
+    /// The story says something false.
+    #[doc(hidden)]
+    pub fn check_story(
+        &self,
+        number: u64,
+        path: &Path,
+    ) -> Result<(&'static [Law], Vec<&'static str>), Broken> {
+        Ok(
+            match self
+                .story(number, path)
+                .map_err(|evidence| Broken { law: Law::TrueStory, evidence })?
+            {
+                None => (&[], Vec::new()),
+                Some(missing) if missing.is_empty() => (&Law::OF_STORIES, missing),
+                Some(missing) => (&[Law::TrueStory], missing),
+            },
+        )
     }
 
     /// Returns a case that breaks the same law and has no step, factor or journey to spare.

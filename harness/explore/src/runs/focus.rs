@@ -2,7 +2,8 @@
 //!
 //! Other seeds and settings shift an outage, so its times cannot be compared exactly. A journey has
 //! the same failure if it fails after its previous outage, and before both its next one and the next
-//! step. A later failure may be the work of that step, which cannot have caused this outage.
+//! step. A later failure may be the work of that step, which cannot have caused this outage, unless it
+//! takes most of the same time.
 
 use std::ops::Range;
 
@@ -75,8 +76,11 @@ impl Focus {
     fn matches<'r>(&self, run: &'r RunSummary) -> Vec<&'r FailingJourney> {
         let journeys = self.outage.journeys.iter().zip(&self.windows);
         let found = journeys.filter_map(|(own, window)| {
-            let is_within =
-                |one: &&FailingJourney| one.start < window.end && one.end > window.start;
+            let is_within = |one: &&FailingJourney| {
+                let shared = one.end.min(own.end) - one.start.max(own.start);
+                (one.start < window.end && one.end > window.start)
+                    || 4 * shared > 3 * (own.end - own.start)
+            };
             periods(run, &own.name)
                 .filter(is_within)
                 .min_by_key(|one| one.start.abs_diff(own.start))

@@ -1,5 +1,7 @@
 //! The summary of a run.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::ending::final_severity;
@@ -29,6 +31,10 @@ pub struct RunSummary {
     pub reached: Vec<Reached>,
     /// The impact on each journey, in all acts.
     pub impact: Vec<Impact>,
+    /// For each journey with failures, the start of each bucket that has some, and their number.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed: BTreeMap<String, Vec<(i64, u64)>>,
     /// The outage, if there was one.
     pub outage: Option<Outage>,
     /// The outages, the largest loss first.
@@ -121,7 +127,12 @@ impl RunSummary {
         against: Option<(&str, usize)>,
     ) -> Self {
         let outages = outcome.outages();
+        let failed = outcome.journeys.iter().map(|journey| {
+            let buckets = journey.buckets.iter().filter(|it| it.failed() > 0);
+            (journey.name.clone(), Vec::from_iter(buckets.map(|it| (it.start, it.failed()))))
+        });
         RunSummary {
+            failed: failed.filter(|(_, buckets)| !buckets.is_empty()).collect(),
             seed: outcome.seed,
             severity: outcome.severity,
             final_severity: Some(final_severity(scenario, outcome)),
@@ -169,6 +180,15 @@ impl RunSummary {
     /// Returns the first difference from the run with this digest, if the two were compared.
     pub fn divergence_from(&self, digest: &str) -> Option<&Difference> {
         self.divergence.as_ref().filter(|one| one.from == digest)?.first.as_ref()
+    }
+
+    /// Returns the requests that fail in this run in the period of an outage, unless they are as good as gone.
+    pub(crate) fn remaining_of(&self, outage: &OutagePeriod) -> Option<u64> {
+        let failed = outage.journeys.iter().flat_map(|journey| {
+            let buckets = self.failed.get(&journey.name).into_iter().flatten();
+            buckets.filter(|(start, _)| (journey.start..journey.end).contains(start)).map(|it| it.1)
+        });
+        Some(failed.sum()).filter(|failed| !crate::story::is_gone(*failed, outage))
     }
 
     /// Returns the sum of the lost seconds of all journeys.

@@ -1,46 +1,10 @@
-//! Follows the failed requests of an outage back through the timeline.
-//!
-//! The reason and the place of the failure select the last event, and the table of event kinds each
-//! earlier one. All results are indexes of the timeline.
+//! Relates the entries of a timeline to each other and to an outage. All results are indexes of the timeline.
 
 use crate::runs::RunSummary;
-use harness_scenario::outcome::event_kind::{self as kinds, Tone};
-use harness_scenario::outcome::{
-    EventKind, Failure, FailurePlace, FailureReason, OutagePeriod, StepOutcome, TimelineEntry,
-};
+use harness_scenario::outcome::event_kind as kinds;
+use harness_scenario::outcome::{EventKind, Link, OutagePeriod, StepOutcome, TimelineEntry};
 use harness_scenario::platform::Role;
 use harness_scenario::{Action, Calls, ChangeAction, Scenario};
-
-/// An untested story names all earlier steps if there are at most so many.
-const STEPS_MAX: usize = 3;
-/// The number of writes of real programs in a chain.
-const WRITES_MAX: usize = 2;
-
-/// The events in a service that can fail its requests.
-const IN_A_POD: [&str; 3] = [kinds::API_FORGOTTEN, kinds::POD_OUT_OF_MEMORY, kinds::POD_OVERLOADED];
-/// The events that can leave a service without a reachable pod, the most direct first.
-const ON_THE_WAY: [&str; 13] = [
-    kinds::NAMER_FAILED,
-    kinds::POD_PULL_FAILED,
-    kinds::POD_UNHEALTHY,
-    kinds::PROGRAM_EXITED,
-    kinds::POD_OUT_OF_MEMORY,
-    kinds::POD_PENDING,
-    kinds::POD_PREEMPTED,
-    kinds::POD_MOUNT_FAILED,
-    kinds::NAMER_FROZEN,
-    kinds::ENDPOINTS_UPDATE_FAILED,
-    kinds::NODE_RECREATED,
-    kinds::NODE_EVICTED,
-    kinds::NODE_LOST,
-];
-const IN_THE_CONTROL_PLANE: [&str; 5] = [
-    kinds::APISERVER_FAILED,
-    kinds::APISERVER_OVERLOADED,
-    kinds::WEBHOOK_FAILED,
-    kinds::APISERVER_TIMEOUT,
-    kinds::PROCESS_CRASHED,
-];
 
 /// Whether an entry is about something that the journeys of an outage need, or about no single service.
 pub fn concerns(
@@ -62,7 +26,8 @@ pub fn concerns(
     outage.journeys.iter().any(|journey| calls.can_reach(&services, &journey.name))
 }
 
-/// Whether an entry can lead to a later one: by their kinds, and by their services or resources.
+/// Whether an entry can lead to a later one: by their kinds, and by their services or resources. The report draws
+/// such arrows, and the story does not use them.
 pub fn can_lead_to(
     scenario: &Scenario,
     calls: &Calls,
@@ -109,64 +74,19 @@ pub fn can_lead_to(
     }
 }
 
-/// Returns the kinds of events that can lead to a failure, the most direct first.
-fn direct_kinds(scenario: &Scenario, failure: &Failure) -> &'static [&'static str] {
-    let is_service = scenario.services.iter().any(|service| service.name == failure.service);
-    match (failure.reason, failure.place) {
-        (FailureReason::NoName, _) => &[kinds::DNS_FAILED],
-        (_, FailurePlace::Service) if is_service => &IN_A_POD,
-        (_, FailurePlace::Service) => &IN_THE_CONTROL_PLANE,
-        _ => &ON_THE_WAY,
-    }
+/// Returns the events that report the states behind the failed requests of an outage, in order of time.
+pub fn trace_back(outage: &OutagePeriod) -> Vec<usize> {
+    let links = outage.account.iter().flat_map(|it| &it.chains).flat_map(|chain| &chain.links);
+    let all = std::collections::BTreeSet::from_iter(
+        links.filter(|it| it.step.is_none()).filter_map(|it| it.entry),
+    );
+    all.into_iter().collect()
 }
 
-/// Returns the events that lead to the failed requests of an outage, in order of time.
-pub fn trace_back(
-    scenario: &Scenario,
-    calls: &Calls,
-    run: &RunSummary,
-    outage: &OutagePeriod,
-) -> Vec<usize> {
-    let Some(failure) = &outage.failure else { return Vec::new() };
-    let (timeline, decided) = (&run.timeline, outage.decided_at(scenario));
-    let act =
-        run.acts.iter().find(|act| act.end > outage.start as f64).map_or(f64::MIN, |act| act.start);
-    let is_present = |entry: &TimelineEntry| {
-        let kind = EventKind::find(&entry.kind).filter(|kind| kind.tone == Tone::Bad);
-        entry.at < decided && kind.is_some_and(|kind| kind.is_lasting || entry.at >= act)
-    };
-    // A sidecar is a service of its own that runs in the pods of another.
-    let pods = format!("{}-", failure.service);
-    let is_sidecar = |name: &str| {
-        let container = format!("/{name} ");
-        timeline.iter().any(|it| it.actor.starts_with(&pods) && it.actor.contains(&container))
-    };
-    // The controller of Endpoints reports only its first failure, whichever service that has.
-    let is_about = |entry: &TimelineEntry| {
-        entry.kind == kinds::ENDPOINTS_UPDATE_FAILED
-            || calls
-                .service_of_event(entry)
-                .is_none_or(|service| service == failure.service || is_sidecar(service))
-    };
-    let first_of = |kind: &&str| {
-        timeline
-            .iter()
-            .position(|entry| entry.kind == *kind && is_present(entry) && is_about(entry))
-    };
-    let last = direct_kinds(scenario, failure).iter().find_map(first_of);
-    let earlier = |to: &usize| {
-        timeline[..*to].iter().rposition(|from| {
-            is_present(from) && can_lead_to(scenario, calls, &run.steps, from, &timeline[*to])
-        })
-    };
-    let mut chain: Vec<usize> = std::iter::successors(last, earlier).collect();
-    let is_write = |n: &usize| {
-        (act..decided).contains(&timeline[*n].at)
-            && is_relevant_write(scenario, calls, &timeline[*n], outage)
-    };
-    chain.extend((0..timeline.len()).rev().filter(is_write).take(WRITES_MAX));
-    chain.sort_unstable();
-    chain
+/// Returns an entry as a link.
+pub(super) fn link_of(run: &RunSummary, n: usize) -> Link {
+    let TimelineEntry { at, kind, step, .. } = &run.timeline[n];
+    Link { at: *at, kind: kind.clone(), text: String::new(), entry: Some(n), step: *step }
 }
 
 /// Whether a real program changes a service of an outage, or deletes something that any service may need.
@@ -215,51 +135,4 @@ pub(super) fn steps_before(
         (0..run.steps.len()).filter(is_early).filter_map(|n| announcement(run, n)).collect();
     all.sort_unstable();
     all
-}
-
-/// Selects from the steps `before` an outage those that are nearest to its `events`: the steps that can
-/// lead to one of them, and else the last one before the first event; and the last one of the failing
-/// service. Steps on services that its journeys do not need count only if there is no other.
-pub(super) fn likely_steps(
-    scenario: &Scenario,
-    calls: &Calls,
-    run: &RunSummary,
-    outage: &OutagePeriod,
-    before: &[usize],
-    events: &[usize],
-) -> Vec<usize> {
-    let timeline = &run.timeline;
-    let service = |n: usize| {
-        let (action, _) = timeline[n].announced_step(scenario, &run.steps)?;
-        Some(action.to_table().get("service")?.as_str()?.to_owned())
-    };
-    let leads = |n: &usize| {
-        // The service of a failed update is only the one that happened to be first.
-        let is_effect = |to: &usize| {
-            to > n
-                && timeline[*to].kind != kinds::ENDPOINTS_UPDATE_FAILED
-                && can_lead_to(scenario, calls, &run.steps, &timeline[*n], &timeline[*to])
-        };
-        events.iter().any(is_effect)
-    };
-    let is_near =
-        |n: &usize| leads(n) || concerns(scenario, calls, &run.steps, &timeline[*n], outage);
-    let near: Vec<usize> = before.iter().copied().filter(is_near).collect();
-    let before = if near.is_empty() { before } else { &near };
-    if before.len() <= STEPS_MAX {
-        return before.to_vec();
-    }
-    let mut steps: Vec<usize> =
-        before.iter().copied().filter(leads).rev().take(STEPS_MAX).collect();
-    let first = events.first().copied().unwrap_or(usize::MAX);
-    if steps.iter().all(|n| *n > first) {
-        let general = before.iter().rfind(|n| **n < first && service(**n).is_none());
-        steps.extend(general.or(before.iter().rfind(|n| **n < first)));
-    }
-    let failing = outage.failure.as_ref().map(|failure| failure.service.clone());
-    let own = before.iter().rfind(|n| failing.is_some() && service(**n) == failing);
-    let act =
-        run.acts.iter().find(|act| act.end > outage.start as f64).map_or(f64::MIN, |act| act.start);
-    steps.extend(own.filter(|n| timeline[**n].at >= act && !steps.contains(n)));
-    steps
 }

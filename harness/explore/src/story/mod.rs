@@ -1,8 +1,8 @@
 //! Tells a run in four to six sentences: what users lost, through which chain, what ended it, and what
 //! would have prevented it.
 //!
-//! Each sentence says what it rests on. Without an explanation, the chain follows the failed requests
-//! back through the events that can lead to them, which is no test.
+//! Each sentence says what it rests on. The chain and the end come from the states that the run has recorded, and
+//! the runs of an explanation confirm or remove their steps. Where neither has a link, the story has no sentence.
 
 mod chain;
 mod end;
@@ -20,7 +20,8 @@ use crate::sweep::RunKey;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::event_kind::{self as kinds, Tone};
 use harness_scenario::outcome::{
-    EventKind, FailureCount, FailureReason, OutagePeriod, Severity, StepOutcome, TimelineEntry,
+    Account, EventKind, FailureCount, FailureReason, Link, OutagePeriod, Severity, StepOutcome,
+    TimelineEntry,
 };
 use harness_scenario::{Calls, Outcome, Request, Scenario, describe_duration};
 
@@ -41,7 +42,7 @@ pub enum Basis {
     Observed,
     /// Runs with and without its steps and settings show it.
     Tested,
-    /// It follows only from the order and the kinds of events.
+    /// It is an inference that no other run has tested.
     Untested,
 }
 
@@ -89,14 +90,17 @@ pub fn story(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>)
 
 /// Returns the steps that may have ended an outage, as indexes of those of the run.
 #[doc(hidden)]
-pub fn ending_steps(scenario: &Scenario, calls: &Calls, run: &RunSummary) -> Vec<usize> {
-    let all = run.outages.iter().chain(&run.degradation);
-    let moments =
-        all.flat_map(|outage| Part::of(scenario, calls, run, None, outage).last_moments());
-    moments.filter_map(|moment| moment.action_of).collect()
+pub fn ending_steps(run: &RunSummary) -> Vec<usize> {
+    let accounts = run.outages.iter().chain(&run.degradation).filter_map(|it| it.account.as_ref());
+    accounts
+        .flat_map(|it| &it.end)
+        .filter(|link| link.is_action())
+        .filter_map(|link| link.step)
+        .collect()
 }
 
-/// Returns the entries of the timeline that the story names as the untested chain of an outage.
+/// Returns the entries of the timeline in the chain of an outage. If its states lead to no step, these are the earlier
+/// steps that concern it.
 #[doc(hidden)]
 pub fn likely_chain(
     scenario: &Scenario,
@@ -104,7 +108,17 @@ pub fn likely_chain(
     run: &RunSummary,
     outage: &OutagePeriod,
 ) -> Vec<usize> {
-    Part::of(scenario, calls, run, None, outage).links().1
+    let part = Part::of(scenario, calls, run, None, outage);
+    let links = Vec::from_iter(part.chains(&[]).into_iter().flat_map(|it| it.1));
+    let earlier = chain::steps_before(scenario, run, outage).into_iter();
+    let earlier =
+        earlier.filter(|n| !links.iter().any(Link::is_action) && part.concerns(&run.timeline[*n]));
+    links.iter().filter_map(|link| link.entry).chain(earlier).collect()
+}
+
+/// Whether so few requests fail in the period of an outage that it may be said not to happen.
+pub(crate) fn is_gone(failed: u64, outage: &OutagePeriod) -> bool {
+    failed * 10 <= outage.failed
 }
 
 /// Says what users lost in the largest outage of a run, and where their requests failed.
@@ -112,11 +126,17 @@ pub(crate) fn largest_loss(scenario: &Scenario, run: &RunSummary) -> Option<Stri
     let (outage, calls) =
         (run.outages.first().or(run.degradation.as_ref())?, Calls::of(scenario, &run.key.settings));
     let part = Part::of(scenario, &calls, run, None, outage);
-    let place = outage.main_failure.as_ref().map(|it| &it.failure.service);
-    let single =
-        scenario.services.iter().find(|it| Some(&it.name) == place && it.replicas == Some(1));
-    let single = single.map(|it| format!(" The scenario gives {} only one pod.", it.name));
-    Some(format!("{}{}.{}", part.loss(), part.how(), single.unwrap_or_default()))
+    let account = part.account();
+    let single = account
+        .and_then(|it| it.single_pod.as_ref())
+        .map(|it| format!(" The scenario gives {it} only one pod."));
+    let waits = account.is_some_and(|it| it.end.last().is_some_and(|link| link.kind == "ready"));
+    let waits = if waits {
+        " It lasts until a new pod is ready, so its start and its readiness probe decide how long."
+    } else {
+        ""
+    };
+    Some(format!("{}{}.{}{waits}", part.loss(), part.how(), single.unwrap_or_default()))
 }
 
 fn of_outages(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>) -> Vec<Sentence> {
@@ -125,30 +145,51 @@ fn of_outages(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>
     let mut parts: Vec<Part> =
         told.map(|outage| Part::of(scenario, &calls, run, found, outage)).collect();
     parts.sort_by_key(|part| part.outage.start);
-    let Some((first, others)) = parts.split_first() else { return Vec::new() };
-    // The verdict and `--outage` have the same numbers.
-    let number = |part: &Part| {
-        if others.is_empty() { String::new() } else { format!(" ({})", part.subject) }
-    };
-    let (basis, chain) = first.chain();
-    let mut story = vec![
-        sentence(Basis::Observed, first.loss() + &number(first) + &first.how()),
-        sentence(basis, chain),
-    ];
-    for later in others {
-        let (basis, chain) = later.chain();
-        let loss = format!("{} too{}{}", later.loss(), number(later), later.how());
-        story.extend([sentence(Basis::Observed, loss), sentence(basis, chain)]);
+    if let [earlier, later] = &mut parts[..] {
+        (earlier.subject, later.subject) =
+            ("the earlier outage".to_owned(), "the later outage".to_owned());
     }
-    story.extend(first.meanwhile().filter(|_| others.is_empty()));
-    let mut ends = ends(&parts);
+    let mut story = Vec::new();
+    for (n, part) in parts.iter().enumerate() {
+        let (too, later) = (if n > 0 { " too" } else { "" }, parts.get(n + 1));
+        story.push(sentence(
+            Basis::Observed,
+            format!("{}{too}{}{}", part.loss(), part.severity(later), part.how()),
+        ));
+        let told_later = later.map(|it| it.chains(&[])).unwrap_or_default();
+        let mut chains = part.chains(&told_later);
+        let earlier = parts[..n].iter().flat_map(|it| {
+            it.chains(&[]).into_iter().take(1).map(|chain| (it.outage.start, chain.1))
+        });
+        for (start, told) in earlier {
+            // What has led to the earlier outage is told once.
+            let is_told =
+                |link: &Link| link.at < start as f64 && told.iter().any(|it| it.is_like(link));
+            let has_more = |links: &[Link]| links.iter().any(|it| it.is_action() && !is_told(it));
+            chains
+                .iter_mut()
+                .filter(|it| has_more(&it.1))
+                .for_each(|(_, links)| links.retain(|it| !is_told(it)));
+        }
+        let chains = chains.into_iter();
+        story.extend(
+            chains.map(|(basis, links)| sentence(basis, words::tell(scenario, run, &links, false))),
+        );
+        story.extend(part.without_step());
+    }
+    if let [only] = &parts[..] {
+        story.extend(only.meanwhile());
+    }
+    story.extend(ends(&parts));
     let more = match run.outages.len().saturating_sub(parts.len()) {
         0 => String::new(),
         1 => " (a third, smaller outage is left out here)".to_owned(),
         count => format!(" ({count} smaller outages are left out here)"),
     };
-    ends.text.insert_str(ends.text.len() - 1, &more);
-    story.extend([ends, prevention::tell(&parts)]);
+    if let Some(last) = story.last_mut() {
+        last.text.insert_str(last.text.len() - 1, &more);
+        story.push(prevention::tell(&parts));
+    }
     story
 }
 
@@ -167,16 +208,18 @@ fn join(clauses: Vec<(Basis, String)>) -> Sentence {
     sentence(basis.unwrap_or(Basis::Observed), texts.join("; "))
 }
 
-fn ends(parts: &[Part]) -> Sentence {
-    let ends: Vec<_> = parts.iter().map(Part::end).collect();
-    if let [one, other] = &ends[..]
-        && one.1 == other.1
+fn ends(parts: &[Part]) -> Option<Sentence> {
+    let ends = Vec::from_iter(parts.iter().filter_map(|part| Some((part.end()?, &part.subject))));
+    if let [(one, _), (other, _)] = &ends[..]
+        && one.1.split(", and ").next() == other.1.split(", and ").next()
     {
         let basis = if one.0 == other.0 { one.0 } else { Basis::Untested };
-        return sentence(basis, format!("each outage {}", one.1));
+        return Some(sentence(basis, format!("each outage {}", other.1)));
     }
-    let clauses = ends.into_iter().zip(parts);
-    join(clauses.map(|((basis, end), part)| (basis, format!("{} {end}", part.subject))).collect())
+    let clauses = Vec::from_iter(
+        ends.into_iter().map(|((basis, end), subject)| (basis, format!("{subject} {end}"))),
+    );
+    (!clauses.is_empty()).then(|| join(clauses))
 }
 
 /// One outage of a story.
@@ -222,12 +265,12 @@ impl<'a> Part<'a> {
         };
         let worsened_by =
             found.into_iter().flat_map(Explanation::changes).filter(worsens).collect();
-        let subject = match run.outages.iter().position(|one| one == outage) {
-            None => "this".to_owned(),
-            Some(_) if run.outages.len() == 1 => "the outage".to_owned(),
-            Some(n) => format!("outage {}", n + 1),
-        };
+        let subject = if run.outages.is_empty() { "this" } else { "the outage" }.to_owned();
         Part { scenario, calls, run, outage, subject, found, own, causes, worsened_by }
+    }
+
+    fn account(&self) -> Option<&'a Account> {
+        self.outage.account.as_ref()
     }
 
     fn time(&self, at: f64) -> String {
@@ -263,6 +306,12 @@ impl<'a> Part<'a> {
 
     fn loss(&self) -> String {
         let OutagePeriod { start, end, failed, requests, .. } = *self.outage;
+        // The start is rounded down, and must not precede the step that has caused the first failure.
+        let first =
+            self.account().and_then(|it| it.chains.first()).into_iter().flat_map(|it| &it.links);
+        let latest = (start + WIDTH) as f64 + self.scenario.workload.patience.as_secs_f64();
+        let causes = first.filter(|it| it.is_action() && it.at < latest.min(end as f64 - 1.0));
+        let start = causes.map(|it| it.at.floor() as i64).fold(start, i64::max);
         let until =
             if self.outage.has_ended { self.time(end as f64) } else { "the end".to_owned() };
         let breaks = if self.outage.resumed.is_some() { " with breaks" } else { "" };
@@ -271,11 +320,37 @@ impl<'a> Part<'a> {
             false => format!("{} of {}", words::thousands(failed), words::thousands(requests)),
         };
         format!(
-            "From {} to {until}, for {}{breaks}, {share} requests of {} failed",
+            "From {}{} to {until}, for {}{breaks}, {share} requests of {} failed",
             self.time(start as f64),
+            if self.account().is_some_and(|it| it.is_from_warm_up) {
+                ", as already in the warm-up,"
+            } else {
+                ""
+            },
             describe_duration((end - start) as f64),
             self.outage.describe_journeys(),
         )
+    }
+
+    /// Names the highest severity that the run first reaches in this outage, and not in the `later` one.
+    fn severity(&self, later: Option<&Part>) -> String {
+        let period = self.outage.start - WIDTH
+            ..later.map_or(i64::MAX, |it| it.outage.start - WIDTH).min(self.outage.end);
+        let reached = self
+            .run
+            .reached
+            .iter()
+            .filter(|it| [Severity::Partial, Severity::Total].contains(&it.severity));
+        match reached
+            .filter_map(|it| Some((it.severity, it.at.filter(|at| period.contains(at))?)))
+            .max()
+        {
+            Some((severity, at)) if at > self.outage.start + 3 * WIDTH => {
+                format!(", a {} outage from {}", severity.name(), self.time(at as f64))
+            }
+            Some((severity, _)) => format!(", a {} outage", severity.name()),
+            None => String::new(),
+        }
     }
 
     /// Whether one of `names` is the factor or the switch of a step.
@@ -288,95 +363,84 @@ impl<'a> Part<'a> {
         planned.is_some_and(|step| names.any(|name| step.is_switched_by(name)))
     }
 
-    /// Returns the entries of its chain, and the number of earlier steps that an untested one leaves out.
-    fn links(&self) -> (Basis, Vec<usize>, usize) {
-        let (scenario, calls, run) = (self.scenario, self.calls, self.run);
-        let mut events = trace_back(scenario, calls, run, self.outage);
-        let before = chain::steps_before(scenario, run, self.outage);
-        let (basis, steps, left_out) = match &self.causes {
-            Some(causes) => {
-                let names = || causes.iter().flat_map(|cause| &cause.conditions);
-                let changes = self.found.into_iter().flat_map(Explanation::changes);
-                let changes = changes.filter(|change| names().any(|name| *name == change.factor));
-                let gone: Vec<&String> = changes.flat_map(|change| &change.gone).collect();
-                let is_gone = |n: &usize| gone.contains(&&run.timeline[*n].kind);
-                if events.iter().any(is_gone) {
-                    events.retain(|n| is_gone(n) || run.timeline[*n].kind == kinds::PROGRAM_WROTE);
-                }
-                let is_cause = |n: &usize| {
-                    run.timeline[*n]
-                        .step
-                        .is_some_and(|step| self.is_named(&run.steps[step], names()))
-                };
-                let worsens = |n: &usize| {
-                    run.steps[*n].decided_at() < self.outage.end as f64
-                        && self
-                            .is_named(&run.steps[*n], self.worsened_by.iter().map(|it| &it.factor))
-                };
-                let worse = (0..run.steps.len())
-                    .filter(worsens)
-                    .filter_map(|n| chain::announcement(run, n));
-                let is_tested = !causes.is_empty() && events.iter().all(is_gone);
-                let basis = if is_tested { Basis::Tested } else { Basis::Untested };
-                (basis, before.iter().copied().filter(is_cause).chain(worse).collect(), 0)
+    /// Returns its chains, without a second one that is among `told`.
+    fn chains(&self, told: &[(Basis, Vec<Link>)]) -> Vec<(Basis, Vec<Link>)> {
+        let mut all: Vec<(Basis, Vec<Link>)> = Vec::new();
+        for chain in self.account().into_iter().flat_map(|it| &it.chains) {
+            let is_in = |others: &[(Basis, Vec<Link>)], link: &Link| {
+                others.iter().flat_map(|it| &it.1).any(|it| it.is_like(link))
+            };
+            let is_told = !all.is_empty()
+                && chain
+                    .links
+                    .iter()
+                    .filter(|it| it.is_action())
+                    .all(|it| is_in(told, it) || is_in(&all, it));
+            let links = Vec::from_iter(chain.links.iter().filter(|it| !is_in(&all, it)).cloned());
+            if !is_told || told.is_empty() && links.iter().any(|it| !it.is_action()) {
+                all.push((
+                    if chain.is_inferred { Basis::Untested } else { Basis::Observed },
+                    links,
+                ));
             }
-            None => {
-                // The repair of an earlier outage is no likely cause of this one.
-                let earlier =
-                    run.outages.iter().filter(|it| it.end + 2 * WIDTH < self.outage.start);
-                let repairs =
-                    earlier.flat_map(|it| Part::of(scenario, calls, run, None, it).last_moments());
-                let repairs = Vec::from_iter(repairs.filter_map(|moment| moment.action_of));
-                let is_other =
-                    |n: &usize| run.timeline[*n].step.is_none_or(|it| !repairs.contains(&it));
-                let others = Vec::from_iter(before.iter().copied().filter(is_other));
-                let steps =
-                    chain::likely_steps(scenario, calls, run, self.outage, &others, &events);
-                let left_out = before.len() - steps.len();
-                (Basis::Untested, steps, left_out)
+        }
+        let Some(causes) = &self.causes else { return all };
+        let (run, names) = (self.run, || causes.iter().flat_map(|cause| &cause.conditions));
+        let is_cause = |n: usize| self.is_named(&run.steps[n], names());
+        let worsens =
+            |n: usize| self.is_named(&run.steps[n], self.worsened_by.iter().map(|it| &it.factor));
+        let matters = |n: usize| is_cause(n) || worsens(n);
+        // A step that runs have not confirmed stays only if a state proves its part.
+        for (_, links) in all.iter_mut().filter(|it| it.0 == Basis::Untested && !causes.is_empty())
+        {
+            links.retain(|link| link.step.is_none_or(matters));
+        }
+        let earlier = chain::steps_before(self.scenario, run, self.outage).into_iter();
+        let earlier = earlier.filter(|n| run.timeline[*n].step.is_some_and(is_cause));
+        let worse = (0..run.steps.len())
+            .filter(|n| worsens(*n) && run.steps[*n].decided_at() < self.outage.end as f64);
+        let mut missing = Vec::from_iter(
+            earlier
+                .chain(worse.filter_map(|n| chain::announcement(run, n)))
+                .map(|n| chain::link_of(run, n)),
+        );
+        missing.retain(|link| all.iter().flat_map(|it| &it.1).all(|known| known.step != link.step));
+        match all.first_mut() {
+            Some((_, links)) => links.append(&mut missing),
+            None => all.push((Basis::Untested, missing)),
+        }
+        all.retain(|(_, links)| !links.is_empty());
+        for (basis, links) in &mut all {
+            links.sort_by(|one, other| one.at.total_cmp(&other.at));
+            let mut steps = links.iter().filter_map(|link| link.step).peekable();
+            if steps.peek().is_some() && steps.all(matters) {
+                *basis = Basis::Tested;
             }
-        };
-        let mut links = [steps, events].concat();
-        links.sort_unstable();
-        links.dedup();
-        (basis, links, left_out)
+        }
+        all
     }
 
-    fn chain(&self) -> (Basis, String) {
-        let (basis, links, left_out) = self.links();
-        let text = words::sequence(self.scenario, self.run, &links, false);
-        match left_out {
-            _ if !links.is_empty() && left_out == 0 => (basis, text),
-            1 if !links.is_empty() => (basis, text + "; one other step precedes it too"),
-            count if !links.is_empty() => {
-                (basis, format!("{text}; {count} other steps precede it too"))
-            }
-            _ if chain::steps_before(self.scenario, self.run, self.outage).is_empty() => {
-                (Basis::Observed, "no step with an effect precedes it".to_owned())
-            }
-            _ if self.causes.is_some() => {
-                (Basis::Tested, "no earlier step is shown to be a cause of it".to_owned())
-            }
-            _ => (Basis::Untested, "the run does not show what led to it".to_owned()),
-        }
+    /// Says that no step can have caused it, if that is so.
+    fn without_step(&self) -> Option<Sentence> {
+        let has_none = chain::steps_before(self.scenario, self.run, self.outage).is_empty()
+            && self.chains(&[]).iter().flat_map(|it| &it.1).all(|link| link.step.is_none());
+        has_none.then(|| sentence(Basis::Observed, "no step with an effect precedes it".to_owned()))
     }
 
     /// Tells what else happens to its services while it lasts, without a claim about causes.
     fn meanwhile(&self) -> Option<Sentence> {
-        let (run, links) = (self.run, self.links().1);
+        let (run, chains) = (self.run, self.chains(&[]));
+        let links = chains
+            .iter()
+            .flat_map(|it| &it.1)
+            .chain(self.account().into_iter().flat_map(|it| &it.end));
+        let links = Vec::from_iter(links.filter_map(|link| link.entry));
         let (start, end) = (self.outage.start as f64, self.outage.end as f64);
-        let repairs = Vec::from_iter(self.last_moments().into_iter().filter_map(|it| it.action_of));
         let is_told = |n: &usize| {
             let entry = &run.timeline[*n];
             let is_wanted = match entry.step {
-                Some(_) if entry.kind == kinds::DRAIN_BLOCKED => true,
-                // Runs have shown which steps matter.
-                Some(_) if self.causes.is_some() => false,
-                Some(step) => {
-                    run.steps[step].result.may_matter()
-                        && chain::announcement(run, step) == Some(*n)
-                        && !repairs.contains(&step)
-                }
+                // A step that matters is in a chain.
+                Some(_) => entry.kind == kinds::DRAIN_BLOCKED,
                 None => {
                     EventKind::find(&entry.kind)
                         .is_some_and(|it| it.is_link && it.tone == Tone::Bad)

@@ -22,9 +22,33 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
     let clause = |part: &Part| {
         let barriers = part.own.map_or(&[][..], |own| &own.barriers);
         let (causes, subject) = (part.causes.as_deref().unwrap_or_default(), &part.subject);
-        match changes(scenario, run, found, causes, barriers) {
-            all if all.is_empty() => format!("no tried change is shown to prevent {subject}"),
-            all => format!("{subject} does not happen {}", words::either(all)),
+        let (whole, partly): (Vec<&Cause>, Vec<&Cause>) =
+            causes.iter().partition(|it| it.remaining.is_none());
+        let fewer = partly.iter().map(|cause| {
+            let change = changes(scenario, run, found, &[cause], &[]).concat();
+            format!("{} {change}", words::thousands(cause.remaining.unwrap_or_default()))
+        });
+        let (failed, fewer) =
+            (words::thousands(part.outage.failed), shorten(fewer.collect(), "other numbers with"));
+        let fewer = (!fewer.is_empty()).then(|| {
+            format!(
+                "the failed requests of {} period fall from {failed} to {}",
+                if parts.len() > 1 { "its" } else { "that" },
+                words::either(fewer)
+            )
+        });
+        match (changes(scenario, run, found, &whole, barriers), fewer) {
+            (all, None) if all.is_empty() => {
+                format!("no tried change is shown to prevent {subject}")
+            }
+            (all, Some(fewer)) if all.is_empty() => {
+                format!("no tried change prevents all of {subject}; {fewer}")
+            }
+            (all, fewer) => format!(
+                "{subject} does not happen {}{}",
+                words::either(all),
+                fewer.map(|it| format!("; {it}")).unwrap_or_default()
+            ),
         }
     };
     let mut clauses: Vec<String> = parts.iter().map(clause).collect();

@@ -4,7 +4,7 @@ use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
 use crate::runs::RunSummary;
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{StepOutcome, TimelineEntry};
+use harness_scenario::outcome::{Link, StepOutcome, TimelineEntry};
 use harness_scenario::{Action, FaultAction, Scenario, describe_duration, known_names};
 
 /// Describes an event without the error messages, addresses and counts of its log line.
@@ -72,6 +72,26 @@ pub(super) fn step(scenario: &Scenario, run: &RunSummary, entry: &TimelineEntry)
     }
 }
 
+/// Describes a link as a clause. A fault with a duration has it.
+pub(super) fn link(scenario: &Scenario, run: &RunSummary, link: &Link) -> String {
+    let Some(entry) = link.entry.and_then(|n| run.timeline.get(n)).filter(|_| link.text.is_empty())
+    else {
+        return link.text.clone();
+    };
+    let mut text = step(scenario, run, entry);
+    if entry.kind == "step.slow-link" {
+        text.insert_str(0, "there is ");
+    }
+    if let Some((Action::Fault(fault), _)) = entry.announced_step(scenario, &run.steps)
+        && !matches!(fault, FaultAction::Pause(..))
+        && let Some((_, duration)) =
+            fault.clone().durations_mut().into_iter().find(|it| it.0 == "duration")
+    {
+        text += &format!(" for {}", describe_duration(duration.as_secs_f64()));
+    }
+    text
+}
+
 /// Says how often the entry `n` recurs: as the action of a rule, or as the first of a series.
 fn repetitions(scenario: &Scenario, run: &RunSummary, n: usize) -> Option<String> {
     let entry = &run.timeline[n];
@@ -109,19 +129,39 @@ pub(super) fn sequence(
     entries: &[usize],
     counts_events: bool,
 ) -> String {
+    tell(
+        scenario,
+        run,
+        &Vec::from_iter(entries.iter().map(|n| super::chain::link_of(run, *n))),
+        counts_events,
+    )
+}
+
+/// As [`sequence`], for links.
+pub(super) fn tell(
+    scenario: &Scenario,
+    run: &RunSummary,
+    links: &[Link],
+    counts_events: bool,
+) -> String {
     let (mut clauses, mut before) = (Vec::new(), String::new());
-    for n in entries.iter().copied() {
-        let entry = &run.timeline[n];
-        let mut what = step(scenario, run, entry);
-        what.extend(
-            repetitions(scenario, run, n).filter(|_| counts_events || entry.step.is_some()),
-        );
-        what.extend(autoscaler_limit(scenario, entry));
-        let time = scenario.calendar.time_and_day(entry.at);
+    for one in links {
+        let mut what = link(scenario, run, one);
+        if let Some(n) = one.entry.filter(|n| one.text.is_empty() && *n < run.timeline.len()) {
+            what.extend(
+                repetitions(scenario, run, n).filter(|_| counts_events || one.step.is_some()),
+            );
+            what.extend(autoscaler_limit(scenario, &run.timeline[n]));
+        }
+        let is_early = run.acts.first().is_some_and(|act| one.at < act.start);
+        let time = match is_early {
+            true => "in the warm-up".to_owned(),
+            false => format!("at {}", scenario.calendar.time_and_day(one.at)),
+        };
         clauses.push(if time == before {
             format!("then {what}")
         } else {
-            format!("at {time} {what}")
+            format!("{time} {what}")
         });
         before = time;
     }

@@ -181,13 +181,13 @@ impl<'a> Links<'a> {
 
     fn untested(&self) -> (Vec<End>, Arrows) {
         let (scenario, calls, run) = (self.report.scenario, &self.calls, &self.run);
-        let repairs = ending_steps(scenario, calls, run);
+        let repairs = ending_steps(run);
         let mut outages =
             Vec::from_iter(run.outages.iter().take(OUTAGES_MAX).chain(&run.degradation));
         outages.sort_by_key(|outage| outage.start);
         let end = |outage: &OutagePeriod| {
             let mut all = BTreeSet::from_iter(likely_chain(scenario, calls, run, outage));
-            if trace_back(scenario, calls, run, outage).is_empty() {
+            if trace_back(outage).is_empty() {
                 let is_linked =
                     |n: &usize| self.possible.iter().any(|(from, to)| from == n || to == n);
                 all.extend(
@@ -221,13 +221,12 @@ impl<'a> Links<'a> {
     }
 
     fn tested(&self, found: &Explanation) -> (Vec<End>, Arrows) {
-        let (scenario, run) = (self.report.scenario, &self.run);
         let mut outages = Vec::from_iter(found.outages.iter().take(OUTAGES_MAX));
         outages.sort_by_key(|one| one.outage.start);
         let (mut ends, mut nodes) = (Vec::<End>::new(), BTreeSet::new());
         for one in outages {
             let outage = &one.outage;
-            let mut events = trace_back(scenario, &self.calls, run, outage);
+            let mut events = trace_back(outage);
             events.extend(self.events.iter().filter(|n| self.precedes(**n, outage)));
             let causes = self.sources(found, |it| one.has_cause(&it.factor), &events);
             ends.push((self.describe_outage(outage), self.without_later_events(&causes, outage)));

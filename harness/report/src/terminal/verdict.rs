@@ -11,7 +11,7 @@ use harness_explore::story::{clause, ending_steps, phrase, summarize};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{Downtime, Severity, StepResult, TimelineEntry};
 use harness_scenario::recipe::{Change, Effect};
-use harness_scenario::{Action, Calls, FaultAction, Outcome, Scenario, escape};
+use harness_scenario::{Action, FaultAction, Outcome, Scenario, escape};
 
 /// `docs/incidents/monzo-2017.md` has the measurement.
 pub(crate) const SPED_UP: &str = "the number `preemption` makes this race far more likely than it is: the real \
@@ -73,7 +73,10 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
         .map(|pool| format!("{} on {} after the act {}", pool.resource, pool.apiserver, pool.act))
         .collect();
     if !stuck.is_empty() {
-        stuck.push(SPED_UP.to_owned());
+        let directed = "an input: `race=directed` dictates the order of the client's calls, and its own code loses the quota";
+        stuck.push(
+            scenario.directed_race(&outcome.settings).map_or(SPED_UP, |_| directed).to_owned(),
+        );
     }
     listed(&mut page, "lost quota", Paint::WARN, &stuck);
     listed(
@@ -115,7 +118,7 @@ fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
     let (steps, events): (Vec<_>, Vec<_>) =
         outcome.causal_chain.iter().partition(|link| link.kind.starts_with("step."));
     let (onset, run) = (last_onset(scenario, outcome), summarize(scenario, outcome));
-    let ending = ending_steps(scenario, &Calls::of(scenario, &outcome.settings), &run);
+    let ending = ending_steps(&run);
     let is_response = |link: &&TimelineEntry| {
         let step = link.step.and_then(|n| planned(scenario, outcome.steps.get(n)?));
         let undoes =
@@ -134,8 +137,17 @@ fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
         ends || (link.at >= onset && !can_worsen) || (undoes && is_during)
     };
     let (later, earlier): (Vec<_>, Vec<_>) = steps.into_iter().partition(is_response);
-    for (name, links) in [("candidates", earlier), ("signs", events), ("later steps", later)] {
-        listed(page, name, Paint::HEAD, &describe_links(scenario, outcome, &links));
+    let lists = [("candidates", &earlier), ("signs", &events), ("later steps", &later)];
+    let lists = lists.map(|(name, links)| (name, describe_links(scenario, outcome, links)));
+    // The story has the few that the states lead to.
+    if lists[0].1.len() > LINES_MAX && outcome.accounts.iter().any(|it| !it.chains.is_empty()) {
+        let text = format!(
+            "{} steps precede the failures; the timeline has them, and the JSON under `chain`",
+            earlier.len()
+        );
+        listed(page, "candidates", Paint::HEAD, &[text]);
+    } else {
+        lists.iter().for_each(|(name, lines)| listed(page, name, Paint::HEAD, lines));
     }
     let has_factors = scenario.factors.iter().any(|factor| factor.levels.len() > 1);
     if outcome.settings.recipe(scenario).into_iter().flatten().any(|change| !change.is_luck()) {

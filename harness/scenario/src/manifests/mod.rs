@@ -12,7 +12,7 @@ use serde_json::Value;
 pub(crate) use ports::{PROBES, port_warnings};
 pub use ports::{open_ports, probe_port};
 pub use resources::ApiResource;
-pub(crate) use workloads::selects;
+pub(crate) use workloads::Services;
 pub use workloads::{InstalledWorkload, main_container, server_containers};
 
 /// The manifests of a scenario.
@@ -54,6 +54,18 @@ fn items<'v>(object: &'v Value, pointer: &str) -> &'v [Value] {
     object.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
+/// Whether a cluster creates an object itself, so that only an export has it: the Service of the API, and what a
+/// built-in controller owns.
+fn is_made_by_cluster(object: &Value) -> bool {
+    let is_built_in = |owner: &Value| {
+        owner["controller"] == true && ["apps/v1", "batch/v1"].contains(&text(owner, "/apiVersion"))
+    };
+    (object["kind"] == "Service"
+        && object["metadata"]["name"] == "kubernetes"
+        && text(object, "/metadata/namespace") == "default")
+        || items(object, "/metadata/ownerReferences").iter().any(is_built_in)
+}
+
 impl Manifests {
     /// Returns the objects of a checked manifest that the cluster can have, each with its namespace, in the order of
     /// their creation.
@@ -70,9 +82,19 @@ impl Manifests {
             if is_namespaced {
                 metadata.insert("namespace".into(), given.unwrap_or(self.namespace.clone().into()));
             }
+            // The output of `kubectl get` has the addresses of another cluster.
+            let is_foreign = |ip: &str| ip != "None" && !ip.starts_with("10.96.");
+            if object["kind"] == "Service"
+                && object["spec"]["clusterIP"].as_str().is_some_and(is_foreign)
+            {
+                object["spec"].as_object_mut()?.retain(|field, _| !field.starts_with("clusterIP"));
+            }
             Some(object)
         };
-        let mut all: Vec<_> = objects.filter(manifest::is_installed).filter_map(complete).collect();
+        let mut all: Vec<_> = objects
+            .filter(|it| manifest::is_installed(it) && !is_made_by_cluster(it))
+            .filter_map(complete)
+            .collect();
         all.sort_by_key(manifest::rank);
         all
     }

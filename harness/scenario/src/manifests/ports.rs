@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::workloads::{main_container, route, server_containers};
+use super::workloads::{Services, main_container, server_containers};
 use super::{items, text};
 use crate::describe_object;
 
@@ -54,9 +54,9 @@ pub(super) fn undeclared(workload: &Value, service: Option<&Value>) -> Vec<(u64,
 }
 
 /// Returns a sentence on each port of a workload that its containers do not declare.
-pub(crate) fn port_warnings(workload: &Value, objects: &[Value]) -> Vec<String> {
+pub(crate) fn port_warnings<'v>(workload: &'v Value, services: &Services<'v>) -> Vec<String> {
     let (name, template) = (describe_object(workload), &workload["spec"]["template"]);
-    let service = route(workload, objects);
+    let service = services.route(workload);
     let assume = |(port, user): (u64, String)| {
         format!(
             "{name} does not declare the port {port} of {user}; the run assumes that it listens there"

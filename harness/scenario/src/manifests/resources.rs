@@ -82,7 +82,14 @@ impl Manifests {
 
     /// Returns the resource of an object.
     pub fn resource_of(&self, object: &Value) -> Option<ApiResource> {
-        self.resources()
-            .find(|it| object["apiVersion"] == it.api_version && object["kind"] == it.kind)
+        let (version, kind) = (text(object, "/apiVersion"), text(object, "/kind"));
+        let mut built_in =
+            Resource::builtin().iter().filter(|it| it.kind == kind && it.has_verb("watch"));
+        let custom =
+            || self.custom.iter().find(|it| it.api_version == version && it.kind == kind).cloned();
+        built_in
+            .find(|it| it.api_version() == version)
+            .map(|it| ApiResource::built_in(it))
+            .or_else(custom)
     }
 }

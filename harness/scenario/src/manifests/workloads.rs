@@ -1,6 +1,6 @@
 //! The workloads of manifests as services.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -50,16 +50,15 @@ impl InstalledWorkload {
     /// Returns the workloads among objects that have their namespaces. The first `installed` of them exist before
     /// the first act.
     pub(crate) fn among(objects: &[Value], installed: usize) -> Vec<Self> {
-        let mut all: Vec<Self> = Vec::new();
+        let (mut all, services) = (Vec::new(), Services::of(objects));
+        let (mut seen, mut taken) = (BTreeSet::new(), BTreeSet::new());
         for (n, object) in objects.iter().enumerate() {
             let kind = text(object, "/kind");
             let [namespace, name] =
                 ["/metadata/namespace", "/metadata/name"].map(|field| text(object, field));
-            let is_same =
-                |it: &Self| (&*it.kind, &*it.namespace, &*it.name) == (kind, namespace, name);
             if object["apiVersion"] != "apps/v1"
                 || !["Deployment", "StatefulSet", "DaemonSet"].contains(&kind)
-                || all.iter().any(is_same)
+                || !seen.insert((kind, namespace, name))
             {
                 continue;
             }
@@ -68,9 +67,9 @@ impl InstalledWorkload {
             let sidecars = server_containers(template).filter(|it| it["name"] != main["name"]);
             let names = [name.to_owned(), format!("{namespace}-{name}"), format!("{name}-{n}")];
             let mut names = names.into_iter().map(|it| it.replace('.', "-"));
-            let service = names.find(|it| all.iter().all(|known| known.service != *it));
+            let service = names.find(|it| taken.insert(it.clone()));
             let replicas = object["spec"]["replicas"].as_u64().unwrap_or(1) as u32;
-            let route = route(object, objects);
+            let route = services.route(object);
             all.push(InstalledWorkload {
                 assumed_ports: ports::undeclared(object, route)
                     .into_iter()
@@ -103,20 +102,62 @@ impl InstalledWorkload {
 }
 
 /// Whether a Service selects pods with these labels.
-pub(crate) fn selects(service: &Value, labels: &Value) -> bool {
+fn selects(service: &Value, labels: &Value) -> bool {
     let selector = service["spec"]["selector"].as_object();
     selector.is_some_and(|all| !all.is_empty() && all.iter().all(|(key, to)| labels[key] == *to))
 }
 
-/// Returns the Service with the name of a workload, or else one that selects its pods, a headless one last.
-pub(super) fn route<'v>(workload: &Value, objects: &'v [Value]) -> Option<&'v Value> {
-    let (metadata, labels) =
-        (&workload["metadata"], &workload["spec"]["template"]["metadata"]["labels"]);
-    let has_name = |service: &Value| service["metadata"]["name"] == metadata["name"];
-    let services = objects.iter().filter(|it| {
-        (it["apiVersion"] == "v1" && it["kind"] == "Service")
-            && it["metadata"]["namespace"] == metadata["namespace"]
-            && (has_name(it) || selects(it, labels))
-    });
-    services.min_by_key(|it| (!has_name(it), it["spec"]["clusterIP"] == "None"))
+/// The Services among objects, each with its position, by their names and by the labels that they select.
+pub(crate) struct Services<'v>(BTreeMap<[&'v str; 3], Vec<(usize, &'v Value)>>);
+
+impl<'v> Services<'v> {
+    pub fn of(objects: &'v [Value]) -> Self {
+        let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let services = objects
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it["kind"] == "Service" && it["apiVersion"] == "v1");
+        for (n, service) in services {
+            // Of its labels, the one that the fewest others have is enough to find it.
+            let mut own = keys(service, &service["spec"]["selector"]);
+            let name = own.next();
+            let rarest = own.min_by_key(|key| all.get(key).map_or(0, Vec::len));
+            for key in name.into_iter().chain(rarest) {
+                all.entry(key).or_default().push((n, service));
+            }
+        }
+        Services(all)
+    }
+
+    /// Returns those in the namespace of an object that select pods with these labels.
+    pub fn selecting(
+        &self,
+        object: &'v Value,
+        labels: &'v Value,
+    ) -> impl Iterator<Item = (usize, &'v Value)> {
+        let lists = keys(object, labels).skip(1).filter_map(|key| self.0.get(&key));
+        lists.flatten().copied().filter(move |(_, it)| selects(it, labels))
+    }
+
+    /// Returns the Service with the name of a workload, or else one that selects its pods, a headless one last.
+    pub fn route(&self, workload: &'v Value) -> Option<&'v Value> {
+        let labels = &workload["spec"]["template"]["metadata"]["labels"];
+        let named = self.0.get(&keys(workload, &Value::Null).next()?);
+        let named = named.and_then(|all| {
+            all.iter().copied().min_by_key(|(_, it)| it["spec"]["clusterIP"] == "None")
+        });
+        let selecting = self.selecting(workload, labels);
+        named
+            .or_else(|| selecting.min_by_key(|(n, it)| (it["spec"]["clusterIP"] == "None", *n)))
+            .map(|it| it.1)
+    }
+}
+
+/// Returns the keys of the name of an object and of each of some labels, in its namespace.
+fn keys<'v>(object: &'v Value, labels: &'v Value) -> impl Iterator<Item = [&'v str; 3]> {
+    let namespace = text(object, "/metadata/namespace");
+    let labels = labels.as_object().into_iter().flatten();
+    let labels =
+        labels.map(move |(key, to)| [namespace, key.as_str(), to.as_str().unwrap_or_default()]);
+    std::iter::once([namespace, "", text(object, "/metadata/name")]).chain(labels)
 }

@@ -165,6 +165,7 @@ event_kinds! {
     QUOTA_LOST               "etcd-client.quota.lost"      Always     ControlPlane Bad
         .causes(&[ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED]).lasting();
     QUOTA_RECOVERED          "etcd-client.quota.recovered" Always     ControlPlane Good;
+    RACE_DIRECTED            "etcd-client.race.directed"   Always     ControlPlane Action;
     RECONCILED               "reconciled"                  Always     StandIn      Good;
     SCENARIO_ENDED           "scenario.ended"              Always     Other        Neutral;
     SERVICE_DELETED          "service.deleted"             Always     Operators    Neutral;

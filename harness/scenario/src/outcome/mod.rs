@@ -3,6 +3,7 @@
 //! The simulated world returns a [`RunRecord`], and [`Outcome::of`] computes severities, phases and
 //! summaries from it. These are pure functions of requests, so tests need no simulation.
 
+mod account;
 pub mod buckets;
 mod component;
 pub mod digest_trace;
@@ -28,6 +29,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Format, Request, Scenario, Settings, escape};
 
+#[doc(hidden)]
+pub use account::{Account, Chain, Link};
 pub use buckets::Sample;
 pub use component::{ComponentState, Machine, StateChange};
 pub use downtime::{ControlPlanePart, Downtime, LeftoverSocket};
@@ -130,6 +133,10 @@ pub struct Outcome {
     /// The figures of each service. Earlier releases did not record them.
     #[serde(default)]
     pub services: Vec<ServiceOutcome>,
+    /// The states behind the failed requests of the largest outages. Earlier releases did not record them.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accounts: Vec<Account>,
     /// The phases of the outage.
     pub phases: Vec<Phase>,
     /// The acts, in order.
@@ -212,6 +219,7 @@ impl Outcome {
             seed: request.seed,
             assumptions: assumed
                 .map(|factor| format!("{}={}", factor.name, settings.level(&factor.name)))
+                .chain(scenario.directed_race(&settings).map(|_| "race=directed".to_owned()))
                 .collect(),
             settings,
             until: request.until.clone(),
@@ -226,6 +234,7 @@ impl Outcome {
             journeys: summaries,
             failures: Vec::new(),
             services: Vec::new(),
+            accounts: Vec::new(),
             phases: phases::phases(&severities),
             acts: record.acts,
             timeline: record.timeline,

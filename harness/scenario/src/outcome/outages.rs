@@ -10,7 +10,7 @@ use super::buckets::{Bucket, MINUTE, Table, WIDTH};
 use super::failure::{Failure, FailureCount, FailurePlace, FailureReason, failure_totals};
 use super::periods::Mark;
 use super::severity::below_half;
-use super::{JourneyOutcome, Outage, Outcome, StepOutcome};
+use super::{Account, JourneyOutcome, Outage, Outcome, StepOutcome};
 use crate::{Calendar, Scenario};
 
 /// The seconds within which two journeys begin or cease to fail together.
@@ -59,6 +59,10 @@ pub struct OutagePeriod {
     /// The start of the failures that last until its end, if a bucket without any comes before them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumed: Option<i64>,
+    /// The states behind its failed requests, if the run recorded them.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub account: Option<Account>,
 }
 
 impl Outage {
@@ -88,7 +92,10 @@ impl OutagePeriod {
     /// Returns the time from which a step comes too late to have caused it. A request counts when it
     /// begins, so a step can still make it fail until its user gives up.
     pub fn decided_at(&self, scenario: &Scenario) -> f64 {
-        (self.last_start() + WIDTH) as f64 + scenario.workload.patience.as_secs_f64()
+        // If most of it follows a break, a step in that break can be its cause.
+        let main = self.resumed.filter(|at| self.end - at > at - self.start);
+        (self.last_start().max(main.unwrap_or(i64::MIN)) + WIDTH) as f64
+            + scenario.workload.patience.as_secs_f64()
     }
 
     /// Names the journeys: `pay and browse`.
@@ -195,8 +202,12 @@ impl Outcome {
         let start = journeys.iter().map(|one| one.start).min().unwrap_or_default();
         let mut failed: BTreeMap<i64, u64> = BTreeMap::new();
         during.clone().for_each(|one| *failed.entry(one.start).or_default() += one.failed());
+        let is_own = |it: &&Account| {
+            it.start == start && journeys.first().is_some_and(|first| first.name == it.journey)
+        };
         OutagePeriod {
             start,
+            account: self.accounts.iter().find(is_own).cloned(),
             first_failure: self.most_frequent(&journeys, start + WIDTH),
             main_failure: self.most_frequent(&journeys, i64::MAX),
             resumed: failed.iter().rfind(|(_, count)| **count == 0).map(|(at, _)| at + WIDTH),

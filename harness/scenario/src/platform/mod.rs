@@ -49,6 +49,8 @@ schema! {
         "cpu" cpu: u64 = "8", cpu;
         /// The memory of a worker for pods.
         "memory" memory: u64 = "32Gi", size_within(1 << 20, 4 << 40);
+        /// The ephemeral storage of a worker for pods.
+        "ephemeral-storage" ephemeral_storage: u64 = "100Gi", size_within(1 << 20, 64 << 40);
         /// The number of workers that the cluster autoscaler can add for `Pending` pods.
         "spare" spare: u32 = "0", count(0, 100);
         /// The time until an added or recreated worker starts its kubelet.

@@ -39,6 +39,13 @@ tables! {
         pub include: Option<Spanned<String>>,
         /// [YAML files](manifests.md#the-key-manifests) that the cluster has from the beginning.
         pub manifests: Option<Spanned<WrittenManifest>>,
+        /// Whether manifests are [read as `kubectl` reads them](manifests.md#the-key-manifests): a kustomization
+        /// selects the files of its folder, and braces stay as they are. The default is `false`.
+        #[serde(default)]
+        pub literal_manifests: bool,
+        /// What is remarkable about the files of the manifests.
+        #[serde(skip)]
+        pub file_warnings: Vec<String>,
         /// The incident and its date, in one line.
         pub title: String,
         /// A paragraph for `anatomy list`.
@@ -429,6 +436,8 @@ tables! {
         pub delay: Option<Spanned<String>>,
         /// A condition that ends the [activation](rules.md#activations) and its fault.
         pub until: Option<Spanned<String>>,
+        /// Whether the rule also acts while the cluster starts, before the first act. The default is `false`.
+        pub warm_up: Option<Spanned<bool>>,
         /// The interval at which a fault is [repeated](scenarios.md#ending-and-repeating-faults).
         pub every: Option<Spanned<String>>,
         /// With `every`: how often the fault occurs.
@@ -565,6 +574,10 @@ tables! {
         /// A list of resources. For each of them, an etcd client of an apiserver must have lost its stream quota.
         #[serde(alias = "lost")]
         pub lost_quota: Spanned<Vec<Spanned<String>>>,
+        /// Further resources whose clients lose the race with `--set race=directed`, but only in the apiserver that
+        /// serves the node of the mesh's first proxy.
+        #[serde(default)]
+        pub with_first_proxy: Vec<Spanned<String>>,
         /// A description.
         #[serde(default)]
         pub doc: String,

@@ -44,9 +44,10 @@ pub(super) fn read(file: &File, world: SystemKind) -> Result<Manifests, Problem>
         images: images(file)?,
         ..Manifests::default()
     };
-    let mut warnings = BTreeSet::new();
+    let mut warnings = BTreeSet::from_iter(file.file_warnings.iter().cloned());
     for located in installed.iter().chain(&applied) {
         warnings.extend(located.check(&manifests)?);
+        warnings.extend(located.idle_parts(&manifests));
     }
     // As for `kubectl delete`, the kind and the name are enough.
     for located in &withdrawn {
@@ -205,8 +206,8 @@ impl Located<'_> {
         let mut others =
             metrics.filter(|it| !it["type"].as_str().is_some_and(|it| it.ends_with("Resource")));
         Ok(match resource.kind.as_str() {
-            "NetworkPolicy" => {
-                Some("NetworkPolicies have no effect; a `partition` can stand for one".to_owned())
+            "NetworkPolicy" if !manifests.is_given => {
+                Some(format!("{name} has no effect on the mesh; a `partition` can stand for it"))
             }
             "HorizontalPodAutoscaler" if others.next().is_some() => Some(format!(
                 "{name} scales only by CPU and memory, and with another metric never down"
@@ -218,6 +219,46 @@ impl Located<'_> {
             }
             _ => None,
         })
+    }
+
+    /// Returns a sentence on each part of an object that does not act in a scenario.
+    fn idle_parts(&self, manifests: &Manifests) -> Vec<String> {
+        let (name, spec) = (describe_object(&self.object), &self.object["spec"]);
+        let Some(resource) = manifests.resource_of(&self.object).and_then(|it| built_in(&it))
+        else {
+            return Vec::new();
+        };
+        let ignored = validate::warnings::update(resource, &self.object).into_iter();
+        // A scenario has a load balancer and an autoscaler of its own.
+        let ignored = ignored.filter(|it| !it.contains("Service spec.type"));
+        let ignored = ignored
+            .filter(|_| !["HorizontalPodAutoscaler", "APIService"].contains(&&*resource.kind));
+        let mut all = Vec::from_iter(ignored.filter_map(|it| {
+            Some(format!(
+                "{name}: the run ignores {}",
+                it.strip_prefix(validate::warnings::IGNORED)?
+            ))
+        }));
+        let is_set = |it: &Value| !it.is_null() && *it != "None";
+        if resource.kind == "Ingress" {
+            all.push(format!(
+                "{name} routes no request: journeys enter at the Service of their first service"
+            ));
+        } else if resource.kind == "Service" {
+            let fields = [
+                "sessionAffinity",
+                "trafficDistribution",
+                "loadBalancerSourceRanges",
+                "externalName",
+            ];
+            all.extend(
+                fields
+                    .iter()
+                    .filter(|it| is_set(&spec[it]))
+                    .map(|it| format!("{name}: the run ignores spec.{it}")),
+            );
+        }
+        all
     }
 
     /// An unknown kind is a mistake in a known group. In another one it belongs to an add-on.

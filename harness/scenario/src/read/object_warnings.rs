@@ -2,12 +2,13 @@
 //!
 //! A real program can create any object, so a scenario with one gets only the warnings about ports.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde_json::Value;
 
 use super::file::File;
-use crate::manifests::{port_warnings, selects, text};
+use crate::manifests::{Services, port_warnings, text};
 use crate::{Action, ObjectAction, Scenario, describe_object, placeholder, suggest};
 
 /// The kinds whose objects no controller of the cluster creates in the namespaces of manifests.
@@ -38,25 +39,30 @@ fn exists(scenario: &Scenario, objects: &[Value], kind: &str, name: &str) -> boo
         || (kind, name) == ("Service", "kubernetes")
 }
 
+fn identity(object: &Value) -> [&str; 3] {
+    ["/kind", "/metadata/namespace", "/metadata/name"].map(|it| text(object, it))
+}
+
 /// Returns a sentence on each reference within the manifests that leads nowhere.
 pub(super) fn of_manifests(scenario: &Scenario) -> Vec<String> {
     let (manifests, objects) = (&scenario.manifests, all_objects(scenario));
-    let first =
-        manifests.workloads.iter().filter_map(|it| objects.iter().find(|o| it.is_defined_by(o)));
-    let mut all = Vec::from_iter(first.flat_map(|workload| port_warnings(workload, &objects)));
-    let has_pods = |service: &Value| {
-        let places = ["/spec/template", "/spec/jobTemplate/spec/template"];
-        let mut near = objects
-            .iter()
-            .filter(|it| it["metadata"]["namespace"] == service["metadata"]["namespace"]);
-        let pod = |it: &Value| {
-            let template = places.iter().find_map(|place| it.pointer(place));
-            template
-                .or((it["kind"] == "Pod").then_some(it))
-                .is_some_and(|it| selects(service, &it["metadata"]["labels"]))
-        };
-        near.any(pod)
+    let (services, mut seen) = (Services::of(&objects), BTreeSet::new());
+    let is_workload = |it: &&Value| {
+        manifests.is_given
+            && it["apiVersion"] == "apps/v1"
+            && ONLY_APPLIED[..3].contains(&text(it, "/kind"))
     };
+    let first = objects.iter().filter(is_workload).filter(|it| seen.insert(identity(it)));
+    let mut all = Vec::from_iter(first.flat_map(|workload| port_warnings(workload, &services)));
+    let selecting = objects.iter().flat_map(|it| {
+        let template = ["/spec/template", "/spec/jobTemplate/spec/template"]
+            .iter()
+            .find_map(|place| it.pointer(place));
+        let pod = template.or((it["kind"] == "Pod").then_some(it)).unwrap_or(&Value::Null);
+        services.selecting(it, &pod["metadata"]["labels"])
+    });
+    let selecting = BTreeSet::from_iter(selecting.map(|(_, service)| identity(service)));
+    let has_pods = |service| selecting.contains(&identity(service));
     for object in
         manifests.objects.iter().filter(|_| manifests.is_given && manifests.images.is_empty())
     {

@@ -18,7 +18,7 @@ use crate::rule::RULE_VARIABLES;
 use crate::{Action, FaultAction, Rule, SystemKind, placeholder, suggest};
 
 /// The keys that only a rule can have.
-pub(super) const RULE_KEYS: [&str; 4] = ["when", "for", "for-each", "until"];
+pub(super) const RULE_KEYS: [&str; 5] = ["when", "for", "for-each", "until", "warm-up"];
 
 /// Gives each rule the keys that only a step must have.
 pub(super) fn add_defaults(root: &mut DeTable<'_>) {
@@ -54,12 +54,13 @@ pub(super) fn add_defaults(root: &mut DeTable<'_>) {
 /// Moves the rules of a file behind its steps.
 pub(super) fn append_to_steps(file: &mut File) -> Result<(), Problem> {
     for step in &file.step {
-        let mut keys = RULE_KEYS.iter().zip([&step.when, &step.delay, &step.for_each, &step.until]);
-        if let Some((key, value)) = keys.find_map(|(key, it)| Some((key, it.as_ref()?))) {
-            return Err(problem(
-                value.span(),
-                format!("`{key}` belongs in a [[rule]], not in a [[step]]"),
-            ));
+        let spans = [&step.when, &step.delay, &step.for_each, &step.until]
+            .map(|it| it.as_ref().map(Spanned::span));
+        let mut keys = RULE_KEYS
+            .iter()
+            .zip(spans.into_iter().chain([step.warm_up.as_ref().map(Spanned::span)]));
+        if let Some((key, span)) = keys.find_map(|(key, it)| Some((key, it?))) {
+            return Err(problem(span, format!("`{key}` belongs in a [[rule]], not in a [[step]]")));
         }
     }
     if let Some(rule) = file.rule.iter().find(|rule| rule.when.is_none()) {
@@ -92,6 +93,10 @@ pub(super) fn resolve(
             "`chaos` ends after `within`, and takes no `until`",
         ));
     }
+    let warm_up = step.warm_up.as_ref().filter(|it| *it.get_ref());
+    if let Some(key) = warm_up.filter(|_| inventory.system != SystemKind::KUBERNETES) {
+        return Err(problem(key.span(), "`warm-up` needs a cluster with Kubernetes"));
+    }
     let mut checker = Checker::new(inventory);
     if let Some(list) = &step.for_each {
         checker.bind_item(list)?;
@@ -116,6 +121,7 @@ pub(super) fn resolve(
         delay: step.delay.as_ref().map_or(Ok(Duration::ZERO), duration)?,
         until: text(&step.until),
         every,
+        acts_in_warm_up: warm_up.is_some(),
         times: step.times.as_ref().map(|it| within(it, "times", 1..=10_000)).transpose()?,
         variables: checker.variables.into_iter().collect(),
         resources: checker.resources,
@@ -145,11 +151,14 @@ impl<'i> Checker<'i> {
             |name: &String| json!({ "name": name, "rate": 1.0, "success": 1.0, "latency": 0.0 });
         let service = |name: &String| {
             let mut service = traffic(name);
-            ["pods", "queue", "memory", "restarts"].iter().for_each(|it| service[it] = 1.into());
+            ["pods", "queue", "memory", "restarts", "unanswered"]
+                .iter()
+                .for_each(|it| service[it] = 1.into());
             (name.clone(), service)
         };
         let machine = json!({
             "name": "node-1", "kind": "node", "zone": "a", "power": true, "running": true, "boots": 1,
+            "containers": 1, "rate": 1.0, "queue": 1, "memory": 1,
         });
         let mut bound = BTreeMap::from([
             ("journeys", inventory.journeys.iter().map(|it| (it.clone(), traffic(it))).collect()),
@@ -158,6 +167,10 @@ impl<'i> Checker<'i> {
         ]);
         if inventory.system == SystemKind::KUBERNETES {
             bound.insert("services", inventory.services.iter().map(service).collect());
+            let mut container = traffic(&"pod".to_owned());
+            ["node", "service"].iter().for_each(|it| container[it] = "name".into());
+            ["queue", "memory"].iter().for_each(|it| container[it] = 1.into());
+            bound.insert("containers", json!([container]));
             bound.insert("objects", json!({}));
         }
         Checker { inventory, bound, variables: BTreeSet::new(), resources: BTreeMap::new() }

@@ -52,6 +52,8 @@ pub(super) struct Attachments {
     files: Vec<(String, String, usize)>,
     /// The levels of the factors in texts, in the letter case of the file.
     levels: BTreeMap<String, Vec<String>>,
+    is_literal: bool,
+    warnings: Vec<String>,
 }
 
 impl Attachments {
@@ -71,6 +73,7 @@ impl Attachments {
         self.levels =
             written.factor.iter().map(|it| (it.name.get_ref().clone(), levels(it))).collect();
         let mut used = Vec::new();
+        self.is_literal = written.literal_manifests;
         let of_steps = written.step.iter_mut().filter_map(|step| step.manifest.as_mut());
         for manifest in written.manifests.iter_mut().chain(of_steps) {
             let entries = std::mem::take(&mut manifest.get_mut().entries);
@@ -78,7 +81,17 @@ impl Attachments {
                 let span = if entry.span().is_empty() { manifest.span() } else { entry.span() };
                 let mut texts = self.read(&Spanned::new(span, entry.into_inner()), from, source)?;
                 for text in &mut texts {
-                    text.content = self.fill(&text.written, parameters, &mut used);
+                    let known = used.len();
+                    text.content = match self.is_literal {
+                        true => text.written.clone(),
+                        false => self.fill(&text.written, parameters, &mut used),
+                    };
+                    let variables = used[known..]
+                        .iter()
+                        .filter(|name| text.written.contains(&format!("${{{name}}}")));
+                    self.warnings.extend(variables.map(|name| {
+                        format!("`${{{name}}}` in a manifest gets the value of the scenario's `{name}`; `literal-manifests = true` keeps it")
+                    }));
                 }
                 manifest.get_mut().texts.extend(texts);
             }
@@ -90,6 +103,7 @@ impl Attachments {
                 }
             }
         }
+        written.file_warnings = std::mem::take(&mut self.warnings);
         self.levels.retain(|name, _| used.contains(name));
         for image in &mut written.image {
             let folder = Path::new(".").join(from).with_file_name(".").join(&image.directory);
@@ -132,7 +146,20 @@ impl Attachments {
         }
         let mut texts = Vec::new();
         let path = Path::new(from).parent().unwrap_or(Path::new("")).join(value);
-        let paths = Listing::of(&path, false).map_err(|why| problem(span.clone(), why))?.files;
+        let listing =
+            Listing::of(&path, self.is_literal).map_err(|why| problem(span.clone(), why))?;
+        let paths = listing.files;
+        self.warnings.extend(listing.warnings);
+        if !self.is_literal {
+            let sorted = |paths: &[std::path::PathBuf]| {
+                std::collections::BTreeSet::from_iter(paths.iter().cloned())
+            };
+            let is_same = Listing::of(&path, true)
+                .is_ok_and(|it| it.warnings.is_empty() && sorted(&it.files) == sorted(&paths));
+            self.warnings.extend((!is_same).then(|| {
+                format!("all files of {} are installed as they are, although a kustomization says otherwise; see `literal-manifests`", path.display())
+            }));
+        }
         if paths.is_empty() {
             let message = format!("{} has no file *.yaml, *.yml or *.json", path.display());
             return Err(problem(span, message));

@@ -65,6 +65,7 @@ impl Source {
             escape::terminal(&format!("{}, line {line}: {why}", self.file))
         };
         let of_objects = object_warnings::of_manifests(scenario).into_iter();
+        let of_objects = scenario.manifests.warnings.iter().cloned().chain(of_objects);
         let of_objects = of_objects.map(|why| escape::terminal(&format!("{}: {why}", self.file)));
         all.into_iter().map(describe).chain(of_objects).collect()
     }

@@ -1,7 +1,7 @@
 //! A TCP load balancer like the classic AWS ELB: a new connection goes to the next backend that
 //! passed its last health check.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +27,8 @@ struct Backend {
 struct Balance {
     backends: Vec<Backend>,
     next: usize,
+    /// The client and the backend of each open connection, the oldest first.
+    open: Vec<(SocketAddr, SocketAddr)>,
 }
 
 /// The backends of a load balancer with their health. Clones share them.
@@ -38,7 +40,14 @@ impl Backends {
         let backend =
             |address: &SocketAddr| Backend { address: *address, healthy: true, against: 0 };
         let backends = addresses.iter().map(backend).collect();
-        Backends(Arc::new(Lock::new(Balance { backends, next: 0 })))
+        Backends(Arc::new(Lock::new(Balance { backends, next: 0, open: Vec::new() })))
+    }
+
+    /// Returns the backend of the oldest open connection from an address.
+    pub(crate) fn first_of(&self, client: IpAddr) -> Option<usize> {
+        let balance = self.0.lock();
+        let (_, backend) = balance.open.iter().find(|(from, _)| from.ip() == client)?;
+        balance.backends.iter().position(|it| it.address == *backend)
     }
 
     /// Whether the backend `n` passes its health checks.
@@ -64,10 +73,13 @@ pub(crate) async fn serve(env: Env, port: u16, Backends(balance): Backends) -> R
     loop {
         let client = listener.accept().await.map_err(|e| e.to_string())?;
         let Some(address) = balance.lock().next_healthy() else { continue };
-        let env = env.clone();
+        let (env, balance, connection) =
+            (env.clone(), balance.clone(), (client.peer_addr(), address));
         tasks.spawn(async move {
             if let Ok(Ok(server)) = timeout(CONNECT_TIMEOUT, env.connect(address)).await {
+                balance.lock().open.push(connection);
                 copy_both_ways(client, server).await;
+                balance.lock().open.retain(|it| *it != connection);
             }
         });
     }
@@ -114,7 +126,8 @@ mod tests {
     fn balancer_alternates_backends_and_skips_unhealthy_ones() {
         let backend =
             |n| Backend { address: ([10, 0, 0, 1], n).into(), healthy: n != 1, against: 0 };
-        let mut balance = Balance { backends: (0..3).map(backend).collect(), next: 0 };
+        let mut balance =
+            Balance { backends: (0..3).map(backend).collect(), next: 0, open: Vec::new() };
         let chosen = [(); 4].map(|()| balance.next_healthy().map(|address| address.port()));
         assert_eq!(chosen, [0, 2, 0, 2].map(Some));
         balance.backends.iter_mut().for_each(|backend| backend.healthy = false);

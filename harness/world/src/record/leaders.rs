@@ -67,10 +67,11 @@ impl Leaders {
                     leader.seen = None;
                 }
             }
-            Observation::Applied { revision, .. } => {
+            Observation::Applied { revision, entry, .. } => {
                 let written = &mut self.0.lock().written;
                 if written.is_none_or(|(known, _)| known < *revision) {
                     *written = Some((*revision, Instant::now()));
+                    super::telemetry::stored(&entry.data);
                 }
             }
             _ => {}

@@ -5,6 +5,7 @@ pub mod injected_faults;
 pub mod leaders;
 pub mod quota_pools;
 pub mod samples;
+pub mod states;
 pub mod step_results;
 pub mod stop_condition;
 pub mod telemetry;

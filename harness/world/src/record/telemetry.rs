@@ -15,16 +15,17 @@ mod trace;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use harness_env::WallTime;
-use harness_scenario::outcome::{ActSpan, StepOutcome};
-use harness_scenario::{Outcome, Scenario};
+use harness_scenario::Scenario;
+use harness_scenario::outcome::{ActSpan, FailureSeries, ServiceOutcome, StepOutcome};
 use harness_sim::World;
 use tokio::time::Instant;
 
 pub use figures::{Live, journey, service};
-pub(crate) use figures::{Load, PodRecord, Visit, request_ended};
+pub(crate) use figures::{Load, Miss, PodRecord, Visit, containers, request_ended, unanswered};
 pub(crate) use rollouts::{rollout_began, scaling_began};
-pub(crate) use trace::{Located, Trace};
+pub(crate) use trace::{Located, POD_START, POLICY_DROPS, Trace};
 
 struct Record {
     world: World,
@@ -34,6 +35,43 @@ struct Record {
     traces: BTreeMap<String, trace::Way>,
     figures: figures::Figures,
     rollouts: Vec<rollouts::Rollout>,
+    /// The last call of the request whose trace has just ended with a failure.
+    last_hop: Option<trace::Hop>,
+    entries: Vec<(f64, Bytes)>,
+    writes: Vec<Write>,
+}
+
+/// A request of a step that changes an object.
+pub(crate) struct Write {
+    pub at: f64,
+    /// The number of the step in its file.
+    pub step: usize,
+    pub resource: String,
+    /// `NAMESPACE/NAME`, or `NAME`.
+    pub key: String,
+    pub is_deletion: bool,
+}
+
+/// The record of a run that has ended.
+pub(crate) struct Recorded {
+    figures: figures::Figures,
+    /// The entries of etcd's log that have changed pods, workloads or Services, with their times.
+    pub entries: Vec<(f64, Bytes)>,
+    pub writes: Vec<Write>,
+}
+
+impl Recorded {
+    pub fn misses(&mut self) -> &mut [Miss] {
+        &mut self.figures.misses
+    }
+
+    pub fn failures(&self, acts: &[ActSpan]) -> Vec<FailureSeries> {
+        self.figures.failures(acts)
+    }
+
+    pub fn services(&self, acts: &[ActSpan]) -> Vec<ServiceOutcome> {
+        self.figures.services(acts)
+    }
 }
 
 thread_local! {
@@ -49,6 +87,9 @@ pub(crate) fn begin(world: World, zero: WallTime) {
         traces: BTreeMap::new(),
         figures: figures::Figures::default(),
         rollouts: Vec::new(),
+        last_hop: None,
+        entries: Vec::new(),
+        writes: Vec::new(),
     }));
 }
 
@@ -62,12 +103,39 @@ pub(crate) fn finish_rollouts(steps: &mut [StepOutcome], acts: &[ActSpan], scena
     with(|record| rollouts::finish(record, steps, end, scenario));
 }
 
-/// Ends the record, and adds the failures and the services to the outcome.
-pub(crate) fn finish(outcome: &mut Outcome) {
-    if let Some(record) = RECORD.take() {
-        outcome.failures = record.figures.failures(&outcome.acts);
-        outcome.services = record.figures.services(&outcome.acts);
+/// Records an entry of etcd's log that has changed the store.
+pub(crate) fn stored(entry: &[u8]) {
+    if super::states::objects::is_recorded(entry) {
+        with(|record| {
+            let at = record.now();
+            // The entry can be a part of a much larger buffer.
+            record.entries.push((at, Bytes::copy_from_slice(entry)));
+        });
     }
+}
+
+/// Records that the step with a number is about to change the object at a path of the API.
+pub(crate) fn writes(step: usize, path: &str, is_deletion: bool) {
+    let (resource, key) = match Vec::from_iter(path.rsplit('/'))[..] {
+        [name, resource, namespace, "namespaces", ..] => {
+            (resource.to_owned(), format!("{namespace}/{name}"))
+        }
+        [name, resource, ..] => (resource.to_owned(), name.to_owned()),
+        _ => return,
+    };
+    with(|record| {
+        let at = record.now();
+        record.writes.push(Write { at, step, resource, key, is_deletion });
+    });
+}
+
+/// Ends the record.
+pub(crate) fn finish() -> Option<Recorded> {
+    RECORD.take().map(|Record { figures, entries, writes, .. }| Recorded {
+        figures,
+        entries,
+        writes,
+    })
 }
 
 impl Record {

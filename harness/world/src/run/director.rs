@@ -9,10 +9,11 @@ use harness_scenario::{Act, End, Request};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::branch::Branch;
+use super::race::DirectedRace;
 use crate::cluster::downtimes::Downtimes;
 use crate::record::samples::Samples;
 use crate::steps::faults::FaultInjector;
-use crate::steps::runner::{Staff, StepRunner};
+use crate::steps::runner::{ScheduledStep, Staff, StepRunner};
 
 /// Acts and steps of a run.
 #[derive(Default)]
@@ -68,11 +69,33 @@ pub(super) fn end_scenario(
     state
 }
 
+fn is_for_warm_up(step: &harness_scenario::Step) -> bool {
+    step.rule.as_ref().is_some_and(|rule| rule.acts_in_warm_up)
+}
+
+/// Starts the rules that act before the first act.
+pub(super) fn start_warm_up_rules<D: Staff>(
+    request: &Request,
+    runner: &StepRunner,
+    staff: &(impl Fn(Env, &str) -> D + Clone + Send + 'static),
+) {
+    for act in &request.scenario.acts {
+        for index in (0..act.steps.len()).filter(|n| is_for_warm_up(&act.steps[*n])) {
+            let (due, own, staff) = (
+                ScheduledStep::of(runner.world, request, act, index),
+                runner.clone(),
+                staff.clone(),
+            );
+            runner.world.spawn(async move { own.run(due, staff).await });
+        }
+    }
+}
+
 /// Runs the acts of a request in order, with the staff that `staff` creates.
 pub(super) async fn run_acts<D: Staff>(
     request: &Request,
     runner: &StepRunner,
-    faults: &FaultInjector,
+    (faults, race): (&FaultInjector, Option<&DirectedRace<'_>>),
     samples: &Samples,
     staff: impl Fn(Env, &str) -> D + Clone + Send + 'static,
 ) -> DirectorState {
@@ -94,7 +117,7 @@ pub(super) async fn run_acts<D: Staff>(
         tokio::select! {
             biased;
             () = samples.stop_condition_reached() => state.stopped = true,
-            () = run_act(&branch, (number, act), runner, &staff) => {}
+            () = run_act(&branch, (number, act), runner, &staff, race.and_then(|it| it.begin(act))) => {}
         }
         state.acts.push(ActSpan {
             name: act.name.clone(),
@@ -115,11 +138,12 @@ async fn run_act<D: Staff>(
     (number, act): (usize, &Act),
     runner: &StepRunner,
     staff: &(impl Fn(Env, &str) -> D + Clone + Send + 'static),
+    race: Option<&DirectedRace<'_>>,
 ) {
     let (world, began) = (runner.world, Instant::now());
     let until = began + act.lasts_at_most();
     let (done, mut steps) = tokio::sync::mpsc::channel::<()>(1);
-    for index in 0..act.steps.len() {
+    for index in (0..act.steps.len()).filter(|n| !is_for_warm_up(&act.steps[*n])) {
         let at = began + branch.step_time(act, index);
         // A rule does not end, so no act waits for it.
         let done = act.steps[index].rule.is_none().then(|| done.clone());
@@ -133,12 +157,22 @@ async fn run_act<D: Staff>(
         });
     }
     drop(done);
+    let finished = async {
+        // No message is ever sent: the channel closes when the last step is finished.
+        steps.recv().await;
+        if let Some(race) = race {
+            race.finish().await;
+        }
+    };
     match act.end {
-        End::At(_) => sleep_until(until).await,
+        End::At(_) if race.is_none() => sleep_until(until).await,
+        End::At(_) => {
+            let _ = tokio::time::timeout_at(until, finished).await;
+            sleep_until(until).await;
+        }
         End::Settled { quiet, .. } => {
             let settled = async {
-                // No message is ever sent: the channel closes when the last step is finished.
-                steps.recv().await;
+                finished.await;
                 let done = world.now();
                 loop {
                     let calm_since = world.last_event().max(done);

@@ -7,6 +7,7 @@ pub mod family;
 pub mod kubernetes;
 pub mod limits;
 pub mod outcome;
+mod race;
 pub mod standalone;
 
 use std::sync::Arc;
@@ -115,7 +116,10 @@ fn config(request: &Request) -> Config {
     let epoch = harness_env::WallTime(begins.0 - lead.as_nanos() as i64);
     let mut config = Config::new(request.seed)
         .epoch(epoch)
-        .preemption(request.settings.number("preemption"))
+        .preemption(match request.scenario.directed_race(&request.settings) {
+            Some(_) => 0.0,
+            None => request.settings.number("preemption"),
+        })
         .refuse_tokio_spawn()
         .keep_digest_trace();
     for machine in machines(request) {

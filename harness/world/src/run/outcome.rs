@@ -77,8 +77,10 @@ pub(super) fn build_outcome<T>(
             stopped: state.stopped,
         },
     );
-    telemetry::finish(&mut outcome);
     downtimes::align(&mut outcome.downtimes, &outcome.state_changes);
+    if let Some(record) = telemetry::finish() {
+        crate::record::states::complete(&mut outcome, record, events, &request.scenario);
+    }
     outcome.real_programs = real_programs;
     outcome.reasons.extend(causal_chain::failure_before_the_acts(events, &request.scenario));
     outcome.causal_chain = causal_chain::causal_chain(events, &faults, &outcome, &request.scenario);

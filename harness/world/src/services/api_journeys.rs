@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use harness_env::Env;
@@ -22,6 +23,7 @@ use super::metrics::Metrics;
 use crate::base::http::{Answer, listen, serve};
 use crate::base::topology::port;
 use crate::record::samples::Samples;
+use crate::record::telemetry::POD_START;
 
 /// The pause between two looks at a Deployment.
 const POLL: Duration = Duration::from_secs(1);
@@ -74,9 +76,10 @@ pub async fn run(env: Env, config: Config) -> Result<(), String> {
 impl Engineers {
     async fn send(self: Arc<Self>, journey: Arc<Journey>, id: String) {
         let (began, start, name) = (self.env.wall(), Instant::now(), format!("journey-{id}"));
+        let awaits_pod = AtomicBool::new(false);
         let request = async {
             match journey.entry {
-                EntryPoint::ApiDeploy => self.deploy(&name).await,
+                EntryPoint::ApiDeploy => self.deploy(&name, &awaits_pod).await,
                 EntryPoint::ApiScale => self.scale(&format!("journey-{}-0", journey.name)).await,
                 _ => self.api.get_as::<IgnoredAny>("/api/v1/pods").await.map(drop),
             }
@@ -88,7 +91,9 @@ impl Engineers {
         {
             tracing::info!(kind = API_REQUEST_FAILED, service, "{service} fails: {error}");
         }
-        let failure = failure(&journey, result.ok(), start.elapsed());
+        let is_pending = result.is_err() && awaits_pod.load(Ordering::Relaxed);
+        let pending = is_pending.then(|| Failure::at(POD_START, FailureReason::TimedOut, ""));
+        let failure = pending.or_else(|| failure(&journey, result.ok(), start.elapsed()));
         self.metrics.count(service, failure.is_none());
         let failure = failure.map(|failure| (failure, String::new()));
         self.config.samples.record_result(&service.into(), began, self.env.wall(), failure);
@@ -100,9 +105,18 @@ impl Engineers {
         }
     }
 
-    async fn deploy(&self, name: &str) -> Result<(), Error> {
+    /// `awaits_pod` says whether the control plane has done its part: it answers, and has created the pod.
+    async fn deploy(&self, name: &str, awaits_pod: &AtomicBool) -> Result<(), Error> {
         self.api.create(&self.deployments, &deployment(name)).await?;
-        self.await_status(name, "availableReplicas", 1).await
+        loop {
+            let status =
+                self.api.get(&format!("{}/{name}", self.deployments)).await?["status"].take();
+            if status["availableReplicas"].as_i64() >= Some(1) {
+                return Ok(());
+            }
+            awaits_pod.store(status["replicas"] == 1, Ordering::Relaxed);
+            sleep(POLL).await;
+        }
     }
 
     /// Changes between one and two replicas.

@@ -160,7 +160,10 @@ impl Pod {
             (StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
         })?;
         open.visit.set_ok(false);
-        self.container.sidecars.pass().await.map_err(|sidecar| {
+        let (env, own) = (&self.container.env, &self.config.name);
+        let passed =
+            self.container.sidecars.pass(|sidecar| trace.arrives(env, sidecar.unwrap_or(own)));
+        passed.await.map_err(|sidecar| {
             trace.fails(FailureReason::Error, &format!("in its sidecar {sidecar}"));
             (StatusCode::SERVICE_UNAVAILABLE, format!("{sidecar} fails"))
         })?;
@@ -206,10 +209,21 @@ impl Pod {
         let (trace, env) = (Trace(&request.id), &self.container.env);
         let from = tokio::time::Instant::now();
         trace.heads_for(Some(env), FailurePlace::Proxy, next);
-        let to = self.container.route(next, self.config.proxy).map_err(|(reason, detail)| {
-            trace.fails(reason, &detail);
-            (StatusCode::BAD_GATEWAY, format!("{next} cannot be reached: {detail}"))
-        })?;
+        let routed = self.container.route(next, self.config.proxy);
+        let target =
+            routed.as_ref().ok().filter(|_| self.container.routes.is_some()).map(SocketAddr::ip);
+        trace.calls((&self.config.name, &env.identity().machine), next, target);
+        let to = match routed {
+            Ok(to) => to,
+            Err((reason, detail)) => {
+                trace.fails(reason, &detail);
+                routes::await_dropped(reason, self.container.profile.timeout).await;
+                return Err((
+                    StatusCode::BAD_GATEWAY,
+                    format!("{next} cannot be reached: {detail}"),
+                ));
+            }
+        };
         let outgoing = OutgoingRequest {
             method: Method::POST,
             to,

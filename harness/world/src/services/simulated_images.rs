@@ -74,7 +74,7 @@ impl Images {
                     dns: dns.clone(),
                     cores: topology.worker_cores(),
                     memory,
-                    routes: directory.clone().map(Routes::new),
+                    routes: directory.clone().map(|it| Routes::new(it, &worker.host)),
                     ..Spec::default()
                 },
             )

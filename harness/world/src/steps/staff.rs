@@ -15,7 +15,7 @@ mod workloads;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use harness_env::{Env, Lock};
@@ -82,6 +82,8 @@ pub struct ClusterStaff {
     env: Env,
     context: StaffContext,
     api: Client,
+    /// The number of the step that it executes.
+    step: OnceLock<usize>,
 }
 
 impl ClusterStaff {
@@ -90,7 +92,12 @@ impl ClusterStaff {
         let user = Identity::User(name.to_owned());
         let api = Client::new(&env, "kubectl", context.topology.api(), user)
             .with_timeout(KUBECTL_TIMEOUT);
-        ClusterStaff { env, context, api }
+        ClusterStaff { env, context, api, step: OnceLock::new() }
+    }
+
+    /// Records that its step is about to change the object at a path.
+    fn note_write(&self, path: &str, is_deletion: bool) {
+        self.step.get().inspect(|step| crate::record::telemetry::writes(**step, path, is_deletion));
     }
 
     /// Fetches a JSON page of a program in the cluster.
@@ -115,6 +122,7 @@ impl runner::Staff for ClusterStaff {
     }
 
     async fn execute(&self, step: &Step, mode: RolloutMode, because: &str) -> Result<(), String> {
+        self.step.get_or_init(|| step.number);
         self.run_step(step, mode, because).await
     }
 }

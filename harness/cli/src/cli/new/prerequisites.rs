@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use apimachinery::quantity;
-use harness_scenario::manifests::{Manifests, server_containers};
+use harness_scenario::manifests::server_containers;
 use serde_json::{Value, json};
 
-use super::from_manifests::{find, object_of};
+use super::from_manifests::Application;
 
 /// The pods that a worker gets at most, well below its addresses.
 const PODS_PER_WORKER: usize = 50;
@@ -22,12 +22,12 @@ const OWN_LABELS: [&str; 5] = [
 ];
 
 /// Returns a number of workers, and the table `[nodes]` with which the pods fill half of them.
-pub(super) fn workers(manifests: &Manifests, min: usize) -> (usize, String) {
+pub(super) fn workers(application: &Application, min: usize) -> (usize, String) {
     let (mut count, mut pods) = (min, 0);
     // Cores and GiB: of the largest pod, of all pods of Deployments and StatefulSets, and of those on each worker.
     let (mut largest, mut all, mut each) = ([0.0_f64; 2], [0.0; 2], [0.0; 2]);
-    for workload in &manifests.workloads {
-        let pod = &object_of(manifests, workload)["spec"]["template"];
+    for workload in &application.manifests.workloads {
+        let pod = application.template(workload);
         let replicas = workload.replicas.unwrap_or(0) as usize;
         for (n, (name, unit)) in
             [("cpu", 1e9), ("memory", 1e9 * f64::from(1 << 30))].into_iter().enumerate()
@@ -98,10 +98,10 @@ fn add_references(value: &Value, namespace: &str, all: &mut References) {
 }
 
 /// Returns the labels of nodes that the pods require.
-fn node_labels(manifests: &Manifests) -> BTreeMap<&str, &Value> {
+fn node_labels<'m>(application: &Application<'m>) -> BTreeMap<&'m str, &'m Value> {
     let mut labels = BTreeMap::new();
-    for workload in &manifests.workloads {
-        let pod = &object_of(manifests, workload)["spec"]["template"]["spec"];
+    for workload in &application.manifests.workloads {
+        let pod = &application.template(workload)["spec"];
         let required =
             &pod["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
         let terms =
@@ -121,9 +121,9 @@ fn node_labels(manifests: &Manifests) -> BTreeMap<&str, &Value> {
 }
 
 /// Returns a manifest with stand-ins for the objects that the pods need and no manifest has.
-pub(super) fn missing_objects(manifests: &Manifests, workers: usize) -> String {
+pub(super) fn missing_objects(application: &Application, workers: usize) -> String {
     let mut references = References::new();
-    for object in &manifests.objects {
+    for object in &application.manifests.objects {
         let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default();
         if object["spec"]["template"]["spec"]["containers"].is_array()
             || object["kind"] == "PersistentVolumeClaim"
@@ -140,7 +140,7 @@ pub(super) fn missing_objects(manifests: &Manifests, workers: usize) -> String {
         );
         !is_built_in
             && !name.starts_with("system-")
-            && find(manifests, kind, namespace, name).is_none()
+            && application.find(kind, namespace, name).is_none()
     });
     let stand_in = |((kind, namespace, name), keys): (
         &(&str, String, String),
@@ -168,8 +168,9 @@ pub(super) fn missing_objects(manifests: &Manifests, workers: usize) -> String {
         }
         object
     };
-    let labels =
-        node_labels(manifests).into_iter().map(|(key, to)| (key, to.as_str().unwrap_or_default()));
+    let labels = node_labels(application)
+        .into_iter()
+        .map(|(key, to)| (key, to.as_str().unwrap_or_default()));
     let labels: BTreeMap<_, _> = labels.collect();
     let node = |n| json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": format!("node-{n}"), "labels": labels } });
     let nodes = (1..=workers).filter(|_| !labels.is_empty()).map(node);

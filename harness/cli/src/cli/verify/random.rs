@@ -36,7 +36,24 @@ pub fn verify(
     // The name needs quotes in the replay command.
     let scratch = |number: u64| folder.join(format!("scenario {number}'s $copy.toml"));
     let check = |number| {
-        (number, checker.check(&Case::draw(number), &scratch(number), Law::ALL[Law::ALL.len() - 1]))
+        let drawn =
+            || checker.check(&Case::draw(number), &scratch(number), Law::ALL[Law::ALL.len() - 1]);
+        let held = if args.stories { Ok(BTreeSet::new()) } else { drawn() };
+        let with_story = held.and_then(|mut held| {
+            let (laws, missing) = checker.check_story(number, &scratch(number))?;
+            held.extend(laws);
+            if args.stories && !missing.is_empty() {
+                let path = folder.join(format!("incomplete-{number}.toml"));
+                let _ = output::write(&path, Case::plant(number).text().as_bytes());
+                output::print_message(&format!(
+                    "{}: its story lacks {}\n",
+                    terminal(&path.to_string_lossy()),
+                    missing.join(", ")
+                ));
+            }
+            Ok(held)
+        });
+        (number, with_story)
     };
     let count = numbers.end - numbers.start;
     let bar = output::bar(count as usize, "checking random scenarios");
@@ -58,7 +75,7 @@ pub fn verify(
 
     let mut page = format!("{count} random scenarios\n\n   held  broken  law\n");
     let (mut laws, mut saved) = (Vec::new(), Vec::new());
-    for law in Law::ALL {
+    for law in Law::ALL.into_iter().filter(|_| !args.stories).chain(Law::OF_STORIES) {
         let (held, broken) =
             (held.get(&law).unwrap_or(&0), broken.get(&law).map_or(0, BTreeMap::len));
         let _ = writeln!(page, "{held:>7} {broken:>7}  {}", law.describe());
@@ -67,8 +84,9 @@ pub fn verify(
     print(&page);
 
     let first = broken.values().flat_map(|cases| cases.iter().take(SHRUNK_MAX));
-    let shrink = |(number, found): (&u64, &Broken)| {
-        (*number, checker.shrink(Case::draw(*number), found.clone(), &scratch(*number)))
+    let shrink = |(number, found): (&u64, &Broken)| match found.law {
+        Law::TrueStory => (*number, (Case::plant(*number), found.clone())),
+        _ => (*number, checker.shrink(Case::draw(*number), found.clone(), &scratch(*number))),
     };
     let mut shrunk = BTreeMap::new();
     harness_env::run_parallel(jobs, Vec::from_iter(first), shrink, |(number, case)| {

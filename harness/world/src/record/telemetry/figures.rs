@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use harness_env::{Env, WallTime};
 use harness_scenario::outcome::buckets::WIDTH;
-use harness_scenario::outcome::{ActSpan, Failure, FailureSeries, ServiceFigures, ServiceOutcome};
+use harness_scenario::outcome::{
+    ActSpan, Failure, FailurePlace, FailureSeries, ServiceFigures, ServiceOutcome,
+};
 use harness_scenario::platform::Profile;
 use tokio::time::Instant;
 
@@ -18,7 +20,8 @@ pub(super) struct Figures {
     /// The requests of each service and journey, in the order in which they ended.
     services: BTreeMap<Arc<str>, Vec<Ended>>,
     journeys: BTreeMap<Arc<str>, Vec<Ended>>,
-    failures: BTreeMap<(Arc<str>, Failure), Failed>,
+    /// The failed requests of journeys, in the order in which they ended.
+    pub misses: Vec<Miss>,
     pub containers: Vec<Life>,
 }
 
@@ -30,6 +33,20 @@ struct Ended {
     /// The queue and the memory of its pod after it had arrived.
     queue: u32,
     memory: u64,
+    /// Its container: an index of [`Figures::containers`].
+    container: u32,
+}
+
+/// A failed request of a journey.
+pub(crate) struct Miss {
+    pub journey: Arc<str>,
+    pub began: f64,
+    pub ended: f64,
+    pub failure: Failure,
+    /// The machine of its place; empty if it is unknown.
+    pub machine: String,
+    /// Its last call of the service at which it failed.
+    pub hop: Option<super::trace::Hop>,
 }
 
 #[derive(Default)]
@@ -46,6 +63,8 @@ pub(super) struct Life {
     pub started: f64,
     pub ended: Option<f64>,
     is_restart: bool,
+    /// Its machine and its process.
+    place: [String; 2],
     container: Weak<dyn Load>,
 }
 
@@ -56,7 +75,7 @@ pub(crate) trait Load {
 }
 
 /// The record of a container, which ends when it is dropped.
-pub(crate) struct PodRecord(Option<usize>);
+pub(crate) struct PodRecord(pub Option<usize>);
 
 impl PodRecord {
     pub fn start(
@@ -74,6 +93,7 @@ impl PodRecord {
                 started: record.now(),
                 ended: None,
                 is_restart: env.identity().incarnation > 0,
+                place: [&env.identity().machine, &env.identity().process].map(String::clone),
                 container,
             };
             record.figures.containers.push(life);
@@ -100,9 +120,9 @@ pub(crate) struct Visit {
 
 impl Visit {
     /// Begins a request. It counts as failed until [`Visit::set_ok`].
-    pub fn begin(service: &str) -> Self {
+    pub fn begin(service: &str, container: u32) -> Self {
         let began = with(super::Record::now).unwrap_or_default();
-        let ended = Ended { began, ..Ended::default() };
+        let ended = Ended { began, container, ..Ended::default() };
         Visit { service: service.into(), arrived: Instant::now(), ended }
     }
 
@@ -134,10 +154,11 @@ pub(crate) fn request_ended(
         let seconds = (now.0 - began.0).max(0) as f32 / 1e9;
         let ended = Ended { began: record.offset(began), seconds, is_ok, ..Ended::default() };
         record.figures.journeys.entry(journey.clone()).or_default().push(ended);
+        let hop = record.last_hop.take();
         if let Some((failure, machine)) = failure {
-            let failed = record.figures.failures.entry((journey.clone(), failure)).or_default();
-            failed.requests.push(ended);
-            failed.machines.extend(Some(machine).filter(|name| !name.is_empty()));
+            let (journey, hop) = (journey.clone(), hop.filter(|hop| hop.callee == failure.service));
+            let (began, ended) = (ended.began, ended.began + f64::from(seconds));
+            record.figures.misses.push(Miss { journey, began, ended, failure, machine, hop });
         }
     });
 }
@@ -198,6 +219,48 @@ pub fn service(name: &str, window: Duration) -> Live {
     live
 }
 
+/// Returns the requests of journeys that have failed on the way to a service within the last `window`.
+pub(crate) fn unanswered(service: &str, window: Duration) -> usize {
+    let found = with(|record| {
+        let since = record.now() - window.as_secs_f64();
+        let recent = record.figures.misses.iter().rev().take_while(|it| it.ended >= since);
+        recent
+            .filter(|it| it.failure.service == service && it.failure.place != FailurePlace::Service)
+            .count()
+    });
+    found.unwrap_or_default()
+}
+
+/// Returns the running containers with their machines, processes and services, and their figures over the last `window`.
+pub(crate) fn containers(window: Duration) -> Vec<([String; 3], Live)> {
+    let found = with(|record| {
+        let (since, figures) = (record.now() - window.as_secs_f64(), &record.figures);
+        let describe = |(n, life): (usize, &Life)| {
+            let all = figures.services.get(&life.service).into_iter().flatten().rev();
+            let recent = all.take_while(|it| it.began + f64::from(it.seconds) >= since);
+            let live = live(
+                Some(&recent.filter(|it| it.container == n as u32).copied().collect()),
+                f64::MIN,
+            );
+            let [machine, process] = life.place.clone();
+            ([machine, process, life.service.to_string()], live, life.container.clone())
+        };
+        Vec::from_iter(
+            figures
+                .containers
+                .iter()
+                .enumerate()
+                .filter(|(_, it)| it.ended.is_none())
+                .map(describe),
+        )
+    });
+    let with_load = |(names, live, container): (_, Live, Weak<dyn Load>)| {
+        let (queue, memory) = container.upgrade()?.load();
+        Some((names, Live { pods: 1, queue: queue.into(), memory, ..live }))
+    };
+    found.into_iter().flatten().filter_map(with_load).collect()
+}
+
 fn sum<'e>(requests: impl Iterator<Item = &'e Ended>) -> ServiceFigures {
     let (mut sum, mut times) = (ServiceFigures::default(), Vec::new());
     for one in requests {
@@ -233,7 +296,17 @@ fn by_bucket<'e>(requests: &'e [Ended], acts: &[ActSpan]) -> BTreeMap<i64, Vec<&
 
 impl Figures {
     pub fn failures(&self, acts: &[ActSpan]) -> Vec<FailureSeries> {
-        let series = |((journey, failure), failed): (&(Arc<str>, Failure), &Failed)| {
+        let mut all: BTreeMap<(&str, &Failure), Failed> = BTreeMap::new();
+        for miss in &self.misses {
+            let failed = all.entry((&miss.journey, &miss.failure)).or_default();
+            failed.requests.push(Ended {
+                began: miss.began,
+                seconds: (miss.ended - miss.began) as f32,
+                ..Ended::default()
+            });
+            failed.machines.extend(Some(&miss.machine).filter(|name| !name.is_empty()).cloned());
+        }
+        let series = |((journey, failure), failed): ((&str, &Failure), Failed)| {
             let buckets = by_bucket(&failed.requests, acts);
             (!buckets.is_empty()).then(|| FailureSeries {
                 journey: journey.to_string(),
@@ -243,7 +316,7 @@ impl Figures {
                 buckets: buckets.iter().map(|(start, all)| (*start, all.len() as u64)).collect(),
             })
         };
-        self.failures.iter().filter_map(series).collect()
+        all.into_iter().filter_map(series).collect()
     }
 
     pub fn services(&self, acts: &[ActSpan]) -> Vec<ServiceOutcome> {

@@ -3,6 +3,7 @@
 //! The innermost failure of the last attempt counts: the services that pass it on add nothing. A
 //! timeout or a late answer belongs to the place at which the request has spent the most time.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use harness_env::Env;
@@ -17,11 +18,27 @@ use crate::base::http::{Answer, RequestError};
 /// A failure with its machine, which is empty if it is unknown.
 pub(crate) type Located = (Failure, String);
 
+/// The place of a request to the API that waits for a pod, and the detail of a call that a policy drops.
+pub(crate) const POD_START: &str = "the start of a pod";
+pub(crate) const POLICY_DROPS: &str = "a NetworkPolicy drops the packets";
+
+/// A call within a request.
+pub(crate) struct Hop {
+    pub at: f64,
+    /// The calling service; empty for the port of a node.
+    pub caller: String,
+    pub machine: String,
+    pub callee: String,
+    /// The pod that kube-proxy has chosen.
+    pub target: Option<IpAddr>,
+}
+
 /// The way of a request so far.
 pub(super) struct Way {
     /// Each place with the time of arrival, and as the failure that a timeout there would be.
     stays: Vec<(Instant, Located)>,
     failure: Option<Located>,
+    hops: Vec<Hop>,
 }
 
 impl Way {
@@ -51,7 +68,9 @@ impl Way {
                 (FailureReason::Refused, "the proxy does not serve")
             }
             Err(RequestError::Connect(..)) => (FailureReason::Refused, "no connection"),
-            Err(RequestError::Broken(..)) => (FailureReason::NoRoute, "no pod accepts connections"),
+            Err(RequestError::Broken(..)) => {
+                (FailureReason::NoRoute, "it reaches no node that answers")
+            }
             // linkerd answers 502 to all its errors, so only their texts differ.
             Ok(answer) if answer.body.starts_with(b"No hosts") => {
                 (FailureReason::NoRoute, "it knows no ready pod")
@@ -72,7 +91,7 @@ pub(crate) struct Trace<'r>(pub &'r str);
 impl<'r> Trace<'r> {
     /// Begins the trace of a request that a client sends to `service`.
     pub fn begin(id: &'r str, place: FailurePlace, service: &str) -> Self {
-        let way = Way { stays: Vec::new(), failure: None };
+        let way = Way { stays: Vec::new(), failure: None, hops: Vec::new() };
         with(|record| record.traces.insert(id.to_owned(), way));
         Trace(id).heads_for(None, place, service);
         Trace(id)
@@ -93,6 +112,18 @@ impl<'r> Trace<'r> {
     /// Notes that the request is now at a place. `env` is a program on the machine of that place.
     pub fn heads_for(self, env: Option<&Env>, place: FailurePlace, service: &str) {
         self.stay(env, || Failure { place, ..Failure::at(service, FailureReason::TimedOut, "") });
+    }
+
+    /// Notes that `caller` on a machine calls a service, at an address if it has chosen one.
+    pub fn calls(self, (caller, machine): (&str, &str), callee: &str, target: Option<IpAddr>) {
+        with(|record| {
+            let (at, [caller, machine, callee]) =
+                (record.now(), [caller, machine, callee].map(str::to_owned));
+            record
+                .traces
+                .get_mut(self.0)
+                .map(|way| way.hops.push(Hop { at, caller, machine, callee, target }))
+        });
     }
 
     /// Notes that a pod of `service` works on the request.
@@ -126,10 +157,11 @@ impl<'r> Trace<'r> {
     /// Ends the trace of a request that began at `from`. Returns its failure, if it had no right
     /// answer or a late one. Without a noted failure, it has timed out.
     pub fn end(self, journey: &Journey, from: Instant, is_answered: bool) -> Option<Located> {
-        let way = with(|record| record.traces.remove(self.0)).flatten();
+        let mut way = with(|record| record.traces.remove(self.0)).flatten();
         if is_answered && journey.is_in_time(from.elapsed()) {
             return None;
         }
+        let hops = way.as_mut().map(|way| std::mem::take(&mut way.hops)).unwrap_or_default();
         let found = way.and_then(|way| match is_answered {
             true => way.slowest(from),
             false => way.failure.clone().or_else(|| way.slowest(from)),
@@ -142,6 +174,9 @@ impl<'r> Trace<'r> {
             failure.detail = if is_look_up { "in DNS look-ups" } else { "" }.to_owned();
             failure.reason = FailureReason::Late;
         }
+        with(|record| {
+            record.last_hop = hops.into_iter().rfind(|hop| hop.callee == failure.service)
+        });
         Some((failure, machine))
     }
 }

@@ -72,6 +72,8 @@ pub struct Container {
     quota_spent: Lock<Instant>,
     errors: Lock<Rng>,
     throttle: Throttle,
+    /// Its number in the record of the run.
+    number: AtomicU32,
 }
 
 /// A request that holds its memory.
@@ -122,6 +124,7 @@ where
         quota_spent: Lock::new(Instant::now()),
         errors: Lock::new(env.rng("errors")),
         throttle: Throttle::default(),
+        number: AtomicU32::new(0),
         choices: Lock::new(env.rng("routes")),
         cpu_time: Lock::default(),
         routes,
@@ -132,8 +135,9 @@ where
         dns,
     });
     let Container { env, service, profile, .. } = &*container;
-    let _record =
+    let record =
         PodRecord::start(Arc::<Container>::downgrade(&container), env, service, image, profile);
+    container.number.store(record.0.unwrap_or_default() as u32, Ordering::Relaxed);
     let running = async {
         wait(container.profile.start_time).await;
         program(container.clone()).await
@@ -183,7 +187,9 @@ impl Container {
     /// # Errors
     /// As [`Routes::pick`].
     pub fn route(&self, service: &str, proxy: SocketAddr) -> Result<SocketAddr, Unrouted> {
-        self.routes.as_ref().map_or(Ok(proxy), |it| it.pick(service, &mut self.choices.lock()))
+        self.routes
+            .as_ref()
+            .map_or(Ok(proxy), |it| it.pick(service, Some(self.env.ip()), &mut self.choices.lock()))
     }
 
     async fn use_cpu(&self, cpu: Duration) {
@@ -196,7 +202,8 @@ impl Container {
     /// # Errors
     /// Why it refuses them.
     pub async fn work(self: &Arc<Self>, count: u32) -> Result<OpenRequest, &'static str> {
-        let (profile, mut visit) = (&self.profile, Visit::begin(&self.service));
+        let (profile, mut visit) =
+            (&self.profile, Visit::begin(&self.service, self.number.load(Ordering::Relaxed)));
         let (queue, memory) = self.load();
         visit.set_load(queue, memory);
         let Ok(place) = self.places.clone().try_acquire_owned() else {

@@ -5,7 +5,7 @@
 //! * `api_use`: requests to the apiservers
 //! * `dns`, `webhook`: the programs of these roles
 //! * `model`, `modelled`, `registry`: the containers of manifests, and their images
-//! * `routes`: kube-proxy, in a cluster without a mesh
+//! * `routes`, `network_policy`: kube-proxy and the network plugin, in a cluster without a mesh
 //! * `template`: how the keys reach a pod
 
 pub mod api_use;
@@ -14,6 +14,7 @@ pub mod dns;
 pub mod memory;
 pub mod model;
 pub mod modelled;
+mod network_policy;
 pub mod registry;
 pub mod resolver;
 pub mod retries;

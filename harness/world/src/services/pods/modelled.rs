@@ -67,15 +67,19 @@ impl Sidecars {
         self.0.lock().insert(name.to_owned(), Arc::downgrade(run));
     }
 
-    /// Lets each sidecar that serves do its work for a request. The kubelet deals with the others.
+    /// Lets each sidecar that serves do its work for a request. The kubelet deals with the others. `moves` is called
+    /// with the name of each, and without one when the request returns from it.
     ///
     /// # Errors
     /// The name of the one that has failed it.
-    pub async fn pass(&self) -> Result<(), String> {
+    pub async fn pass(&self, moves: impl Fn(Option<&str>)) -> Result<(), String> {
         let all = self.0.lock().clone();
         for (name, run) in all {
             if let Some(run) = run.upgrade().filter(|run| run.serving().is_some()) {
-                run.send(Job::Request).await.map_err(|_| name)?;
+                moves(Some(&name));
+                let result = run.send(Job::Request).await;
+                moves(None);
+                result.map_err(|_| name)?;
             }
         }
         Ok(())

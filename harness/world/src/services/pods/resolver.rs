@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use harness_env::Lock;
+use harness_scenario::outcome::FailureReason;
 use harness_scenario::outcome::event_kind::DNS_FAILED;
 use http::{Method, StatusCode};
 use tokio::time::Instant;
@@ -60,7 +61,15 @@ impl Resolver {
         let host = self.container.routes.as_ref().and_then(|routes| routes.host_name(name));
         let path = &format!("/{}/{}", host.as_deref().unwrap_or(name), profile.dns_lookups);
         for _ in 0..ATTEMPTS {
-            let to = self.container.route(dns, self.proxy).map_err(|_| "no DNS server is ready")?;
+            let to = match self.container.route(dns, self.proxy) {
+                Ok(to) => to,
+                Err((FailureReason::TimedOut, _)) => {
+                    tokio::time::sleep(profile.dns_timeout).await;
+                    why = "no DNS server answers";
+                    continue;
+                }
+                Err(_) => return Err("no DNS server is ready"),
+            };
             let (method, body, within) = (Method::GET, Bytes::new(), profile.dns_timeout);
             let query = OutgoingRequest { method, to, host: dns, path, body, within };
             why = match self.client.send(query).await.map(|answer| answer.status) {

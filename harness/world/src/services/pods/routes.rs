@@ -16,13 +16,15 @@ use http::{Method, StatusCode};
 use mini_apiserver::rest_client::accessors::{items, text};
 use mini_apiserver::rest_client::informer::{Informer, Store};
 use mini_apiserver::rest_client::{Client as ApiClient, Identity};
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
+use super::network_policy::{self, End};
 use crate::base::http::{
     Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, serve,
 };
-use crate::base::topology::{Topology, port};
-use crate::record::telemetry::Trace;
+use crate::base::topology::{Host, Topology, port};
+use crate::record::telemetry::{POLICY_DROPS, Trace};
 use crate::services::metrics::Metrics;
 use crate::services::payments::payment::Request;
 
@@ -30,6 +32,13 @@ use crate::services::payments::payment::Request;
 pub const KUBE_PROXY: &str = "kube-proxy";
 /// The interval at which a node port looks for the first table.
 const POLL: Duration = Duration::from_secs(1);
+
+/// How long the load balancer needs to see that a node has no local pod: two checks, five seconds apart.
+const LOCAL_GRACE: Duration = Duration::from_secs(10);
+const SERVICES: &str = "/api/v1/services";
+/// What the network plugin reads.
+const OF_POLICIES: [&str; 3] =
+    ["/apis/networking.k8s.io/v1/networkpolicies", "/api/v1/pods", "/api/v1/namespaces"];
 
 /// The ports on which a pod listens; none for any.
 pub type Ports = Option<BTreeSet<u64>>;
@@ -44,6 +53,8 @@ pub struct Directory {
     ports: Lock<BTreeMap<(IpAddr, String), Ports>>,
     nodes: Vec<IpAddr>,
     api: SocketAddr,
+    /// The lists that each worker follows besides Endpoints. A scenario pays only for what it mentions.
+    lists: Vec<&'static str>,
 }
 
 impl Directory {
@@ -54,7 +65,12 @@ impl Directory {
             (name.clone(), (route.unwrap_or_else(own), port))
         };
         let names = scenario.services.iter().map(|service| &service.name);
+        let mentions = |word| scenario.source.contains(word);
+        let lists = OF_POLICIES.into_iter().filter(|_| mentions("NetworkPolicy"));
         Arc::new(Directory {
+            lists: lists
+                .chain((mentions("TrafficPolicy") && mentions("Local")).then_some(SERVICES))
+                .collect(),
             services: names.zip(port::HOST_NETWORK..).map(entry).collect(),
             nodes: topology.workers.iter().map(|worker| worker.host.ip).collect(),
             api: topology.api(),
@@ -69,11 +85,24 @@ pub struct Routes {
     directory: Arc<Directory>,
     /// The endpoints, with the boot of the machine in which they were read.
     table: Arc<Lock<Option<(u64, Store)>>>,
+    /// The objects of [`Directory::lists`].
+    others: Arc<Lock<BTreeMap<&'static str, Store>>>,
+    /// When the worker last had a pod of each service that users call.
+    last_local: Arc<Lock<BTreeMap<String, Instant>>>,
+    /// The name and the address of the worker.
+    node: (String, IpAddr),
 }
 
 impl Routes {
-    pub fn new(directory: Arc<Directory>) -> Self {
-        Routes { directory, table: Arc::default() }
+    pub fn new(directory: Arc<Directory>, worker: &Host) -> Self {
+        let node = (worker.name.clone(), worker.ip);
+        Routes {
+            directory,
+            table: Arc::default(),
+            others: Arc::default(),
+            last_local: Arc::default(),
+            node,
+        }
     }
 
     /// Returns the name of a service in DNS, relative to `svc.cluster.local`.
@@ -95,25 +124,47 @@ impl Routes {
         self.directory.ports.lock().insert((ip, service.to_owned()), ports);
     }
 
-    /// Draws a ready pod of a service.
+    /// Draws a ready pod of a service, for the pod at `from` or else for a user.
     ///
     /// # Errors
-    /// There is none, or it listens on no port of the Service.
-    pub fn pick(&self, service: &str, rng: &mut Rng) -> Result<SocketAddr, Unrouted> {
+    /// There is none, it listens on no port of the Service, or the packets are dropped, which is a timeout.
+    pub fn pick(
+        &self,
+        service: &str,
+        from: Option<IpAddr>,
+        rng: &mut Rng,
+    ) -> Result<SocketAddr, Unrouted> {
         let no_route = |why: &str| (FailureReason::NoRoute, why.to_owned());
         let table = self.table.lock().as_ref().map(|(_, table)| table.clone());
         let table = table.ok_or_else(|| no_route("kube-proxy has no routes yet"))?;
         let endpoints = self.directory.services.get(service).and_then(|(key, _)| table.get(key));
         let endpoints = endpoints.ok_or_else(|| no_route("it has no Service or no Endpoints"))?;
         let subsets = items(&endpoints, "/subsets").iter();
-        let ready: Vec<_> = subsets
+        let mut ready: Vec<_> = subsets
             .flat_map(|subset| items(subset, "/addresses").iter().map(move |it| (it, subset)))
             .collect();
+        if self.is_local_only(service, from.is_none()) && !ready.is_empty() {
+            let is_local = |(address, _): &(&Value, &Value)| address["nodeName"] == self.node.0;
+            // Once its checks fail, the load balancer sends the request to a node that has a pod.
+            let is_checked = from.is_none()
+                && self.last_local.lock().get(service).is_none_or(|at| at.elapsed() > LOCAL_GRACE);
+            if ready.iter().any(is_local) {
+                ready.retain(is_local);
+            } else if !is_checked {
+                return Err((
+                    FailureReason::TimedOut,
+                    "its traffic policy is Local, and the node has no pod of it".to_owned(),
+                ));
+            }
+        }
         let chosen = rng.pick(&ready).and_then(|(address, subset)| {
             let ip = text(address, "/ip").parse().ok()?;
             Some((SocketAddr::new(ip, self.port_at(service, ip)?), items(subset, "/ports")))
         });
         let (to, targets) = chosen.ok_or_else(|| no_route("its Service has no ready pod"))?;
+        if !self.is_allowed(from.unwrap_or(self.node.1), to.ip(), targets) {
+            return Err((FailureReason::TimedOut, POLICY_DROPS.to_owned()));
+        }
         let mut targets = targets.iter().filter_map(|it| it["port"].as_u64());
         let ports = self.directory.ports.lock();
         match (targets.clone().next(), ports.get(&(to.ip(), service.to_owned()))) {
@@ -122,6 +173,56 @@ impl Routes {
                 format!("its pods do not listen on the targetPort {first}"),
             )),
             _ => Ok(to),
+        }
+    }
+
+    /// Whether the Service of a service keeps a request on the node at which it arrives.
+    fn is_local_only(&self, service: &str, is_external: bool) -> bool {
+        let object = self
+            .others
+            .lock()
+            .get(SERVICES)
+            .and_then(|all| all.get(&self.directory.services.get(service)?.0));
+        let field = if is_external { "externalTrafficPolicy" } else { "internalTrafficPolicy" };
+        object.is_some_and(|it| it["spec"][field] == "Local")
+    }
+
+    fn is_allowed(&self, from: IpAddr, to: IpAddr, ports: &[Value]) -> bool {
+        let others = self.others.lock();
+        let [Some(policies), Some(pods), Some(namespaces)] = OF_POLICIES.map(|it| others.get(it))
+        else {
+            return true;
+        };
+        let (policies, pods) = (policies.all(), pods.all());
+        let [source, destination] = [from, to].map(|ip| {
+            let address = ip.to_string();
+            let has_ip = |pod: &&Arc<Value>| {
+                pod["status"]["podIP"] == address
+                    && pod["spec"]["hostNetwork"] != true
+                    && pod["status"]["phase"] != "Succeeded"
+            };
+            let pod = pods.iter().find(has_ip).cloned().unwrap_or_default();
+            (ip, namespaces.get(text(&pod, "/metadata/namespace")).unwrap_or_default(), pod)
+        });
+        let [from, to] =
+            [&source, &destination].map(|(ip, namespace, pod)| End { ip: *ip, pod, namespace });
+        network_policy::allows(&policies, from, to, ports)
+    }
+
+    /// Notes every second whether the worker has a ready pod of a service.
+    async fn watch_local(self, service: String) {
+        loop {
+            let table = self.table.lock().as_ref().map(|(_, table)| table.clone());
+            let endpoints = table
+                .zip(self.directory.services.get(&service))
+                .and_then(|(table, (key, _))| table.get(key));
+            let has_local = |subset: &Value| {
+                items(subset, "/addresses").iter().any(|it| it["nodeName"] == self.node.0)
+            };
+            if endpoints.is_some_and(|it| items(&it, "/subsets").iter().any(has_local)) {
+                self.last_local.lock().insert(service.clone(), Instant::now());
+            }
+            sleep(POLL).await;
         }
     }
 
@@ -138,6 +239,16 @@ impl Routes {
             (ApiClient::new(&env, KUBE_PROXY, self.directory.api, user), env.tasks());
         let endpoints = Informer::start_lean(&env, &tasks, &client, "/api/v1/endpoints");
         endpoints.synced().await;
+        let others = Vec::from_iter(
+            self.directory
+                .lists
+                .iter()
+                .map(|path| (*path, Informer::start(&env, &tasks, &client, path))),
+        );
+        for (path, informer) in &others {
+            informer.synced().await;
+            self.others.lock().insert(path, informer.store.clone());
+        }
         *self.table.lock() = Some((boot, endpoints.store.clone()));
         std::future::pending().await
     }
@@ -157,6 +268,9 @@ impl Routes {
         let tasks = env.tasks();
         for (service, port) in entries {
             let (listener, requests) = (listen(&env, port).await?, env.tasks());
+            if self.directory.lists.contains(&SERVICES) {
+                tasks.spawn(self.clone().watch_local(service.clone()));
+            }
             let own = workload.journeys.iter().filter(|it| it.path.first() == Some(&service));
             let port = Arc::new(NodePort {
                 metrics: Metrics::of(own.map(|journey| journey.name.as_str())),
@@ -170,6 +284,13 @@ impl Routes {
             tasks.spawn(async move { serve(&requests, listener, answer).await });
         }
         std::future::pending().await
+    }
+}
+
+/// Waits for the timeout of a caller whose packets are dropped.
+pub async fn await_dropped(reason: FailureReason, timeout: Duration) {
+    if reason == FailureReason::TimedOut {
+        sleep(timeout).await;
     }
 }
 
@@ -199,9 +320,19 @@ impl NodePort {
         };
         let (pending, began, trace) =
             (self.metrics.begin(&journey.name), Instant::now(), Trace(&request.id));
-        let picked = self.routes.pick(&self.service, &mut self.rng.lock());
-        let Ok(to) = picked.inspect_err(|(reason, detail)| trace.fails(*reason, detail)) else {
-            return Answer::text(StatusCode::SERVICE_UNAVAILABLE, "no ready pod");
+        let picked = self.routes.pick(&self.service, None, &mut self.rng.lock());
+        trace.calls(
+            ("", &self.routes.node.0),
+            &self.service,
+            picked.as_ref().ok().map(SocketAddr::ip),
+        );
+        let to = match picked {
+            Ok(to) => to,
+            Err((reason, detail)) => {
+                trace.fails(reason, &detail);
+                await_dropped(reason, 2 * self.workload.patience).await;
+                return Answer::text(StatusCode::SERVICE_UNAVAILABLE, "no ready pod");
+            }
         };
         // The client gives up first.
         let (host, path, within) = (&self.service, &incoming.path, 2 * self.workload.patience);

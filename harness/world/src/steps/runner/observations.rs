@@ -110,7 +110,14 @@ impl<'r> Observations<'r> {
             for (field, count) in ["pods", "queue", "memory", "restarts"].into_iter().zip(counts) {
                 service[field] = count.into();
             }
+            service["unanswered"] = telemetry::unanswered(name, WINDOW).into();
             (name.clone(), service)
+        };
+        let container = |([node, name, service], live): &([String; 3], Live)| {
+            let mut container = traffic(name, live);
+            (container["node"], container["service"]) = (json!(node), json!(service));
+            (container["queue"], container["memory"]) = (live.queue.into(), live.memory.into());
+            container
         };
         let scenario = self.scenario;
         match variable {
@@ -118,9 +125,26 @@ impl<'r> Observations<'r> {
                 Some(scenario.workload.journeys.iter().map(|it| journey(&it.name)).collect())
             }
             "services" => Some(scenario.service_names().iter().map(service).collect()),
-            "machines" => Some(self.faults?.describe_machines()),
+            "containers" => Some(telemetry::containers(WINDOW).iter().map(container).collect()),
+            "machines" => Some(with_load(self.faults?.describe_machines())),
             "etcd" => Some(self.faults?.describe_etcd()),
             _ => None,
         }
     }
+}
+
+/// Adds the sums of their containers to the machines.
+fn with_load(mut machines: Value) -> Value {
+    let containers = telemetry::containers(WINDOW);
+    for machine in machines.as_array_mut().into_iter().flatten() {
+        let own = Vec::from_iter(
+            containers.iter().filter(|([node, ..], _)| machine["name"] == *node).map(|it| it.1),
+        );
+        let sum = |figure: fn(&Live) -> u64| own.iter().map(figure).sum::<u64>();
+        machine["rate"] = (sum(|it| it.requests) as f64 / WINDOW.as_secs_f64()).into();
+        (machine["queue"], machine["memory"]) =
+            (sum(|it| it.queue).into(), sum(|it| it.memory).into());
+        machine["containers"] = own.len().into();
+    }
+    machines
 }

@@ -98,6 +98,7 @@ impl ClusterStaff {
     pub(super) async fn delete(&self, path: &str) -> Result<bool, String> {
         let existed = OnceLock::new();
         retry(RETRY_LIMIT, || async {
+            self.note_write(path, true);
             let result = self.api.delete(path).await;
             let is_missing = result.as_ref().is_err_and(Error::is_not_found);
             let existed = *existed.get_or_init(|| !is_missing);

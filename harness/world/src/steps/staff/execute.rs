@@ -113,6 +113,7 @@ impl ClusterStaff {
         if self.manifests().has_service(service) {
             return self.change_workloads(service, action).await;
         }
+        self.note_write(&self.workload_path(service), false);
         let is_deployed = self.context.deployed.lock().contains_key(service);
         match action {
             Action::Deploy { version, .. } if is_deployed => {

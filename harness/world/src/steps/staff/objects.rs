@@ -171,6 +171,7 @@ impl ClusterStaff {
                 return Ok(Ok(None));
             }
             let before = before.get_or_init(|| found.as_ref().map(content));
+            self.note_write(path, false);
             match self.api.patch(&url, media_type, patch).await {
                 Err(error) if matches!(error.code(), Some(400 | 413 | 415 | 422)) => {
                     Ok(Err(error.message()))
@@ -270,6 +271,7 @@ impl ClusterStaff {
                         return Ok(());
                     };
                     if !accessors::is_terminating(&pod) {
+                        self.note_write(&path, true);
                         let evicted = self.api.create(&format!("{path}/eviction"), &eviction).await;
                         let is_blocked = evicted.as_ref().is_err_and(|it| it.code() == Some(429));
                         if is_blocked

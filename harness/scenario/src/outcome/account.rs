@@ -1,0 +1,66 @@
+//! What the recorded states of a run say about the failed requests of an outage.
+
+use serde::{Deserialize, Serialize};
+
+/// The states that made the requests of an outage fail, the steps behind them, and their end.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Account {
+    /// The start of the outage.
+    pub start: i64,
+    /// Its first journey.
+    pub journey: String,
+    /// Whether the same requests failed before the first act.
+    pub is_from_warm_up: bool,
+    /// The ways in which many of its requests failed, the earliest first.
+    pub chains: Vec<Chain>,
+    /// What ended the state behind the last failures; empty if the run does not show it.
+    pub end: Vec<Link>,
+    /// The service that failed because a fault hit its only pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub single_pod: Option<String>,
+}
+
+/// Steps and states, of which each has led to a later one, in order of time.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Chain {
+    /// The steps and the states.
+    pub links: Vec<Link>,
+    /// The share of the failed requests that it explains, estimated from a sample.
+    pub share: f64,
+    /// Whether one of its steps is only the last change of something that several steps can affect, such as a load.
+    pub is_inferred: bool,
+}
+
+/// A step, or the beginning or the end of a state.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Link {
+    /// The time in seconds from the scenario's zero.
+    pub at: f64,
+    /// The kind of its event, or the name of a state, such as `no-pod`.
+    pub kind: String,
+    /// A clause for readers; empty if that of `entry` says it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub text: String,
+    /// The entry of the timeline that reports it, or the first one of its series.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub entry: Option<usize>,
+    /// The step that acts or ends: an index of the steps of the outcome.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<usize>,
+}
+
+impl Link {
+    /// Whether it is the action of a step.
+    pub fn is_action(&self) -> bool {
+        self.step.is_some() && self.entry.is_some()
+    }
+
+    /// Whether both say the same, at any time.
+    pub fn is_like(&self, other: &Link) -> bool {
+        (&self.kind, &self.text, self.step) == (&other.kind, &other.text, other.step)
+            && (self.step.is_some() || self.entry == other.entry)
+    }
+}

@@ -1,0 +1,318 @@
+//! The steps, faults and events behind a change of state.
+
+use harness_scenario::outcome::event_kind as kinds;
+use harness_scenario::outcome::{ComponentState, FaultRecord, Link, StateChange, StepOutcome};
+use harness_scenario::{Action, FaultAction, Programs, ResolvedTarget, Target};
+use harness_sim::Event;
+
+use super::{Finding, Tracer, state};
+
+/// The seconds by which the records of one instant can differ.
+pub(super) const INSTANT: f64 = 0.005;
+/// The seconds without an event that end a series of them. A program reports most failures once a minute.
+const SERIES_PAUSE: f64 = 130.0;
+/// The seconds for which a connection can lag after a fault: TCP retransmits with a back-off.
+pub(super) const LAG: f64 = 30.0;
+
+/// One end of a path.
+#[derive(Clone, Copy)]
+pub(super) struct Party<'p> {
+    pub machine: &'p str,
+    /// The kinds of programs that it is; none for the machine's own traffic.
+    pub programs: &'p [Programs],
+}
+
+impl<'r> Tracer<'r> {
+    pub(super) fn action(self, n: usize) -> Option<&'r Action> {
+        self.outcome.steps[n].action_in(self.scenario)
+    }
+
+    /// Returns the steps that ran, with their actions.
+    pub(super) fn steps(
+        self,
+    ) -> impl DoubleEndedIterator<Item = (usize, &'r StepOutcome, &'r Action)> {
+        let all = self
+            .outcome
+            .steps
+            .iter()
+            .enumerate()
+            .filter(|(_, step)| step.taken && step.result.may_matter());
+        all.filter_map(move |(n, step)| Some((n, step, self.action(n)?)))
+    }
+
+    /// Returns the last action of the step `n` up to a time.
+    pub(super) fn step(self, n: usize, time: f64) -> Option<Link> {
+        let mut entries = self.outcome.timeline.iter().enumerate();
+        let (entry, own) = entries.rfind(|(_, it)| {
+            it.step == Some(n)
+                && it.at <= time + INSTANT
+                && it.kind.strip_prefix("step.") == Some(&self.outcome.steps[n].action)
+        })?;
+        Some(Link {
+            at: own.at,
+            kind: own.kind.clone(),
+            text: String::new(),
+            entry: Some(entry),
+            step: Some(n),
+        })
+    }
+
+    /// Returns the steps with some actions after a time.
+    pub(super) fn later(self, time: f64, is_wanted: impl Fn(&Action) -> bool) -> Vec<Link> {
+        let all = self.steps().filter(|(.., action)| is_wanted(action));
+        all.filter_map(|(n, ..)| self.step(n, self.end + LAG)).filter(|it| it.at > time).collect()
+    }
+
+    /// Returns the last step with some action before a time.
+    pub(super) fn last_step(self, time: f64, is_wanted: impl Fn(&Action) -> bool) -> Option<Link> {
+        let all = self.steps().filter(|(.., action)| is_wanted(action));
+        all.filter_map(|(n, ..)| self.step(n, time))
+            .max_by(|one, other| one.at.total_cmp(&other.at))
+    }
+
+    /// Returns the last step with some action that runs at a time, or did `lag` seconds before, with its end.
+    pub(super) fn running(
+        self,
+        time: f64,
+        lag: f64,
+        is_wanted: impl Fn(&Action) -> bool,
+    ) -> Option<Finding> {
+        let runs = |step: &StepOutcome| {
+            step.decided_at() <= time && step.ended.is_none_or(|end| end + lag >= time)
+        };
+        let (n, step, _) =
+            self.steps().rfind(|(_, step, action)| runs(step) && is_wanted(action))?;
+        Some(
+            Finding::of(self.step(n, time)?).relieved_by(step.ended.map(|end| self.ending(n, end))),
+        )
+    }
+
+    /// Returns what ends a fault or an action of the step `n` at a time: a repair, a rule, or its duration.
+    pub(super) fn ending(self, n: usize, at: f64) -> Link {
+        let repairs =
+            |it: &Action| matches!(it, Action::Fault(FaultAction::Heal | FaultAction::PowerOn(_)));
+        let repair = self.last_step(at, repairs).filter(|it| at - it.at < INSTANT);
+        let rule = || {
+            self.event(kinds::RULE_ENDED, (at - INSTANT, at + INSTANT), |_| true)
+                .map(|it| self.link(it))
+        };
+        repair.or_else(rule).unwrap_or_else(|| {
+            let text = format!("the {} is over", self.outcome.steps[n].keyword().replace('-', " "));
+            Link { step: Some(n), ..state(at, "over", text) }
+        })
+    }
+
+    /// Returns the step that has injected a fault, with the end of the fault.
+    pub(super) fn fault(self, fault: &FaultRecord) -> Option<Finding> {
+        let n = fault.step_index?;
+        let end =
+            fault.end.filter(|end| *end > fault.start + INSTANT).map(|end| self.ending(n, end));
+        Some(Finding::of(self.step(n, fault.start)?).relieved_by(end))
+    }
+
+    /// Returns the step that has changed the state of a process or a machine, with the end of that state.
+    pub(super) fn author(self, change: &StateChange) -> Option<Finding> {
+        let is_hit = |n: &usize| self.outcome.steps[*n].machines.contains(&change.machine);
+        let faults = self.outcome.faults.iter().filter(|it| (it.start - change.at).abs() < INSTANT);
+        let is_fault = |it: &Action| matches!(it, Action::Fault(_));
+        let announced =
+            || self.last_step(change.at, is_fault).filter(|it| change.at - it.at < INSTANT)?.step;
+        let n = faults.filter_map(|it| it.step_index).chain(announced()).find(is_hit)?;
+        let mut later = self.outcome.state_changes.iter().filter(|it| it.at > change.at);
+        let next =
+            later.find(|it| (&it.machine, &it.process) == (&change.machine, &change.process));
+        let end =
+            next.filter(|_| change.state != ComponentState::Failed).map(|it| self.ending(n, it.at));
+        Some(Finding::of(self.step(n, change.at)?).relieved_by(end))
+    }
+
+    /// Returns the change that has put a process, or with an empty name a machine, into a state within a period.
+    pub(super) fn entered(
+        self,
+        (machine, process): (&str, &str),
+        wanted: ComponentState,
+        (from, to): (f64, f64),
+    ) -> Option<&'r StateChange> {
+        let own = self
+            .outcome
+            .state_changes
+            .iter()
+            .rev()
+            .filter(|it| it.at <= to && it.machine == machine && it.process == process);
+        for change in own {
+            if change.state == wanted {
+                return Some(change);
+            } else if change.at <= from {
+                break;
+            }
+        }
+        None
+    }
+
+    /// Returns the last fault of the path between two parties within a period.
+    pub(super) fn path_fault(
+        self,
+        one: Party,
+        other: Party,
+        (from, to): (f64, f64),
+    ) -> Option<Finding> {
+        let lies_between = |fault: &&FaultRecord| {
+            let Some(mut action) = fault.step_index.and_then(|n| self.action(n)).cloned() else {
+                return false;
+            };
+            let targets = action.targets_mut();
+            let ([a, b], [sources, destinations]) = (&fault.targets[..], &targets[..]) else {
+                return false;
+            };
+            let fits = |x: Party, y: Party| {
+                (x.machine == a && y.machine == b || x.machine == b && y.machine == a)
+                    && self.covers(sources, x)
+                    && self.covers(destinations, y)
+            };
+            fits(one, other) || fits(other, one)
+        };
+        let active =
+            self.outcome.faults.iter().filter(|it| {
+                it.effects > 0 && it.start <= to && it.end.is_none_or(|end| end >= from)
+            });
+        let all = Vec::from_iter(active.filter(lies_between));
+        // A small delay beside a partition is not the reason.
+        let is_delay = |it: &FaultRecord| {
+            matches!(
+                it.step_index.and_then(|n| self.action(n)),
+                Some(Action::Fault(FaultAction::SlowLink(..)))
+            )
+        };
+        self.fault(all.into_iter().max_by_key(|it| !is_delay(it))?)
+    }
+
+    /// Whether a target selects a party, if it selects its machine.
+    fn covers(self, target: &Target, party: Party) -> bool {
+        fn selects(target: &ResolvedTarget, party: Party) -> bool {
+            match target {
+                ResolvedTarget::Programs(Programs::Pod(_), _) => {
+                    party.programs.contains(&Programs::Pods)
+                }
+                ResolvedTarget::Programs(programs, _) => party.programs.contains(programs),
+                ResolvedTarget::Several(all) => all.iter().any(|it| selects(it, party)),
+                _ => true,
+            }
+        }
+        // The target of a rule is known only by the machines of its fault.
+        target.text().contains("$(")
+            || selects(&target.select(&self.outcome.settings, &self.scenario.cluster.zones), party)
+    }
+
+    /// Returns the events of a kind.
+    pub(super) fn all(self, kind: &str) -> &'r [(f64, &'r Event)] {
+        self.events.get(kind).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the last wanted event of a kind within a period.
+    pub(super) fn event(
+        self,
+        kind: &str,
+        (from, to): (f64, f64),
+        is_wanted: impl Fn(&Event) -> bool,
+    ) -> Option<(f64, &'r Event)> {
+        self.all(kind)
+            .iter()
+            .copied()
+            .rfind(|(at, event)| (from..=to).contains(at) && is_wanted(event))
+    }
+
+    /// Returns the first event of a series that is going on at a time.
+    pub(super) fn series(
+        self,
+        kind: &str,
+        time: f64,
+        is_wanted: impl Fn(&Event) -> bool,
+    ) -> Option<Link> {
+        let mut first = self.event(kind, (time - SERIES_PAUSE / 2.0, time + 1.0), &is_wanted)?;
+        while let Some(earlier) =
+            self.event(kind, (first.0 - SERIES_PAUSE, first.0 - INSTANT), &is_wanted)
+        {
+            first = earlier;
+        }
+        Some(self.link(first))
+    }
+
+    /// As [`Tracer::series`], for the events about a service or its pods.
+    pub(super) fn series_of(self, kind: &str, service: &str, time: f64) -> Option<Link> {
+        self.series(kind, time, |event| self.is_about(event, service))
+    }
+
+    pub(super) fn is_about(self, event: &Event, service: &str) -> bool {
+        let named = event.fields.get("service").and_then(|it| it.rsplit('/').next());
+        let of_pod = || {
+            self.objects
+                .pods
+                .iter()
+                .find(|pod| Some(&pod.key) == event.fields.get("pod"))
+                .map(|pod| &*pod.service)
+        };
+        named.or_else(of_pod) == Some(service)
+    }
+
+    /// Returns an event as a link. The timeline may have only the first event of its series.
+    pub(super) fn link(self, (at, event): (f64, &Event)) -> Link {
+        let owner = |pod: Option<&String>| {
+            pod.map(|pod| pod.rsplit_once('-').map_or(&**pod, |it| it.0).to_owned())
+        };
+        let entry = self.outcome.timeline.iter().rposition(|it| {
+            it.kind == event.kind
+                && it.at <= at
+                && ["service", "node", "client", "write"]
+                    .iter()
+                    .all(|name| it.fields.get(*name) == event.fields.get(*name))
+                && owner(it.fields.get("pod")) == owner(event.fields.get("pod"))
+        });
+        let text = if entry.is_some() { String::new() } else { event.message.clone() };
+        Link { entry, ..state(at, &event.kind, text) }
+    }
+
+    /// Returns the step, the autoscaler or the real program that has written an object within a period.
+    pub(super) fn writer(self, resource: &str, key: &str, (from, at): (f64, f64)) -> Option<Link> {
+        let (namespace, name) = key.split_once('/').unwrap_or(("", key));
+        let is_scaled = |it: &Event| {
+            resource != "pods"
+                && resource != "services"
+                && it.fields.get("service").is_some_and(|it| it == name)
+        };
+        let is_written = |it: &Event| {
+            let object = it.fields.get("object").and_then(|it| it.split_once('/'));
+            object.is_some_and(|(kind, own)| {
+                own == name && resource.starts_with(kind.trim_end_matches('y'))
+            })
+        };
+        let near = (at - 1.0, at + 1.0);
+        let event = self.event(kinds::POD_AUTOSCALED, near, is_scaled).or(self.event(
+            kinds::PROGRAM_WROTE,
+            near,
+            is_written,
+        ));
+        let write = self.writes.iter().rfind(|it| {
+            (from..=at).contains(&it.at)
+                && ((it.resource == resource && it.key == key)
+                    || (it.is_deletion && it.resource == "namespaces" && it.key == namespace))
+        });
+        match (event, write) {
+            (Some(event), _) if write.is_none_or(|it| at - it.at > 1.0) => Some(self.link(event)),
+            (_, write) => {
+                let write = write?;
+                let has_number = |step: &StepOutcome| {
+                    self.scenario
+                        .act(&step.act)
+                        .and_then(|act| act.steps.get(step.index))
+                        .is_some_and(|it| it.number == write.step)
+                };
+                let n = self
+                    .outcome
+                    .steps
+                    .iter()
+                    .rposition(|it| it.decided_at() <= write.at + INSTANT && has_number(it))?;
+                self.step(n, write.at)
+            }
+        }
+    }
+}

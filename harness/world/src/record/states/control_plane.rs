@@ -1,0 +1,246 @@
+//! Why etcd or the apiservers do not serve, and why a node is off or lost.
+
+use harness_scenario::outcome::event_kind as kinds;
+use harness_scenario::outcome::{ComponentState, FailureReason, FaultRecord, Link};
+use harness_scenario::platform::Role;
+use harness_scenario::{Action, ChangeAction, FaultAction, Programs, SystemKind};
+
+use super::changes::{LAG, Party};
+use super::{Finding, Tracer, state};
+use crate::base::topology::API_BALANCER;
+use crate::record::quota_pools::Pools;
+
+/// The longest time in seconds for which a directed race waits after the restart of a member.
+const RECONNECT_MAX: f64 = 600.0;
+
+/// The seconds in which a killed program serves again.
+const RESTART_TIME: f64 = 5.0;
+
+/// Whether an action stops members of etcd or apiservers.
+fn is_maintenance(action: &Action) -> bool {
+    use ChangeAction::{ConfigureControlPlane, EtcdDefrag, UpgradeMasters};
+    matches!(
+        action,
+        Action::RestartApiservers
+            | Action::EtcdUpgrade { .. }
+            | Action::EtcdGrow { .. }
+            | Action::EtcdRollingRestart
+            | Action::Etcdctl(_)
+            | Action::Fault(FaultAction::Chaos(_))
+            | Action::Change(UpgradeMasters(..) | ConfigureControlPlane(_) | EtcdDefrag)
+    )
+}
+
+impl Tracer<'_> {
+    /// Returns why a machine has no power within a period.
+    pub(super) fn power_loss(self, machine: &str, period: (f64, f64)) -> Option<Finding> {
+        let off = self.entered((machine, ""), ComponentState::PoweredOff, period)?;
+        let recreated = self.event(kinds::NODE_RECREATED, (off.at - 1.0, off.at + 1.0), |it| {
+            it.fields.get("node").is_some_and(|it| it == machine)
+        });
+        let recreated = recreated
+            .map(|it| Finding::of(self.link(it)).after(self.silence(machine, off.at - 1.0)));
+        let upgrade = || {
+            self.running(off.at, 0.0, |it| {
+                matches!(
+                    it,
+                    Action::Change(ChangeAction::UpgradeNodes(..))
+                        | Action::Fault(FaultAction::Chaos(_))
+                )
+            })
+        };
+        recreated.or_else(|| self.author(off)).or_else(upgrade)
+    }
+
+    /// Returns why a node is off, or counts as lost, at a time.
+    pub(super) fn lost_node(self, node: &str, time: f64) -> Option<Finding> {
+        let is_own = |it: &harness_sim::Event| it.fields.get("node").is_some_and(|it| it == node);
+        let lost = self.event(kinds::NODE_LOST, (f64::MIN, time + 1.0), is_own);
+        let lost = lost
+            .filter(|it| self.event(kinds::NODE_READY, (it.0, time - LAG / 3.0), is_own).is_none());
+        let off = self.power_loss(node, (lost.map_or(time, |it| it.0).min(time), time));
+        off.or_else(|| lost.map(|it| Finding::of(self.link(it)).after(self.silence(node, it.0))))
+    }
+
+    /// Returns why the reports of a kubelet do not arrive.
+    fn silence(self, node: &str, time: f64) -> Option<Finding> {
+        let period = (time - LAG, time);
+        let (kubelet, api) = (
+            Party { machine: node, programs: &[Programs::Kubelets] },
+            Party { machine: API_BALANCER, programs: &[] },
+        );
+        let paused = self
+            .entered((node, "kubelet"), ComponentState::Paused, period)
+            .and_then(|it| self.author(it));
+        paused
+            .or_else(|| self.path_fault(kubelet, api, period))
+            .or_else(|| self.control_plane(period))
+    }
+
+    /// Returns why the etcd client of an apiserver for a resource hangs at a time.
+    pub(super) fn stuck_client(self, resource: &str, time: f64) -> Option<Finding> {
+        let changes = [kinds::QUOTA_LOST, kinds::QUOTA_RECOVERED, kinds::APISERVER_STARTED]
+            .into_iter()
+            .flat_map(|kind| self.all(kind));
+        let (mut changes, mut pools) =
+            (Vec::from_iter(changes.filter(|it| it.0 <= time)), Pools::default());
+        changes.sort_by_key(|it| it.1.id);
+        changes.iter().for_each(|it| pools.apply(it.1));
+        let is_own =
+            |it: &harness_sim::Event| it.fields.get("client").is_some_and(|it| it == resource);
+        let lost =
+            self.event(kinds::QUOTA_LOST, (f64::MIN, time), |it| is_own(it) && pools.is_stuck(it))?;
+        let is_directed =
+            self.event(kinds::RACE_DIRECTED, (lost.0 - 1.0, lost.0), is_own).is_some();
+        let input = if is_directed { ", which the scenario directs," } else { "" };
+        let text = format!(
+            "an apiserver's etcd client for {resource} loses a race in gRPC (grpc-go#1005){input} and hangs"
+        );
+        let reconnect = self
+            .running(lost.0, if is_directed { RECONNECT_MAX } else { LAG }, is_maintenance)
+            .or_else(|| self.plane_faults((lost.0 - LAG, lost.0)));
+        // Only a member that limits the streams of its clients has a quota to lose.
+        let limit =
+            self.all(kinds::ETCD_READY).iter().find(|it| it.1.fields.contains_key("stream_limit"));
+        let upgrade = limit
+            .and_then(|it| self.running(it.0, 0.0, |it| matches!(it, Action::EtcdUpgrade { .. })));
+        let found = Finding::of(Link { text, ..self.link(lost) }).after(reconnect).after(upgrade);
+        Some(Finding {
+            reliefs: self.later(lost.0, |it| *it == Action::RestartApiservers),
+            ..found
+        })
+    }
+
+    /// Returns why requests to the control plane, or to the real programs of the machines, fail within a period.
+    pub(super) fn control_plane(self, period: (f64, f64)) -> Option<Finding> {
+        let lately = (period.0 - LAG / 2.0, period.1);
+        let found = self
+            .control_plane_down(period)
+            .or_else(|| self.plane_faults(period))
+            .or_else(|| self.running(period.1, LAG / 2.0, is_maintenance));
+        let found =
+            found.or_else(|| self.control_plane_down(lately)).or_else(|| self.plane_faults(lately));
+        found
+            .or_else(|| self.stuck_client("deployments", period.1))
+            .or_else(|| self.plane_load(self.onset))
+    }
+
+    /// As [`Tracer::control_plane`], only if the control plane has a state that shows its failure.
+    pub(super) fn control_plane_down(self, (from, to): (f64, f64)) -> Option<Finding> {
+        let webhook = self.series(kinds::WEBHOOK_FAILED, to, |_| true).map(|link| {
+            let is_installed =
+                |it: &Action| matches!(it, Action::Change(ChangeAction::InstallWebhook(..)));
+            let mut services = self.scenario.platform.with_role(Role::Webhook);
+            let deeper = Tracer { depth: self.depth + 1, onset: self.onset.min(link.at), ..self };
+            let down = services.find_map(|it| {
+                (self.depth < 2).then(|| {
+                    deeper
+                        .unavailable(it, to)
+                        .or_else(|| deeper.within(it, FailureReason::TimedOut, (link.at, link.at)))
+                })?
+            });
+            let removals = self.later(link.at, |it| {
+                is_installed(it) || matches!(it, Action::Change(ChangeAction::RemoveWebhook(_)))
+            });
+            let installed = self.last_step(link.at, is_installed).map(Finding::of);
+            Finding::of(link).after(down).after(installed).relieved_by(removals)
+        });
+        let ends = [kinds::APISERVER_FAILED, kinds::APISERVER_OVERLOADED]
+            .into_iter()
+            .find_map(|kind| self.series(kind, to, |_| true));
+        let down = self
+            .outcome
+            .downtimes
+            .iter()
+            .find(|it| it.start <= to && it.end.is_none_or(|end| end >= from));
+        let recovery = down
+            .and_then(|it| it.end)
+            .map(|at| state(at, "serving", "the control plane serves again".to_owned()));
+        if let Some(link) = ends {
+            let cause = webhook
+                .or_else(|| self.plane_load(link.at))
+                .or_else(|| self.plane_faults((link.at - LAG, link.at)));
+            return Some(Finding::of(link).after(cause));
+        }
+        let down = down.map(|down| {
+            let cause = self
+                .plane_faults((down.start - LAG / 2.0, down.start + 1.0))
+                .or_else(|| self.running(down.start + 1.0, LAG, is_maintenance));
+            let at =
+                cause.iter().flat_map(|it| &it.links).map(|it| it.at).fold(down.start, f64::max);
+            Finding::state(at, "downtime", down.why.clone()).until(recovery).after(cause)
+        });
+        let abandoned = || {
+            let last = self.event(kinds::CLIENT_WITHOUT_ENDPOINTS, (f64::MIN, to), |_| true)?;
+            let is_restarted = self
+                .event(kinds::APISERVER_STARTED, (last.0, from), |it| it.machine == last.1.machine)
+                .is_some();
+            let cause = self
+                .plane_faults((last.0 - LAG, last.0))
+                .or_else(|| self.running(last.0, LAG, is_maintenance));
+            let found = Finding {
+                reliefs: self.later(last.0, |it| *it == Action::RestartApiservers),
+                ..Finding::of(self.link(last)).after(cause)
+            };
+            (!is_restarted).then_some(found)
+        };
+        down.or(webhook).or_else(abandoned)
+    }
+
+    /// Returns the faults of the control plane within a period: all that stop a machine, or else the last that slows one.
+    fn plane_faults(self, (from, to): (f64, f64)) -> Option<Finding> {
+        let is_standalone = self.scenario.world != SystemKind::KUBERNETES;
+        let is_part = |machine: &String| is_standalone || !machine.starts_with("node-");
+        let (mut stops, mut delays) = (Vec::new(), Vec::new());
+        for change in
+            self.outcome.state_changes.iter().filter(|it| it.at <= to && is_part(&it.machine))
+        {
+            let lasts = match change.state {
+                ComponentState::Failed => change.at >= from - RESTART_TIME,
+                ComponentState::Paused | ComponentState::PoweredOff => {
+                    self.entered((&change.machine, &change.process), change.state, (from, to))
+                        == Some(change)
+                }
+                _ => false,
+            };
+            stops.extend(lasts.then(|| self.author(change)).flatten());
+        }
+        let is_active = |it: &&FaultRecord| {
+            it.effects > 0 && it.start <= to && it.end.is_none_or(|end| end >= from)
+        };
+        let faults = self.outcome.faults.iter().filter(is_active);
+        for fault in faults.filter(|it| !it.targets.is_empty() && it.targets.iter().all(is_part)) {
+            match fault.step_index.and_then(|n| self.action(n)) {
+                Some(Action::Fault(FaultAction::ClockSkew(..) | FaultAction::Chaos(_))) => {}
+                Some(Action::Fault(
+                    FaultAction::SlowDisk(..)
+                    | FaultAction::SlowLink(..)
+                    | FaultAction::PacketLoss(..),
+                )) => delays.extend(self.fault(fault)),
+                _ => stops.extend(self.fault(fault)),
+            }
+        }
+        let all = if stops.is_empty() { Vec::from_iter(delays.pop()) } else { stops };
+        let found = Finding::default().after(all);
+        let is_inferred = found.root().0.len() > 1;
+        (!found.links.is_empty()).then_some(Finding { is_inferred, ..found })
+    }
+
+    /// Returns the last change of the size of the control plane or of its clients before a time, and the later ones.
+    fn plane_load(self, time: f64) -> Option<Finding> {
+        let matters = |action: &Action| match action {
+            Action::Change(ChangeAction::ConfigureControlPlane(_)) => true,
+            Action::Change(ChangeAction::Configure(_, keys))
+                if keys.keys().any(|it| it.starts_with("api-")) =>
+            {
+                true
+            }
+            action => action
+                .service()
+                .is_some_and(|it| self.scenario.platform.profile(it).api_request.is_some()),
+        };
+        let reliefs =
+            self.later(time, |it| matters(it) || *it == Action::Change(ChangeAction::EtcdDefrag));
+        Some(Finding::of(self.last_step(time, matters)?).relieved_by(reliefs).inferred())
+    }
+}

@@ -1,0 +1,335 @@
+//! Follows the failed requests of each outage back through the states that the run has recorded.
+//!
+//! A failed request has a place. Each module answers one question about a time: in which state was something at that
+//! place, and which step or other state put it there? A question without a recorded answer gives no link.
+//!
+//! * `objects`: pods, workloads and Services, as etcd has stored them
+//! * `changes`: the steps, the faults and the writers of objects
+//! * `way`: from a caller to a pod, with or without the mesh
+//! * `pods`: why a service has no pod that serves
+//! * `load`: why its pods are slow, wrong or out of memory
+//! * `control_plane`: etcd, the apiservers and the state of nodes
+
+mod changes;
+mod control_plane;
+mod load;
+pub mod objects;
+mod pods;
+mod way;
+
+use std::collections::BTreeMap;
+
+use harness_scenario::outcome::buckets::WIDTH;
+use harness_scenario::outcome::{
+    Account, Chain, Link, OutagePeriod, ServiceFigures, ServiceOutcome,
+};
+use harness_scenario::{Calls, Outcome, Scenario};
+use harness_sim::Event;
+
+use super::telemetry::{Miss, Recorded, Write};
+use objects::Objects;
+
+/// The number of outages that get an account, and of the requests of each that are followed.
+const OUTAGES_MAX: usize = 6;
+const SAMPLES: usize = 48;
+/// The share of the failed requests from which a chain is told, and that of the earliest chain.
+const SHARE_MIN: f64 = 0.15;
+const FIRST_SHARE_MIN: f64 = 0.04;
+/// The seconds without a failure after which the next one is a new onset.
+const PAUSE: f64 = 30.0;
+
+/// What is known about a failure or a state.
+#[derive(Clone, Default)]
+struct Finding {
+    links: Vec<Link>,
+    /// The changes that can have ended it.
+    reliefs: Vec<Link>,
+    /// The end of the state that is nearest to the requests.
+    recovery: Option<Link>,
+    is_inferred: bool,
+}
+
+impl Finding {
+    fn of(link: Link) -> Self {
+        Finding { links: vec![link], ..Finding::default() }
+    }
+
+    /// Returns a state that begins at a time.
+    fn state(at: f64, kind: &str, text: String) -> Self {
+        Finding::of(state(at, kind, text))
+    }
+
+    /// Adds what has led to it.
+    fn after(mut self, causes: impl IntoIterator<Item = Finding>) -> Self {
+        for cause in causes {
+            self.links.splice(0..0, cause.links);
+            self.reliefs.extend(cause.reliefs);
+            self.recovery = self.recovery.or(cause.recovery);
+            self.is_inferred |= cause.is_inferred;
+        }
+        self
+    }
+
+    fn relieved_by(mut self, reliefs: impl IntoIterator<Item = Link>) -> Self {
+        self.reliefs.extend(reliefs);
+        self
+    }
+
+    fn until(mut self, recovery: Option<Link>) -> Self {
+        self.recovery = recovery.or(self.recovery);
+        self
+    }
+
+    fn inferred(self) -> Self {
+        Finding { is_inferred: true, ..self }
+    }
+
+    /// Returns what the findings of one chain share: their steps, or else their first state.
+    fn root(&self) -> (Vec<usize>, String) {
+        let mut steps = Vec::from_iter(self.links.iter().filter_map(|link| link.step));
+        steps.sort_unstable();
+        steps.dedup();
+        let first = self.links.first().filter(|_| steps.is_empty());
+        (steps, first.map(|link| link.kind.clone()).unwrap_or_default())
+    }
+}
+
+fn state(at: f64, kind: &str, text: String) -> Link {
+    Link { at, kind: kind.to_owned(), text, ..Link::default() }
+}
+
+/// The record of a run, and the failures that are being followed.
+#[derive(Clone, Copy)]
+struct Tracer<'r> {
+    scenario: &'r Scenario,
+    outcome: &'r Outcome,
+    calls: &'r Calls,
+    objects: &'r Objects,
+    writes: &'r [Write],
+    /// The events by kind, with their times.
+    events: &'r BTreeMap<&'r str, Vec<(f64, &'r Event)>>,
+    /// The time of the first of these failures, and the end of their outage.
+    onset: f64,
+    end: f64,
+    /// The number of services through which the question has come. Their probes can call each other.
+    depth: u8,
+}
+
+/// Adds the failures, the figures of the services and the account of each outage to an outcome.
+pub fn complete(
+    outcome: &mut Outcome,
+    mut record: Recorded,
+    events: &[Event],
+    scenario: &Scenario,
+) {
+    outcome.services = record.services(&outcome.acts);
+    let has_loop =
+        |(_, entry): &(f64, bytes::Bytes)| entry.windows(11).any(|it| it == b"LoopBackOff");
+    if record.misses().is_empty()
+        && !(scenario.manifests.is_given && record.entries.iter().any(has_loop))
+    {
+        return;
+    }
+    let mut by_kind: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for event in events {
+        let at = scenario.calendar.offset_of(harness_env::WallTime(event.wall));
+        by_kind.entry(&event.kind).or_default().push((at, event));
+    }
+    let objects = Objects::decode(&record.entries, scenario);
+    add_restarts(outcome, &objects);
+    way::correct_reasons(record.misses(), &by_kind);
+    outcome.failures = record.failures(&outcome.acts);
+    let (calls, writes) =
+        (Calls::of(scenario, &outcome.settings), std::mem::take(&mut record.writes));
+    let misses = record.misses();
+    misses.sort_by(|one, other| one.began.total_cmp(&other.began));
+    let mut outages = outcome.outages();
+    outages.truncate(OUTAGES_MAX);
+    if outages.is_empty() {
+        outages.extend(outcome.degradation(scenario));
+    }
+    let tracer = Tracer {
+        scenario,
+        outcome,
+        calls: &calls,
+        objects: &objects,
+        writes: &writes,
+        events: &by_kind,
+        onset: 0.0,
+        end: 0.0,
+        depth: 0,
+    };
+    let accounts = outages.iter().map(|outage| tracer.account(outage, misses)).collect();
+    outcome.accounts = accounts;
+}
+
+/// Counts the restarts that only Kubernetes has seen: those of containers without a simulated program.
+fn add_restarts(outcome: &mut Outcome, objects: &Objects) {
+    let mut restarts: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
+    for pod in &objects.pods {
+        for two in pod
+            .states
+            .windows(2)
+            .filter(|two| outcome.acts.iter().any(|act| (act.start..act.end).contains(&two[1].at)))
+        {
+            let bucket = (two[1].at / WIDTH as f64).floor() as i64 * WIDTH;
+            (two[0].restarts..two[1].restarts)
+                .for_each(|_| restarts.entry(&pod.service).or_default().push(bucket));
+        }
+    }
+    let is_looping = |name: &str| {
+        objects.pods.iter().any(|pod| {
+            pod.service == name && pod.states.iter().any(|it| it.reason == "CrashLoopBackOff")
+        })
+    };
+    for (name, buckets) in restarts.into_iter().filter(|(name, _)| is_looping(name)) {
+        let all = &mut outcome.services;
+        let n = all.binary_search_by(|it| it.name.as_str().cmp(name)).unwrap_or_else(|n| {
+            let total = ServiceFigures { start: buckets[0], ..ServiceFigures::default() };
+            all.insert(
+                n,
+                ServiceOutcome { name: name.to_owned(), total, ..ServiceOutcome::default() },
+            );
+            n
+        });
+        let service = &mut all[n];
+        if service.total.restarts > 0 {
+            continue;
+        }
+        service.total.restarts = buckets.len() as u64;
+        for start in buckets {
+            let n =
+                service.buckets.binary_search_by_key(&start, |it| it.start).unwrap_or_else(|n| {
+                    service
+                        .buckets
+                        .insert(n, ServiceFigures { start, ..ServiceFigures::default() });
+                    n
+                });
+            service.buckets[n].restarts += 1;
+        }
+    }
+}
+
+impl Tracer<'_> {
+    fn account(self, outage: &OutagePeriod, all: &[Miss]) -> Account {
+        let is_own = |miss: &&Miss| {
+            let mut journeys = outage.journeys.iter();
+            journeys.any(|it| {
+                *it.name == *miss.journey && (it.start as f64..it.end as f64).contains(&miss.began)
+            })
+        };
+        let first_act = self.outcome.acts.first().map_or(f64::MIN, |act| act.start);
+        let misses =
+            Vec::from_iter(all.iter().filter(is_own).filter(|miss| miss.began >= first_act));
+        let mut onsets = Vec::new();
+        for (n, miss) in misses.iter().enumerate() {
+            let follows = n > 0 && miss.began - misses[n - 1].began < PAUSE;
+            onsets.push(if follows { onsets[n - 1] } else { miss.ended });
+        }
+        let count = misses.len().min(SAMPLES);
+        let sample = |k: usize| {
+            let n = k * (misses.len() - 1) / (count - 1).max(1);
+            let found =
+                Tracer { onset: onsets[n], end: outage.end as f64, ..self }.follow(misses[n])?;
+            (!found.links.is_empty()).then_some((misses[n], found))
+        };
+        let findings = Vec::from_iter((0..count).filter_map(sample));
+        // The clock jumps to the first act.
+        let warm_up = self.events.values().flatten().map(|it| it.0).filter(|at| *at < first_act);
+        let warm_up = warm_up
+            .chain(all.iter().map(|it| it.began).filter(|at| *at < first_act))
+            .fold(f64::MIN, f64::max);
+        let before = |miss: &Miss| {
+            (warm_up - WIDTH as f64..first_act).contains(&miss.began)
+                && misses.first().is_some_and(|it| it.failure == miss.failure)
+        };
+        let chains = chains(&findings, count);
+        Account {
+            start: outage.start,
+            journey: outage.journeys.first().map(|it| it.name.clone()).unwrap_or_default(),
+            is_from_warm_up: outage.start as f64 <= first_act && all.iter().any(before),
+            single_pod: findings.first().and_then(|(miss, found)| self.single_pod(miss, found)),
+            end: if outage.has_ended { self.end_of(outage, &findings) } else { Vec::new() },
+            chains,
+        }
+    }
+
+    /// Returns what has ended the state behind the last failures.
+    fn end_of(self, outage: &OutagePeriod, findings: &[(&Miss, Finding)]) -> Vec<Link> {
+        let Some((miss, last)) =
+            findings.last().filter(|(miss, _)| miss.began > outage.end as f64 - 2.0 * PAUSE)
+        else {
+            return Vec::new();
+        };
+        // An outage ends with the last bucket in which half of the requests fail, and a request counts when it begins.
+        let latest = (outage.end + WIDTH) as f64 + self.scenario.workload.patience.as_secs_f64();
+        let same = || findings.iter().rev().take_while(|(_, it)| it.root() == last.root());
+        let began = same().last().map_or(miss.began, |(first, _)| first.began);
+        let recovery = last.recovery.clone().filter(|it| it.at < latest);
+        if recovery.is_none()
+            && last.recovery.as_ref().is_some_and(|it| it.at > latest + 2.0 * PAUSE)
+        {
+            return Vec::new();
+        }
+        let latest = recovery.as_ref().map_or(latest, |it| it.at + 1.0);
+        let is_cause = |it: &Link| {
+            it.kind != "over"
+                && it.step.is_some()
+                && last.links.iter().any(|link| link.step == it.step)
+        };
+        let reliefs = same()
+            .flat_map(|(_, it)| &it.reliefs)
+            .filter(|it| it.at > began && it.at < latest && !is_cause(it));
+        let relief = reliefs.max_by(|one, other| one.at.total_cmp(&other.at));
+        // Without the end of a state, only a recent change can be the reason.
+        let relief =
+            relief.filter(|it| recovery.is_some() || it.at > outage.end as f64 - 4.0 * PAUSE);
+        let rollout = || {
+            let mut steps = last
+                .links
+                .iter()
+                .filter_map(|it| it.step)
+                .filter(|n| self.action(*n).is_some_and(|it| it.service().is_some()));
+            steps.find_map(|n| {
+                let end = self.outcome.steps[n]
+                    .ended
+                    .filter(|at| (miss.began - PAUSE / 3.0..latest).contains(at))?;
+                Some(Link { text: "the rollout is finished".to_owned(), ..self.ending(n, end) })
+            })
+        };
+        let relief = relief.cloned().or_else(|| rollout().filter(|_| recovery.is_none()));
+        relief.into_iter().chain(recovery).collect()
+    }
+}
+
+/// Returns the earliest and the most frequent way in which the requests of a sample failed.
+fn chains(findings: &[(&Miss, Finding)], samples: usize) -> Vec<Chain> {
+    let mut groups: Vec<(&Finding, usize)> = Vec::new();
+    for (_, finding) in findings {
+        match groups.iter_mut().find(|(known, _)| known.root() == finding.root()) {
+            Some((known, count)) => {
+                *count += 1;
+                // The first requests can fail before the state is complete.
+                if finding.links.len() > known.links.len() && *count <= samples / 2 {
+                    *known = finding;
+                }
+            }
+            None => groups.push((finding, 1)),
+        }
+    }
+    let share = |n: usize| groups[n].1 as f64 / samples as f64;
+    let first = (0..groups.len()).find(|n| share(*n) >= FIRST_SHARE_MIN);
+    let others = (0..groups.len()).rev().filter(|n| Some(*n) != first && share(*n) >= SHARE_MIN);
+    let chain = |n: usize| {
+        let mut links: Vec<Link> = Vec::new();
+        for link in &groups[n].0.links {
+            if !links.iter().any(|known| known.is_like(link)) {
+                links.push(link.clone());
+            }
+        }
+        links.sort_by(|one, other| one.at.total_cmp(&other.at));
+        Chain { links, share: share(n), is_inferred: groups[n].0.is_inferred }
+    };
+    let told = first.into_iter().chain(others.max_by_key(|n| groups[*n].1));
+    told.map(chain).collect()
+}

@@ -1,0 +1,561 @@
+//! Why a pod does not serve, and why a service has no pod that does.
+
+use harness_scenario::outcome::event_kind as kinds;
+use harness_scenario::outcome::{ComponentState, FailureReason, Link};
+use harness_scenario::{Action, ChangeAction, FaultAction};
+
+use super::changes::{INSTANT, LAG};
+use super::objects::{Pod, PodState, Revision};
+use super::way::Call;
+use super::{Finding, Tracer, state};
+use crate::record::telemetry::Miss;
+
+/// The most services that a chain of failing probes passes.
+const DEPTH_MAX: u8 = 3;
+/// The seconds that a new pod may need beyond its `start-time` to be ready.
+const START_MAX: f64 = 45.0;
+
+impl<'r> Tracer<'r> {
+    /// Returns the pods that run a service, in the order of their creation.
+    pub(super) fn pods_of(self, service: &str) -> impl Iterator<Item = &'r Pod> + Clone {
+        let hosts =
+            Vec::from_iter(self.scenario.manifests.hosts(service).map(|it| it.service.clone()));
+        self.objects
+            .pods
+            .iter()
+            .filter(move |pod| pod.service == service || hosts.contains(&pod.service))
+    }
+
+    /// Returns the resource, the key and the versions of the workload of a service.
+    pub(super) fn workload(self, service: &str) -> (&'static str, String, &'r [Revision]) {
+        let key = match self.scenario.manifests.hosts(service).next() {
+            Some(it) => format!("{}/{}", it.namespace, it.name),
+            None => format!("{}/{service}", self.scenario.cluster.namespace),
+        };
+        let all = ["deployments", "statefulsets", "daemonsets"]
+            .map(|it| (it, self.objects.history(it, &key)));
+        let (resource, versions) = all.into_iter().find(|it| !it.1.is_empty()).unwrap_or(all[0]);
+        (resource, key, versions)
+    }
+
+    /// Returns the changes of the workload of a service that have a property, with their writers.
+    pub(super) fn changes(
+        self,
+        service: &str,
+        has: impl Fn(&serde_json::Value, &serde_json::Value) -> bool,
+    ) -> Vec<(f64, Link)> {
+        let (resource, key, versions) = self.workload(service);
+        let before = |n: usize| {
+            n.checked_sub(1).map_or(&serde_json::Value::Null, |n| &versions[n].object["spec"])
+        };
+        let all = (0..versions.len()).filter(|n| has(before(*n), &versions[*n].object["spec"]));
+        all.filter_map(|n| Some((versions[n].at, self.change(resource, &key, versions, n)?)))
+            .collect()
+    }
+
+    /// Returns the last change of the pod template of a service.
+    pub(super) fn template_change(self, service: &str, time: f64) -> Option<Link> {
+        let all = self.changes(service, |old, new| old["template"] != new["template"]);
+        all.into_iter().rfind(|(at, _)| *at <= time).map(|it| it.1)
+    }
+
+    /// Returns the changes of the workload of a service after a time.
+    pub(super) fn later_changes(
+        self,
+        service: &str,
+        time: f64,
+    ) -> impl Iterator<Item = Link> + use<> {
+        let all = self.changes(service, |old, new| {
+            old["template"] != new["template"]
+                || old["replicas"].as_u64() < new["replicas"].as_u64()
+        });
+        all.into_iter().filter(move |(at, _)| *at > time).map(|it| it.1)
+    }
+
+    /// Returns when a service next has a ready pod with a property.
+    pub(super) fn recovery(
+        self,
+        service: &str,
+        after: f64,
+        has: impl Fn(&PodState) -> bool,
+    ) -> Option<Link> {
+        let times = self
+            .pods_of(service)
+            .filter_map(|pod| pod.first(after, |it| it.is_endpoint() && has(it)));
+        Some(state(times.min_by(f64::total_cmp)?, "ready", format!("{service} has a ready pod")))
+    }
+
+    /// Returns why a service has no ready pod at a time; none if it has one.
+    pub(super) fn unavailable(self, service: &str, time: f64) -> Option<Finding> {
+        let pods = self.pods_of(service);
+        if self.objects.pods.is_empty()
+            || pods.clone().any(|pod| pod.at(time).is_some_and(PodState::is_endpoint))
+        {
+            return None;
+        }
+        let left = pods
+            .clone()
+            .filter_map(|pod| Some((pod, pod.left(time)?.at)))
+            .max_by(|one, other| one.1.total_cmp(&other.1));
+        let since = left.map_or(self.onset.min(self.outcome.acts.first()?.start), |it| it.1);
+        let recovery = self.recovery(service, time, |_| true);
+        let removal = left
+            .filter(|(pod, at)| pod.at(*at).is_some_and(|it| it.is_deleted))
+            .and_then(|(pod, _)| self.removal(pod, time));
+        let present =
+            Vec::from_iter(pods.filter(|pod| pod.at(time).is_some_and(|it| !it.is_deleted)));
+        let trouble = present.iter().rev().find_map(|pod| self.trouble(pod, time));
+        let found = match trouble {
+            Some(trouble) => trouble,
+            None if present.iter().all(|pod| pod.created() > since + LAG)
+                || self.is_scaled_to_zero(service, since) =>
+            {
+                Finding::state(since, "no-pod", format!("{service} has no pod"))
+            }
+            None => {
+                let refused = self.control_plane_down((since, time)).filter(|_| present.is_empty());
+                Finding::state(
+                    since,
+                    "starting",
+                    format!("{service} has no ready pod while a new one starts"),
+                )
+                .after(refused)
+            }
+        };
+        // A pod that is starting says nothing about the trouble of its predecessor.
+        let earlier = left
+            .filter(|_| removal.is_none() && found.links.iter().all(|it| it.step.is_none()))
+            .and_then(|(pod, at)| self.trouble(pod, at));
+        Some(
+            found
+                .after(removal)
+                .after(earlier)
+                .until(recovery)
+                .relieved_by(self.later_changes(service, since)),
+        )
+    }
+
+    fn is_scaled_to_zero(self, service: &str, time: f64) -> bool {
+        let last = self.workload(service).2.iter().rfind(|it| it.at <= time);
+        last.is_none_or(|it| it.object.is_null() || it.object["spec"]["replicas"] == 0)
+    }
+
+    /// Returns why a pod was deleted before a time.
+    pub(super) fn removal(self, pod: &Pod, time: f64) -> Option<Finding> {
+        let at = pod.first(f64::MIN, |it| it.is_deleted).filter(|at| *at <= time)?;
+        let own = |kind| {
+            self.event(kind, (at - 5.0, at + 5.0), |it| it.fields.get("pod") == Some(&pod.key))
+        };
+        if let Some(step) = self.writer("pods", &pod.key, (at - LAG, at)) {
+            return Some(Finding::of(step));
+        } else if let Some(event) = own(kinds::POD_PREEMPTED) {
+            return Some(Finding::of(self.link(event)).after(self.crowding(&pod.service, at)));
+        }
+        let node = &pod.at(at)?.node;
+        if own("pod.evicted").is_some() || self.power_loss(node, (at, at)).is_some() {
+            return self.lost_node(node, at);
+        }
+        let ends_pods = |old: &serde_json::Value, new: &serde_json::Value| {
+            old["template"] != new["template"]
+                || new["replicas"].as_u64() < old["replicas"].as_u64()
+        };
+        let changes = self.changes(&pod.service, ends_pods).into_iter();
+        let change = changes.rev().find(|(time, _)| (pod.created()..=at).contains(time));
+        change.map(|it| Finding::of(it.1)).or_else(|| self.lost_node(node, at))
+    }
+
+    /// Whether the service of a pod has a ready pod on another node.
+    pub(super) fn has_other(self, pod: &Pod, time: f64) -> bool {
+        let node = pod.at(time).map(|it| &it.node);
+        self.pods_of(&pod.service)
+            .any(|it| it.at(time).is_some_and(|it| Some(&it.node) != node && it.is_endpoint()))
+    }
+
+    /// Returns the pause of a pod.
+    pub(super) fn pause(self, pod: &Pod, period: (f64, f64)) -> Option<Finding> {
+        self.author(self.entered(
+            (&pod.at(period.1)?.node, pod.name()),
+            ComponentState::Paused,
+            period,
+        )?)
+    }
+
+    /// Returns why the program of a pod does not run, or does not serve yet after it has ended.
+    pub(super) fn crash(self, pod: &Pod, (from, to): (f64, f64)) -> Option<Finding> {
+        let (service, node) = (&pod.service, &pod.at(to)?.node);
+        let period = (from - self.scenario.platform.profile(service).start_time.as_secs_f64(), to);
+        let end = [ComponentState::Failed, ComponentState::Stopped]
+            .into_iter()
+            .find_map(|it| self.entered((node, pod.name()), it, period))?;
+        if pod.at(end.at + INSTANT)?.is_deleted {
+            return None;
+        }
+        let again = pod.first(end.at, |it| {
+            it.is_ready && it.restarts > pod.at(end.at).map_or(0, |it| it.restarts)
+        });
+        let again =
+            again.map(|at| state(at, "ready", format!("the restarted pod of {service} is ready")));
+        Some(self.author(end).or_else(|| self.exit(pod, end.at))?.until(again))
+    }
+
+    /// Returns why a container of a pod ends by itself, or is killed by its kubelet.
+    fn exit(self, pod: &Pod, time: f64) -> Option<Finding> {
+        let service = &pod.service;
+        let sidecars =
+            self.scenario.manifests.workload(service).into_iter().flat_map(|it| &it.sidecars);
+        if let Some(found) =
+            std::iter::once(service).chain(sidecars).find_map(|it| self.out_of_memory(it, time))
+        {
+            return Some(found);
+        }
+        let is_killed = |it: &harness_sim::Event| {
+            it.fields.get("pod") == Some(&pod.key)
+                && it.fields.get("probe").is_some_and(|it| !it.eq_ignore_ascii_case("readiness"))
+        };
+        if let Some(event) =
+            self.event(kinds::POD_UNHEALTHY, (time - 2.0 * LAG, time + 1.0), is_killed)
+        {
+            let calls = self.scenario.platform.profile(service).liveness_calls;
+            let text = format!(
+                "pods of {service} fail their {} probe and are killed",
+                event.1.fields["probe"].to_lowercase()
+            );
+            return Some(
+                Finding::of(Link { text, ..self.link(event) })
+                    .after(self.failing_probe(pod, &calls, event.0)),
+            );
+        }
+        let ended = pod.states.iter().find(|it| !it.exit.is_empty() && it.at <= time + 5.0)?;
+        let loops = pod.states.iter().any(|it| it.reason == "CrashLoopBackOff");
+        let text = match loops {
+            true => format!("pods of {service} crash in a loop ({}, CrashLoopBackOff)", ended.exit),
+            false => format!("a container of {service} ends ({})", ended.exit),
+        };
+        let patched = self.writer("pods", &pod.key, (pod.created(), ended.at));
+        Some(Finding::state(ended.at, "crash", text).after(
+            patched.or_else(|| self.template_change(service, pod.created())).map(Finding::of),
+        ))
+    }
+
+    /// Returns why a pod that gets requests does not answer within a period.
+    pub(super) fn down(self, pod: &Pod, period: (f64, f64)) -> Option<Finding> {
+        let (service, now) = (&pod.service, pod.at(period.1)?);
+        let was_deleted = pod.at(period.0).is_some_and(|it| it.is_deleted);
+        if let Some(off) = self.power_loss(&now.node, period).filter(|_| !was_deleted) {
+            let since = off.links.iter().map(|it| it.at).fold(f64::MIN, f64::max);
+            let lost = self.event(kinds::NODE_LOST, (since, self.end + LAG), |it| {
+                it.fields.get("node") == Some(&now.node)
+            });
+            let has_others = self.has_other(pod, period.1);
+            let lost = lost.filter(|_| has_others).map(|it| Link {
+                text: format!("{} is marked lost and its pod leaves the Service", now.node),
+                ..self.link(it)
+            });
+            let recovery = self.recovery(service, period.1, |_| true).filter(|_| !has_others);
+            return Some(
+                Finding::state(
+                    since,
+                    "node-down",
+                    format!("a pod of {service} goes down with {}", now.node),
+                )
+                .until(recovery)
+                .relieved_by(lost)
+                .after([off]),
+            );
+        }
+        let has_stopped = || {
+            [ComponentState::Stopped, ComponentState::Failed]
+                .into_iter()
+                .any(|it| self.entered((&now.node, pod.name()), it, period).is_some())
+        };
+        if now.is_deleted && (has_stopped() || was_deleted) {
+            return self.removal(pod, period.1);
+        }
+        self.pause(pod, period).or_else(|| self.crash(pod, period)).or_else(|| {
+            let start_time = self.scenario.platform.profile(service).start_time.as_secs_f64();
+            let mut starts = self
+                .outcome
+                .state_changes
+                .iter()
+                .filter(|it| it.process == pod.name() && it.state == ComponentState::Running);
+            let started = starts.find(|it| (it.at..it.at + start_time).contains(&period.0))?.at;
+            let text = format!("a new pod of {service} gets requests before it serves");
+            let serves =
+                state(started + start_time, "ready", format!("the new pod of {service} serves"));
+            let replaced = self
+                .pods_of(service)
+                .filter(|it| {
+                    it.first(f64::MIN, |it| it.is_deleted)
+                        .is_some_and(|at| (at - pod.created()).abs() < LAG)
+                })
+                .last();
+            let cause = replaced.and_then(|it| self.removal(it, period.1));
+            let cause = cause.or_else(|| {
+                self.later_changes(service, pod.created() - LAG)
+                    .find(|it| it.at <= pod.created())
+                    .map(Finding::of)
+            });
+            Some(Finding::state(started, "not-serving", text).until(Some(serves)).after(cause))
+        })
+    }
+
+    /// Returns why a pod is not ready at a time; none if it is only starting.
+    pub(super) fn trouble(self, pod: &Pod, time: f64) -> Option<Finding> {
+        let (service, now) = (&pod.service, pod.at(time)?);
+        let since = |has: &dyn Fn(&PodState) -> bool| {
+            pod.first(pod.left(time).map_or(f64::MIN, |it| it.at - INSTANT), has).unwrap_or(time)
+        };
+        let template = || self.template_change(service, pod.created()).map(Finding::of);
+        let is_pull = |it: &PodState| it.reason.contains("Image");
+        if now.node.is_empty() {
+            return self.unplaced(pod, time);
+        } else if let Some(found) = self.lost_node(&now.node, time) {
+            let at = found.links.iter().map(|it| it.at).fold(f64::MIN, f64::max);
+            return Some(
+                Finding::state(
+                    at,
+                    "node-down",
+                    format!("the pod of {service} on {} is not ready", now.node),
+                )
+                .after([found]),
+            );
+        } else if is_pull(now)
+            || (pod.states.iter().any(|it| it.at <= time && is_pull(it))
+                && pod.left(time).is_none())
+        {
+            let at = since(&is_pull);
+            let text = format!("new pods of {service} cannot pull their image (ImagePullBackOff)");
+            let entry = self.series_of(kinds::POD_PULL_FAILED, service, at).and_then(|it| it.entry);
+            return Some(
+                Finding::of(Link { entry, ..state(at, kinds::POD_PULL_FAILED, text) })
+                    .after(self.pull_error(at).or_else(template)),
+            );
+        } else if let Some(event) = self
+            .event(kinds::POD_MOUNT_FAILED, (pod.created(), self.end), |it| {
+                it.fields.get("pod") == Some(&pod.key)
+            })
+            .filter(|_| pod.left(time).is_none())
+        {
+            let cause = self
+                .stuck_client("secrets", event.0.min(time))
+                .or_else(|| self.control_plane_down((pod.created(), time)));
+            let text = format!("new pods of {service} cannot mount their volumes");
+            return Some(
+                Finding::of(Link { text, at: pod.created(), ..self.link(event) })
+                    .after(cause.or_else(template)),
+            );
+        } else if let Some(found) = self
+            .pause(pod, (time - LAG / 3.0, time))
+            .or_else(|| self.crash(pod, (time - LAG / 3.0, time)))
+        {
+            return Some(found);
+        } else if !now.exit.is_empty() && !now.reason.is_empty() {
+            return self.exit(pod, time);
+        } else if !["", "ContainerCreating"].contains(&&*now.reason) {
+            let text = format!(
+                "a container of {service} cannot start ({})",
+                [&*now.reason, &now.message].join(": ").trim_end_matches(": ")
+            );
+            let is_deleted = |it: &&crate::record::telemetry::Write| {
+                it.is_deletion
+                    && it.at <= time
+                    && now
+                        .message
+                        .contains(&format!("\"{}\"", it.key.rsplit('/').next().unwrap_or_default()))
+            };
+            let deletion = self
+                .writes
+                .iter()
+                .rfind(is_deleted)
+                .and_then(|it| self.writer(&it.resource, &it.key, (it.at, it.at)));
+            return Some(
+                Finding::state(since(&|it| it.reason == now.reason), "waiting", text)
+                    .after(deletion.map(Finding::of).or_else(template)),
+            );
+        }
+        let profile = self.scenario.platform.profile(service);
+        let failing = pod
+            .left(time)
+            .map(|it| it.at)
+            .or(Some(pod.created() + profile.start_time.as_secs_f64() + START_MAX)
+                .filter(|at| *at < time))?;
+        let cause = self.failing_probe(pod, &profile.readiness_calls, failing);
+        Some(
+            Finding::state(
+                failing,
+                "not-ready",
+                format!("pods of {service} fail their readiness probe"),
+            )
+            .after(cause),
+        )
+    }
+
+    /// Returns why a probe of a pod fails that calls these services.
+    fn failing_probe(self, pod: &Pod, calls: &[String], time: f64) -> Option<Finding> {
+        let deeper = (self.depth < DEPTH_MAX).then_some(Tracer {
+            depth: self.depth + 1,
+            onset: self.onset.min(time),
+            ..self
+        })?;
+        let (caller, period) = ((&*pod.service, &*pod.at(time)?.node), (time - 2.0, time));
+        let callee = |service: &String| deeper.call(Call { service, caller, target: None, period });
+        let look_up = || {
+            self.series_of(kinds::DNS_FAILED, caller.0, time)
+                .filter(|_| !calls.is_empty())
+                .and_then(|_| deeper.look_up(caller, period))
+        };
+        let probes = |spec: &serde_json::Value| {
+            let all = spec["template"]["spec"]["containers"].as_array().into_iter().flatten();
+            Vec::from_iter(all.flat_map(|it| {
+                ["readinessProbe", "livenessProbe", "startupProbe", "ports"]
+                    .map(|name| it[name].clone())
+            }))
+        };
+        let changed = || {
+            self.changes(&pod.service, |old, new| probes(old) != probes(new))
+                .into_iter()
+                .rfind(|it| it.0 <= pod.created())
+                .map(|it| Finding::of(it.1))
+        };
+        let busy = |service: &str| {
+            deeper
+                .within(service, FailureReason::TimedOut, period)
+                .filter(|it| !it.links.is_empty())
+        };
+        let found = self
+            .pause(pod, (time - LAG, time))
+            .or_else(|| calls.iter().find_map(callee))
+            .or_else(look_up)
+            .or_else(changed);
+        let found =
+            found.or_else(|| busy(&pod.service)).or_else(|| calls.iter().find_map(|it| busy(it)));
+        found.or_else(|| {
+            self.template_change(&pod.service, pod.created()).map(|it| Finding::of(it).inferred())
+        })
+    }
+
+    /// Returns the fault that has failed a pull at a time.
+    fn pull_error(self, time: f64) -> Option<Finding> {
+        let is_pull = |it: &Action| matches!(it, Action::Fault(FaultAction::PullError(..)));
+        let step = self.last_step(time, is_pull)?;
+        let n = step.step?;
+        let expiry = self.outcome.steps[n].ended.filter(|end| *end > step.at + INSTANT);
+        let heal = self
+            .later(step.at, |it| *it == Action::Fault(FaultAction::Heal))
+            .first()
+            .map(|it| it.at);
+        let end = expiry.into_iter().chain(heal).min_by(f64::total_cmp);
+        end.is_none_or(|end| end + 1.0 > time)
+            .then(|| Finding::of(step).relieved_by(end.map(|end| self.ending(n, end))))
+    }
+
+    /// Returns why a pod has no node.
+    fn unplaced(self, pod: &Pod, time: f64) -> Option<Finding> {
+        let Some(now) = pod.at(time).filter(|it| !it.reason.is_empty()) else {
+            return self.control_plane_down((pod.created(), time));
+        };
+        let why = now.message.split(". ").next().unwrap_or_default().trim_end_matches('.');
+        let owner = if self.scenario.services.iter().any(|it| it.name == pod.service) {
+            format!("of {} ", pod.service)
+        } else {
+            String::new()
+        };
+        let at = pod.first(f64::MIN, |it| !it.reason.is_empty()).unwrap_or(time);
+        let entry = self.series_of(kinds::POD_PENDING, &pod.service, at).and_then(|it| it.entry);
+        let found = Finding::of(Link {
+            entry,
+            ..state(at, kinds::POD_PENDING, format!("no node takes the new pods {owner}({why})"))
+        });
+        let cordons = |it: &Action| {
+            matches!(it, Action::Change(ChangeAction::Drain(_) | ChangeAction::UpgradeNodes(..)))
+        };
+        let cordon =
+            self.last_step(at, cordons).filter(|_| why.contains("unschedulable")).map(Finding::of);
+        let mut nodes = self
+            .outcome
+            .machines
+            .iter()
+            .filter(|it| it.name.starts_with("node-") && why.contains("taint"));
+        let lost = nodes.find_map(|node| self.lost_node(&node.name, at));
+        let placement = |spec: &serde_json::Value| {
+            let spec = &spec["template"]["spec"];
+            let sizes = spec["containers"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(|it| it["resources"]["requests"].clone());
+            Vec::from_iter(
+                sizes.chain(
+                    ["nodeSelector", "affinity", "tolerations", "topologySpreadConstraints"]
+                        .map(|it| spec[it].clone()),
+                ),
+            )
+        };
+        let moved = self
+            .changes(&pod.service, |old, new| placement(old) != placement(new))
+            .into_iter()
+            .rfind(|it| it.0 <= pod.created());
+        let is_full = why.contains("Insufficient") || why.contains("Too many");
+        let crowding = self
+            .crowding(&pod.service, at)
+            .filter(|_| is_full && moved.is_none() && cordon.is_none() && lost.is_none());
+        let added = self.all(kinds::NODE_ADDED).iter().map(|it| self.link(*it));
+        let room = self.later(at, |it| matches!(it, Action::Change(ChangeAction::Uncordon(_))));
+        let freed = self.others(&pod.service).flat_map(|it| {
+            self.changes(it, |old, new| new["replicas"].as_u64() < old["replicas"].as_u64())
+        });
+        let reliefs = added.chain(room).chain(freed.filter(|_| is_full).map(|it| it.1));
+        Some(
+            found
+                .after(cordon)
+                .after(lost)
+                .after(crowding)
+                .after(moved.map(|it| Finding::of(it.1)))
+                .relieved_by(reliefs),
+        )
+    }
+
+    /// Returns the other services that have pods.
+    fn others(self, service: &str) -> impl Iterator<Item = &'r str> {
+        let all = std::collections::BTreeSet::from_iter(
+            self.objects.pods.iter().map(|pod| &*pod.service),
+        );
+        all.into_iter().filter(move |it| *it != service)
+    }
+
+    /// Returns the last change that has asked for more room on the nodes.
+    fn crowding(self, service: &str, time: f64) -> Option<Finding> {
+        let grows = |old: &serde_json::Value, new: &serde_json::Value| {
+            let [old_pod, new_pod] = [old, new].map(|it| &it["template"]["spec"]);
+            new["replicas"].as_u64() > old["replicas"].as_u64()
+                || old_pod["priorityClassName"] != new_pod["priorityClassName"]
+                || old_pod["containers"][0]["resources"] != new_pod["containers"][0]["resources"]
+        };
+        let all =
+            self.others(service).flat_map(|it| self.changes(it, grows)).filter(|it| it.0 <= time);
+        Some(Finding::of(all.max_by(|one, other| one.0.total_cmp(&other.0))?.1).inferred())
+    }
+
+    /// Returns why the pod that a journey has asked the API for is not ready.
+    pub(super) fn new_pod(self, time: f64) -> Option<Finding> {
+        let own = self.objects.pods.iter().filter(|pod| pod.service.starts_with("journey-"));
+        own.filter(|pod| pod.at(time).is_some_and(|it| !it.is_deleted && !it.is_ready))
+            .find_map(|pod| self.trouble(pod, time))
+    }
+
+    /// Returns the service of a failure if it has one pod, and more would have been spared.
+    pub(super) fn single_pod(self, miss: &Miss, found: &Finding) -> Option<String> {
+        let service = &miss.failure.service;
+        let replicas = &self.workload(service).2.iter().rfind(|it| it.at <= miss.began)?.object["spec"]
+            ["replicas"];
+        let mut actions = found.links.iter().filter_map(|it| self.action(it.step?)).peekable();
+        let spares_others = |action: &Action| match action {
+            Action::Fault(FaultAction::PowerOff(on)) | Action::Change(ChangeAction::Drain(on)) => {
+                !on.text().starts_with("all")
+            }
+            action => matches!(action, Action::Change(ChangeAction::UpgradeNodes(..))),
+        };
+        (*replicas == 1 && actions.peek().is_some() && actions.all(spares_others))
+            .then(|| service.clone())
+    }
+}

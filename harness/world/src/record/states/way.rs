@@ -1,0 +1,527 @@
+//! Follows a failed request along its way: the caller's proxy or routes, the network, and the pod at the other end.
+
+use std::collections::BTreeMap;
+
+use harness_scenario::outcome::event_kind as kinds;
+use harness_scenario::outcome::{ComponentState, FailurePlace, FailureReason, Link};
+use harness_scenario::platform::Role;
+use harness_scenario::{Action, Programs, SystemKind};
+use harness_sim::Event;
+use mini_apiserver::rest_client::accessors::{items, text};
+
+use super::changes::{LAG, Party};
+use super::objects::{Pod, Revision};
+use super::{Finding, Tracer, state};
+use crate::base::topology::API_BALANCER;
+use crate::record::telemetry::{Miss, POD_START, POLICY_DROPS};
+
+const NAMER_READY: &str = "mesh.namer.ready";
+const ENDPOINT_DEAD: &str = "mesh.endpoint.dead";
+const MESH_STARTED: &str = "mesh.started";
+/// The label of the pods of the mesh.
+const MESH: &str = "linkerd";
+
+type Events<'e> = BTreeMap<&'e str, Vec<(f64, &'e Event)>>;
+
+/// Returns the last event of the proxy on a machine that says whether it has routes.
+fn routes_at<'e>(events: &Events<'e>, machine: &str, time: f64) -> Option<(f64, &'e Event)> {
+    let last = |kind: &str| {
+        let all = events.get(kind)?;
+        all[..all.partition_point(|(at, _)| *at <= time)]
+            .iter()
+            .copied()
+            .rfind(|(_, it)| it.machine == machine)
+    };
+    [MESH_STARTED, NAMER_READY, kinds::NAMER_FAILED, kinds::NAMER_FROZEN]
+        .into_iter()
+        .filter_map(last)
+        .max_by_key(|(_, it)| it.id)
+}
+
+/// A proxy without routes holds a request for as long as its caller waits, so that its trace shows only a timeout.
+pub(super) fn correct_reasons(misses: &mut [Miss], events: &Events) {
+    let waiting = misses.iter_mut().filter(|it| {
+        (it.failure.reason, it.failure.place) == (FailureReason::TimedOut, FailurePlace::Proxy)
+    });
+    for miss in waiting.filter(|_| events.contains_key(kinds::NAMER_FAILED)) {
+        if routes_at(events, &miss.machine, miss.ended)
+            .is_some_and(|(_, it)| it.kind == kinds::NAMER_FAILED)
+        {
+            miss.failure.reason = FailureReason::NoRoute;
+            "the proxy has no routes".clone_into(&mut miss.failure.detail);
+        }
+    }
+}
+
+/// A call of a service.
+#[derive(Clone, Copy)]
+pub(super) struct Call<'c> {
+    pub service: &'c str,
+    /// The service and the machine of the caller; empty for a user.
+    pub caller: (&'c str, &'c str),
+    /// The address that kube-proxy has chosen.
+    pub target: Option<&'c str>,
+    pub period: (f64, f64),
+}
+
+impl<'r> Tracer<'r> {
+    /// Returns why a request has failed.
+    pub(super) fn follow(self, miss: &Miss) -> Option<Finding> {
+        let (failure, hop) = (&miss.failure, miss.hop.as_ref());
+        let target = hop.and_then(|hop| hop.target).map(|ip| ip.to_string());
+        let call = Call {
+            service: &failure.service,
+            caller: hop.map_or(("", ""), |hop| (&*hop.caller, &*hop.machine)),
+            target: target.as_deref(),
+            period: (hop.map_or(miss.began, |hop| hop.at), miss.ended),
+        };
+        let is_service = self.scenario.world == SystemKind::KUBERNETES
+            && self.scenario.services.iter().any(|it| it.name == failure.service);
+        let found = match (failure.reason, failure.place) {
+            _ if failure.service == POD_START => {
+                self.new_pod(miss.ended).or_else(|| self.control_plane(call.period))
+            }
+            (_, FailurePlace::Service)
+                if !is_service && self.scenario.manifests.hosts(call.service).next().is_none() =>
+            {
+                self.control_plane(call.period).filter(|_| failure.service != "the database")
+            }
+            _ if failure.reason == FailureReason::NoName || failure.detail == "in DNS look-ups" => {
+                self.look_up((call.service, &miss.machine), (miss.began, miss.ended))
+            }
+            (_, FailurePlace::Service) => {
+                let pods = self
+                    .pods_of(call.service)
+                    .filter(|pod| pod.at(call.period.0).is_some_and(|it| it.node == miss.machine));
+                let mut pods = pods.filter(|pod| {
+                    call.target.is_none_or(|ip| pod.states.iter().any(|it| it.ip == ip))
+                });
+                let is_answer = failure.reason == FailureReason::Refused
+                    || (failure.reason == FailureReason::Error && failure.detail.is_empty());
+                let lost = pods.find_map(|pod| self.unreachable(pod, call)).filter(|_| !is_answer);
+                lost.or_else(|| self.within(call.service, failure.reason, call.period))
+            }
+            _ if failure.detail == POLICY_DROPS => self.policy(call),
+            _ if failure.reason == FailureReason::Refused
+                && failure.detail.contains("targetPort") =>
+            {
+                self.wiring(call.service, call.period.0)
+            }
+            (_, FailurePlace::LoadBalancer) if hop.is_none() => self.entry(call),
+            _ => self.call(call),
+        };
+        // No state shows that a connection is dead.
+        let drops = |it: &Action| {
+            matches!(it, Action::Fault(harness_scenario::FaultAction::DropConnections(..)))
+        };
+        let dropped = || {
+            self.last_step(self.onset, drops)
+                .filter(|it| failure.reason == FailureReason::TimedOut && self.onset - it.at < LAG)
+        };
+        found
+            .filter(|it| !it.links.is_empty())
+            .or_else(|| dropped().map(|it| Finding::of(it).inferred()))
+    }
+
+    /// Returns why a look-up of a caller has failed.
+    pub(super) fn look_up(self, caller: (&str, &str), period: (f64, f64)) -> Option<Finding> {
+        let service = self.scenario.platform.with_role(Role::Dns).next()?;
+        let call = Call { service, caller, target: None, period };
+        let cause = self
+            .call(call)
+            .or_else(|| self.policy(call))
+            .or_else(|| self.deleted_service(period.1, caller.0));
+        let cause = cause.or_else(|| self.within(service, FailureReason::TimedOut, period))?;
+        let report = self
+            .series_of(kinds::DNS_FAILED, caller.0, period.1)
+            .filter(|it| it.at > cause.links.last().map_or(f64::MIN, |last| last.at));
+        // A pod reports it only once a minute.
+        let report = report.map(|it| Link {
+            at: it.at.min(self.onset.max(cause.links.last().map_or(f64::MIN, |last| last.at))),
+            ..it
+        });
+        Some(report.map_or(Finding::default(), Finding::of).after([cause]))
+    }
+
+    /// Returns the deletion of the Service of a callee.
+    fn deleted_service(self, time: f64, caller: &str) -> Option<Finding> {
+        let mut callees =
+            self.scenario.workload.journeys.iter().flat_map(|it| self.calls.hops(&it.name));
+        callees.find_map(|hop| {
+            let mut versions = self.objects.history("services", &self.route(&hop.to)).iter();
+            let is_gone = hop.from.as_deref() == Some(caller)
+                && versions.rfind(|it| it.at <= time)?.object.is_null();
+            is_gone.then(|| self.wiring(&hop.to, time))?
+        })
+    }
+
+    /// Returns why a request of a user has reached no node.
+    fn entry(self, call: Call) -> Option<Finding> {
+        if self.scenario.has_mesh() {
+            return self.callee(call);
+        }
+        let mut nodes = self.outcome.machines.iter().filter(|it| it.name.starts_with("node-"));
+        nodes.find_map(|node| {
+            let off = self.power_loss(&node.name, call.period)?;
+            let mut pods = self.pods_of(call.service).filter(|pod| {
+                pod.at(call.period.0).is_some_and(|it| it.node == node.name && it.is_endpoint())
+            });
+            Some(pods.find_map(|pod| self.unreachable(pod, call)).unwrap_or(off))
+        })
+    }
+
+    /// Returns why a call has not reached a pod that serves.
+    pub(super) fn call(self, call: Call) -> Option<Finding> {
+        let own = self.power_loss(call.caller.1, call.period).filter(|_| !call.caller.1.is_empty());
+        let mut callers = self.pods_of(call.caller.0).filter(|pod| {
+            pod.at(call.period.0).is_some_and(|it| it.node == call.caller.1 && !it.is_deleted)
+        });
+        let own = own.or_else(|| callers.find_map(|pod| self.pause(pod, call.period)));
+        own.or_else(|| self.proxy(call).filter(|_| self.scenario.has_mesh()))
+            .or_else(|| self.callee(call))
+    }
+
+    fn callee(self, call: Call) -> Option<Finding> {
+        let (from, to) = call.period;
+        if let Some(ip) = call.target {
+            let pod = self
+                .pods_of(call.service)
+                .filter(|pod| pod.states.iter().any(|it| it.ip == ip && it.at <= to))
+                .last()?;
+            return self
+                .unreachable(pod, call)
+                .or_else(|| self.unreachable(pod, Call { period: (from - LAG, to), ..call }));
+        }
+        let listed = self.listed(call.service, from);
+        let is_listed = |pod: &&Pod| {
+            pod.at(from).is_some_and(|it| it.is_endpoint() || listed.contains(&&*it.ip))
+        };
+        let pods = Vec::from_iter(self.pods_of(call.service).filter(is_listed));
+        let find = |call| pods.iter().rev().find_map(|pod| self.unreachable(pod, call));
+        // A pod that has just been replaced can share its address with an earlier one.
+        let found = find(call).or_else(|| self.unavailable(call.service, from));
+        let found = found.or_else(|| {
+            self.wiring(call.service, from).filter(|_| {
+                listed.is_empty() || !self.scenario.has_mesh() && self.is_local(call.service, from)
+            })
+        });
+        found
+            .or_else(|| self.stale_routes(call))
+            .or_else(|| find(Call { period: (from - LAG, to), ..call }))
+            .or_else(|| self.unavailable(call.service, from - 2.0))
+    }
+
+    /// Returns the key of the Service of a service.
+    pub(super) fn route(self, service: &str) -> String {
+        let route = self.scenario.manifests.workload(service).and_then(|it| it.route.clone());
+        route.unwrap_or_else(|| format!("{}/{service}", self.scenario.cluster.namespace))
+    }
+
+    /// Returns the addresses in the Endpoints of a service.
+    fn listed(self, service: &str, time: f64) -> Vec<&'r str> {
+        let last = self
+            .objects
+            .history("endpoints", &self.route(service))
+            .iter()
+            .rfind(|it| it.at <= time);
+        let subsets = last.into_iter().flat_map(|it| items(&it.object, "/subsets"));
+        subsets.flat_map(|it| items(it, "/addresses")).map(|it| text(it, "/ip")).collect()
+    }
+
+    fn is_local(self, service: &str, time: f64) -> bool {
+        let last =
+            self.objects.history("services", &self.route(service)).iter().rfind(|it| it.at <= time);
+        last.is_some_and(|it| {
+            ["internalTrafficPolicy", "externalTrafficPolicy"]
+                .iter()
+                .any(|key| it.object["spec"][key] == "Local")
+        })
+    }
+
+    /// Returns why a pod to which a call goes does not answer it.
+    fn unreachable(self, pod: &Pod, call: Call) -> Option<Finding> {
+        let now = pod.at(call.period.1)?;
+        let service = Programs::Service(call.caller.0.to_owned());
+        let of_caller = [service, Programs::Pods, Programs::Proxies];
+        let kinds =
+            if call.caller.0.is_empty() { 0 } else { 2 + usize::from(self.scenario.has_mesh()) };
+        let caller = Party { machine: call.caller.1, programs: &of_caller[..kinds] };
+        let callee = Party {
+            machine: &now.node,
+            programs: &[Programs::Service(pod.service.clone()), Programs::Pods],
+        };
+        let down = self.down(pod, call.period).map(|found| match now.is_deleted {
+            true => self.stale(pod, call).after([found]),
+            false => found,
+        });
+        let found = down.or_else(|| self.path_fault(caller, callee, call.period))?;
+        let is_own = |it: &Event| {
+            it.fields.get("endpoint").and_then(|it| it.split(':').next()) == Some(&now.ip)
+        };
+        let avoided = self
+            .event(ENDPOINT_DEAD, (self.end - LAG, self.end + LAG / 3.0), is_own)
+            .filter(|_| !now.is_deleted && self.has_other(pod, call.period.1));
+        let avoided = avoided.map(|(at, _)| {
+            state(at, ENDPOINT_DEAD, format!("a proxy stops using that pod of {}", pod.service))
+        });
+        Some(found.relieved_by(avoided))
+    }
+
+    /// Returns why a call still goes to a deleted pod.
+    fn stale(self, pod: &Pod, call: Call) -> Finding {
+        let (service, (from, _)) = (call.service, call.period);
+        let since = pod.first(f64::MIN, |it| it.is_deleted).unwrap_or(from);
+        let is_listed =
+            |time| pod.at(time).is_some_and(|it| self.listed(service, time).contains(&&*it.ip));
+        if from - since > 1.0 && is_listed(from) {
+            let mut later = self.objects.history("endpoints", &self.route(service)).iter();
+            let updated = later.find(|it| it.at > from).map(|it| {
+                state(it.at, "endpoints", format!("the Endpoints of {service} are updated"))
+            });
+            let cause =
+                self.stuck_client("endpoints", from).or_else(|| self.control_plane((since, from)));
+            return Finding::state(
+                since,
+                "stale-endpoints",
+                format!("the Endpoints of {service} keep the addresses of its old pods"),
+            )
+            .until(updated)
+            .after(cause);
+        }
+        let cause = self.lagging(call.caller.1, (since, from));
+        Finding::state(
+            since,
+            "stale-routes",
+            format!("requests still go to pods of {service} that have stopped"),
+        )
+        .after(cause)
+    }
+
+    /// Returns why the routes of a machine do not follow the API within a period.
+    fn lagging(self, machine: &str, period: (f64, f64)) -> Option<Finding> {
+        let paused = self
+            .entered((machine, "kube-proxy"), ComponentState::Paused, period)
+            .and_then(|it| self.author(it));
+        let (proxy, api) = (
+            Party { machine, programs: &[Programs::Proxies] },
+            Party { machine: API_BALANCER, programs: &[] },
+        );
+        paused
+            .or_else(|| self.path_fault(proxy, api, period))
+            .or_else(|| self.control_plane_down(period))
+    }
+
+    /// Returns why a caller does not know the present pods of a service.
+    fn stale_routes(self, call: Call) -> Option<Finding> {
+        let (from, _) = call.period;
+        let changed = self
+            .objects
+            .history("endpoints", &self.route(call.service))
+            .iter()
+            .rfind(|it| it.at <= from)?
+            .at;
+        let lag = self.lagging(call.caller.1, (changed, changed));
+        let gone = self
+            .pods_of(call.service)
+            .filter(|pod| pod.left(from).is_some_and(|it| lag.is_some() || from - it.at < LAG));
+        let pod = gone.max_by(|one, other| {
+            one.left(from)
+                .map(|it| it.at)
+                .partial_cmp(&other.left(from).map(|it| it.at))
+                .unwrap_or(std::cmp::Ordering::Equal)
+        })?;
+        self.unreachable(pod, call)
+    }
+
+    /// Returns the last change of the Service of a service, if a step or a program has made it.
+    pub(super) fn wiring(self, service: &str, time: f64) -> Option<Finding> {
+        let key = self.route(service);
+        let versions = self.objects.history("services", &key);
+        let n = versions.iter().rposition(|it| it.at <= time)?;
+        let text = match &versions[n].object {
+            serde_json::Value::Null => format!("{service} has no Service"),
+            _ if self.listed(service, time).is_empty() => {
+                format!("the Service of {service} selects no ready pod")
+            }
+            _ if self.is_local(service, time) => format!(
+                "the Service of {service} has the traffic policy Local, and a node has no pod of it"
+            ),
+            _ => format!("the Service of {service} leads to a closed port"),
+        };
+        let change = |n: usize| self.change("services", &key, versions, n);
+        let cause = change(n).or_else(|| self.template_change(service, time));
+        let later =
+            (n + 1..versions.len()).filter_map(change).chain(self.later_changes(service, time));
+        let labelled = self.writes.iter().filter(|it| {
+            it.resource == "pods"
+                && it.at > time
+                && self.pods_of(service).any(|pod| pod.key == it.key)
+        });
+        let labelled = labelled.filter_map(|it| self.writer("pods", &it.key, (it.at, it.at)));
+        let at = cause.as_ref().map_or(versions[n].at, |it| it.at.max(versions[n].at));
+        Some(
+            Finding::state(at, "service", text)
+                .after(cause.map(Finding::of))
+                .relieved_by(later.chain(labelled)),
+        )
+    }
+
+    /// Returns the writer of the version `n` of an object.
+    pub(super) fn change(
+        self,
+        resource: &str,
+        key: &str,
+        versions: &[Revision],
+        n: usize,
+    ) -> Option<Link> {
+        self.writer(
+            resource,
+            key,
+            (n.checked_sub(1).map_or(f64::MIN, |before| versions[before].at), versions[n].at),
+        )
+    }
+
+    /// Returns the last change of a NetworkPolicy.
+    fn policy(self, call: Call) -> Option<Finding> {
+        let policies =
+            self.objects.changes.iter().filter(|((resource, _), _)| *resource == "networkpolicies");
+        let all =
+            Vec::from_iter(policies.flat_map(|((_, key), versions)| {
+                (0..versions.len()).map(move |n| (key, versions, n))
+            }));
+        let writer = |(key, versions, n): &(&String, &Vec<Revision>, usize)| {
+            self.change("networkpolicies", key, versions, *n)
+        };
+        let (earlier, later): (Vec<_>, Vec<_>) = all
+            .into_iter()
+            .partition(|(_, versions, n)| versions[*n].at <= call.period.0.min(self.onset));
+        let last =
+            earlier.iter().max_by(|one, other| one.1[one.2].at.total_cmp(&other.1[other.2].at))?;
+        let text = format!("a NetworkPolicy drops the packets to {}", call.service);
+        let found = Finding::state(last.1[last.2].at, "network-policy", text)
+            .after(writer(last).map(Finding::of));
+        Some(
+            Finding { is_inferred: earlier.len() > 1, ..found }
+                .relieved_by(later.iter().filter_map(writer)),
+        )
+    }
+
+    /// Returns why the caller's proxy of the mesh does not carry a call.
+    fn proxy(self, call: Call) -> Option<Finding> {
+        let (machine, (from, to)) = (call.caller.1, call.period);
+        let proxies = Vec::from_iter(
+            self.pods_of(MESH).filter(|pod| pod.at(to).is_some_and(|it| it.node == machine)),
+        );
+        let newest = *proxies.last()?;
+        let restart = || {
+            self.last_step(to, |it| matches!(it, Action::RestartMesh { .. }))
+                .filter(|_| proxies.len() > 1)
+                .map(Finding::of)
+        };
+        if let Some(found) =
+            self.pause(newest, call.period).or_else(|| self.crash(newest, call.period))
+        {
+            return Some(found);
+        } else if newest.at(from).is_none_or(|it| !it.is_endpoint()) {
+            let ready = self
+                .recovery(MESH, from, |it| it.node == machine)
+                .map(|it| Link { text: format!("{machine} has a proxy again"), ..it });
+            let found = Finding::state(
+                newest.created().min(from),
+                "no-proxy",
+                format!("{machine} has no proxy"),
+            );
+            return Some(found.until(ready).after(self.trouble(newest, to)).after(restart()));
+        }
+        let (at, last) = routes_at(self.events, machine, to)?;
+        let mut ready =
+            self.all(NAMER_READY).iter().filter(|(time, it)| *time > at && it.machine == machine);
+        let ready = ready
+            .next()
+            .map(|(time, _)| state(*time, "routes", "the proxies have routes again".to_owned()));
+        let null =
+            || self.empty_endpoints(at).filter(|_| last.message.contains("NullPointerException"));
+        if last.kind == kinds::NAMER_FAILED {
+            let first = self.series(kinds::NAMER_FAILED, at, |_| true)?;
+            let first = self
+                .all(kinds::NAMER_FAILED)
+                .first()
+                .filter(|_| null().is_some())
+                .map_or(first, |it| self.link(*it));
+            let text = match null() {
+                Some(_) => {
+                    "each new proxy fails on that null (NullPointerException) and has no routes"
+                }
+                None => "a new proxy cannot read the Endpoints and has no routes",
+            };
+            let found = Finding::of(Link { text: text.to_owned(), ..first }).until(ready);
+            let found =
+                found.after(restart()).after(null().or_else(|| self.lagging(machine, (at, at))));
+            let done = self
+                .event(kinds::MESH_RESTARTED, (at.min(self.onset), self.end), |_| true)
+                .filter(|_| null().is_some());
+            let done = done.map(|(at, _)| {
+                Finding::state(
+                    at,
+                    kinds::MESH_RESTARTED,
+                    "the last old proxy is replaced".to_owned(),
+                )
+            });
+            return Some(done.unwrap_or_default().after([found]));
+        }
+        let is_outdated = self
+            .objects
+            .history("endpoints", &self.route(call.service))
+            .iter()
+            .any(|it| it.at > at - 1.0 && it.at <= to)
+            || self
+                .listed(call.service, at)
+                .iter()
+                .any(|ip| !self.listed(call.service, to).contains(ip));
+        (last.kind == kinds::NAMER_FROZEN && is_outdated).then(|| {
+            let text =
+                "an old proxy fails on that null, and keeps its routes as they are".to_owned();
+            let restart = self
+                .running(at, LAG, |it| *it == Action::RestartApiservers)
+                .map(|it| Finding { reliefs: Vec::new(), ..it });
+            let gone = self
+                .pods_of(call.service)
+                .filter(|pod| pod.left(to).is_some())
+                .last()
+                .and_then(|pod| self.removal(pod, to));
+            Finding::of(Link { text, ..self.link((at, last)) })
+                .until(ready)
+                .after(restart)
+                .after(null())
+                .after(gone)
+        })
+    }
+
+    /// Returns the Endpoints without addresses that a proxy meets in its list at a time.
+    fn empty_endpoints(self, time: f64) -> Option<Finding> {
+        let own = format!("{}/", self.scenario.cluster.namespace);
+        let all = self
+            .objects
+            .changes
+            .iter()
+            .filter(|((resource, key), _)| *resource == "endpoints" && key.starts_with(&own));
+        let empty = all.filter_map(|((_, key), versions)| {
+            let last = versions.iter().rfind(|it| it.at <= time)?;
+            (!last.object.is_null() && items(&last.object, "/subsets").is_empty())
+                .then_some((key, last.at))
+        });
+        let (key, since) = empty.min_by(|one, other| one.1.total_cmp(&other.1))?;
+        let service = &key[own.len()..];
+        let versions = self.objects.history("services", key);
+        let later = (0..versions.len())
+            .filter(|n| versions[*n].at > time)
+            .filter_map(|n| self.change("services", key, versions, n));
+        let cause = self.unavailable(service, since + 1.0).map(|it| Finding {
+            links: it.links.into_iter().filter(|it| it.step.is_some()).collect(),
+            recovery: None,
+            ..it
+        });
+        let text = format!("the apiservers write the empty Endpoints of {service} as null");
+        Some(Finding::state(since, "null", text).after(cause).relieved_by(later))
+    }
+}
