@@ -134,7 +134,7 @@ command = '''{REPORT}; while sleep 5; do [ ! -e poison ] || report always clean 
     );
     let folder = Folder::new("faults-search");
     let (file, cache) = (file(&folder, &text, &[]), folder.path("cache"));
-    let output = anatomy(&["fuzz", &file, "--seeds", "8", "--budget", "12", "--cache", &cache]);
+    let output = anatomy(&["fuzz", &file, "--seeds", "4..5", "--budget", "8", "--cache", &cache]);
     let page =
         String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
     for part in

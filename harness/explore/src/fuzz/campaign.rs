@@ -1,4 +1,4 @@
-//! The schedule of a seed for real programs without Kubernetes: few kinds of faults, aimed and in bursts.
+//! The schedule of a seed for a real system of machines: few kinds of faults, aimed and in bursts.
 //!
 //! A search can afford only dozens of such runs. So consecutive seeds take turns with the kind that leads their
 //! schedule, where independent draws would repeat some kinds and miss others. A burst repeats a fault while the system
@@ -15,15 +15,19 @@ use super::schedule::{INJECTION_PART, Injection, Schedule};
 
 /// The shares of the seeds that the kinds lead. Data is lost when a program ends or a leader changes, and most traps
 /// meet harmless code. All other kinds have the share 1.
-const WEIGHTS: [(&str, u32); 7] = [
-    ("trap", 7),
+const WEIGHTS: [(&str, u32); 8] = [
+    ("trap", 8),
     ("kill", 5),
-    ("power loss", 4),
-    ("pause", 3),
+    ("pause", 5),
+    ("power loss", 3),
     ("power loss during a sync", 3),
-    ("split", 3),
+    ("split", 2),
     ("isolation", 2),
+    ("stalled disk", 2),
 ];
+/// The kinds that end programs at any point. Only they often aim at several machines: a pause or a partition of a
+/// majority merely stops the system for a while.
+const CRASHES: [&str; 3] = ["kill", "power loss", "power loss during a sync"];
 /// The share of each fault that the scenario declares.
 const DECLARED_WEIGHT: u32 = 3;
 /// The probabilities of a second and of a third kind.
@@ -142,18 +146,19 @@ impl Draw<'_> {
     /// Draws the injections of one kind: a burst, or a few at any times.
     fn series(&mut self, kind: Kind<'_>, count_max: usize) -> Vec<Injection> {
         let span = self.scenario.main_act().lasts_at_most().as_secs_f64() * INJECTION_PART;
-        let (aims, is_burst) = (self.aims(), self.rng.chance(kind.burst_probability()));
+        let (aims, is_burst) = (self.aims(kind), self.rng.chance(kind.burst_probability()));
         let count =
             if is_burst { count_max } else { 1 + (count_max / 5) + self.rng.below(3) as usize };
         // The longest rest between two faults of a burst.
         let pace = [0.5, 1.5, 3.0][self.rng.below(3) as usize];
+        // A killed program starts again after a second, and a trap first waits for its point.
+        let (least, pace) = if kind.name() == "trap" { (1.5, 0.25) } else { (1.0, pace) };
         let (mut next, mut injections) = (self.time(span / 4.0), Vec::new());
         for _ in 0..count {
             let at = if is_burst { next } else { self.time(span) };
             let Some(mut steps) = self.steps(kind, &aims).filter(|_| at <= span) else { continue };
             if is_burst {
-                // A killed program starts again after a second.
-                next = at + self.shorten(&mut steps).max(1.0) + TICK + self.time(pace);
+                next = at + self.shorten(&mut steps).max(least) + TICK + self.time(pace);
             }
             injections.push(Injection { kind: kind.name().to_owned(), at, steps });
         }
@@ -182,7 +187,7 @@ impl Draw<'_> {
     }
 
     /// Draws the aims of one kind: at least one, and up to all.
-    fn aims(&mut self) -> Vec<Aim> {
+    fn aims(&mut self, kind: Kind<'_>) -> Vec<Aim> {
         let (scenario, tables) = (self.scenario, tables(self.scenario));
         let roles = scenario.commands.roles.iter().map(|it| ResolvedTarget::Named(it.name.clone()));
         let mut roles = Vec::from_iter(roles);
@@ -190,7 +195,8 @@ impl Draw<'_> {
         // A role counts twice, because its machine does what no other one does.
         let mut all = Vec::from_iter(roles.iter().chain(&roles).cloned().map(Aim::Fixed));
         all.extend([Aim::Any, Aim::Fixed(generators::member(self.rng, scenario))]);
-        if tables.iter().any(|table| table.len() > 1) {
+        let is_wide = CRASHES.contains(&kind.name()) || self.rng.chance(0.15);
+        if is_wide && tables.iter().any(|table| table.len() > 1) {
             all.extend([Aim::Majority, Aim::Table]);
         }
         self.rng.shuffle(&mut all);

@@ -1,7 +1,8 @@
 //! The schedules for real programs, and their findings.
 //!
 //! Such a run costs seconds, so its scenario is short. A schedule therefore has few kinds of faults, each several times
-//! and no longer than the act allows. Without Kubernetes, [`campaign`] also chooses their targets and their rhythm.
+//! and no longer than the act allows. For machines, roles and declared faults, [`campaign`] also chooses their
+//! targets and their rhythm.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use harness_env::Rng;
 use harness_env::rng::derive;
 use harness_scenario::outcome::Goal;
-use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, Settings, SystemKind};
+use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, Settings};
 
 use super::campaign;
 use super::generators::{self, Generator, SECONDS_MAX, fault, member};
@@ -95,9 +96,11 @@ fn with_points(scenario: &Scenario) -> Vec<&str> {
 /// Draws the schedule of a seed.
 fn draw(scenario: &Scenario, settings: &Settings, seed: u64) -> Schedule {
     let mut rng = Rng::from_key(derive(seed, "hunt of real programs"));
-    let (mut all, is_standalone) =
-        (generators::of(scenario), scenario.world == SystemKind::STANDALONE);
-    all.extend(OF_DISKS.iter().chain(is_standalone.then_some(&SPLIT)));
+    let (mut all, commands) = (generators::of(scenario), &scenario.commands);
+    // Bursts found none of the known bugs of etcd sooner, and each of their runs costs more.
+    let is_campaign =
+        !scenario.has_etcd() || !commands.roles.is_empty() || !commands.faults.is_empty();
+    all.extend(OF_DISKS.iter().chain(is_campaign.then_some(&SPLIT)));
     if scenario.cluster.etcd_members as usize + scenario.commands.machines.len() == 1 {
         all.retain(|it| !BETWEEN_MACHINES.contains(&it.name));
     }
@@ -106,7 +109,7 @@ fn draw(scenario: &Scenario, settings: &Settings, seed: u64) -> Schedule {
         (!with_points(scenario).is_empty(), &TRAP_ON_MACHINE),
     ];
     let traps = traps.into_iter().filter(|(is_possible, _)| *is_possible).map(|(_, it)| it);
-    let mut schedule = if is_standalone {
+    let mut schedule = if is_campaign {
         all.extend(traps);
         campaign::draw(&all, (scenario, settings), seed, &mut rng)
     } else {

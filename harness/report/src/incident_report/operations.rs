@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use harness_scenario::outcome::Event;
 use harness_scenario::outcome::history::{Ending, History, Operation};
+use harness_scenario::outcome::{ComponentState, Event, StateChange};
 use harness_scenario::{ActionKind, FaultAction};
 use serde::Serialize;
 
@@ -177,6 +177,22 @@ impl Clock<'_> {
     fn end_of(&self, event: &Event) -> f64 {
         let (scenario, outcome) = (self.report.scenario, self.report.outcome);
         let last = outcome.acts.last().map_or(event.at, |act| act.end).max(event.at);
+        // The simulator has the length of these two only in the states of machines and processes.
+        let states = [
+            ("step.power-off", ComponentState::PoweredOff),
+            ("step.pause", ComponentState::Paused),
+        ];
+        if let Some((_, state)) = states.into_iter().find(|it| it.0 == event.kind) {
+            let later = outcome.state_changes.iter().filter(|it| it.at >= event.at);
+            let end = |change: &StateChange| {
+                let is_own = |it: &&StateChange| {
+                    (&it.machine, &it.process) == (&change.machine, &change.process)
+                };
+                later.clone().filter(is_own).find(|it| it.state != state).map_or(last, |it| it.at)
+            };
+            let changes = later.clone().filter(|it| it.at == event.at && it.state == state);
+            return changes.map(end).fold(event.at, f64::max);
+        }
         let own = outcome.faults.iter().filter(|it| it.start == event.at && it.step == event.text);
         // The simulator has no record of a command.
         let of_command = || {

@@ -65,7 +65,13 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
         };
         let kinds = match kinds.is_empty() {
             true => "none: the seed fails without injections".to_owned(),
-            false => kinds.join(" + "),
+            false => {
+                let count = |same: &[&str]| match same.len() {
+                    1 => same[0].to_owned(),
+                    count => format!("{count} × {}", same[0]),
+                };
+                Vec::from_iter(kinds.chunk_by(|a, b| a == b).map(count)).join(" + ")
+            }
         };
         table.row([all.len().to_string(), how, kinds]);
     }
