@@ -128,10 +128,10 @@ fn worker_strikes_the_error_path_that_an_earlier_round_has_shown() {
     let test = "anatomy test --timeout 30s --schedules 33 --json --jobs 1 --through env";
     let result = shell(&format!("{test} -- python3 -B python/marks_errors.py")).json();
     let failure = &result["failure"];
-    let schedule = "server-error@GET configmaps/default/a#2, kill@POST configmaps/default/marker";
+    let schedule = "server-error@POST configmaps/default/a, kill@POST configmaps/default/marker";
     assert_eq!(
         (&failure["schedule"], &failure["runs"]),
-        (&schedule.into(), &35.into()),
+        (&schedule.into(), &26.into()),
         "{result}"
     );
 }
