@@ -139,10 +139,12 @@ impl Kubernetes {
         // No controller replaces a single pod, and a Job counts a lost one as a failure.
         let has_tasks =
             objects().any(|it| ["Job", "CronJob", "Pod"].iter().any(|kind| it["kind"] == *kind));
-        // Two of these programs are right only with an election.
-        test.settings
-            .faults
-            .retain(|it| *it != Fault::SecondReplica && !(has_tasks && it.changes_objects()));
+        // Two of these programs are right only with an election. A restart with an old cache is a known bug of
+        // client-go (kubernetes#59848), which would be the first finding of every test.
+        let is_known = |it: &Fault| matches!(it, Fault::SecondReplica | Fault::StaleCache);
+        test.settings.faults.retain(|it| !(is_known(it) || has_tasks && it.changes_objects()));
+        // The controllers repeat what fails, so their remaining bugs are races between their caches.
+        test.settings.favours_late_watches = true;
         set_parts(&mut test, parts);
         Ok(test)
     }

@@ -9,6 +9,7 @@ mod examples;
 mod files;
 mod harm;
 mod hosts;
+mod kubernetes;
 mod laws;
 mod manifests;
 mod manual;
@@ -27,6 +28,7 @@ mod test_command;
 mod test_containers;
 mod test_findings;
 mod test_images;
+mod test_in_ci;
 mod test_saved_images;
 mod workers;
 

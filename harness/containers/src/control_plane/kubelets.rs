@@ -11,6 +11,7 @@ use harness_env::Env;
 use harness_http::Limits;
 use http::{Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
+use mini_apiserver::kubelet::server;
 use mini_apiserver::rest_client::accessors::{items, text, uid};
 use mini_apiserver::tls::{self, Acceptor};
 use serde_json::Value;
@@ -47,9 +48,12 @@ async fn forward(
     let pod = front.get(&format!("/api/v1/namespaces/{namespace}/pods/{name}")).await?;
     let pod: Value = serde_json::from_slice(&pod)?;
     head.uri = translate(&head.uri, &pod).parse()?;
-    let node: SocketAddr =
-        head.headers.get(http::header::HOST).ok_or("the call names no node")?.to_str()?.parse()?;
-    let stream = match env.connect(node).await {
+    // For a stream, the header `Host` is still that of the apiserver's client.
+    let node = front.get(&format!("/api/v1/nodes/{}", text(&pod, "/spec/nodeName"))).await?;
+    let node: Value = serde_json::from_slice(&node)?;
+    let address = items(&node, "/status/addresses").iter().find(|it| it["type"] == "InternalIP");
+    let ip = text(address.ok_or("the node of the pod has no address")?, "/address").parse()?;
+    let stream = match env.connect(SocketAddr::new(ip, server::PORT)).await {
         // The kubelet of a node without programs has no server, and its containers write nothing.
         Err(_) if head.uri.path() == "/log" => return Ok(Response::new(full(""))),
         stream => stream.map_err(|error| {

@@ -70,6 +70,7 @@ pub(crate) fn test<C: Subject>(case: C, faults: Vec<Fault>) -> Test<C> {
         files: Vec::new(),
         shows_state: false,
         is_patient: false,
+        favours_late_watches: false,
     };
     Test { case, settings, schedules: None }
 }

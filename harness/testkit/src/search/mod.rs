@@ -185,6 +185,8 @@ pub struct Settings {
     pub shows_state: bool,
     /// Whether a failing run goes on, to look for a late repair. That costs more than the run.
     pub is_patient: bool,
+    /// Whether every second schedule is a late watch, as long as there are any.
+    pub favours_late_watches: bool,
 }
 
 /// The result of a run.

@@ -154,6 +154,15 @@ pub(crate) fn single_faults(history: &[Entry], offers: &[Vec<Fault>]) -> Vec<Inj
     all.map(|(index, fault)| Injection { fault, moment: history[index].moment.clone() }).collect()
 }
 
+/// Gives every second place to a fault that delays events. Both kinds keep their order.
+pub(crate) fn alternate_with_late_watches(all: Vec<Injection>) -> Vec<Injection> {
+    let (late, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| it.fault.delays_events());
+    let (mut all, mut others) = (Vec::new(), others.into_iter());
+    late.into_iter().for_each(|it| all.extend([it].into_iter().chain(others.next())));
+    all.extend(others);
+    all
+}
+
 /// Draws up to `count` different pairs of faults at different moments.
 pub(crate) fn pairs(all: &[Injection], rng: &mut Rng, count: usize) -> Vec<Schedule> {
     let mut at_moment = BTreeMap::<_, usize>::new();
@@ -214,6 +223,16 @@ mod tests {
         let all = injections(&["pods/d/p"; 50], Fault::ALL);
         let early: BTreeSet<_> = all[..100].iter().map(|it| it.fault).collect();
         assert_eq!(early.len(), Fault::ALL.len());
+    }
+
+    #[test]
+    fn late_watches_take_every_second_place_while_they_last() {
+        let given =
+            "kill@PUT a, kill@PUT b, kill@PUT c, delayed-watch@ADDED a, lagging-watch@ADDED b";
+        let all = alternate_with_late_watches(given.parse::<Schedule>().expect("a schedule").0);
+        let expected =
+            "delayed-watch@ADDED a, kill@PUT a, lagging-watch@ADDED b, kill@PUT b, kill@PUT c";
+        assert_eq!(Schedule(all).to_string(), expected);
     }
 
     #[test]

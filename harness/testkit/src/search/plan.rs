@@ -87,7 +87,10 @@ impl<'a, C: Subject> Plan<'a, C> {
         for faults in &mut offers {
             faults.retain(|it| settings.faults.contains(it) && case.allows(*it));
         }
-        let all = order::single_faults(&good.history, &offers);
+        let mut all = order::single_faults(&good.history, &offers);
+        if settings.favours_late_watches {
+            all = order::alternate_with_late_watches(all);
+        }
         let mut schedules: Vec<_> =
             all.iter().take(budget).map(|it| Schedule(vec![it.clone()])).collect();
         let rest = budget - schedules.len();

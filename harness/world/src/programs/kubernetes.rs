@@ -43,21 +43,13 @@ fn find_obstacle(scenario: &Scenario, settings: &Settings) -> Option<String> {
     if release != RELEASE {
         return Some(format!("it is one of Kubernetes {release}, and has to be one of {RELEASE}"));
     }
-    let mut keys = Vec::from_iter(scenario.platform.control_plane.keys());
-    for step in scenario.acts.iter().flat_map(|act| &act.steps) {
-        match &step.action {
-            Action::Change(ChangeAction::ConfigureControlPlane(changed)) => {
-                keys.extend(changed.keys())
-            }
-            Action::Change(
-                ChangeAction::UpgradeMasters(Some(to), _) | ChangeAction::UpgradeNodes(Some(to), _),
-            ) if to != RELEASE => {
-                return Some(format!("a step installs Kubernetes {to}"));
-            }
-            _ => {}
-        }
-    }
-    if let Some(key) = keys.into_iter().find(|key| !KEYS.contains(&key.as_str())) {
+    let changed =
+        scenario.acts.iter().flat_map(|act| &act.steps).filter_map(|step| match &step.action {
+            Action::Change(ChangeAction::ConfigureControlPlane(keys)) => Some(keys),
+            _ => None,
+        });
+    let mut keys = changed.chain([&scenario.platform.control_plane]).flat_map(|it| it.keys());
+    if let Some(key) = keys.find(|key| !KEYS.contains(&key.as_str())) {
         return Some(format!(
             "the key `{key}` of [control-plane] models the inside of the simulated apiserver"
         ));
