@@ -282,6 +282,7 @@ impl<'i> Checker<'i> {
         let examples = ["journeys", "services"].into_iter();
         let examples = examples.filter_map(|it| self.bound.get(it)?.as_object()?.values().next());
         let examples = examples.chain([&self.bound["machines"][0], &self.bound["etcd"]]);
+        let examples = examples.chain(self.bound.get("containers").map(|all| &all[0]));
         let own = examples.filter_map(Value::as_object).flat_map(|it| it.keys());
         let known: BTreeSet<&String> = own.chain(of_objects.iter().map(|it| &it.name)).collect();
         let is_open = |name: &String| {

@@ -232,7 +232,8 @@ fn overview_describes_the_outage_in_five_sentences_and_four_figures() {
         "From 15:13, every journey through the mesh failed.",
     ];
     assert_eq!(overview.sentences, sentences);
-    assert_eq!(overview.story.len(), 6);
+    // The sample has no recorded states, so its story has the two losses and the prevention.
+    assert_eq!(overview.story.len(), 3);
     assert!(overview.story[0].1.starts_with("From 14:10:00 to 15:31:00, for 1 h 21 min, 4,859 of"));
     let figures: Vec<&str> = overview.figures.iter().map(|(_, value)| value.as_str()).collect();
     assert_eq!(figures[..3], ["1 h 21 min", "1 min 5 s", "1 h 21 min"]);
