@@ -40,7 +40,7 @@ mod go;
 mod kernel;
 mod kernel_settings;
 mod launch;
-mod locks;
+mod libraries;
 mod loopback;
 mod output;
 mod points;

@@ -18,7 +18,7 @@ use rustix::process::{
 
 use crate::go::{Counter, Sites};
 use crate::kernel::PointEntry;
-use crate::locks;
+use crate::libraries;
 use crate::task::{fields, read, ticks};
 use crate::vdso::Patch;
 
@@ -112,11 +112,11 @@ impl Process {
         File::options().read(true).write(true).open(format!("/proc/{}/mem", self.pid))
     }
 
-    /// Lets a program count its [locks](crate::locks), when it first sets its thread pointer.
-    pub fn count_locks(&mut self) -> Option<()> {
+    /// Redirects functions of its [libraries], when it first sets its thread pointer.
+    pub fn redirect_libraries(&mut self) -> Option<()> {
         let stub =
             self.image.words.filter(|_| !std::mem::replace(&mut self.image.is_loaded, true))?;
-        let changes = locks::redirect(self.pid, &self.file("maps"), stub);
+        let changes = libraries::redirect(self.pid, &self.file("maps"), stub);
         changes.into_iter().try_for_each(|(address, word)| self.write_words(address, [word])).ok()
     }
 

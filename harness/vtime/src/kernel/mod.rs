@@ -30,7 +30,7 @@ pub(crate) use spawn::{Namespaces, Plan, Spawned, Stage, listen, reap, socket_be
 use stops::forget_stops;
 pub(crate) use stops::{await_stop, watch_stops};
 pub(crate) use stub::{
-    LOCK_ENTRIES, LOCK_ENTRY_SIZE, LOCKS_PER_CALL, STUB_ENTRIES, STUB_ENTRY_SIZE, TICK, stub,
+    LIBRARY_ENTRIES, LIBRARY_ENTRY_SIZE, LOCKS_PER_CALL, STUB_ENTRIES, STUB_ENTRY_SIZE, TICK, stub,
 };
 pub use terminal::open_terminal;
 pub(crate) use terminal::resize_terminal;

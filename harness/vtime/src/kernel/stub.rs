@@ -2,7 +2,7 @@
 //!
 //! It begins with four words that the scheduler stores: the monotonic time and the wall time in nanoseconds, whether
 //! each reading has to be a system call, and the address of a counter of the readings. Entries follow, one jump for
-//! each function. It ends with entries that count the calls of [locking functions](crate::locks).
+//! each function. It ends with the entries for functions of [libraries](crate::libraries).
 
 /// Each reading with this number is a call, so that the scheduler sees a loop that only reads the clock.
 pub(crate) const TICK: u32 = 1024;
@@ -18,10 +18,10 @@ pub(crate) const STUB_ENTRIES: [&str; 5] = [
 pub(crate) const STUB_ENTRY_SIZE: usize = 8;
 /// Each lock with this number is a call.
 pub(crate) const LOCKS_PER_CALL: u32 = 16_384;
-/// The place of the first entry for a lock. Each has the address of its function, and then its code.
-pub(crate) const LOCK_ENTRIES: u64 = 440;
-pub(crate) const LOCK_ENTRY_SIZE: u64 = 24;
-const SIZE: usize = 512;
+/// The place of the first entry for a library. Each has the address of the real function, and then its code.
+pub(crate) const LIBRARY_ENTRIES: u64 = 440;
+pub(crate) const LIBRARY_ENTRY_SIZE: u64 = 24;
+const SIZE: usize = 552;
 
 #[cfg(target_arch = "x86_64")]
 std::arch::global_asm!(
@@ -81,6 +81,11 @@ std::arch::global_asm!(
     ".rept 3",
     "2: .quad 0; mov 2b(%rip), %rsi; jmp .Lvtime_lock; .org 2b + {lock_entry}",
     ".endr",
+    // `std::random_device` calls `getrandom` for four bytes, until no signal interrupts that.
+    ".quad 0",
+    "push %rax",
+    "2: mov %rsp, %rdi; mov $4, %esi; xor %edx, %edx; mov $318, %eax; syscall; cmp $-4, %eax; je 2b",
+    "pop %rax; ret",
     // Fails to assemble if the code is longer.
     ".org harness_vtime_stub + {size}",
     ".popsection",
@@ -88,8 +93,8 @@ std::arch::global_asm!(
     mask = const TICK - 1,
     lock_mask = const LOCKS_PER_CALL - 1,
     locks = const crate::calls::Call::locks as i32,
-    lock_entries = const LOCK_ENTRIES,
-    lock_entry = const LOCK_ENTRY_SIZE,
+    lock_entries = const LIBRARY_ENTRIES,
+    lock_entry = const LIBRARY_ENTRY_SIZE,
     tick = const crate::calls::Call::tick as i32,
     options(att_syntax),
 );

@@ -11,7 +11,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use harness_env::Lock;
-use rustix::fs::{AtFlags, OFlags, Stat};
+use rustix::fs::{AtFlags, Mode, OFlags, Stat};
 use rustix::io::Errno;
 use rustix::time::{ClockId, clock_gettime};
 
@@ -188,14 +188,20 @@ impl Scheduler {
         if path.as_os_str().is_empty() {
             return process.descriptor(folder).ok().filter(|_| flags & libc::AT_EMPTY_PATH != 0);
         }
-        // These links would lead to our own process.
-        let path = task.absolute(folder, &path).filter(|it| {
-            !["/proc/self", "/proc/thread-self"].iter().any(|own| it.starts_with(own))
-        })?;
-        task.open_path(
-            &path,
-            if flags & libc::AT_SYMLINK_NOFOLLOW == 0 { OFlags::empty() } else { OFlags::NOFOLLOW },
-        )
+        let path = task.absolute(folder, &path)?;
+        let flags =
+            if flags & libc::AT_SYMLINK_NOFOLLOW == 0 { OFlags::empty() } else { OFlags::NOFOLLOW };
+        let own = [("/proc/self", self.threads[index].pid), ("/proc/thread-self", task.tid)];
+        // These links would lead to our own process, and those behind `root` and `cwd` to our own files.
+        match own.into_iter().find_map(|(link, id)| Some((path.strip_prefix(link).ok()?, id))) {
+            None => task.open_path(&path, flags),
+            Some((rest, id)) => {
+                let depth = if rest.starts_with("fd") { 2 } else { 1 };
+                (1..=depth).contains(&rest.iter().count()).then_some(())?;
+                let path = PathBuf::from(format!("/proc/{id}")).join(rest);
+                rustix::fs::open(path, flags | OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok()
+            }
+        }
     }
 
     /// Replaces the times at some places of a structure, of which the first is that of the last modification, and the

@@ -190,7 +190,7 @@ impl Scheduler {
             Call::getgroups => self.list_groups(index, first as i32, second)?,
             Call::arch_prctl => {
                 let pid = self.threads[index].pid;
-                self.processes.get_mut(&pid).and_then(Process::count_locks);
+                self.processes.get_mut(&pid).and_then(Process::redirect_libraries);
                 CONTINUE
             }
             Call::getrusage

@@ -231,8 +231,12 @@ impl Scheduler {
     pub fn settle(&mut self) -> Result<Option<Duration>, Error> {
         self.run_threads().inspect_err(|_| self.halt())?;
         self.observe_changes();
+        Ok(self.next_deadline())
+    }
+
+    fn next_deadline(&self) -> Option<Duration> {
         let timers = self.timers.values().filter_map(|timer| timer.due);
-        Ok(self.threads.iter().filter_map(Thread::deadline).chain(timers).min())
+        self.threads.iter().filter_map(Thread::deadline).chain(timers).min()
     }
 
     /// Moves the deadlines that were given as times of the wall clock, after that has jumped.

@@ -22,6 +22,8 @@ pub(super) const ATTEMPT: u32 = 8;
 pub(super) const EXPIRED: u32 = 200;
 /// What a write takes away: a thread that has results does not only poll.
 const RELIEF: u32 = 100;
+/// The writes to pipes and sockets at one moment after which a thread can be in an endless exchange with another.
+const WRITES_MAX: u32 = 20_000;
 
 /// The strain at one moment from which a thread sleeps, and that which it may add between two sleeps.
 const LIMIT: u32 = 100_000;
@@ -40,6 +42,7 @@ pub(super) struct Strain {
     until: Duration,
     amount: u32,
     sleeps: u32,
+    writes: u32,
 }
 
 impl Strain {
@@ -47,11 +50,22 @@ impl Strain {
         self.amount = self.amount.saturating_sub(RELIEF);
     }
 
+    /// Counts a write to a pipe or a socket. Returns whether it is one of so many that it adds to the strain.
+    pub fn is_flooding(&mut self, now: Duration) -> bool {
+        self.renew(now);
+        self.writes = self.writes.saturating_add(1);
+        self.writes > WRITES_MAX
+    }
+
+    fn renew(&mut self, now: Duration) {
+        if now > self.until {
+            *self = Strain { until: now, ..Strain::default() };
+        }
+    }
+
     /// Returns `Some(None)` if the other threads get their turn, and `Some` with its end for a sleep.
     fn add(&mut self, amount: u32, now: Duration) -> Option<Option<Duration>> {
-        if now > self.until {
-            *self = Strain { until: now, amount: 0, sleeps: 0 };
-        }
+        self.renew(now);
         let before = self.amount;
         self.amount += amount;
         if self.amount < LIMIT {
@@ -62,6 +76,7 @@ impl Strain {
             until: end + LATENESS,
             amount: LIMIT - BETWEEN_SLEEPS,
             sleeps: self.sleeps.saturating_add(1),
+            writes: self.writes,
         };
         Some(Some(end))
     }

@@ -15,7 +15,7 @@ use super::Scheduler;
 use super::descriptors::{Descriptors, poll_now};
 use super::dispatch::{CONTINUE, Effect};
 use super::sockets::Direction;
-use super::spins::PEEK;
+use super::spins::{ATTEMPT, PEEK};
 use super::thread::Wait;
 use crate::calls::Call;
 use crate::kernel::Reply;
@@ -98,14 +98,25 @@ impl Scheduler {
         Ok(if blocks { Effect::Park(Wait::Descriptors(wait), deadline) } else { CONTINUE })
     }
 
+    /// Returns the effect of a write that does not block. A flood of them lets time pass, if something can wait for that.
+    fn count_write(&mut self, index: usize, kind: FileType) -> Effect {
+        let is_flood = matches!(kind, FileType::Fifo | FileType::Socket)
+            && self.threads[index].strain.is_flooding(self.clock.elapsed);
+        if is_flood && (kind == FileType::Socket || self.next_deadline().is_some()) {
+            return Effect::Poll(ATTEMPT, Reply::Continue);
+        }
+        self.threads[index].strain.relieve();
+        CONTINUE
+    }
+
     fn send(&mut self, index: usize, call: Call, arguments: [u64; 6]) -> Result<Effect, Errno> {
         let (number, thread) = (arguments[0] as i32, &mut self.threads[index]);
         let mut written = std::mem::take(&mut thread.written);
-        thread.strain.relieve();
-        let process = self.process(index);
-        let Ok(copy) = process.descriptor(number) else { return Ok(CONTINUE) };
+        let Ok(copy) = self.process(index).descriptor(number) else { return Ok(CONTINUE) };
         let status = fstat(&copy)?;
         let kind = FileType::from_raw_mode(status.st_mode);
+        let passes = self.count_write(index, kind);
+        let process = self.process(index);
         if kind == FileType::RegularFile {
             self.note_write(&status);
             drop(copy);
@@ -119,7 +130,7 @@ impl Scheduler {
         let mode = fcntl_getfl(&copy)?;
         let is_refused = matches!(call, Call::sendto | Call::sendmsg) && kind != FileType::Socket;
         if mode.contains(OFlags::NONBLOCK) || flags & libc::MSG_DONTWAIT != 0 || is_refused {
-            return Ok(CONTINUE);
+            return Ok(passes);
         }
         let ready = events(&copy, PollFlags::OUT);
         let Ok((source, is_plain)) = source(process, call, arguments) else { return Ok(CONTINUE) };
@@ -132,7 +143,7 @@ impl Scheduler {
         let is_stream = matches!(kind, FileType::Fifo | FileType::Socket);
         let fits = ready.contains(PollFlags::OUT) && (size <= SMALL || !is_stream);
         if written == 0 && (fits || size == 0 || ready.intersects(FAILED)) {
-            return Ok(CONTINUE);
+            return Ok(passes);
         }
         let deadline = self.after(self.time_limit(status.st_ino, Direction::Send));
         if !is_stream || !is_plain || flags & libc::MSG_OOB != 0 {

@@ -47,7 +47,7 @@ fn seed_decides_the_order_of_threads_that_block_in_the_kernel() {
 
 #[test]
 fn each_kind_of_spin_ends_after_a_count() {
-    assert_eq!(repeated(|| program("spins")).len(), 9);
+    assert_eq!(repeated(|| program("spins")).len(), 10);
 }
 
 #[test]
@@ -74,6 +74,17 @@ fn usage_and_the_state_of_the_machine_follow_the_virtual_clock() {
         let lines = repeated(|| program("inputs"));
         assert_eq!(lines.last().unwrap(), "100 CPU 1010 ms, up 100100 s, core 0 of 1");
     }
+}
+
+#[test]
+fn random_device_of_cpp_follows_the_seed() {
+    if !test_support::requires("c++") {
+        return;
+    }
+    let (text, path) = (source("random.cc"), concat!(env!("CARGO_TARGET_TMPDIR"), "/random"));
+    let arguments = ["-Wall", "-Wextra", "-Werror", &text, "-o", path];
+    assert!(Command::new("c++").args(arguments).status().unwrap().success());
+    assert_ne!(repeated(|| launch(&[path])), with_seed(launch(&[path]), 2).0);
 }
 
 #[test]

@@ -164,6 +164,12 @@ static void spins(void) {
     while (!is_done) poll(NULL, 0, 0);
     printf("poll %ld\n", milliseconds());
 
+    is_done = 0;
+    pipe(fds[0]);
+    pthread_create(threads, NULL, finisher, NULL);
+    while (!is_done) write(fds[0][1], "x", 1), read(fds[0][0], block, 1);
+    printf("exchange %ld\n", milliseconds());
+
     if (!fork()) usleep(2000), _exit(0);
     while (!waitpid(-1, NULL, WNOHANG)) {}
     printf("child %ld\n", milliseconds());
@@ -195,6 +201,9 @@ static void inputs(void) {
     sleep(100);
     for (unsigned n = 0; n < sizeof paths / sizeof *paths; n++)
         write(1, block, read(open(paths[n], O_RDONLY), block, sizeof block));
+    struct stat link;
+    lstat("/proc/self/exe", &link), printf("%ld.%ld\n", link.st_mtime, link.st_mtim.tv_nsec);
+    stat("/proc/thread-self/fd/1", &link), printf("%ld.%ld\n", link.st_mtime, link.st_mtim.tv_nsec);
     struct rusage usage;
     struct tms used;
     struct sysinfo machine;

@@ -1,7 +1,8 @@
-//! Lets a program count its calls of the C library's locks, so that the scheduler sees a loop that only takes locks.
+//! Redirects some functions of a program's shared libraries: the locks of the C library, which are counted so that the
+//! scheduler sees a loop that only takes locks, and `std::random_device`, which would ask the processor.
 //!
 //! The loader sets the thread pointer after it has mapped the libraries, and before it resolves their symbols. At that
-//! call we change the symbols, in memory only, to entries of the vDSO's stub, which go on to the real functions.
+//! call we change the symbols, in memory only, to entries of the vDSO's stub.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -11,13 +12,17 @@ use object::read::elf::{ElfFile64, SectionHeader};
 use object::{LittleEndian, Object, ObjectSymbol};
 
 use crate::go::{Version, version};
-use crate::kernel::{LOCK_ENTRIES, LOCK_ENTRY_SIZE};
+use crate::kernel::{LIBRARY_ENTRIES, LIBRARY_ENTRY_SIZE};
 
 /// The functions in the order of their entries.
-const FUNCTIONS: [&str; 3] =
-    ["pthread_mutex_lock", "pthread_mutex_trylock", "pthread_rwlock_rdlock"];
-/// The beginnings of the names of the libraries that can have them. Before glibc 2.34, the first one counts.
-const LIBRARIES: [&str; 4] = ["libpthread", "libc.so", "libc-", "ld-musl"];
+const FUNCTIONS: [&str; 4] = [
+    "pthread_mutex_lock",
+    "pthread_mutex_trylock",
+    "pthread_rwlock_rdlock",
+    "_ZNSt13random_device9_M_getvalEv",
+];
+/// The beginnings of the names of the libraries. In each list, the first one that has such a function counts.
+const LIBRARIES: [&[&str]; 2] = [&["libpthread", "libc.so", "libc-", "ld-musl"], &["libstdc++.so"]];
 /// The size of an `Elf64_Sym`, and the place of its value.
 const SYMBOL_SIZE: u64 = 24;
 const VALUE_PLACE: u64 = 8;
@@ -43,15 +48,17 @@ pub(crate) fn redirect(pid: i32, maps: &str, stub: u64) -> Vec<(u64, u64)> {
             .clone();
         (!symbols.is_empty()).then_some((base, symbols))
     };
-    let (base, symbols) = LIBRARIES.into_iter().find_map(library).unwrap_or_default();
-    let changes = |(number, value, code): Symbol| {
-        let entry = stub + LOCK_ENTRIES + number * LOCK_ENTRY_SIZE;
-        [
-            (entry, base.wrapping_add(code)),
-            (base.wrapping_add(value), (entry + 8).wrapping_sub(base)),
-        ]
-    };
-    symbols.into_iter().flat_map(changes).collect()
+    let mut words = Vec::new();
+    for (base, symbols) in
+        LIBRARIES.iter().filter_map(|names| names.iter().find_map(|it| library(it)))
+    {
+        for (number, value, code) in symbols {
+            let entry = stub + LIBRARY_ENTRIES + number * LIBRARY_ENTRY_SIZE;
+            words.push((entry, base.wrapping_add(code)));
+            words.push((base.wrapping_add(value), (entry + 8).wrapping_sub(base)));
+        }
+    }
+    words
 }
 
 fn search(path: &str) -> Option<Vec<Symbol>> {
