@@ -51,7 +51,9 @@ def main() -> None:
         sys.exit("a run has written no object")
     for place in sorted(ours.keys() | real.keys()):
         if ours.get(place) != real.get(place):
-            own, theirs = (", ".join(side.get(place, ["nothing"])) for side in (ours, real))
+            own, theirs = (
+                ", ".join(side.get(place, ["nothing"])) for side in (ours, real)
+            )
             print(f"{place}: ours {own}, real {theirs}")
 
 
