@@ -28,6 +28,8 @@ const LOCK_COMMANDS: [i32; 6] = [
 ];
 /// The requests of `ioctl` that `netdevice(7)` lists, without their last four bits.
 const DEVICE_REQUESTS: [u64; 3] = [0x8910, 0x8920, 0x8930];
+/// `TIOCSWINSZ`, after which a terminal sends `SIGWINCH`.
+pub(crate) const RESIZE: u64 = 0x5414;
 
 /// What a program has that makes further calls matter.
 #[derive(Clone, Copy)]
@@ -202,7 +204,10 @@ impl Call {
             Call::socket => [libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK]
                 .map(|it| vec![int(0, Eq, it as u64)])
                 .into(),
-            Call::ioctl => DEVICE_REQUESTS.map(|it| vec![int(1, MaskedEq(0xffff_fff0), it)]).into(),
+            Call::ioctl => {
+                let devices = DEVICE_REQUESTS.map(|it| vec![int(1, MaskedEq(0xffff_fff0), it)]);
+                devices.into_iter().chain([vec![int(1, Eq, RESIZE)]]).collect()
+            }
             _ => Vec::new(),
         };
         Some(rules.into_iter().map(|all| SeccompRule::new(all).expect("a condition")).collect())

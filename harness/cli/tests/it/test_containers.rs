@@ -140,7 +140,7 @@ fn terminal_of_exec_has_the_size_and_the_signals_of_its_client() {
     if !test_support::requires("kubectl") {
         return;
     }
-    let inner = "trap \"stty size\" WINCH; trap \"echo interrupted; exit\" INT; stty size; \
+    let inner = "trap \"stty size\" WINCH; trap \"echo interrupted; exit 0\" INT; stty size; \
                  while :; do sleep 60 & wait; done";
     let client = format!(
         "import os, pty, sys, termios, time
@@ -201,7 +201,7 @@ fn volumes_belong_to_the_group_of_their_pod() {
     ]);
     let mounts = ["empty", "claim", "node", "fields"]
         .map(|it| json!({ "name": it, "mountPath": format!("/{it}") }));
-    let text = "touch /empty/new /tmp/new; cd /; echo $(stat -L -c %g:%a empty empty/new claim node fields/name tmp/new)";
+    let text = "touch /empty/new /dev/shm/new; cd /; echo $(stat -L -c %g:%a empty empty/new claim node fields/name dev/shm/new)";
     let spec = json!({
         "securityContext": { "fsGroup": 2000 }, "volumes": volumes,
         "containers": [script(text, json!({ "volumeMounts": mounts }))],

@@ -8,7 +8,7 @@ use rustix::io::Errno;
 use super::Scheduler;
 use super::spins::{ATTEMPT, EXPIRED, LOCKS, READINGS};
 use super::thread::{State, Wait};
-use crate::calls::{Call, NOT_READING};
+use crate::calls::{Call, NOT_READING, RESIZE};
 use crate::clock::has_timers;
 use crate::error::Error;
 use crate::kernel::{Notification, Reply};
@@ -187,6 +187,10 @@ impl Scheduler {
             Call::open | Call::openat => self.open_to_write(index, call, arguments)?,
             Call::chown | Call::fchown | Call::lchown => self.change_owner(index, [second, third]),
             Call::fchownat => self.change_owner(index, [third, fourth]),
+            Call::ioctl if second as u32 == RESIZE as u32 => {
+                self.note_signal();
+                CONTINUE
+            }
             Call::getgroups => self.list_groups(index, first as i32, second)?,
             Call::arch_prctl => {
                 let pid = self.threads[index].pid;
