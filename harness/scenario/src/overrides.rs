@@ -86,7 +86,7 @@ impl Settings {
         // As a switch, it is no condition of the incident that an analysis could vary.
         if name == "race" && scenario.race().is_some() {
             if !["chance", "directed"].contains(&value) {
-                let help = suggest::allowed(value, ["chance", "directed"].into_iter());
+                let help = suggest::allowed(value, ["chance", "directed"]);
                 return Err(wrong(format!("`race` has no level `{value}`"), help));
             }
             self.replace_text(name, (value == "directed").then(|| value.to_owned()));

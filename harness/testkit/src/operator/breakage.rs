@@ -30,7 +30,7 @@ fn violation(check: &str, title: String, found: Vec<(&str, String)>) -> Option<V
     let (keys, details): (Vec<_>, Vec<_>) = found.into_iter().unzip();
     let about = checks::about(check, title, details, keys.iter().map(|key| (*key, None)));
     let remedies = vec![Remedy::SkipCheck(check.into())];
-    (!keys.is_empty()).then(|| Violation { remedies, basis: Basis::Object, ..about })
+    (!keys.is_empty()).then_some(Violation { remedies, basis: Basis::Object, ..about })
 }
 
 /// Returns the containers of one list of a pod that have no program.

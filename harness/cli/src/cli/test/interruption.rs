@@ -29,7 +29,6 @@ pub struct Progress {
 
 /// Starts the watcher. After a signal it passes the findings and the signal's name to `report`, and ends the process.
 /// The runs that are under way do not count, because Ctrl-C may have reached their programs too.
-#[expect(clippy::disallowed_methods, reason = "the watcher does not influence a run")]
 pub fn watch(
     report: impl FnOnce(Findings, &str) + Send + 'static,
 ) -> std::io::Result<Arc<Lock<Progress>>> {
