@@ -35,8 +35,7 @@ impl Calls {
         let filled = scenario.with_settings(settings);
         let scenario = filled.as_ref().unwrap_or(scenario);
         let profiles = |name: &str| {
-            let steps = scenario.acts.iter().flat_map(|act| &act.steps);
-            let later = steps.filter_map(|step| match &step.action {
+            let later = scenario.steps().filter_map(|step| match &step.action {
                 Action::Change(ChangeAction::Configure(service, keys)) if service == name => {
                     Some(Profile::of(keys))
                 }

@@ -77,7 +77,7 @@ impl Scenario {
 
     /// Returns the versions to which steps upgrade etcd.
     pub fn etcd_upgrades(&self) -> impl Iterator<Item = &str> {
-        self.acts.iter().flat_map(|act| &act.steps).filter_map(|step| match &step.action {
+        self.steps().filter_map(|step| match &step.action {
             Action::EtcdUpgrade { version } => Some(version.as_str()),
             _ => None,
         })
@@ -169,7 +169,8 @@ fn find_folder(written: &str) -> Result<(PathBuf, Vec<PathBuf>), String> {
     Ok((files[0].parent().expect("it is in the folder").to_owned(), files))
 }
 
-fn hash(files: &[PathBuf]) -> io::Result<String> {
+/// Returns the hash of the contents of files, in hexadecimal. A program can have 100 MB, so they are read in parts.
+pub fn hash(files: &[PathBuf]) -> io::Result<String> {
     let (mut hash, mut part) = (Xxh3::new(), vec![0; 1 << 18]);
     for path in files {
         let mut file = File::open(path)?;

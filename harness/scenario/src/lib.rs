@@ -29,6 +29,8 @@ pub mod given_programs;
 pub mod known_names;
 mod library;
 #[doc(hidden)]
+pub mod lists;
+#[doc(hidden)]
 pub mod manifests;
 mod notation;
 mod object_action;

@@ -26,13 +26,7 @@ pub enum FindError {
     },
     /// The file contains a mistake.
     #[error(transparent)]
-    Wrong(Box<Error>),
-}
-
-impl From<Box<Error>> for FindError {
-    fn from(error: Box<Error>) -> Self {
-        FindError::Wrong(error)
-    }
+    Wrong(#[from] Box<Error>),
 }
 
 /// The text of a scenario with its names.

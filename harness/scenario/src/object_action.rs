@@ -4,6 +4,7 @@ use apimachinery::manifest;
 use serde_json::Value;
 
 use crate::action_kind::ActionKind as Kind;
+use crate::lists::shorten;
 use crate::notation::{Parts, text};
 
 /// The objects that a sentence names before it counts the others.
@@ -91,10 +92,7 @@ impl ObjectAction {
                 _ => {}
             }
         }
-        if changes.len() > NAMED_MAX {
-            let more = changes.split_off(NAMED_MAX - 1).len();
-            changes.push(format!("change {more} more fields"));
-        }
+        shorten(&mut changes, NAMED_MAX, |more| format!("change {more} more fields"));
         match changes.is_empty() {
             true => self.describe(),
             false => format!("{} to {}", selection.describe(), changes.join(" and ")),

@@ -198,7 +198,6 @@ impl Scenario {
     /// Whether a run reads the setting `name` only when a step becomes due. It reads versions, numbers and
     /// the factors in the targets of faults from its beginning.
     pub fn decides_only_steps(&self, name: &str) -> bool {
-        let mut steps = self.acts.iter().flat_map(|act| &act.steps);
         let placeholder = format!("{{{name}}}");
         let is_early = |step: &Step| {
             step.is_switched_by(name) && step.rule.as_ref().is_some_and(|it| it.acts_in_warm_up)
@@ -207,8 +206,8 @@ impl Scenario {
             is_early(step) || step.action.to_table().to_string().contains(&placeholder)
         };
         known_names::levels(name).is_none()
-            && steps.clone().any(|step| step.is_switched_by(name))
-            && !steps.any(names_it)
+            && self.steps().any(|step| step.is_switched_by(name))
+            && !self.steps().any(names_it)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::factor::{Factor, Number};
 use crate::manifests::Manifests;
 use crate::recorded_incident::{RecordedPhase, Reference};
 use crate::settings::{Setting, Settings};
-use crate::step::Act;
+use crate::step::{Act, Step};
 use crate::system::SystemKind;
 use crate::{built_in, known_names, placeholder, platform};
 
@@ -225,17 +225,16 @@ impl Scenario {
     #[doc(hidden)]
     pub fn has_pre_vote(&self, settings: &Settings) -> bool {
         let name = known_names::PRE_VOTE;
-        let mut steps = self.acts.iter().flat_map(|act| &act.steps);
         settings.level(name) == "on"
             && !self.parameters.contains(name)
-            && steps.all(|step| step.factor.as_deref() != Some(name))
+            && self.steps().all(|step| step.factor.as_deref() != Some(name))
     }
 
     /// Whether a target can be the holder of a Lease, at any level of its factor.
     #[doc(hidden)]
     pub fn names_lease_holder(&self) -> bool {
         let is_holder = |text: &str| text.contains(crate::target::HOLDER);
-        let mut actions = self.acts.iter().flat_map(|act| &act.steps).map(|it| it.action.clone());
+        let mut actions = self.steps().map(|it| it.action.clone());
         actions.any(|mut action| action.targets_mut().iter().any(|it| is_holder(it.text())))
             || self.factors.iter().flat_map(|it| &it.levels).any(|it| is_holder(it))
     }
@@ -264,6 +263,12 @@ impl Scenario {
         find(name).or_else(|| find(built_in::renamed_act(&self.name, name)?))
     }
 
+    /// Returns the steps of all acts.
+    #[doc(hidden)]
+    pub fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.acts.iter().flat_map(|act| &act.steps)
+    }
+
     /// Returns the hash of the file's text in hexadecimal, as results contain it.
     pub fn text(&self) -> String {
         format!("{:016x}", self.hash)
@@ -279,8 +284,7 @@ impl Scenario {
     /// Returns the names of all services: also those of sidecars, and those that only a step deploys.
     #[doc(hidden)]
     pub fn service_names(&self) -> BTreeSet<String> {
-        let steps = self.acts.iter().flat_map(|act| &act.steps);
-        let deployed = steps.filter_map(|step| step.action.service());
+        let deployed = self.steps().filter_map(|step| step.action.service());
         let sidecars = self.manifests.workloads.iter().flat_map(|it| &it.sidecars);
         let named = self.services.iter().map(|it| &it.name).chain(sidecars).map(String::as_str);
         named.chain(deployed.filter(|name| !placeholder::is_in(name))).map(str::to_owned).collect()

@@ -23,7 +23,7 @@ pub(super) fn read(
     level: &str,
 ) -> Result<(String, bool), (String, String)> {
     let Some((_, step)) = scenario.switched_step(name) else {
-        let count: usize = scenario.acts.iter().map(|act| act.steps.len()).sum();
+        let count = scenario.steps().count();
         let help = format!("its {count} steps are numbered from 1, in the order of the file");
         return Err((format!("`{}` has no `{name}`", scenario.name), help));
     };
@@ -42,8 +42,7 @@ mod tests {
         let scenario = find("monzo-2017").expect("a valid built-in scenario");
         let mut settings = scenario.defaults();
         settings.set(&scenario, "step.6=off").expect("a step");
-        let steps = scenario.acts.iter().flat_map(|act| &act.steps);
-        let omitted = steps.filter(|step| step.trigger(&settings) == StepTrigger::Never);
+        let omitted = scenario.steps().filter(|step| step.trigger(&settings) == StepTrigger::Never);
         assert_eq!(omitted.map(|step| step.switch()).collect::<Vec<_>>(), ["step.6"]);
         assert_eq!(settings.to_arguments(&scenario), " --set step.6=off");
         settings.set(&scenario, "step.6=on").expect("a step");

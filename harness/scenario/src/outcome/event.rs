@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::event_kind::{APISERVER_TIMEOUT, ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED};
 use super::step_result::{StepId, StepResult};
-use crate::{Action, ActionKind, Scenario};
+use crate::{Action, ActionKind, Scenario, Step};
 
 /// A `tracing` event of a run. `--events` writes one per line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -91,7 +91,7 @@ impl TimelineEntry {
     ) -> Option<(&'s Action, &'s StepOutcome)> {
         let step = steps.get(self.step?).filter(|step| step.error.is_none())?;
         (self.kind.strip_prefix("step.")? == step.action).then_some(())?;
-        let planned = scenario.act(&step.act)?.steps.get(step.index)?;
+        let planned = step.planned_in(scenario)?;
         Some((&planned.action, step))
     }
 
@@ -207,9 +207,15 @@ impl StepOutcome {
         ActionKind::named(&self.action).map_or(&self.action, |kind| kind.keyword())
     }
 
+    /// Returns the step as `scenario` defines it.
+    #[doc(hidden)]
+    pub fn planned_in<'s>(&self, scenario: &'s Scenario) -> Option<&'s Step> {
+        scenario.act(&self.act)?.steps.get(self.index)
+    }
+
     /// Returns the action as `scenario` defines it.
     pub fn action_in<'s>(&self, scenario: &'s Scenario) -> Option<&'s Action> {
-        Some(&scenario.act(&self.act)?.steps.get(self.index)?.action)
+        Some(&self.planned_in(scenario)?.action)
     }
 
     /// Returns the time of the decision, in seconds from the scenario's zero.

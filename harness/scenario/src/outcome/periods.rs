@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::buckets::{MINUTE, WIDTH};
+use crate::lists::shorten;
 use crate::{Calendar, describe_duration};
 
 /// The number of periods that a description lists.
@@ -69,9 +70,6 @@ pub(super) fn describe(starts: &[i64], marks: &[Mark], calendar: &Calendar) -> O
             });
         }
     }
-    if periods.len() > LISTED_MAX {
-        let more = periods.split_off(LISTED_MAX - 1).len();
-        periods.push(format!("in {more} later periods"));
-    }
+    shorten(&mut periods, LISTED_MAX, |more| format!("in {more} later periods"));
     (!periods.is_empty()).then(|| periods.join(", and "))
 }

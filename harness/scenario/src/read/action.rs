@@ -8,7 +8,7 @@ use super::declared::file_pattern;
 use super::file;
 use super::inventory::Inventory;
 use super::keys;
-use super::values::{Named, between, duration};
+use super::values::{self, Named, duration};
 use crate::error::{Problem, not_among, problem};
 use crate::platform::{ControlPlane, Keys, Profile, Schema, Webhook};
 use crate::{
@@ -152,7 +152,8 @@ fn action(kind: ActionKind, args: &Arguments) -> Result<Action, Problem> {
         Kind::UpgradeNodes => Change(ChangeAction::UpgradeNodes(release(args)?, each()?)),
         Kind::EtcdDefrag => Change(ChangeAction::EtcdDefrag),
         Kind::Surge => {
-            let rate = between(args.required("rate", &step.rate)?, "rate", 0.001, 10_000.0)?;
+            let rate =
+                values::within(args.required("rate", &step.rate)?, "rate", 0.001..=10_000.0)?;
             Change(ChangeAction::Surge {
                 journey: args.text("journey", &step.journey)?,
                 millirate: (rate * 1e3).round() as u32,

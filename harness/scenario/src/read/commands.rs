@@ -9,7 +9,7 @@ use toml::de::{DeArray, DeTable, DeValue};
 use toml::{Spanned, Table, Value};
 
 use super::file::File;
-use super::values::{between, distinct, duration, label, unique, within};
+use super::values::{distinct, duration, label, unique, within};
 use crate::commands::{self, CLIENTS, Check, Client, Command, Commands, Machine, Points};
 use crate::error::{Problem, not_among, problem};
 use crate::{SystemKind, known_names, tables};
@@ -334,7 +334,7 @@ fn points(patterns: &Patterns, pauses: &Option<Spanned<f64>>) -> Result<Points, 
         Some(pauses) if patterns.is_empty() => {
             Err(problem(pauses.span(), "`pauses` needs `points`"))
         }
-        Some(pauses) => Ok(Points { patterns, pauses: between(pauses, "pauses", 0.0, 1.0)? }),
+        Some(pauses) => Ok(Points { patterns, pauses: within(pauses, "pauses", 0.0..=1.0)? }),
         None => Ok(Points { patterns, pauses: 0.0 }),
     }
 }

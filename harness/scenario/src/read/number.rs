@@ -2,7 +2,7 @@
 
 use super::file;
 use super::limits::SERVICES_MAX;
-use super::values::{between, label, unique};
+use super::values::{label, unique, within};
 use crate::error::{Problem, not_among, problem};
 use crate::{Number, Service, Setting, known_names};
 
@@ -61,8 +61,8 @@ fn number(
     if !(lowest..=highest).contains(&default.value()) {
         return wrong_default(format!("`{name}` is {default}; allowed: {lowest} to {highest}"));
     }
-    let max = between(&file.max, "max", 0.0, 1e6)?;
-    let min = between(&file.min, "min", 0.0, max)?;
+    let max = within(&file.max, "max", 0.0..=1e6)?;
+    let min = within(&file.min, "min", 0.0..=max)?;
     if !(min..=max).contains(&default.value()) {
         return wrong_default(format!("`default` must be from {min} to {max}"));
     }

@@ -24,7 +24,7 @@ const ONLY_APPLIED: [&str; 6] = [
 /// Returns the installed objects, and behind them those that steps apply.
 fn all_objects(scenario: &Scenario) -> Vec<Value> {
     let mut all = scenario.manifests.objects.clone();
-    for step in scenario.acts.iter().flat_map(|act| &act.steps) {
+    for step in scenario.steps() {
         if let Action::Object(ObjectAction::Apply(text)) = &step.action {
             all.extend(scenario.manifests.objects_of(text));
         }

@@ -111,7 +111,7 @@ fn check_prerequisites(file: &File, scenario: &Scenario) -> Result<(), Problem> 
 }
 
 fn check_steps(file: &File, scenario: &Scenario, settings: &Settings) -> Result<(), Problem> {
-    for step in scenario.acts.iter().flat_map(|act| &act.steps) {
+    for step in scenario.steps() {
         let Action::Change(change) = &step.action else { continue };
         let written = &file.step[step.number - 1];
         let at =
@@ -163,8 +163,7 @@ fn first_current<'f>(file: &'f File, scenario: &Scenario) -> Option<(&'f str, Ra
     let current =
         ["remove", "install-webhook", "remove-webhook", "apply", "patch", "delete", "pull-error"];
     let actions = actions.filter(|it| current.contains(&it.get_ref().as_str()));
-    let steps = scenario.acts.iter().flat_map(|act| &act.steps);
-    let mut reads_groups = steps.filter(|step| {
+    let mut reads_groups = scenario.steps().filter(|step| {
         let mut paths = step.rule.iter().flat_map(|rule| rule.resources.values());
         paths.any(|path| path.starts_with("/apis/"))
     });

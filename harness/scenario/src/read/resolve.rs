@@ -13,7 +13,7 @@ use super::file::{self, File};
 use super::include::Include;
 use super::inventory::Inventory;
 use super::texts::Attachments;
-use super::values::{Named, between, distinct, duration, label, time_text, unique, within};
+use super::values::{Named, distinct, duration, label, time_text, unique, within};
 use super::{
     acts, client, commands, constraint, limits, manifests, number, platform, rule, services,
 };
@@ -341,8 +341,8 @@ fn journey(
         doc: file.doc.clone(),
         entry: *entry,
         path: path.iter().map(|hop| hop.get_ref().clone()).collect(),
-        rate: between(&file.rate, "rate", 0.001, rate_max)?,
-        objective: between(&file.objective, "objective", 0.0, 1.0)?,
+        rate: within(&file.rate, "rate", 0.001..=rate_max)?,
+        objective: within(&file.objective, "objective", 0.0..=1.0)?,
         critical: file.critical,
         mesh: needs.as_ref().map_or(!entry.is_api(), |needs| *needs.get_ref()),
         latency: file.latency.as_ref().map(duration).transpose()?,

@@ -15,7 +15,8 @@ use crate::{Scenario, Service, suggest};
 /// The keys of a service that a manifest decides.
 const OF_MANIFEST: [&str; 6] =
     ["deployed", "cpu-request", "cpu-limit", "memory-request", "memory-limit", "priority"];
-const CALLS: [&str; 4] = ["calls", "optional-calls", "readiness-calls", "liveness-calls"];
+pub(super) const CALLS: [&str; 4] =
+    ["calls", "optional-calls", "readiness-calls", "liveness-calls"];
 
 /// Returns the services of the tables, and behind them the other workloads of the manifests.
 pub(super) fn read(

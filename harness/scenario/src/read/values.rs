@@ -59,30 +59,16 @@ pub(super) fn duration(written: &Spanned<String>) -> Result<std::time::Duration,
 }
 
 /// Checks that a number is in a range.
-pub(super) fn within(
-    written: &Spanned<u32>,
+pub(super) fn within<T: Copy + PartialOrd + std::fmt::Display>(
+    written: &Spanned<T>,
     name: &str,
-    range: std::ops::RangeInclusive<u32>,
-) -> Result<u32, Problem> {
+    range: std::ops::RangeInclusive<T>,
+) -> Result<T, Problem> {
     let value = *written.get_ref();
     if range.contains(&value) {
         return Ok(value);
     }
     let message = format!("`{name}` is {value}; allowed: {} to {}", range.start(), range.end());
-    Err(problem(written.span(), message))
-}
-
-pub(super) fn between(
-    written: &Spanned<f64>,
-    name: &str,
-    min: f64,
-    max: f64,
-) -> Result<f64, Problem> {
-    let value = *written.get_ref();
-    if (min..=max).contains(&value) {
-        return Ok(value);
-    }
-    let message = format!("`{name}` is {value}; allowed: {min} to {max}");
     Err(problem(written.span(), message))
 }
 

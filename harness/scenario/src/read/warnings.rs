@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use super::document::Document;
 use super::file::{File, WrittenKeys};
+use super::services::CALLS;
 use super::{object_warnings, rule};
 use crate::manifests::PROBES;
 use crate::platform::{Profile, Role, Schema};
@@ -34,7 +35,6 @@ const OF_REQUESTS: [&str; 7] = [
     "max-requests",
     "cancels",
 ];
-const CALLS: [&str; 4] = ["calls", "optional-calls", "readiness-calls", "liveness-calls"];
 const MEMORY: [&str; 3] = ["memory", "memory-per-request", "leak-per-request"];
 
 /// The position of a key, and what is wrong with it.
@@ -173,8 +173,7 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
 
 /// Whether a service can have one of these probes, and its program answers it. The kernel answers one by TCP.
 fn has_probe(scenario: &Scenario, service: &str, probes: &[&str]) -> bool {
-    let mut steps = scenario.acts.iter().flat_map(|act| &act.steps);
-    let is_added = steps.any(|step| {
+    let is_added = scenario.steps().any(|step| {
         matches!(step.action, Action::Object(_))
             && step.action.to_table().to_string().contains("Probe")
     });
