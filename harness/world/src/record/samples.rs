@@ -1,6 +1,6 @@
 //! Records the requests of the journeys and ends the run at its stop condition.
 
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use harness_env::{Lock, WallTime};
 use harness_scenario::outcome::{ActSpan, Sample};
@@ -29,10 +29,6 @@ impl Samples {
         Samples { state: Arc::new(Lock::new(state)), stop: Arc::default() }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
-    }
-
     /// Records a request that began at `began` and ended at `now`.
     pub fn record(&self, journey: &Arc<str>, began: WallTime, now: WallTime, ok: bool) {
         telemetry::request_ended(journey, (began, now), ok, None);
@@ -53,7 +49,7 @@ impl Samples {
     }
 
     fn count(&self, journey: &Arc<str>, began: WallTime, now: WallTime, ok: bool) {
-        let state = &mut *self.state();
+        let state = &mut *self.state.lock();
         state.requests.push((journey.clone(), began, ok));
         if state
             .stop_condition
@@ -77,13 +73,13 @@ impl Samples {
             at: (began.0 as f64 - zero.0 as f64) / 1e9,
             ok: *ok,
         };
-        self.state().requests.iter().map(sample).collect()
+        self.state.lock().requests.iter().map(sample).collect()
     }
 
     /// The requests that began during one of `acts`.
     pub fn during(&self, acts: &[ActSpan], zero: WallTime) -> Vec<Sample> {
         let mut samples = self.all(zero);
-        samples.retain(|sample| acts.iter().any(|act| (act.start..act.end).contains(&sample.at)));
+        samples.retain(|sample| telemetry::is_during(acts, sample.at));
         samples
     }
 }

@@ -18,27 +18,30 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use harness_env::WallTime;
 use harness_scenario::Scenario;
-use harness_scenario::outcome::{ActSpan, FailureSeries, ServiceOutcome, StepOutcome};
+use harness_scenario::outcome::{ActSpan, StepOutcome};
 use harness_sim::World;
 use tokio::time::Instant;
 
 pub use figures::{Live, journey, service};
 pub(crate) use figures::{Load, Miss, PodRecord, Visit, containers, request_ended, unanswered};
+pub(super) use figures::{bucket, is_during};
 pub(crate) use rollouts::{rollout_began, scaling_began};
 pub(crate) use trace::{Located, POD_START, POLICY_DROPS, Trace};
 
-struct Record {
+/// The record of a run.
+pub(crate) struct Record {
     world: World,
     zero: WallTime,
     /// The last reading of the scenario's clock. Destructors must not use `world`.
     reading: (Instant, f64),
     traces: BTreeMap<String, trace::Way>,
-    figures: figures::Figures,
+    pub figures: figures::Figures,
     rollouts: Vec<rollouts::Rollout>,
     /// The last call of the request whose trace has just ended with a failure.
     last_hop: Option<trace::Hop>,
-    entries: Vec<(f64, Bytes)>,
-    writes: Vec<Write>,
+    /// The entries of etcd's log that have changed pods, workloads or Services, with their times.
+    pub entries: Vec<(f64, Bytes)>,
+    pub writes: Vec<Write>,
 }
 
 /// A request of a step that changes an object.
@@ -50,28 +53,6 @@ pub(crate) struct Write {
     /// `NAMESPACE/NAME`, or `NAME`.
     pub key: String,
     pub is_deletion: bool,
-}
-
-/// The record of a run that has ended.
-pub(crate) struct Recorded {
-    figures: figures::Figures,
-    /// The entries of etcd's log that have changed pods, workloads or Services, with their times.
-    pub entries: Vec<(f64, Bytes)>,
-    pub writes: Vec<Write>,
-}
-
-impl Recorded {
-    pub fn misses(&mut self) -> &mut [Miss] {
-        &mut self.figures.misses
-    }
-
-    pub fn failures(&self, acts: &[ActSpan]) -> Vec<FailureSeries> {
-        self.figures.failures(acts)
-    }
-
-    pub fn services(&self, acts: &[ActSpan]) -> Vec<ServiceOutcome> {
-        self.figures.services(acts)
-    }
 }
 
 thread_local! {
@@ -130,12 +111,8 @@ pub(crate) fn writes(step: usize, path: &str, is_deletion: bool) {
 }
 
 /// Ends the record.
-pub(crate) fn finish() -> Option<Recorded> {
-    RECORD.take().map(|Record { figures, entries, writes, .. }| Recorded {
-        figures,
-        entries,
-        writes,
-    })
+pub(crate) fn finish() -> Option<Record> {
+    RECORD.take()
 }
 
 impl Record {

@@ -6,6 +6,7 @@ use harness_scenario::{Action, FaultAction, Programs, ResolvedTarget, Target};
 use harness_sim::Event;
 
 use super::{Finding, Tracer, state};
+use crate::base::topology::API_BALANCER;
 
 /// The seconds by which the records of one instant can differ.
 pub(super) const INSTANT: f64 = 0.005;
@@ -22,9 +23,25 @@ pub(super) struct Party<'p> {
     pub programs: &'p [Programs],
 }
 
+/// Returns the test for the events that have a value in a field.
+pub(super) fn with_field(name: &str, value: &str) -> impl Fn(&Event) -> bool + Copy {
+    move |event| event.fields.get(name).is_some_and(|it| it == value)
+}
+
 impl<'r> Tracer<'r> {
     pub(super) fn action(self, n: usize) -> Option<&'r Action> {
         self.outcome.steps[n].action_in(self.scenario)
+    }
+
+    /// Returns the action of the step that has injected a fault.
+    pub(super) fn action_of(self, fault: &FaultRecord) -> Option<&'r Action> {
+        self.action(fault.step_index?)
+    }
+
+    /// Returns the faults with an effect that are active within a period.
+    pub(super) fn faults(self, (from, to): (f64, f64)) -> impl Iterator<Item = &'r FaultRecord> {
+        let harmful = self.outcome.faults.iter().filter(|it| it.effects > 0);
+        harmful.filter(move |it| it.start <= to && it.end.is_none_or(|end| end >= from))
     }
 
     /// Returns the steps that ran, with their actions.
@@ -154,10 +171,10 @@ impl<'r> Tracer<'r> {
         self,
         one: Party,
         other: Party,
-        (from, to): (f64, f64),
+        period: (f64, f64),
     ) -> Option<Finding> {
         let lies_between = |fault: &&FaultRecord| {
-            let Some(mut action) = fault.step_index.and_then(|n| self.action(n)).cloned() else {
+            let Some(mut action) = self.action_of(fault).cloned() else {
                 return false;
             };
             let targets = action.targets_mut();
@@ -171,19 +188,25 @@ impl<'r> Tracer<'r> {
             };
             fits(one, other) || fits(other, one)
         };
-        let active =
-            self.outcome.faults.iter().filter(|it| {
-                it.effects > 0 && it.start <= to && it.end.is_none_or(|end| end >= from)
-            });
-        let all = Vec::from_iter(active.filter(lies_between));
+        let all = Vec::from_iter(self.faults(period).filter(lies_between));
         // A small delay beside a partition is not the reason.
         let is_delay = |it: &FaultRecord| {
-            matches!(
-                it.step_index.and_then(|n| self.action(n)),
-                Some(Action::Fault(FaultAction::SlowLink(..)))
-            )
+            matches!(self.action_of(it), Some(Action::Fault(FaultAction::SlowLink(..))))
         };
         self.fault(all.into_iter().max_by_key(|it| !is_delay(it))?)
+    }
+
+    /// Returns why a program of a machine does not reach the API within a period: it is paused, or its path fails.
+    pub(super) fn cut_off(
+        self,
+        place: (&str, &str),
+        kind: Programs,
+        period: (f64, f64),
+    ) -> Option<Finding> {
+        let own = Party { machine: place.0, programs: &[kind] };
+        let api = Party { machine: API_BALANCER, programs: &[] };
+        let paused = self.entered(place, ComponentState::Paused, period);
+        paused.and_then(|it| self.author(it)).or_else(|| self.path_fault(own, api, period))
     }
 
     /// Whether a target selects a party, if it selects its machine.
@@ -301,10 +324,7 @@ impl<'r> Tracer<'r> {
             (_, write) => {
                 let write = write?;
                 let has_number = |step: &StepOutcome| {
-                    self.scenario
-                        .act(&step.act)
-                        .and_then(|act| act.steps.get(step.index))
-                        .is_some_and(|it| it.number == write.step)
+                    step.planned_in(self.scenario).is_some_and(|it| it.number == write.step)
                 };
                 let n = self
                     .outcome

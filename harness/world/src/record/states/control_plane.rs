@@ -1,13 +1,12 @@
 //! Why etcd or the apiservers do not serve, and why a node is off or lost.
 
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{ComponentState, FailureReason, FaultRecord, Link};
+use harness_scenario::outcome::{ComponentState, FailureReason, Link};
 use harness_scenario::platform::Role;
 use harness_scenario::{Action, ChangeAction, FaultAction, Programs, SystemKind};
 
-use super::changes::{LAG, Party};
+use super::changes::{LAG, with_field};
 use super::{Finding, Tracer, state};
-use crate::base::topology::API_BALANCER;
 use crate::record::quota_pools::Pools;
 
 /// The longest time in seconds for which a directed race waits after the restart of a member.
@@ -35,9 +34,8 @@ impl Tracer<'_> {
     /// Returns why a machine has no power within a period.
     pub(super) fn power_loss(self, machine: &str, period: (f64, f64)) -> Option<Finding> {
         let off = self.entered((machine, ""), ComponentState::PoweredOff, period)?;
-        let recreated = self.event(kinds::NODE_RECREATED, (off.at - 1.0, off.at + 1.0), |it| {
-            it.fields.get("node").is_some_and(|it| it == machine)
-        });
+        let near = (off.at - 1.0, off.at + 1.0);
+        let recreated = self.event(kinds::NODE_RECREATED, near, with_field("node", machine));
         let recreated = recreated
             .map(|it| Finding::of(self.link(it)).after(self.silence(machine, off.at - 1.0)));
         let upgrade = || {
@@ -54,7 +52,7 @@ impl Tracer<'_> {
 
     /// Returns why a node is off, or counts as lost, at a time.
     pub(super) fn lost_node(self, node: &str, time: f64) -> Option<Finding> {
-        let is_own = |it: &harness_sim::Event| it.fields.get("node").is_some_and(|it| it == node);
+        let is_own = with_field("node", node);
         let lost = self.event(kinds::NODE_LOST, (f64::MIN, time + 1.0), is_own);
         let lost = lost
             .filter(|it| self.event(kinds::NODE_READY, (it.0, time - LAG / 3.0), is_own).is_none());
@@ -65,15 +63,7 @@ impl Tracer<'_> {
     /// Returns why the reports of a kubelet do not arrive.
     fn silence(self, node: &str, time: f64) -> Option<Finding> {
         let period = (time - LAG, time);
-        let (kubelet, api) = (
-            Party { machine: node, programs: &[Programs::Kubelets] },
-            Party { machine: API_BALANCER, programs: &[] },
-        );
-        let paused = self
-            .entered((node, "kubelet"), ComponentState::Paused, period)
-            .and_then(|it| self.author(it));
-        paused
-            .or_else(|| self.path_fault(kubelet, api, period))
+        self.cut_off((node, "kubelet"), Programs::Kubelets, period)
             .or_else(|| self.control_plane(period))
     }
 
@@ -86,8 +76,7 @@ impl Tracer<'_> {
             (Vec::from_iter(changes.filter(|it| it.0 <= time)), Pools::default());
         changes.sort_by_key(|it| it.1.id);
         changes.iter().for_each(|it| pools.apply(it.1));
-        let is_own =
-            |it: &harness_sim::Event| it.fields.get("client").is_some_and(|it| it == resource);
+        let is_own = with_field("client", resource);
         let lost =
             self.event(kinds::QUOTA_LOST, (f64::MIN, time), |it| is_own(it) && pools.is_stuck(it))?;
         let is_directed =
@@ -205,12 +194,9 @@ impl Tracer<'_> {
             };
             stops.extend(lasts.then(|| self.author(change)).flatten());
         }
-        let is_active = |it: &&FaultRecord| {
-            it.effects > 0 && it.start <= to && it.end.is_none_or(|end| end >= from)
-        };
-        let faults = self.outcome.faults.iter().filter(is_active);
+        let faults = self.faults((from, to));
         for fault in faults.filter(|it| !it.targets.is_empty() && it.targets.iter().all(is_part)) {
-            match fault.step_index.and_then(|n| self.action(n)) {
+            match self.action_of(fault) {
                 Some(Action::Fault(FaultAction::ClockSkew(..) | FaultAction::Chaos(_))) => {}
                 Some(Action::Fault(
                     FaultAction::SlowDisk(..)

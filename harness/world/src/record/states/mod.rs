@@ -26,7 +26,7 @@ use harness_scenario::outcome::{
 use harness_scenario::{Calls, Outcome, Scenario};
 use harness_sim::Event;
 
-use super::telemetry::{Miss, Recorded, Write};
+use super::telemetry::{Miss, Record, Write, bucket, is_during};
 use objects::Objects;
 
 /// The number of outages that get an account, and of the requests of each that are followed.
@@ -84,6 +84,11 @@ impl Finding {
         Finding { is_inferred: true, ..self }
     }
 
+    /// Returns the time of its latest link.
+    fn latest(&self) -> f64 {
+        self.links.iter().map(|it| it.at).fold(f64::MIN, f64::max)
+    }
+
     /// Returns what the findings of one chain share: their steps, or else their first state.
     fn root(&self) -> (Vec<usize>, String) {
         let mut steps = Vec::from_iter(self.links.iter().filter_map(|link| link.step));
@@ -116,16 +121,11 @@ struct Tracer<'r> {
 }
 
 /// Adds the failures, the figures of the services and the account of each outage to an outcome.
-pub fn complete(
-    outcome: &mut Outcome,
-    mut record: Recorded,
-    events: &[Event],
-    scenario: &Scenario,
-) {
-    outcome.services = record.services(&outcome.acts);
+pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], scenario: &Scenario) {
+    outcome.services = record.figures.services(&outcome.acts);
     let has_loop =
         |(_, entry): &(f64, bytes::Bytes)| entry.windows(11).any(|it| it == b"LoopBackOff");
-    if record.misses().is_empty()
+    if record.figures.misses.is_empty()
         && !(scenario.manifests.is_given && record.entries.iter().any(has_loop))
     {
         return;
@@ -137,11 +137,10 @@ pub fn complete(
     }
     let objects = Objects::decode(&record.entries, scenario);
     add_restarts(outcome, &objects);
-    way::correct_reasons(record.misses(), &by_kind);
-    outcome.failures = record.failures(&outcome.acts);
-    let (calls, writes) =
-        (Calls::of(scenario, &outcome.settings), std::mem::take(&mut record.writes));
-    let misses = record.misses();
+    way::correct_reasons(&mut record.figures.misses, &by_kind);
+    outcome.failures = record.figures.failures(&outcome.acts);
+    let calls = Calls::of(scenario, &outcome.settings);
+    let misses = &mut record.figures.misses;
     misses.sort_by(|one, other| one.began.total_cmp(&other.began));
     let mut outages = outcome.outages();
     outages.truncate(OUTAGES_MAX);
@@ -153,7 +152,7 @@ pub fn complete(
         outcome,
         calls: &calls,
         objects: &objects,
-        writes: &writes,
+        writes: &record.writes,
         events: &by_kind,
         onset: 0.0,
         end: 0.0,
@@ -167,14 +166,9 @@ pub fn complete(
 fn add_restarts(outcome: &mut Outcome, objects: &Objects) {
     let mut restarts: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
     for pod in &objects.pods {
-        for two in pod
-            .states
-            .windows(2)
-            .filter(|two| outcome.acts.iter().any(|act| (act.start..act.end).contains(&two[1].at)))
-        {
-            let bucket = (two[1].at / WIDTH as f64).floor() as i64 * WIDTH;
+        for two in pod.states.windows(2).filter(|two| is_during(&outcome.acts, two[1].at)) {
             (two[0].restarts..two[1].restarts)
-                .for_each(|_| restarts.entry(&pod.service).or_default().push(bucket));
+                .for_each(|_| restarts.entry(&pod.service).or_default().push(bucket(two[1].at)));
         }
     }
     let is_looping = |name: &str| {

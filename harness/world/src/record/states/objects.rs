@@ -218,6 +218,11 @@ impl Objects {
     pub fn history(&self, resource: &'static str, key: &str) -> &[Revision] {
         self.changes.get(&(resource, key.to_owned())).map_or(&[], Vec::as_slice)
     }
+
+    /// Returns an object as it was at a time; none before its creation.
+    pub fn at(&self, resource: &'static str, key: &str, time: f64) -> Option<&Revision> {
+        self.history(resource, key).iter().rfind(|it| it.at <= time)
+    }
 }
 
 fn service_of(pod: &Value, scenario: &Scenario) -> String {

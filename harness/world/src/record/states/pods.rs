@@ -1,10 +1,12 @@
 //! Why a pod does not serve, and why a service has no pod that does.
 
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{ComponentState, FailureReason, Link};
+use harness_scenario::outcome::{ComponentState, FailureReason, Link, StateChange};
 use harness_scenario::{Action, ChangeAction, FaultAction};
+use mini_apiserver::rest_client::accessors::items;
+use serde_json::Value;
 
-use super::changes::{INSTANT, LAG};
+use super::changes::{INSTANT, LAG, with_field};
 use super::objects::{Pod, PodState, Revision};
 use super::way::Call;
 use super::{Finding, Tracer, state};
@@ -42,21 +44,29 @@ impl<'r> Tracer<'r> {
     pub(super) fn changes(
         self,
         service: &str,
-        has: impl Fn(&serde_json::Value, &serde_json::Value) -> bool,
+        has: impl Fn(&Value, &Value) -> bool,
     ) -> Vec<(f64, Link)> {
         let (resource, key, versions) = self.workload(service);
-        let before = |n: usize| {
-            n.checked_sub(1).map_or(&serde_json::Value::Null, |n| &versions[n].object["spec"])
-        };
+        let before =
+            |n: usize| n.checked_sub(1).map_or(&Value::Null, |n| &versions[n].object["spec"]);
         let all = (0..versions.len()).filter(|n| has(before(*n), &versions[*n].object["spec"]));
         all.filter_map(|n| Some((versions[n].at, self.change(resource, &key, versions, n)?)))
             .collect()
     }
 
+    /// Returns the last of those changes up to a time.
+    fn last_change(
+        self,
+        service: &str,
+        time: f64,
+        has: impl Fn(&Value, &Value) -> bool,
+    ) -> Option<Link> {
+        self.changes(service, has).into_iter().rfind(|(at, _)| *at <= time).map(|it| it.1)
+    }
+
     /// Returns the last change of the pod template of a service.
     pub(super) fn template_change(self, service: &str, time: f64) -> Option<Link> {
-        let all = self.changes(service, |old, new| old["template"] != new["template"]);
-        all.into_iter().rfind(|(at, _)| *at <= time).map(|it| it.1)
+        self.last_change(service, time, |old, new| old["template"] != new["template"])
     }
 
     /// Returns the changes of the workload of a service after a time.
@@ -143,9 +153,7 @@ impl<'r> Tracer<'r> {
     /// Returns why a pod was deleted before a time.
     pub(super) fn removal(self, pod: &Pod, time: f64) -> Option<Finding> {
         let at = pod.first(f64::MIN, |it| it.is_deleted).filter(|at| *at <= time)?;
-        let own = |kind| {
-            self.event(kind, (at - 5.0, at + 5.0), |it| it.fields.get("pod") == Some(&pod.key))
-        };
+        let own = |kind| self.event(kind, (at - 5.0, at + 5.0), with_field("pod", &pod.key));
         if let Some(step) = self.writer("pods", &pod.key, (at - LAG, at)) {
             return Some(Finding::of(step));
         } else if let Some(event) = own(kinds::POD_PREEMPTED) {
@@ -155,7 +163,7 @@ impl<'r> Tracer<'r> {
         if own("pod.evicted").is_some() || self.power_loss(node, (at, at)).is_some() {
             return self.lost_node(node, at);
         }
-        let ends_pods = |old: &serde_json::Value, new: &serde_json::Value| {
+        let ends_pods = |old: &Value, new: &Value| {
             old["template"] != new["template"]
                 || new["replicas"].as_u64() < old["replicas"].as_u64()
         };
@@ -184,9 +192,7 @@ impl<'r> Tracer<'r> {
     pub(super) fn crash(self, pod: &Pod, (from, to): (f64, f64)) -> Option<Finding> {
         let (service, node) = (&pod.service, &pod.at(to)?.node);
         let period = (from - self.scenario.platform.profile(service).start_time.as_secs_f64(), to);
-        let end = [ComponentState::Failed, ComponentState::Stopped]
-            .into_iter()
-            .find_map(|it| self.entered((node, pod.name()), it, period))?;
+        let end = self.end_of_process((node, pod.name()), period)?;
         if pod.at(end.at + INSTANT)?.is_deleted {
             return None;
         }
@@ -196,6 +202,12 @@ impl<'r> Tracer<'r> {
         let again =
             again.map(|at| state(at, "ready", format!("the restarted pod of {service} is ready")));
         Some(self.author(end).or_else(|| self.exit(pod, end.at))?.until(again))
+    }
+
+    /// Returns the failure or the stop of a process within a period.
+    fn end_of_process(self, place: (&str, &str), period: (f64, f64)) -> Option<&'r StateChange> {
+        let entered = |state| self.entered(place, state, period);
+        entered(ComponentState::Failed).or_else(|| entered(ComponentState::Stopped))
     }
 
     /// Returns why a container of a pod ends by itself, or is killed by its kubelet.
@@ -242,10 +254,8 @@ impl<'r> Tracer<'r> {
         let (service, now) = (&pod.service, pod.at(period.1)?);
         let was_deleted = pod.at(period.0).is_some_and(|it| it.is_deleted);
         if let Some(off) = self.power_loss(&now.node, period).filter(|_| !was_deleted) {
-            let since = off.links.iter().map(|it| it.at).fold(f64::MIN, f64::max);
-            let lost = self.event(kinds::NODE_LOST, (since, self.end + LAG), |it| {
-                it.fields.get("node") == Some(&now.node)
-            });
+            let (since, is_own) = (off.latest(), with_field("node", &now.node));
+            let lost = self.event(kinds::NODE_LOST, (since, self.end + LAG), is_own);
             let has_others = self.has_other(pod, period.1);
             let lost = lost.filter(|_| has_others).map(|it| Link {
                 text: format!("{} is marked lost and its pod leaves the Service", now.node),
@@ -263,11 +273,7 @@ impl<'r> Tracer<'r> {
                 .after([off]),
             );
         }
-        let has_stopped = || {
-            [ComponentState::Stopped, ComponentState::Failed]
-                .into_iter()
-                .any(|it| self.entered((&now.node, pod.name()), it, period).is_some())
-        };
+        let has_stopped = || self.end_of_process((&now.node, pod.name()), period).is_some();
         if now.is_deleted && (has_stopped() || was_deleted) {
             return self.removal(pod, period.1);
         }
@@ -310,15 +316,8 @@ impl<'r> Tracer<'r> {
         if now.node.is_empty() {
             return self.unplaced(pod, time);
         } else if let Some(found) = self.lost_node(&now.node, time) {
-            let at = found.links.iter().map(|it| it.at).fold(f64::MIN, f64::max);
-            return Some(
-                Finding::state(
-                    at,
-                    "node-down",
-                    format!("the pod of {service} on {} is not ready", now.node),
-                )
-                .after([found]),
-            );
+            let text = format!("the pod of {service} on {} is not ready", now.node);
+            return Some(Finding::state(found.latest(), "node-down", text).after([found]));
         } else if is_pull(now)
             || (pod.states.iter().any(|it| it.at <= time && is_pull(it))
                 && pod.left(time).is_none())
@@ -331,9 +330,7 @@ impl<'r> Tracer<'r> {
                     .after(self.pull_error(at).or_else(template)),
             );
         } else if let Some(event) = self
-            .event(kinds::POD_MOUNT_FAILED, (pod.created(), self.end), |it| {
-                it.fields.get("pod") == Some(&pod.key)
-            })
+            .event(kinds::POD_MOUNT_FAILED, (pod.created(), self.end), with_field("pod", &pod.key))
             .filter(|_| pod.left(time).is_none())
         {
             let cause = self
@@ -404,18 +401,16 @@ impl<'r> Tracer<'r> {
                 .filter(|_| !calls.is_empty())
                 .and_then(|_| deeper.look_up(caller, period))
         };
-        let probes = |spec: &serde_json::Value| {
-            let all = spec["template"]["spec"]["containers"].as_array().into_iter().flatten();
+        let probes = |spec: &Value| {
+            let all = items(spec, "/template/spec/containers").iter();
             Vec::from_iter(all.flat_map(|it| {
                 ["readinessProbe", "livenessProbe", "startupProbe", "ports"]
                     .map(|name| it[name].clone())
             }))
         };
         let changed = || {
-            self.changes(&pod.service, |old, new| probes(old) != probes(new))
-                .into_iter()
-                .rfind(|it| it.0 <= pod.created())
-                .map(|it| Finding::of(it.1))
+            let differ = |old: &Value, new: &Value| probes(old) != probes(new);
+            self.last_change(&pod.service, pod.created(), differ).map(Finding::of)
         };
         let busy = |service: &str| {
             deeper
@@ -471,19 +466,12 @@ impl<'r> Tracer<'r> {
         };
         let cordon =
             self.last_step(at, cordons).filter(|_| why.contains("unschedulable")).map(Finding::of);
-        let mut nodes = self
-            .outcome
-            .machines
-            .iter()
-            .filter(|it| it.name.starts_with("node-") && why.contains("taint"));
-        let lost = nodes.find_map(|node| self.lost_node(&node.name, at));
-        let placement = |spec: &serde_json::Value| {
+        let mut nodes = self.workers().filter(|_| why.contains("taint"));
+        let lost = nodes.find_map(|node| self.lost_node(node, at));
+        let placement = |spec: &Value| {
             let spec = &spec["template"]["spec"];
-            let sizes = spec["containers"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .map(|it| it["resources"]["requests"].clone());
+            let sizes =
+                items(spec, "/containers").iter().map(|it| it["resources"]["requests"].clone());
             Vec::from_iter(
                 sizes.chain(
                     ["nodeSelector", "affinity", "tolerations", "topologySpreadConstraints"]
@@ -492,9 +480,7 @@ impl<'r> Tracer<'r> {
             )
         };
         let moved = self
-            .changes(&pod.service, |old, new| placement(old) != placement(new))
-            .into_iter()
-            .rfind(|it| it.0 <= pod.created());
+            .last_change(&pod.service, pod.created(), |old, new| placement(old) != placement(new));
         let is_full = why.contains("Insufficient") || why.contains("Too many");
         let crowding = self
             .crowding(&pod.service, at)
@@ -510,7 +496,7 @@ impl<'r> Tracer<'r> {
                 .after(cordon)
                 .after(lost)
                 .after(crowding)
-                .after(moved.map(|it| Finding::of(it.1)))
+                .after(moved.map(Finding::of))
                 .relieved_by(reliefs),
         )
     }
@@ -523,9 +509,14 @@ impl<'r> Tracer<'r> {
         all.into_iter().filter(move |it| *it != service)
     }
 
+    /// Returns the names of the workers.
+    pub(super) fn workers(self) -> impl Iterator<Item = &'r str> {
+        self.outcome.machines.iter().map(|it| &*it.name).filter(|it| it.starts_with("node-"))
+    }
+
     /// Returns the last change that has asked for more room on the nodes.
     fn crowding(self, service: &str, time: f64) -> Option<Finding> {
-        let grows = |old: &serde_json::Value, new: &serde_json::Value| {
+        let grows = |old: &Value, new: &Value| {
             let [old_pod, new_pod] = [old, new].map(|it| &it["template"]["spec"]);
             new["replicas"].as_u64() > old["replicas"].as_u64()
                 || old_pod["priorityClassName"] != new_pod["priorityClassName"]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{ComponentState, FailurePlace, FailureReason, Link};
+use harness_scenario::outcome::{FailurePlace, FailureReason, Link};
 use harness_scenario::platform::Role;
 use harness_scenario::{Action, Programs, SystemKind};
 use harness_sim::Event;
@@ -12,7 +12,6 @@ use mini_apiserver::rest_client::accessors::{items, text};
 use super::changes::{LAG, Party};
 use super::objects::{Pod, Revision};
 use super::{Finding, Tracer, state};
-use crate::base::topology::API_BALANCER;
 use crate::record::telemetry::{Miss, POD_START, POLICY_DROPS};
 
 const NAMER_READY: &str = "mesh.namer.ready";
@@ -148,9 +147,8 @@ impl<'r> Tracer<'r> {
         let mut callees =
             self.scenario.workload.journeys.iter().flat_map(|it| self.calls.hops(&it.name));
         callees.find_map(|hop| {
-            let mut versions = self.objects.history("services", &self.route(&hop.to)).iter();
             let is_gone = hop.from.as_deref() == Some(caller)
-                && versions.rfind(|it| it.at <= time)?.object.is_null();
+                && self.objects.at("services", &self.route(&hop.to), time)?.object.is_null();
             is_gone.then(|| self.wiring(&hop.to, time))?
         })
     }
@@ -160,11 +158,10 @@ impl<'r> Tracer<'r> {
         if self.scenario.has_mesh() {
             return self.callee(call);
         }
-        let mut nodes = self.outcome.machines.iter().filter(|it| it.name.starts_with("node-"));
-        nodes.find_map(|node| {
-            let off = self.power_loss(&node.name, call.period)?;
+        self.workers().find_map(|node| {
+            let off = self.power_loss(node, call.period)?;
             let mut pods = self.pods_of(call.service).filter(|pod| {
-                pod.at(call.period.0).is_some_and(|it| it.node == node.name && it.is_endpoint())
+                pod.at(call.period.0).is_some_and(|it| it.node == node && it.is_endpoint())
             });
             Some(pods.find_map(|pod| self.unreachable(pod, call)).unwrap_or(off))
         })
@@ -219,18 +216,13 @@ impl<'r> Tracer<'r> {
 
     /// Returns the addresses in the Endpoints of a service.
     fn listed(self, service: &str, time: f64) -> Vec<&'r str> {
-        let last = self
-            .objects
-            .history("endpoints", &self.route(service))
-            .iter()
-            .rfind(|it| it.at <= time);
+        let last = self.objects.at("endpoints", &self.route(service), time);
         let subsets = last.into_iter().flat_map(|it| items(&it.object, "/subsets"));
         subsets.flat_map(|it| items(it, "/addresses")).map(|it| text(it, "/ip")).collect()
     }
 
     fn is_local(self, service: &str, time: f64) -> bool {
-        let last =
-            self.objects.history("services", &self.route(service)).iter().rfind(|it| it.at <= time);
+        let last = self.objects.at("services", &self.route(service), time);
         last.is_some_and(|it| {
             ["internalTrafficPolicy", "externalTrafficPolicy"]
                 .iter()
@@ -299,37 +291,20 @@ impl<'r> Tracer<'r> {
 
     /// Returns why the routes of a machine do not follow the API within a period.
     fn lagging(self, machine: &str, period: (f64, f64)) -> Option<Finding> {
-        let paused = self
-            .entered((machine, "kube-proxy"), ComponentState::Paused, period)
-            .and_then(|it| self.author(it));
-        let (proxy, api) = (
-            Party { machine, programs: &[Programs::Proxies] },
-            Party { machine: API_BALANCER, programs: &[] },
-        );
-        paused
-            .or_else(|| self.path_fault(proxy, api, period))
+        self.cut_off((machine, "kube-proxy"), Programs::Proxies, period)
             .or_else(|| self.control_plane_down(period))
     }
 
     /// Returns why a caller does not know the present pods of a service.
     fn stale_routes(self, call: Call) -> Option<Finding> {
         let (from, _) = call.period;
-        let changed = self
-            .objects
-            .history("endpoints", &self.route(call.service))
-            .iter()
-            .rfind(|it| it.at <= from)?
-            .at;
+        let changed = self.objects.at("endpoints", &self.route(call.service), from)?.at;
         let lag = self.lagging(call.caller.1, (changed, changed));
         let gone = self
             .pods_of(call.service)
             .filter(|pod| pod.left(from).is_some_and(|it| lag.is_some() || from - it.at < LAG));
-        let pod = gone.max_by(|one, other| {
-            one.left(from)
-                .map(|it| it.at)
-                .partial_cmp(&other.left(from).map(|it| it.at))
-                .unwrap_or(std::cmp::Ordering::Equal)
-        })?;
+        let left = |pod: &Pod| pod.left(from).map_or(f64::MIN, |it| it.at);
+        let pod = gone.max_by(|one, other| left(one).total_cmp(&left(other)))?;
         self.unreachable(pod, call)
     }
 

@@ -16,13 +16,13 @@ use super::{Located, with};
 
 /// Times are seconds from the scenario's zero.
 #[derive(Default)]
-pub(super) struct Figures {
+pub(crate) struct Figures {
     /// The requests of each service and journey, in the order in which they ended.
     services: BTreeMap<Arc<str>, Vec<Ended>>,
     journeys: BTreeMap<Arc<str>, Vec<Ended>>,
     /// The failed requests of journeys, in the order in which they ended.
     pub misses: Vec<Miss>,
-    pub containers: Vec<Life>,
+    pub(super) containers: Vec<Life>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -185,33 +185,39 @@ pub struct Live {
     pub restarts: u64,
 }
 
-fn live(all: Option<&Vec<Ended>>, since: f64) -> Live {
-    let is_recent = |one: &&Ended| one.began + f64::from(one.seconds) >= since;
-    let ServiceFigures { requests, failed, latency_p50, latency_p95, .. } =
-        sum(all.into_iter().flatten().rev().take_while(is_recent));
+/// Reads the figures of this thread's run, with the time at which the last `window` began.
+fn with_recent<T: Default>(window: Duration, read: impl FnOnce(&Figures, f64) -> T) -> T {
+    let found = with(|record| {
+        let since = record.now() - window.as_secs_f64();
+        read(&record.figures, since)
+    });
+    found.unwrap_or_default()
+}
+
+/// Returns the requests that have ended since a time.
+fn recent(all: Option<&Vec<Ended>>, since: f64) -> impl Iterator<Item = &Ended> {
+    all.into_iter().flatten().rev().take_while(move |it| it.began + f64::from(it.seconds) >= since)
+}
+
+fn live<'e>(requests: impl Iterator<Item = &'e Ended>) -> Live {
+    let ServiceFigures { requests, failed, latency_p50, latency_p95, .. } = sum(requests);
     Live { requests, failed, latency_p50, latency_p95, ..Live::default() }
 }
 
 /// Returns the figures of a journey over the last `window` of this thread's run.
 pub fn journey(name: &str, window: Duration) -> Live {
-    let found = with(|record| {
-        let since = record.now() - window.as_secs_f64();
-        live(record.figures.journeys.get(name), since)
-    });
-    found.unwrap_or_default()
+    with_recent(window, |figures, since| live(recent(figures.journeys.get(name), since)))
 }
 
 /// Returns the figures of a service over the last `window` of this thread's run.
 pub fn service(name: &str, window: Duration) -> Live {
-    let found = with(|record| {
-        let since = record.now() - window.as_secs_f64();
-        let mut live = live(record.figures.services.get(name), since);
-        let lives = record.figures.containers.iter().filter(|life| *life.service == *name);
+    let (mut live, running) = with_recent(window, |figures, since| {
+        let mut live = live(recent(figures.services.get(name), since));
+        let lives = figures.containers.iter().filter(|life| *life.service == *name);
         live.restarts = lives.clone().filter(|life| life.is_restart).count() as u64;
         let running = lives.filter(|life| life.ended.is_none());
         (live, running.map(|life| life.container.clone()).collect::<Vec<_>>())
     });
-    let (mut live, running) = found.unwrap_or_default();
     for (queue, memory) in running.iter().filter_map(|one| Some(one.upgrade()?.load())) {
         live.pods += 1;
         (live.queue, live.memory) = (live.queue + u64::from(queue), live.memory.max(memory));
@@ -221,44 +227,31 @@ pub fn service(name: &str, window: Duration) -> Live {
 
 /// Returns the requests of journeys that have failed on the way to a service within the last `window`.
 pub(crate) fn unanswered(service: &str, window: Duration) -> usize {
-    let found = with(|record| {
-        let since = record.now() - window.as_secs_f64();
-        let recent = record.figures.misses.iter().rev().take_while(|it| it.ended >= since);
+    with_recent(window, |figures, since| {
+        let recent = figures.misses.iter().rev().take_while(|it| it.ended >= since);
         recent
             .filter(|it| it.failure.service == service && it.failure.place != FailurePlace::Service)
             .count()
-    });
-    found.unwrap_or_default()
+    })
 }
 
 /// Returns the running containers with their machines, processes and services, and their figures over the last `window`.
 pub(crate) fn containers(window: Duration) -> Vec<([String; 3], Live)> {
-    let found = with(|record| {
-        let (since, figures) = (record.now() - window.as_secs_f64(), &record.figures);
+    let found = with_recent(window, |figures, since| {
         let describe = |(n, life): (usize, &Life)| {
-            let all = figures.services.get(&life.service).into_iter().flatten().rev();
-            let recent = all.take_while(|it| it.began + f64::from(it.seconds) >= since);
-            let live = live(
-                Some(&recent.filter(|it| it.container == n as u32).copied().collect()),
-                f64::MIN,
-            );
+            let of_service = recent(figures.services.get(&life.service), since);
+            let live = live(of_service.filter(|it| it.container == n as u32));
             let [machine, process] = life.place.clone();
             ([machine, process, life.service.to_string()], live, life.container.clone())
         };
-        Vec::from_iter(
-            figures
-                .containers
-                .iter()
-                .enumerate()
-                .filter(|(_, it)| it.ended.is_none())
-                .map(describe),
-        )
+        let running = figures.containers.iter().enumerate().filter(|(_, it)| it.ended.is_none());
+        Vec::from_iter(running.map(describe))
     });
     let with_load = |(names, live, container): (_, Live, Weak<dyn Load>)| {
         let (queue, memory) = container.upgrade()?.load();
         Some((names, Live { pods: 1, queue: queue.into(), memory, ..live }))
     };
-    found.into_iter().flatten().filter_map(with_load).collect()
+    found.into_iter().filter_map(with_load).collect()
 }
 
 fn sum<'e>(requests: impl Iterator<Item = &'e Ended>) -> ServiceFigures {
@@ -277,11 +270,13 @@ fn sum<'e>(requests: impl Iterator<Item = &'e Ended>) -> ServiceFigures {
     ServiceFigures { latency_p50: percentile(50), latency_p95: percentile(95), ..sum }
 }
 
-fn is_during(acts: &[ActSpan], at: f64) -> bool {
+/// Whether a time lies within an act.
+pub(crate) fn is_during(acts: &[ActSpan], at: f64) -> bool {
     acts.iter().any(|act| (act.start..act.end).contains(&at))
 }
 
-fn bucket(at: f64) -> i64 {
+/// Returns the start of the bucket of a time.
+pub(crate) fn bucket(at: f64) -> i64 {
     (at / WIDTH as f64).floor() as i64 * WIDTH
 }
 
