@@ -103,14 +103,10 @@ impl Unit {
         &self.name
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state.lock()
-    }
-
     /// Starts the program, and restarts it whenever it ends.
     pub fn start(&self) {
         let generation = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.wanted = true;
             state.generation += 1;
             state.generation
@@ -121,11 +117,11 @@ impl Unit {
     }
 
     fn launch(&self) {
-        let program = self.state().program.clone();
+        let program = self.state.lock().program.clone();
         let (stop, stop_signal) = watch::channel(false);
         let process =
             self.world.start(&self.machine, &self.name, move |env| program(env, stop_signal));
-        self.state().running = Some((process, stop));
+        self.state.lock().running = Some((process, stop));
     }
 
     async fn supervise(&self, generation: u64) {
@@ -150,19 +146,19 @@ impl Unit {
     }
 
     fn is_current(&self, generation: u64) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         state.wanted && state.generation == generation
     }
 
     /// The current process.
     pub fn process(&self) -> Option<Process> {
-        self.state().running.as_ref().map(|(process, _)| process.clone())
+        self.state.lock().running.as_ref().map(|(process, _)| process.clone())
     }
 
     /// Stops the program until the next [`Unit::start`].
     pub async fn stop(&self) {
         let running = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.wanted = false;
             state.running.take()
         };
@@ -204,6 +200,6 @@ impl Unit {
 
     /// Uses another program from the next start on.
     pub fn replace(&self, program: Program) {
-        self.state().program = program;
+        self.state.lock().program = program;
     }
 }

@@ -52,7 +52,7 @@ pub(crate) fn start_pod_autoscaler(
     scenario: &Scenario,
 ) {
     const KIND: &str = "HorizontalPodAutoscaler";
-    let mut actions = scenario.acts.iter().flat_map(|act| &act.steps).map(|step| &step.action);
+    let mut actions = scenario.steps().map(|step| &step.action);
     if scenario.manifests.objects.iter().any(|object| object["kind"] == KIND)
         || actions.any(
             |it| matches!(it, Action::Object(ObjectAction::Apply(text)) if text.contains(KIND)),

@@ -7,9 +7,8 @@ mod membership;
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb as pb;
@@ -111,14 +110,10 @@ impl Etcd {
         etcd
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
-    }
-
     fn program(&self, n: usize, known: KnownMembers, initial_state: InitialState) -> Program {
         let host = &self.hosts[n];
         let (client, peer) = (host.port(port::ETCD_CLIENT), host.port(port::ETCD_PEER));
-        let profile = self.state().profile;
+        let profile = self.state.lock().profile;
         let mut config = server::Config::new(&host.name, client, peer, profile);
         config.initial_state = initial_state;
         (self.config_override)(&mut config);
@@ -128,7 +123,7 @@ impl Etcd {
             let initial_cluster = known.lock().iter().map(|n| peers[*n].clone()).collect();
             server::Config { initial_cluster, ..config.clone() }
         };
-        if let Some((programs, path)) = self.programs.as_ref().zip(self.state().path.clone()) {
+        if let Some((programs, path)) = self.programs.as_ref().zip(self.state.lock().path.clone()) {
             return programs.member(&path, &host.name, config);
         }
         Arc::new(move |env: Env, mut stop_signal| {
@@ -143,21 +138,21 @@ impl Etcd {
 
     fn add_unit(&self, n: usize, program: Program) {
         let unit = Unit::started(self.world, &self.hosts[n].name, "etcd", program);
-        self.state().members.insert(n, unit);
+        self.state.lock().members.insert(n, unit);
     }
 
     fn units(&self) -> BTreeMap<usize, Unit> {
-        self.state().members.clone()
+        self.state.lock().members.clone()
     }
 
     /// The number of members.
     pub fn size(&self) -> usize {
-        self.state().members.len()
+        self.state.lock().members.len()
     }
 
     /// The hosts that have a member, as indices into [`Etcd::hosts`].
     pub fn members(&self) -> Vec<usize> {
-        self.state().members.keys().copied().collect()
+        self.state.lock().members.keys().copied().collect()
     }
 
     /// All machines for members.
@@ -167,24 +162,18 @@ impl Etcd {
 
     /// The running member on a host.
     pub fn process(&self, n: usize) -> Option<Process> {
-        self.state().members.get(&n).and_then(Unit::process)
-    }
-
-    fn endpoint(&self, n: usize) -> SocketAddr {
-        self.hosts[n].port(port::ETCD_CLIENT)
+        self.state.lock().members.get(&n).and_then(Unit::process)
     }
 
     /// A client of all members, like `etcdctl`.
     pub fn client(&self, env: &Env) -> Client {
-        let endpoints = self.members().into_iter().map(|n| self.endpoint(n)).collect();
-        Client::new(env, "etcdctl", config(endpoints))
+        client_of(env, "etcdctl", self.members().into_iter().map(|n| &self.hosts[n]))
     }
 
     /// Waits until the member on a host answers linearizable reads, like `etcdctl endpoint health`.
     pub async fn await_healthy(&self, env: &Env, n: usize) {
-        let endpoint = self.endpoint(n);
         loop {
-            let client = Client::new(env, "etcdctl", config(vec![endpoint]));
+            let client = client_of(env, "etcdctl", [&self.hosts[n]]);
             let request = pb::RangeRequest { key: "health".into(), ..Default::default() };
             if let Ok(Ok(_)) = timeout(Duration::from_secs(5), client.range(request)).await {
                 return;
@@ -206,12 +195,12 @@ impl Etcd {
         because: &str,
     ) -> Result<(), String> {
         match action {
-            Action::EtcdUpgrade { version } if self.state().path.is_some() => {
+            Action::EtcdUpgrade { version } if self.state.lock().path.is_some() => {
                 let next = self.programs.as_ref().and_then(|it| it.etcd(Some(version)));
                 let text = match next {
                     Some(path) => format!(
                         "changes the etcd members to {}",
-                        self.state().path.insert(path.to_owned()).display()
+                        self.state.lock().path.insert(path.to_owned()).display()
                     ),
                     None => format!(
                         "restarts the etcd members with the same program: there is no --program etcd-{version}"
@@ -266,25 +255,25 @@ impl Etcd {
 
     /// Restarts the members one by one, with the present settings.
     pub(crate) async fn reconfigure(&self, env: &Env) -> Result<(), String> {
-        let profile = self.state().profile;
+        let profile = self.state.lock().profile;
         self.upgrade(env, profile).await
     }
 
     /// The version of all members, if they are known to have the same.
     fn common_profile(&self) -> Option<Profile> {
-        let state = self.state();
+        let state = self.state.lock();
         (!state.is_mixed).then_some(state.profile)
     }
 
     async fn upgrade(&self, env: &Env, to: Profile) -> Result<(), String> {
         let is_mixed = self.common_profile() != Some(to);
-        self.state().is_mixed = is_mixed;
-        self.state().profile = to;
+        self.state.lock().is_mixed = is_mixed;
+        self.state.lock().profile = to;
         for (n, unit) in self.units() {
             let known = KnownMembers::new(Lock::new(self.members()));
             self.restart(env, n, &unit, Some(self.program(n, known, InitialState::New))).await?;
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.is_mixed = state.profile != to;
         Ok(())
     }
@@ -331,7 +320,12 @@ impl Etcd {
     }
 }
 
-/// `etcdctl` has the client release without the quota defect, whatever the scenario sets.
-fn config(endpoints: Vec<SocketAddr>) -> client::Config {
-    client::Config { endpoints, generation: Generation::Grpc105 }
+/// Returns a client of the staff. It has the release without the quota defect, whatever the scenario sets.
+pub(crate) fn client_of<'h>(
+    env: &Env,
+    name: &str,
+    hosts: impl IntoIterator<Item = &'h Host>,
+) -> Client {
+    let endpoints = hosts.into_iter().map(|host| host.port(port::ETCD_CLIENT)).collect();
+    Client::new(env, name, client::Config { endpoints, generation: Generation::Grpc105 })
 }

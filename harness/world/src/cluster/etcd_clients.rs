@@ -78,9 +78,8 @@ pub(crate) fn pings(request: &Request) -> Pings {
 /// Returns whether a switch is on or off, or `None` if the release decides. A factor of the same name
 /// that has steps is no switch.
 pub(crate) fn is_on(request: &Request, switch: &str) -> Option<bool> {
-    let mut steps = request.scenario.acts.iter().flat_map(|act| &act.steps);
     match request.settings.level(switch) {
-        _ if steps.any(|step| step.factor.as_deref() == Some(switch)) => None,
+        _ if request.scenario.steps().any(|step| step.factor.as_deref() == Some(switch)) => None,
         "on" => Some(true),
         "off" => Some(false),
         _ => None,

@@ -23,8 +23,6 @@ const CLIENT: [(&str, &str); 4] = [
     ("etcd-require-leader", "release"),
     ("etcd-tls", "off"),
 ];
-/// The number of lines that are kept for a message.
-const LINES_MAX: usize = 500;
 
 /// Checks that the masters of a run can be the programs that it has.
 pub(crate) fn check(scenario: &Scenario, settings: &Settings) -> Result<(), String> {
@@ -43,11 +41,10 @@ fn find_obstacle(scenario: &Scenario, settings: &Settings) -> Option<String> {
     if release != RELEASE {
         return Some(format!("it is one of Kubernetes {release}, and has to be one of {RELEASE}"));
     }
-    let changed =
-        scenario.acts.iter().flat_map(|act| &act.steps).filter_map(|step| match &step.action {
-            Action::Change(ChangeAction::ConfigureControlPlane(keys)) => Some(keys),
-            _ => None,
-        });
+    let changed = scenario.steps().filter_map(|step| match &step.action {
+        Action::Change(ChangeAction::ConfigureControlPlane(keys)) => Some(keys),
+        _ => None,
+    });
     let mut keys = changed.chain([&scenario.platform.control_plane]).flat_map(|it| it.keys());
     if let Some(key) = keys.find(|key| !KEYS.contains(&key.as_str())) {
         return Some(format!(
@@ -84,30 +81,20 @@ impl Programs {
         Arc::new(move |env, mut stop_signal| {
             let (programs, plane, own) = (programs.clone(), plane.clone(), own.clone());
             Box::pin(async move {
-                let (shared, name, machine) =
-                    (&programs.0, own.0.component.name(), &env.identity().machine);
-                let (began, mut lines) = (shared.world.now(), VecDeque::new());
+                let (name, machine) = (own.0.component.name(), &env.identity().machine);
+                let label = format!("{name} on {machine}");
+                let (began, mut lines) = (programs.0.world.now(), VecDeque::new());
                 let report = |report: Report<'_>| match report {
                     Report::Line(line) => {
                         tracing::info!(kind = "program.line", "{line}");
-                        lines.drain(..lines.len().saturating_sub(LINES_MAX - 1));
-                        let at = shared.request.scenario.calendar.offset_of(shared.world.wall());
-                        lines.push_back((at, line.to_owned()));
+                        programs.keep_line(&mut lines, line.to_owned());
                     }
-                    Report::Doubt(reason) => {
-                        let record = &mut shared.state.lock().record;
-                        record
-                            .programs
-                            .not_exact
-                            .get_or_insert_with(|| format!("{name} on {machine} {reason}"));
-                    }
+                    Report::Doubt(reason) => programs.note_doubt(&label, reason),
                 };
-                let exit = match plane
-                    .run(&env, (&own.0, &own.1), stop_requested(&mut stop_signal), report)
-                    .await
-                {
+                let stop = stop_requested(&mut stop_signal);
+                let exit = match plane.run(&env, (&own.0, &own.1), stop, report).await {
                     Ok(exit) => exit,
-                    Err(error) => programs.fail(format!("{name} on {machine}: {error}")).await,
+                    Err(error) => programs.fail(format!("{label}: {error}")).await,
                 };
                 let ended = Ended { exit, is_asked: *stop_signal.borrow(), began, lines };
                 if ended.is_asked || ended.exit == Exit::Status(0) {

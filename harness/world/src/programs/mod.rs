@@ -153,7 +153,7 @@ pub(crate) async fn around<T>(
     }
     let addresses: Vec<(String, IpAddr)> =
         machines.iter().map(|it| (it.clone(), world.ip(it))).collect();
-    let mut steps = request.scenario.acts.iter().flat_map(|act| &act.steps);
+    let mut steps = request.scenario.steps();
     let programs = Programs(Arc::new(Shared {
         world,
         request: request.clone(),

@@ -60,9 +60,8 @@ pub fn unused_images(scenario: &Scenario) -> Vec<&str> {
     }
     let is_used = |name: &&str| {
         let (image, manifests) = (Selector((*name).to_owned()), &scenario.manifests);
-        let mut steps = scenario.acts.iter().flat_map(|act| &act.steps);
         manifests.objects.iter().any(|it| mentions(it, &image))
-            || steps.any(|step| match &step.action {
+            || scenario.steps().any(|step| match &step.action {
                 Action::Object(ObjectAction::Apply(text)) => {
                     mentions(&manifests.objects_of(text).into(), &image)
                 }
@@ -131,8 +130,7 @@ impl ImagePrograms {
     /// The image that no manifest has.
     pub fn check_used(&self, scenario: &Scenario) -> Result<(), String> {
         let requested = self.runtime.requested_images();
-        let mut steps = scenario.acts.iter().flat_map(|act| &act.steps);
-        let has_later = steps.any(|step| matches!(step.action, Action::Object(_)));
+        let has_later = scenario.steps().any(|step| matches!(step.action, Action::Object(_)));
         let mut unused =
             self.runtime.selectors().filter(|it| !requested.iter().any(|image| it.matches(image)));
         match unused.next() {

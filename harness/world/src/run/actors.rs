@@ -1,5 +1,6 @@
 //! The actors whose luck a recipe can change: kinds of draws, groups of machines, and single machines.
 
+use harness_scenario::lists::distinct;
 use harness_scenario::recipe::{Effect, RecipeError};
 use harness_scenario::{Request, suggest};
 use harness_sim::LuckScope;
@@ -23,13 +24,9 @@ fn group(machine: &str) -> &str {
 
 /// Returns the kinds of draws and the groups of machines. Together they have all luck of a run.
 pub fn groups(request: &Request) -> Vec<String> {
-    let mut groups: Vec<String> = KINDS.iter().map(|(name, _)| (*name).to_owned()).collect();
-    for machine in machines(request) {
-        if !groups.iter().any(|known| known == group(&machine)) {
-            groups.push(group(&machine).to_owned());
-        }
-    }
-    groups
+    let machines = machines(request);
+    let all = KINDS.iter().map(|(name, _)| *name).chain(machines.iter().map(|it| group(it)));
+    distinct(all.map(str::to_owned))
 }
 
 /// Returns the streams of an actor; all streams without one, and none for an unknown one.

@@ -11,6 +11,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use harness_env::WallTime;
+use harness_scenario::lists::group_by;
 use harness_scenario::{Course, Outcome, Request, RunError};
 use harness_sim::fork::{self, Fork, Parent};
 
@@ -127,13 +128,7 @@ pub(crate) fn conclude(
 impl Family {
     /// Leaves this process with one group of equal members, and returns a request of that group.
     fn divide(&mut self, is_same: impl Fn(&Member, &Member) -> bool) -> Request {
-        let mut groups: Vec<Vec<Member>> = Vec::new();
-        for member in self.members.drain(..) {
-            match groups.iter_mut().find(|group| is_same(&group[0], &member)) {
-                Some(group) => group.push(member),
-                None => groups.push(vec![member]),
-            }
-        }
+        let mut groups = group_by(self.members.drain(..), is_same);
         groups.sort_by_key(Vec::len);
         let count = groups.len();
         for (n, mut group) in groups.into_iter().enumerate() {

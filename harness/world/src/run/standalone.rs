@@ -113,8 +113,6 @@ pub(crate) async fn run(
             let audit = |env| final_checks::run(env, context);
             world.start(&runner.machine, "auditor", audit).exited().await;
         }
-    }
-    if state.complete {
         if let Some(programs) = &programs {
             if !scenario.commands.clients.is_empty() {
                 printed.check(end).into_iter().for_each(|sentence| programs.note(sentence));
@@ -232,8 +230,7 @@ impl StaffContext {
     /// The addresses that clients list: those of all members, including members that are added
     /// later.
     fn client_endpoints(&self, request: &Request, members: usize) -> Vec<SocketAddr> {
-        let steps = request.scenario.acts.iter().flat_map(|act| &act.steps);
-        let counts = steps.map(|step| match &step.action {
+        let counts = request.scenario.steps().map(|step| match &step.action {
             Action::EtcdGrow { members } => *members as usize,
             Action::Etcdctl(EtcdctlAction::Replace(_)) => members + SPARE_HOSTS,
             Action::Fault(FaultAction::Chaos(_)) => members + CHAOS_SPARE_HOSTS,

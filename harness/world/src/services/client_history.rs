@@ -3,7 +3,7 @@
 //! Clients write here and no simulated program reads it, so the record does not change the run.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use harness_checkers::payments::{Acknowledged, Books};
@@ -31,16 +31,12 @@ impl ClientHistory {
 
     /// Records a payment that a client saw succeed.
     pub fn acknowledge(&self, id: &str, by: Approver, amount: u64) {
-        self.lock().push(Acknowledged { id: id.to_owned(), by, amount });
+        self.acknowledged.lock().push(Acknowledged { id: id.to_owned(), by, amount });
     }
 
     /// The acknowledged payments in their order.
     pub fn acknowledged(&self) -> Vec<Acknowledged> {
-        self.lock().clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Acknowledged>> {
-        self.acknowledged.lock()
+        self.acknowledged.lock().clone()
     }
 }
 

@@ -4,7 +4,8 @@ use mini_apiserver::Version;
 use serde_json::{Value, json};
 
 use crate::base::topology::port;
-use harness_scenario::{Journey, Scenario, Service, Settings};
+use harness_scenario::lists::distinct;
+use harness_scenario::{Scenario, Service, Settings};
 
 /// The name of the mesh's DaemonSet and image.
 pub const MESH: &str = "linkerd";
@@ -39,9 +40,9 @@ pub struct Application {
 
 /// The services of a scenario: the named ones, and services with one pod each up to `services`.
 pub fn applications(scenario: &Scenario, services: usize) -> Vec<Application> {
-    let entries = entries(&scenario.workload.journeys);
+    let entries = distinct(scenario.workload.journeys.iter().filter_map(|it| it.path.first()));
     let named = scenario.services.iter().map(|Service { name, replicas }| {
-        let nth = entries.iter().position(|entry| entry == name);
+        let nth = entries.iter().position(|entry| *entry == name);
         let entry = nth.map(|n| port::ENTRY.saturating_add(n as u16));
         Application { name: name.clone(), replicas: *replicas, entry }
     });
@@ -65,19 +66,6 @@ pub(crate) fn applications_with(scenario: &Scenario, settings: &Settings) -> Vec
 pub(crate) fn as_deployed(scenario: &Scenario, applications: &[Application]) -> Vec<Application> {
     let entry = |app: &Application| app.entry.filter(|_| scenario.has_mesh());
     applications.iter().map(|app| Application { entry: entry(app), ..app.clone() }).collect()
-}
-
-/// The first services of the journeys, without duplicates.
-fn entries(journeys: &[Journey]) -> Vec<String> {
-    let mut entries: Vec<String> = Vec::new();
-    for journey in journeys {
-        if let Some(first) = journey.path.first()
-            && !entries.contains(first)
-        {
-            entries.push(first.clone());
-        }
-    }
-    entries
 }
 
 /// The image name of a service's version.

@@ -48,13 +48,10 @@ pub async fn run(env: Env, config: HealthCheckConfig) -> Result<(), String> {
     }
     let listener = listen(&env, config.port).await?;
     let answer = move |incoming: IncomingRequest| {
-        let metrics = metrics.clone();
-        async move {
-            match (incoming.method, incoming.path.as_str()) {
-                (Method::GET, "/metrics") => Answer::text(StatusCode::OK, metrics.render()),
-                _ => Answer::not_found("GET /metrics"),
-            }
-        }
+        std::future::ready(match (incoming.method, incoming.path.as_str()) {
+            (Method::GET, "/metrics") => Answer::text(StatusCode::OK, metrics.render()),
+            _ => Answer::not_found("GET /metrics"),
+        })
     };
     serve(&tasks, listener, answer).await;
     Ok(())

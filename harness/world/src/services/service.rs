@@ -50,7 +50,7 @@ pub struct ServiceConfig {
     pub workload: Arc<Workload>,
 }
 
-struct Pod {
+pub(crate) struct Pod {
     container: Arc<Container>,
     resolver: Arc<Resolver>,
     retries: Retries,
@@ -81,33 +81,8 @@ pub(crate) async fn run_in(container: Arc<Container>, config: ServiceConfig) -> 
     Ok(())
 }
 
-/// Answers the probes of a container.
-pub(crate) struct Prober(Pod);
-
-impl Prober {
-    pub fn new(container: Arc<Container>, config: ServiceConfig) -> Self {
-        Prober(Pod::new(container, config))
-    }
-
-    /// Does the work of a request, and calls `services`.
-    ///
-    /// # Errors
-    /// What has failed.
-    pub async fn probe(&self, services: &[String]) -> Result<(), String> {
-        let Prober(pod) = self;
-        let _open = pod.container.work(1).await?;
-        let journey = pod.config.workload.journeys[0].name.clone();
-        let request =
-            Request { id: PROBE.to_owned(), journey, amount: 0, card: None, hops: Vec::new() };
-        for service in services {
-            pod.call(service, &request).await.map_err(|(_, why)| why)?;
-        }
-        Ok(())
-    }
-}
-
 impl Pod {
-    fn new(container: Arc<Container>, config: ServiceConfig) -> Self {
+    pub fn new(container: Arc<Container>, config: ServiceConfig) -> Self {
         let begins_here = |path: &Vec<String>| path.first() == Some(&config.name);
         let journeys = config.workload.journeys.iter().filter(|journey| begins_here(&journey.path));
         let metrics = Metrics::of(journeys.map(|journey| journey.name.as_str()));
@@ -115,6 +90,21 @@ impl Pod {
         let (resolver, retries) =
             (Resolver::new(&container, config.proxy), Retries::new(&container));
         Pod { container, resolver, retries, config, client, metrics }
+    }
+
+    /// Answers a probe: does the work of a request, and calls `services`.
+    ///
+    /// # Errors
+    /// What has failed.
+    pub async fn probe(&self, services: &[String]) -> Result<(), String> {
+        let _open = self.container.work(1).await?;
+        let journey = self.config.workload.journeys[0].name.clone();
+        let request =
+            Request { id: PROBE.to_owned(), journey, amount: 0, card: None, hops: Vec::new() };
+        for service in services {
+            self.call(service, &request).await.map_err(|(_, why)| why)?;
+        }
+        Ok(())
     }
 
     async fn answer(&self, incoming: IncomingRequest) -> Answer {

@@ -33,6 +33,7 @@ use crate::programs::{Damage, Programs};
 use crate::record::leaders::Leaders;
 use crate::services::pods::StartedPods;
 use crate::services::pods::registry::Registry;
+use harness_scenario::lists::group_by;
 use record::{Injection, Own, Record};
 use text::{are, describe_partition, describe_sides, format_duration, have};
 
@@ -290,11 +291,6 @@ impl FaultInjector {
         machines.filter(|machine| self.world.has_power(machine)).collect()
     }
 
-    fn running_programs(&self, target: &Target) -> Vec<String> {
-        let machines = self.machines(target).into_iter();
-        machines.filter(|machine| !self.processes(machine).is_empty()).collect()
-    }
-
     /// Cuts the power of machines.
     pub fn power_off(&self, machines: &[String]) {
         machines.iter().for_each(|machine| self.world.power_off(machine));
@@ -324,23 +320,19 @@ impl FaultInjector {
         if self.names_programs(target) {
             return format!("{} are", join_names(&self.labels(target)));
         }
-        let mut groups: Vec<(Vec<String>, Vec<String>)> = Vec::new();
-        for machine in &self.running_programs(target) {
-            let other = self.others.iter().find(|other| other.host.name == *machine);
-            let programs: Vec<String> = match other {
+        let programs_on = |machine: &String| -> Vec<String> {
+            match self.others.iter().find(|other| other.host.name == *machine) {
                 Some(other) => other.units.iter().map(|unit| unit.name().to_owned()).collect(),
                 None => vec!["etcd".to_owned()],
-            };
-            match groups.iter_mut().find(|(known, _)| *known == programs) {
-                Some((_, on)) => on.push(machine.clone()),
-                None => groups.push((programs, vec![machine.clone()])),
             }
-        }
-        let text = groups
-            .iter()
-            .map(|(programs, on)| format!("{} on {}", join_names(programs), join_names(on)));
-        let text = text.collect::<Vec<_>>().join("; ");
-        let is_one = matches!(&groups[..], [(programs, _)] if programs.len() == 1);
+        };
+        let running = self.machines(target).into_iter().filter(|it| !self.processes(it).is_empty());
+        let groups = group_by(running, |one, other| programs_on(one) == programs_on(other));
+        let describe = |on: &Vec<String>| {
+            format!("{} on {}", join_names(&programs_on(&on[0])), join_names(on))
+        };
+        let text = Vec::from_iter(groups.iter().map(describe)).join("; ");
+        let is_one = matches!(&groups[..], [on] if programs_on(&on[0]).len() == 1);
         format!("{text} {}", if is_one { "is" } else { "are" })
     }
 
@@ -391,24 +383,24 @@ impl FaultInjector {
 
 /// A partition between two groups of machines.
 pub fn partition(from: &[String], to: &[String], one_way: bool) -> Vec<Fault> {
-    pairs(from, to).map(|(from, to)| Fault::Partition { from, to, both_ways: !one_way }).collect()
+    let cut = |(a, b)| Fault::Partition { from: side(a), to: side(b), both_ways: !one_way };
+    pairs(from, to).map(cut).collect()
 }
 
 /// Additional latency between two groups of machines.
 pub fn slow_link(from: &[String], to: &[String], by: Duration) -> Vec<Fault> {
     let link = Link::with_latency(by);
-    pairs(from, to).map(|(from, to)| Fault::Degrade { from, to, link }).collect()
+    pairs(from, to).map(|(a, b)| Fault::Degrade { from: side(a), to: side(b), link }).collect()
 }
 
 fn side(machine: &str) -> Side {
     Side::Machine(machine.to_owned())
 }
 
-fn pairs(from: &[String], to: &[String]) -> impl Iterator<Item = (Side, Side)> {
-    from.iter().flat_map(move |a| {
-        let others = to.iter().filter(move |b| *b != a);
-        others.map(move |b| (side(a), side(b)))
-    })
+/// Returns the pairs of different machines from two groups.
+fn pairs<'m>(from: &'m [String], to: &'m [String]) -> impl Iterator<Item = (&'m str, &'m str)> {
+    let all = from.iter().flat_map(move |a| to.iter().map(move |b| (a.as_str(), b.as_str())));
+    all.filter(|(a, b)| a != b)
 }
 
 /// Returns each pair once, also if both machines are in both groups.
@@ -417,8 +409,7 @@ fn undirected_pairs<'m>(
     to: &'m [String],
 ) -> impl Iterator<Item = (&'m str, &'m str)> {
     let mut seen = BTreeSet::new();
-    let all = from.iter().flat_map(move |a| to.iter().map(move |b| (a.as_str(), b.as_str())));
-    all.filter(move |(a, b)| a != b && seen.insert((*a.min(b), *a.max(b))))
+    pairs(from, to).filter(move |(a, b)| seen.insert((*a.min(b), *a.max(b))))
 }
 
 #[cfg(test)]

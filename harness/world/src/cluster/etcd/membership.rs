@@ -27,7 +27,7 @@ impl Etcd {
             if n < self.initial { InitialState::New } else { InitialState::Existing };
         let members = self.members();
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             // Uncertain hosts may belong to members that have not started or were removed.
             let (all, uncertain) = (members.len(), state.uncertain.len());
             let intact = all.saturating_sub(state.without_data.len() + 1 + uncertain);
@@ -37,7 +37,7 @@ impl Etcd {
             }
         }
         let program = self.program(n, KnownMembers::new(Lock::new(members)), initial_state);
-        if let Some(unit) = self.state().members.get(&n) {
+        if let Some(unit) = self.state.lock().members.get(&n) {
             unit.replace(program);
         }
         self.world.power_off(&self.hosts[n].name);
@@ -48,7 +48,7 @@ impl Etcd {
 
     /// Returns an error while a member has no data: another change could cost the quorum.
     fn check_disks(&self) -> Result<(), String> {
-        match self.state().without_data.first() {
+        match self.state.lock().without_data.first() {
             Some(n) => Err(format!("member {} must be replaced first", n + 1)),
             None => Ok(()),
         }
@@ -57,7 +57,7 @@ impl Etcd {
     /// Returns the next unused host. It skips zones in which all machines that were ever used are without
     /// power.
     pub(super) fn unused_host(&self) -> Result<usize, String> {
-        let next = self.state().next;
+        let next = self.state.lock().next;
         let is_zone_powered = |n: &usize| {
             let zone = &self.hosts[*n].zone;
             let mut used = self.hosts[..next].iter().filter(|host| host.zone == *zone).peekable();
@@ -77,8 +77,8 @@ impl Etcd {
         let host = &self.hosts[n];
         let url = server::config::url(host.port(port::ETCD_PEER));
         let client = self.client(env);
-        self.state().next = n + 1;
-        self.state().uncertain.insert(n);
+        self.state.lock().next = n + 1;
+        self.state.lock().uncertain.insert(n);
         let add = || async {
             match change(client.member_add(vec![url.clone()])).await {
                 // An earlier attempt has succeeded without an answer.
@@ -91,7 +91,7 @@ impl Etcd {
             members.map_err(|error| format!("member {} was not added: {error}", n + 1))?;
         self.record_members(&members);
         self.start_announced(n);
-        self.state().uncertain.remove(&n);
+        self.state.lock().uncertain.remove(&n);
         Ok(n)
     }
 
@@ -117,10 +117,10 @@ impl Etcd {
         let id = retry(limit, || listed(&client)).await?.into_iter().find(|(_, at)| *at == url);
         let (id, _) = id.ok_or("it is not a member of the cluster")?;
         // No member loses its disk between this check and the entry in `uncertain`.
-        if !self.state().without_data.contains(&n) {
+        if !self.state.lock().without_data.contains(&n) {
             self.check_disks()?;
         }
-        self.state().uncertain.insert(n);
+        self.state.lock().uncertain.insert(n);
         let remove = || async {
             match change(client.member_remove(id)).await {
                 // An earlier attempt has succeeded without an answer.
@@ -132,13 +132,13 @@ impl Etcd {
             .await
             .map_err(|error| format!("member {} was not removed: {error}", n + 1))?;
         self.stop_removed(n).await;
-        self.state().uncertain.remove(&n);
+        self.state.lock().uncertain.remove(&n);
         Ok(())
     }
 
     async fn stop_removed(&self, n: usize) {
         let unit = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.without_data.remove(&n);
             state.members.remove(&n)
         };
@@ -155,7 +155,7 @@ impl Etcd {
     /// No member returned the list, or etcd has rejected a removal.
     pub async fn reconcile_members(&self, env: &Env) -> Result<(), String> {
         self.reconcile_uncertain(env).await?;
-        let without_data = self.state().without_data.clone();
+        let without_data = self.state.lock().without_data.clone();
         for n in without_data {
             self.remove(env, n, RetryLimit::Count(0)).await?;
         }
@@ -163,7 +163,7 @@ impl Etcd {
     }
 
     async fn reconcile_uncertain(&self, env: &Env) -> Result<(), String> {
-        let uncertain = self.state().uncertain.clone();
+        let uncertain = self.state.lock().uncertain.clone();
         if uncertain.is_empty() {
             return Ok(());
         }

@@ -60,20 +60,14 @@ pub async fn run(env: Env, config: MonitorConfig) -> Result<(), String> {
     tasks.spawn(evaluate_alerts(env.clone(), start + EVALUATION_DELAY, window, pager.clone()));
     let listener = listen(&env, config.port).await?;
     let answer = move |incoming: IncomingRequest| {
-        let (pager, requests) = (pager.clone(), requests.clone());
-        async move {
-            match (incoming.method, incoming.path.as_str()) {
-                (Method::GET, "/alarms") => {
-                    let alerts = pager.lock().alerts();
-                    Answer::json(StatusCode::OK, &alerts)
-                }
-                (Method::GET, "/success") => {
-                    let minute = requests.lock().minute(Instant::now());
-                    Answer::json(StatusCode::OK, &pager::success_ratios(minute))
-                }
-                _ => Answer::not_found("GET /alarms or /success"),
+        std::future::ready(match (incoming.method, incoming.path.as_str()) {
+            (Method::GET, "/alarms") => Answer::json(StatusCode::OK, &pager.lock().alerts()),
+            (Method::GET, "/success") => {
+                let minute = requests.lock().minute(Instant::now());
+                Answer::json(StatusCode::OK, &pager::success_ratios(minute))
             }
-        }
+            _ => Answer::not_found("GET /alarms or /success"),
+        })
     };
     serve(&tasks, listener, answer).await;
     Ok(())

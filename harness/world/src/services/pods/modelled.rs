@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::container::{self, Container, OUT_OF_MEMORY, Spec};
 use super::routes::Ports;
 use crate::record::telemetry::Load;
-use crate::services::service::{Prober, ServiceConfig};
+use crate::services::service::{Pod, ServiceConfig};
 use crate::services::simulated_images::RoleProgram;
 
 /// The interval at which a container that is asked to stop looks for open requests.
@@ -102,7 +102,7 @@ impl Run {
         let serve = move |container: Arc<Container>| async move {
             serving.get_or_init(|| Arc::downgrade(&container));
             container.spawn(answer_jobs(
-                Arc::new(Prober::new(container.clone(), config)),
+                Arc::new(Pod::new(container.clone(), config)),
                 container.clone(),
                 inbox,
             ));
@@ -150,7 +150,7 @@ impl Run {
 }
 
 async fn answer_jobs(
-    prober: Arc<Prober>,
+    prober: Arc<Pod>,
     container: Arc<Container>,
     mut inbox: mpsc::UnboundedReceiver<(Job, Reply)>,
 ) {

@@ -8,14 +8,14 @@ use anatomy_proto::etcdserverpb as pb;
 use anatomy_proto::mvccpb::KeyValue;
 use bytes::Bytes;
 use harness_env::Env;
-use mini_etcd::client::{Client, Config, Generation};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::StaffContext;
 use crate::base::standalone::Machines;
-use crate::base::topology::{Host, port};
+use crate::base::topology::Host;
 use crate::clients::client_history::ClientHistory;
 use crate::clients::transfer;
+use crate::cluster::etcd::client_of;
 use harness_checkers::{durability, watch};
 
 /// Checker names in violations.
@@ -35,11 +35,6 @@ const POLL: Duration = Duration::from_secs(1);
 const ATTEMPTS_MAX: u32 = 5;
 /// The key of the last write.
 const LAST_KEY: &[u8] = b"the-end";
-
-fn client(env: &Env, hosts: &[&Host]) -> Client {
-    let endpoints = hosts.iter().map(|host| host.port(port::ETCD_CLIENT)).collect();
-    Client::new(env, "auditor", Config { endpoints, generation: Generation::Grpc105 })
-}
 
 pub(super) fn everything(serializable: bool) -> pb::RangeRequest {
     let all = Bytes::from_static(b"\0");
@@ -63,8 +58,11 @@ pub async fn audit(
     request_timeout: Duration,
 ) -> String {
     let acknowledged = history.data().acknowledged.clone();
-    let hosts: Vec<&Host> = machines.etcd.iter().collect();
-    let read = timeout(request_timeout, client(env, &hosts).range(everything(false))).await;
+    let read = timeout(
+        request_timeout,
+        client_of(env, "auditor", &machines.etcd).range(everything(false)),
+    )
+    .await;
     let Ok(Ok(answer)) = read else { return "no member answers".to_owned() };
     let lost = durability::check(&acknowledged, &written(&answer.kvs)).len();
     match lost {
@@ -114,7 +112,8 @@ pub async fn run(env: Env, context: StaffContext) -> Result<(), String> {
 async fn write_last_key(env: &Env, hosts: &[&Host]) -> Result<i64, String> {
     let key = Bytes::from_static(LAST_KEY);
     let put = pb::PutRequest { key, value: Bytes::from("x"), ..Default::default() };
-    let result = timeout(RECOVERY_MAX, client(env, hosts).put(put)).await;
+    let hosts = hosts.iter().copied();
+    let result = timeout(RECOVERY_MAX, client_of(env, "auditor", hosts).put(put)).await;
     let answer = result.map_err(|_| "no answer")?.map_err(|error| error.to_string())?;
     Ok(answer.header.map_or(0, |header| header.revision))
 }
@@ -175,7 +174,7 @@ async fn await_all_serving(env: &Env, context: &StaffContext) -> Vec<usize> {
 async fn read_at(env: &Env, host: &Host, revision: i64) -> Option<Content> {
     let began = Instant::now();
     while began.elapsed() < RECOVERY_MAX {
-        let client = client(env, &[host]);
+        let client = client_of(env, "auditor", [host]);
         if let Ok(Ok(newest)) = timeout(RECOVERY_MAX, client.range(everything(true))).await
             && let Some(header) = newest.header.filter(|header| header.revision >= revision)
         {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use harness_env::Env;
 use harness_sim::World;
-use mini_etcd::client::{Client, Config, Generation};
+use mini_etcd::client::{Client, Error};
 use tokio::time::{Instant, timeout};
 
 use crate::base::retry::{RETRY_LIMIT, RetryLimit};
@@ -19,7 +19,7 @@ use crate::base::standalone::Machines;
 use crate::base::topology::port;
 use crate::base::wording::{join_names, log_no_effect};
 use crate::clients::client_history::ClientHistory;
-use crate::cluster::etcd::Etcd;
+use crate::cluster::etcd::{Etcd, client_of};
 use crate::steps::faults::FaultInjector;
 use crate::steps::runner;
 use harness_scenario::outcome::Evidence;
@@ -197,33 +197,33 @@ impl StaffContext {
     }
 
     fn etcdctl(&self, env: &Env, machine: &str) -> Client {
-        let hosts = self.machines.etcd.iter().filter(|host| host.name == machine);
-        let endpoints = hosts.map(|host| host.port(port::ETCD_CLIENT)).collect();
-        Client::new(env, "etcdctl", Config { endpoints, generation: Generation::Grpc105 })
+        client_of(env, "etcdctl", self.machines.etcd.iter().filter(|host| host.name == machine))
     }
 
     async fn put(&self, env: &Env, machine: &str) -> String {
-        let began = Instant::now();
         let key = Bytes::from_static(b"by-hand");
         let put = pb::PutRequest { key, value: Bytes::from("x"), ..Default::default() };
-        let client = self.etcdctl(env, machine);
-        match timeout(ETCDCTL_TIMEOUT, client.put(put)).await {
-            Ok(Ok(_)) => "done".to_owned(),
-            Ok(Err(error)) => format!("{error} after {:.0} s", began.elapsed().as_secs_f64()),
-            Err(_) => format!("no answer for {:.0} s", began.elapsed().as_secs_f64()),
-        }
+        describe_call(self.etcdctl(env, machine).put(put), |_| "done").await
     }
 
     async fn get(&self, env: &Env, machine: &str, serializable: bool) -> String {
-        let began = Instant::now();
         let all = pb::RangeRequest { count_only: true, ..final_checks::everything(serializable) };
-        let client = self.etcdctl(env, machine);
-        match timeout(ETCDCTL_TIMEOUT, client.range(all)).await {
-            Ok(Ok(answer)) if answer.count > 0 => "answered".to_owned(),
-            Ok(Ok(_)) => "answered without keys".to_owned(),
-            Ok(Err(error)) => format!("{error} after {:.0} s", began.elapsed().as_secs_f64()),
-            Err(_) => format!("no answer for {:.0} s", began.elapsed().as_secs_f64()),
-        }
+        let text =
+            |it: pb::RangeResponse| if it.count > 0 { "answered" } else { "answered without keys" };
+        describe_call(self.etcdctl(env, machine).range(all), text).await
+    }
+}
+
+/// Waits for a call of `etcdctl`, and returns the `text` for its answer, or else its failure.
+async fn describe_call<T>(
+    call: impl Future<Output = Result<T, Error>>,
+    text: fn(T) -> &'static str,
+) -> String {
+    let began = Instant::now();
+    match timeout(ETCDCTL_TIMEOUT, call).await {
+        Ok(Ok(answer)) => text(answer).to_owned(),
+        Ok(Err(error)) => format!("{error} after {:.0} s", began.elapsed().as_secs_f64()),
+        Err(_) => format!("no answer for {:.0} s", began.elapsed().as_secs_f64()),
     }
 }
 

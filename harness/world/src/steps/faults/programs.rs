@@ -8,7 +8,7 @@ use harness_sim::{Fault, Process, ProcessFilter, Scope, Side};
 
 use super::record::Injection;
 use super::text::describe_side;
-use super::{FaultInjector, side, undirected_pairs};
+use super::{FaultInjector, pairs, side, undirected_pairs};
 use crate::services::pods::StartedPods;
 use crate::services::pods::registry::Registry;
 use crate::services::pods::routes::KUBE_PROXY;
@@ -138,9 +138,7 @@ impl FaultInjector {
         if once && (from == to || filters.iter().all(BTreeMap::is_empty)) {
             return undirected_pairs(&sources, &destinations).map(path).collect();
         }
-        let all =
-            sources.iter().flat_map(|a| destinations.iter().map(move |b| (a.as_str(), b.as_str())));
-        all.filter(|(a, b)| a != b).map(path).collect()
+        pairs(&sources, &destinations).map(path).collect()
     }
 
     /// Starts a fault on each path, and ends them after `duration`.

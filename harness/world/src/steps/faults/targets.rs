@@ -1,6 +1,7 @@
 //! Selects the machines of a target.
 
 use harness_scenario::commands::Commands;
+use harness_scenario::lists::distinct;
 use harness_scenario::{Action, FaultAction, ResolvedTarget, Target};
 
 use super::FaultInjector;
@@ -36,32 +37,21 @@ impl FaultInjector {
     }
 
     pub(super) fn select(&self, target: ResolvedTarget) -> Vec<String> {
-        let members = self.members();
-        let powered = |host: &&&Host| self.world.has_power(&host.name);
-        let of_kind = |kind: &str| {
-            let others = self.others.iter().map(|other| other.host.name.clone());
-            let is_of_kind = |name: &String| name.split('-').next() == Some(kind);
-            others.filter(is_of_kind).collect::<Vec<_>>()
-        };
-        let one = |kind: &str, n: u32| {
-            let name = format!("{kind}-{n}");
-            let exists = self.hosts().any(|host| host.name == name);
-            exists.then_some(name)
-        };
+        fn names<'h>(hosts: impl IntoIterator<Item = &'h Host>) -> Vec<String> {
+            hosts.into_iter().map(|host| host.name.clone()).collect()
+        }
+        let (members, leader) = (self.members(), self.leader());
+        let others = self.others.iter().map(|other| &other.host);
+        let all = members.iter().copied().chain(others.clone());
+        let powered = members.iter().copied().filter(|host| self.world.has_power(&host.name));
+        let of_kind =
+            |kind| names(others.clone().filter(|host| host.name.split('-').next() == Some(kind)));
+        let one = |kind: &str, n: u32| self.hosts().find(|host| host.name == format!("{kind}-{n}"));
         let members_of = |zone: &str| members.iter().filter(|host| host.zone == zone).count();
-        let all_of = |zone: &str| {
-            let others = self.others.iter().map(|other| &other.host);
-            let all = members.iter().copied().chain(others);
-            let in_zone = all.filter(|host| host.zone == zone);
-            in_zone.map(|host| host.name.clone()).collect::<Vec<_>>()
-        };
-        let leader = self.leader();
+        let all_of = |zone: &str| names(all.clone().filter(|host| host.zone == zone));
         match target {
-            ResolvedTarget::All => {
-                let others = self.others.iter().map(|other| &other.host);
-                members.into_iter().chain(others).map(|host| host.name.clone()).collect()
-            }
-            ResolvedTarget::AllMembers => members.iter().map(|host| host.name.clone()).collect(),
+            ResolvedTarget::All => names(all),
+            ResolvedTarget::AllMembers => names(members),
             ResolvedTarget::Named(role) if self.holders.contains_key(&role) => {
                 self.holders[&role].clone()
             }
@@ -79,36 +69,24 @@ impl FaultInjector {
                 machines
             }
             ResolvedTarget::Several(targets) => {
-                let mut all: Vec<String> = Vec::new();
-                for name in targets.into_iter().flat_map(|target| self.select(target)) {
-                    if !all.contains(&name) {
-                        all.push(name);
-                    }
-                }
-                all
+                distinct(targets.into_iter().flat_map(|target| self.select(target)))
             }
             ResolvedTarget::Zone(zone) => all_of(&zone),
             ResolvedTarget::LargestZone => {
                 let fullest = self.zones.iter().rev().max_by_key(|zone| members_of(zone));
                 fullest.map(|zone| all_of(zone)).unwrap_or_default()
             }
-            ResolvedTarget::Machine(kind, n) => one(kind, n).into_iter().collect(),
+            ResolvedTarget::Machine(kind, n) => names(one(kind, n)),
             ResolvedTarget::Machines(kind, first, last) => {
-                (first..=last).filter_map(|n| one(kind, n)).collect()
+                names((first..=last).filter_map(|n| one(kind, n)))
             }
             ResolvedTarget::Member(n) => {
-                let host = self.etcd.as_ref().and_then(|etcd| etcd.hosts().get(n as usize - 1));
-                host.map(|host| host.name.clone()).into_iter().collect()
+                names(self.etcd.as_ref().and_then(|etcd| etcd.hosts().get(n as usize - 1)))
             }
-            ResolvedTarget::FirstRunning(count) => {
-                let rest = members.iter().filter(powered).take(count as usize);
-                rest.map(|host| host.name.clone()).collect()
-            }
+            ResolvedTarget::FirstRunning(count) => names(powered.take(count as usize)),
             ResolvedTarget::Leader => leader.into_iter().collect(),
             ResolvedTarget::Follower => {
-                let mut others = members.iter().filter(powered);
-                let other = others.find(|host| Some(&host.name) != leader.as_ref());
-                other.map(|host| host.name.clone()).into_iter().collect()
+                names(powered.filter(|host| Some(&host.name) != leader.as_ref()).take(1))
             }
         }
     }

@@ -8,8 +8,7 @@ use harness_sim::Event;
 /// A rule has an effect if one of its actions has, and none if its condition never held, and `pull-error` only if a pull has failed.
 pub(crate) fn correct_results(steps: &mut [StepOutcome], events: &[Event], scenario: &Scenario) {
     for step in steps {
-        let Some(planned) = scenario.act(&step.act).and_then(|act| act.steps.get(step.index))
-        else {
+        let Some(planned) = step.planned_in(scenario) else {
             continue;
         };
         let count = |kind: &str| {

@@ -44,6 +44,10 @@ impl Pod {
     pub fn is_running(&self) -> bool {
         self.status.phase == "Running"
     }
+
+    pub fn node(&self) -> &str {
+        self.spec.node_name.as_deref().unwrap_or_default()
+    }
 }
 
 impl ClusterStaff {

@@ -30,7 +30,7 @@ impl ClusterStaff {
         because: &str,
     ) -> Result<(), String> {
         let pods = retry(RETRY_LIMIT, || self.list_pods()).await?;
-        let proxies: Vec<Proxy> = pods.iter().filter_map(proxy).collect();
+        let proxies: Vec<&Pod> = pods.iter().filter(is_proxy).collect();
         let count = proxies.len();
         if count == 0 {
             log_no_effect("restart-mesh", "no node has a proxy");
@@ -71,7 +71,7 @@ impl ClusterStaff {
     }
 
     /// Restarts one proxy and watches whether it runs and what it logs.
-    async fn try_canary(&self, canary: &Proxy) -> Result<(), String> {
+    async fn try_canary(&self, canary: &Pod) -> Result<(), String> {
         let late = |_| format!("it does not run after {} s", CANARY_START_MAX.as_secs());
         timeout(CANARY_START_MAX, self.restart_proxy(canary)).await.map_err(late)??;
         tracing::info!(kind = "mesh.restart.first", "the first new proxy runs");
@@ -79,7 +79,7 @@ impl ClusterStaff {
         while Instant::now() < until {
             let evidence = self.evidence_of(Symptom::DiscoveryFailing).await;
             if let Some(found) =
-                evidence.into_iter().find(|one| one.subjects.contains(&canary.node))
+                evidence.into_iter().find(|one| one.subjects.iter().any(|it| it == canary.node()))
             {
                 return Err(found.text);
             }
@@ -89,38 +89,26 @@ impl ClusterStaff {
     }
 
     /// Deletes a proxy and waits until another one runs on its node.
-    async fn restart_proxy(&self, old: &Proxy) -> Result<(), String> {
-        let path = format!("{}/{}", self.path("pods"), old.name);
-        self.delete(&path).await?;
+    async fn restart_proxy(&self, old: &Pod) -> Result<(), String> {
+        let (name, node) = (&old.metadata.name, old.node());
+        self.delete(&format!("{}/{name}", self.path("pods"))).await?;
         let began = Instant::now();
         loop {
             let pods = self.list_pods().await.unwrap_or_default();
-            let successor =
-                |new: &Proxy| new.node == old.node && new.name != old.name && new.running;
-            if pods.iter().filter_map(proxy).any(|new| successor(&new)) {
+            let mut on_node = pods.iter().filter(is_proxy).filter(|it| it.node() == node);
+            if on_node.any(|it| it.metadata.name != *name && it.is_running()) {
                 return Ok(());
             }
             if began.elapsed() > DEPLOY_MAX {
                 let minutes = DEPLOY_MAX.as_secs() / 60;
-                return Err(format!("no new proxy runs on {} after {minutes} min", old.node));
+                return Err(format!("no new proxy runs on {node} after {minutes} min"));
             }
             sleep(POLL).await;
         }
     }
 }
 
-/// A pod of the mesh.
-struct Proxy {
-    name: String,
-    node: String,
-    running: bool,
-}
-
-fn proxy(pod: &Pod) -> Option<Proxy> {
-    pod.metadata.labels.get("app").filter(|app| *app == MESH)?;
-    Some(Proxy {
-        name: pod.metadata.name.clone(),
-        node: pod.spec.node_name.clone()?,
-        running: pod.is_running(),
-    })
+/// Whether a pod is a proxy of the mesh that has a node.
+fn is_proxy(pod: &&Pod) -> bool {
+    pod.metadata.labels.get("app").is_some_and(|app| app == MESH) && pod.spec.node_name.is_some()
 }

@@ -124,7 +124,7 @@ impl Centre {
     }
 
     async fn authorise(&self, request: Request) -> Answer {
-        let admitted = !self.stands_in || self.circuit_breaker().allows(Instant::now());
+        let admitted = !self.stands_in || self.breaker.lock().allows(Instant::now());
         if admitted {
             let result = self.call_cluster(&request, CLUSTER_TIMEOUT).await;
             if result.is_err() {
@@ -172,18 +172,14 @@ impl Centre {
         (answer.status == StatusCode::OK).then_some(()).ok_or_else(|| answer.status.to_string())
     }
 
-    fn circuit_breaker(&self) -> std::sync::MutexGuard<'_, CircuitBreaker> {
-        self.breaker.lock()
-    }
-
     /// Updates the circuit breaker and logs its changes.
     async fn record_result(&self, ok: bool) {
         if !self.stands_in {
             return;
         }
         let is_changed = match ok {
-            true => self.circuit_breaker().succeeded(),
-            false => self.circuit_breaker().failed(Instant::now()),
+            true => self.breaker.lock().succeeded(),
+            false => self.breaker.lock().failed(Instant::now()),
         };
         if !is_changed {
             return;
@@ -206,7 +202,7 @@ impl Centre {
     async fn reconcile(&self, mut behind: bool) {
         let mut replayed = 0u64;
         loop {
-            let open = self.circuit_breaker().is_open();
+            let open = self.breaker.lock().is_open();
             behind |= open;
             let oldest = match open {
                 true => None,
