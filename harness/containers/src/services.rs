@@ -146,11 +146,8 @@ impl Directory for Services {
 
     fn route(&self, from: Ipv4Addr, mut to: SocketAddr) -> Option<SocketAddr> {
         let objects = self.objects.get()?;
-        let services = objects.services.all();
-        if let Some(service) =
-            services.iter().find(|it| cluster_ip(it).is_some_and(|ip| to.ip() == ip))
-        {
-            to = self.balance(objects, service, from, (to, false), None)?;
+        if let Some(service) = objects.service_at(to) {
+            to = self.balance(objects, &service, from, (to, false), None)?;
         }
         self.check_target(objects, to);
         Some(self.redirections.lock().get(&to).copied().unwrap_or(to))
@@ -163,19 +160,18 @@ impl Directory for Services {
         former: Option<SocketAddr>,
     ) -> Option<SocketAddr> {
         let objects = self.objects.get()?;
-        match objects
-            .services
-            .all()
-            .iter()
-            .find(|it| cluster_ip(it).is_some_and(|ip| to.ip() == ip))
-        {
-            Some(service) => self.balance(objects, service, from, (to, true), former),
+        match objects.service_at(to) {
+            Some(service) => self.balance(objects, &service, from, (to, true), former),
             None => Some(to),
         }
     }
 }
 
 impl Objects {
+    fn service_at(&self, to: SocketAddr) -> Option<Arc<Value>> {
+        self.services.all().into_iter().find(|it| cluster_ip(it).is_some_and(|ip| to.ip() == ip))
+    }
+
     fn endpoints(&self, service: &Value) -> Vec<Endpoint> {
         let label = ("kubernetes.io/service-name".to_owned(), accessors::name(service).to_owned());
         let mut endpoints = Vec::new();
