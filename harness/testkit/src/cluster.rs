@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_containers::control_plane::{Binary, SECURE_PORT, storage};
-use harness_env::{Lock, WallTime};
+use harness_env::{Env, Lock, WallTime};
 use harness_sim::{Config, Exit, MachineSpec, Process, Report, World};
 use mini_apiserver::cluster::{Description, Program, pod_addresses};
 use mini_apiserver::kubelet::Rule;
 use mini_apiserver::rest_client::{Client, Identity};
+use mini_etcd::client as etcd;
 use tokio::time::sleep;
 
 use crate::deployed::{Images, Pods};
@@ -267,6 +268,13 @@ impl Cluster {
     /// Returns the address of etcd.
     pub fn etcd(&self) -> SocketAddr {
         SocketAddr::new(self.world.ip(CONTROL_PLANE), ETCD_PORT)
+    }
+
+    /// Returns a client of etcd for the test's own use.
+    pub(crate) fn etcd_client(&self, env: &Env, name: &str) -> etcd::Client {
+        let config =
+            etcd::Config { endpoints: vec![self.etcd()], generation: etcd::Generation::Grpc105 };
+        etcd::Client::new(env, name, config)
     }
 
     /// Kills the apiserver and starts it again after `pause`.

@@ -105,14 +105,6 @@ impl Hosting for Deployed {
         }))
     }
 
-    fn has_exact_digest(&self) -> bool {
-        false
-    }
-
-    fn has_signals(&self) -> bool {
-        true
-    }
-
     fn is_deployed(&self) -> bool {
         true
     }

@@ -41,5 +41,5 @@ pub fn deployed(images: impl IntoIterator<Item = Image>) -> OperatorTest {
         test.settings.identity.push(format!("{:?}", image.name));
         image.command.identify(&mut test.settings);
     }
-    stand_ins.into_iter().fold(test, |test, it| test.outside_hosted(it.name, it.state_path))
+    test.with_stand_ins(stand_ins)
 }

@@ -79,14 +79,6 @@ impl Hosting for Children {
             turn: Lock::new(turn),
         }))
     }
-
-    fn has_exact_digest(&self) -> bool {
-        false
-    }
-
-    fn has_signals(&self) -> bool {
-        true
-    }
 }
 
 struct Run {

@@ -39,5 +39,5 @@ pub fn executable(command: impl Into<Executable>) -> OperatorTest {
     let mut test = hosted(hosting).install_manifests(Manifests { objects: Vec::new(), warnings });
     test.settings.replay_needs_fault = true;
     executable.identify(&mut test.settings);
-    stand_ins.into_iter().fold(test, |test, it| test.outside_hosted(it.name, it.state_path))
+    test.with_stand_ins(stand_ins)
 }

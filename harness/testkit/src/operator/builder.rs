@@ -15,6 +15,7 @@ use super::installer::runs_operator;
 use super::mirror::ObjectCheck;
 use super::outside::Outside;
 use super::{Manifests, Objects, OperatorTest};
+use crate::StandIn;
 use crate::search::Outcome;
 use crate::service::ClientSettings;
 
@@ -131,14 +132,10 @@ impl OperatorTest {
         self
     }
 
-    /// Adds a stand-in that the host runs. A request for `state_path` returns its state as JSON.
-    #[allow(dead_code, reason = "only hosts of executables have such stand-ins")]
-    pub(crate) fn outside_hosted(
-        mut self,
-        name: impl Into<String>,
-        state_path: Option<String>,
-    ) -> Self {
-        self.case.outside.push(Outside::hosted(name.into(), state_path));
+    /// Adds the stand-ins that the host of a real program starts.
+    pub(crate) fn with_stand_ins(mut self, stand_ins: Vec<StandIn>) -> Self {
+        let hosted = stand_ins.into_iter().map(|it| Outside::hosted(it.name, it.state_path));
+        self.case.outside.extend(hosted);
         self
     }
 

@@ -214,7 +214,7 @@ impl Operator {
 
     /// Returns whether the manifests have webhooks that the operator serves.
     pub(crate) fn has_webhooks(&self) -> bool {
-        (self.webhooks.is_some() || self.hosting.serves_webhooks())
+        (self.webhooks.is_some() || self.hosting.is_real())
             && self.installed.objects.iter().any(webhooks::is_configuration)
     }
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use anatomy_proto::etcdserverpb::{PutRequest, RangeRequest};
 use bytes::Bytes;
 use harness_env::Env;
-use mini_etcd::client::{Client, Config, Generation};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -48,14 +47,6 @@ pub(crate) fn outline(definition: &Value) -> Value {
     json!({ "apiVersion": definition["apiVersion"], "kind": definition["kind"], "spec": spec })
 }
 
-fn etcd(env: &Env, cluster: &Cluster) -> Client {
-    Client::new(
-        env,
-        "installer",
-        Config { endpoints: vec![cluster.etcd()], generation: Generation::Grpc105 },
-    )
-}
-
 impl Definitions {
     /// Returns those of `objects`. The first call executes their run.
     pub fn get(&self, objects: &[Value], cluster: &ClusterConfig) -> Arc<Stored> {
@@ -85,7 +76,7 @@ async fn install(cluster: Cluster, definitions: Vec<Value>) -> Option<Stored> {
     let env = start_idle(cluster.world(), CONTROL_PLANE, "installer").await;
     let api = Api(HttpService::new(&env, cluster.apiserver(), &ClientSettings::default(), None));
     installer::install(&api, &definitions, true).await.ok().filter(Vec::is_empty)?;
-    let (etcd, mut stored) = (etcd(&env, &cluster), Stored::new());
+    let (etcd, mut stored) = (cluster.etcd_client(&env, "installer"), Stored::new());
     let all = RangeRequest {
         key: PREFIX.into(),
         range_end: PREFIX_END.into(),
@@ -107,7 +98,7 @@ pub(crate) async fn restore(
     objects: &[Value],
     (env, cluster, api): (&Env, &Cluster, &Api),
 ) -> Result<(), String> {
-    let etcd = etcd(env, cluster);
+    let etcd = cluster.etcd_client(env, "installer");
     for (key, value) in stored.iter().cloned() {
         etcd.put(PutRequest { key, value, ..Default::default() })
             .await

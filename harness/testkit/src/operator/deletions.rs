@@ -5,8 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
+use super::api::items;
 use super::checks::{self, DELETIONS};
 use super::end_state::EndState;
 use super::mirror::Change;
@@ -42,14 +41,10 @@ fn follow_groups<'a>(
         let living = groups.entry(group.clone()).or_default();
         living.extend(change.before.is_none().then_some(uid));
         visit(uid, &group, living);
-        if change.after.as_ref().is_none_or(|it| !is_alive(it.value())) {
+        if change.after.as_ref().is_none_or(|it| !it.is_alive()) {
             living.retain(|it| *it != uid);
         }
     }
-}
-
-fn is_alive(object: &Value) -> bool {
-    object["metadata"]["deletionTimestamp"].is_null()
 }
 
 /// Counts the deletions of a run. It leaves out those of a surplus: of an object that has had as many older ones
@@ -134,16 +129,14 @@ fn count_in<'a>(
     let mut counts = Deletions::new();
     for change in changes {
         let Some(uid) = change.object().uid() else { continue };
-        if change.after.as_ref().is_some_and(|after| is_alive(after.value())) {
+        if change.after.as_ref().is_some_and(|after| after.is_alive()) {
             living.insert(uid);
             continue;
         }
         living.remove(uid);
-        let before = change.before.as_ref().map(|before| before.value());
-        let Some(before) = before.filter(|before| is_alive(before) && deleted.contains(uid)) else {
-            continue;
-        };
-        let mut owners = before["metadata"]["ownerReferences"].as_array().into_iter().flatten();
+        let before = change.before.as_ref().filter(|it| it.is_alive() && deleted.contains(uid));
+        let Some(before) = before else { continue };
+        let mut owners = items(&before.value()["metadata"]["ownerReferences"]);
         if owners.any(|owner| owner["uid"].as_str().is_some_and(|uid| living.contains(uid))) {
             *counts.entry(group(change)).or_default() += 1;
         }
@@ -153,7 +146,7 @@ fn count_in<'a>(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::super::objects::Stored;
     use super::*;

@@ -30,18 +30,9 @@ pub(crate) trait Hosting: Send + Sync {
         Ok(None)
     }
 
-    /// Returns whether two runs of a schedule have the same packets. Otherwise their requests are compared.
-    fn has_exact_digest(&self) -> bool {
-        true
-    }
-
-    /// Returns whether [`Signal::Terminate`] reaches the program.
-    fn has_signals(&self) -> bool {
-        false
-    }
-
-    /// Returns whether the program itself listens for the webhooks of its manifests.
-    fn serves_webhooks(&self) -> bool {
+    /// Returns whether the operator is a real program. [`Signal::Terminate`] then reaches it, and it listens for the
+    /// webhooks of its manifests itself. Two runs of a schedule can differ in their packets, so their requests are compared.
+    fn is_real(&self) -> bool {
         true
     }
 }
@@ -138,7 +129,7 @@ impl Hosting for Function {
         Ok(Arc::new(FunctionHost(cluster.world(), self.0.clone())))
     }
 
-    fn serves_webhooks(&self) -> bool {
+    fn is_real(&self) -> bool {
         false
     }
 }

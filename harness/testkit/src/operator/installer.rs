@@ -122,6 +122,12 @@ fn not_served(object: &Value) -> String {
     format!("no CustomResourceDefinition for the kind {kind} of {version} is installed")
 }
 
+/// Returns whether the apiserver serves the resource of a CustomResourceDefinition.
+pub(crate) fn is_established(definition: &Value) -> bool {
+    items(&definition["status"]["conditions"])
+        .any(|it| it["type"] == "Established" && it["status"] == "True")
+}
+
 /// Creates the operator's objects, and the namespaces that they need. Returns warnings about objects and fields that
 /// are left out. If it `is_deployed`, its workloads are created too, and an unknown field is an error.
 pub(crate) async fn install(
@@ -191,9 +197,7 @@ async fn wait_until_served(api: &Api, definitions: Vec<String>) -> Result<(), St
     for path in definitions {
         for attempt in 1.. {
             let object = api.get(&path).await.map_err(|error| failed(error.message))?;
-            if items(&object["status"]["conditions"])
-                .any(|it| it["type"] == "Established" && it["status"] == "True")
-            {
+            if is_established(&object) {
                 break;
             }
             if attempt == ATTEMPTS {

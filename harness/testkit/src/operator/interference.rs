@@ -6,7 +6,6 @@ use std::time::Duration;
 use anatomy_proto::etcdserverpb::PutRequest;
 use harness_env::{Env, Lock};
 use harness_sim::World;
-use mini_etcd::client::{self, Generation};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -156,11 +155,9 @@ impl OtherClients {
         }
         let object = object_of_request(&http::Method::PUT, path, &Value::Null);
         let Some(key) = self.mirror.lock().stored_key(resource_of(path).0, &object) else { return };
-        let endpoints = vec![injector.cluster().etcd()];
-        let config = client::Config { endpoints, generation: Generation::Grpc105 };
         let request =
             PutRequest { key, ignore_value: true, ignore_lease: true, ..Default::default() };
-        let _ = client::Client::new(&self.env, "another-client", config).put(request).await;
+        let _ = injector.cluster().etcd_client(&self.env, "another-client").put(request).await;
     }
 
     async fn end_conflict(&self, path: &str) {

@@ -61,11 +61,10 @@ use crate::search::{Fault, Outcome, Test, test};
 pub use case::Operator;
 pub use checks::GENERAL;
 pub use connections::Connections;
+pub(crate) use host::{Host, Hosting, Launch};
 pub use manifests::Manifests;
 pub use objects::Objects;
-#[allow(unused_imports, reason = "hosts outside of this module need them")]
-pub(crate) use {crate::search::Signal, host::Host, host::Launch, webhooks::Webhooks};
-pub(crate) use {case::Check, host::Hosting, mirror::CheckError, mirror::ObjectCheck};
+pub(crate) use {case::Check, mirror::CheckError, mirror::ObjectCheck};
 
 /// A test of an operator. [`Test::test`] executes it.
 pub type OperatorTest = Test<Operator>;

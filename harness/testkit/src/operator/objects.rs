@@ -64,6 +64,11 @@ impl Stored {
     pub fn uid(&self) -> Option<&str> {
         self.value()["metadata"]["uid"].as_str()
     }
+
+    /// Returns whether its deletion has not begun.
+    pub fn is_alive(&self) -> bool {
+        self.value()["metadata"]["deletionTimestamp"].is_null()
+    }
 }
 
 /// The objects of the cluster and the states of the outside systems, for the checks of a test.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::api::{items, text};
+use super::api::text;
 use super::installer;
 use super::objects::Objects;
 use crate::search::{Entry, Kind};
@@ -24,11 +24,7 @@ pub(crate) fn lacks_prerequisite(step: &[Value], installed: &[Value], objects: &
         let defines = |it: &Value| {
             it["spec"]["group"] == group && it["spec"]["names"]["kind"] == object["kind"]
         };
-        let is_served = |it: &Value| {
-            let mut conditions = items(&it["status"]["conditions"]);
-            defines(it)
-                && conditions.any(|it| it["type"] == "Established" && it["status"] == "True")
-        };
+        let is_served = |it: &Value| defines(it) && installer::is_established(it);
         let mut stored = objects.stored.iter();
         installer::builtin(object).is_none()
             && !installed.iter().chain(step).any(defines)

@@ -44,17 +44,13 @@ fn living(
     let names = end.names_in_writes(tolerance);
     let describe = |(key, stored): (&String, &Arc<Stored>)| {
         let group = names.replace(&tolerance.stable_key(key, stored.value()));
-        (wanted(&group, stored) && is_alive(stored)).then(|| {
+        (wanted(&group, stored) && stored.is_alive()).then(|| {
             let mut form = tolerance.apply(&group, flatten(key, stored.value(), &names));
             form.retain(|place, _| !place.starts_with("/status"));
             (group, form, stored.clone())
         })
     };
     objects.into_iter().filter_map(describe).collect()
-}
-
-fn is_alive(stored: &Stored) -> bool {
-    stored.value()["metadata"]["deletionTimestamp"].is_null()
 }
 
 /// Returns the replacements of a run without faults.

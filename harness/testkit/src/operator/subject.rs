@@ -259,7 +259,7 @@ impl Subject for Operator {
                 .iter()
                 .any(|it| it["kind"] == "Deployment" && workloads::surges(it)),
             Fault::SecondReplica => self.replicas == 1,
-            Fault::Terminate => self.hosting.has_signals(),
+            Fault::Terminate => self.hosting.is_real(),
             _ => true,
         }
     }
@@ -310,11 +310,11 @@ impl Subject for Operator {
     }
 
     fn has_exact_digest(&self) -> bool {
-        self.hosting.has_exact_digest()
+        !self.hosting.is_real()
     }
 
     fn keeps_files(&self) -> bool {
-        !self.hosting.has_exact_digest() && !self.hosting.is_deployed()
+        self.hosting.is_real() && !self.hosting.is_deployed()
     }
 
     fn can_skip_checks(&self) -> bool {

@@ -23,12 +23,13 @@ const FIELDS_MAX: usize = 2;
 const VALUE_MAX: usize = 60;
 
 /// What a row shows.
-#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Mark {
     /// A write of a user.
     User,
     /// A write of both runs, or any request if there is only one run.
+    #[default]
     Same,
     /// A write of only the run without faults.
     Missing,
@@ -43,7 +44,7 @@ enum Mark {
     Log,
 }
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 struct Row {
     /// The seconds in the run without faults, and in the failing run.
     good: Option<f64>,
@@ -73,21 +74,7 @@ struct Row {
 
 impl Row {
     fn new(at: Duration, mark: Mark, text: String, kind: String) -> Self {
-        Row {
-            good: None,
-            failing: Some(at.as_secs_f64()),
-            mark,
-            text,
-            good_text: None,
-            fields: Vec::new(),
-            has_fault: false,
-            is_first_difference: false,
-            is_shown: false,
-            at,
-            kind,
-            is_subject: false,
-            is_write: false,
-        }
+        Row { failing: Some(at.as_secs_f64()), mark, text, at, kind, ..Row::default() }
     }
 
     fn of(entry: &Entry, mark: Mark, run: &RunResult, subjects: &[String]) -> Self {

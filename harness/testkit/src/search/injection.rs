@@ -28,9 +28,7 @@ impl Moment {
     pub(crate) fn bare(&self) -> Moment {
         Moment { program: None, ..self.clone() }
     }
-}
 
-impl Moment {
     /// Returns whether it is one of the moments that `pattern` counts. In the object of a pattern, `*` stands for the
     /// generated parts of a name.
     pub(crate) fn fits(&self, pattern: &Moment) -> bool {
