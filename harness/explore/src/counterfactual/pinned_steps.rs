@@ -27,8 +27,7 @@ pub(super) enum StepsTaken {
 
 /// Returns which steps of `factor` ran.
 pub(super) fn steps_taken(scenario: &Scenario, row: &RunSummary, factor: &str) -> StepsTaken {
-    let steps = scenario.acts.iter().flat_map(|act| &act.steps);
-    let controlled = steps.filter(|step| step.factor.as_deref() == Some(factor)).count();
+    let controlled = scenario.steps().filter(|step| step.factor.as_deref() == Some(factor)).count();
     let decided = row.steps.iter().filter(|step| step.factor.as_deref() == Some(factor));
     let taken = decided.clone().filter(|step| step.taken).count();
     match (decided.count(), taken) {
@@ -47,7 +46,7 @@ pub fn pin_steps(
     settings: &Settings,
     except: Option<&str>,
 ) -> Option<Settings> {
-    if scenario.acts.iter().flat_map(|act| &act.steps).any(has_no_factor) {
+    if scenario.steps().any(has_no_factor) {
         return None;
     }
     let (mut pinned, original) = (settings.clone(), &row.key.settings);

@@ -21,7 +21,7 @@ pub fn is_repair(step: &Step) -> bool {
 
 /// Returns the step of the scenario that an outcome belongs to.
 pub fn planned<'s>(scenario: &'s Scenario, step: &StepOutcome) -> Option<&'s Step> {
-    scenario.act(&step.act)?.steps.get(step.index)
+    step.planned_in(scenario)
 }
 
 /// Describes an action with the keys of a scenario file: `scale replicas=0 service=auth`.

@@ -212,10 +212,7 @@ pub(super) fn fault(fault: FaultAction) -> Option<Steps> {
 
 /// Draws a machine that stores data on a disk: that of an initial member, or one with a command.
 pub(super) fn member(rng: &mut Rng, scenario: &Scenario) -> ResolvedTarget {
-    let named = scenario.commands.machines.iter().filter(|it| it.command.is_some());
-    let named: Vec<_> = named.map(|it| ResolvedTarget::Named(it.name.clone())).collect();
-    let members = (1..=scenario.cluster.etcd_members).map(ResolvedTarget::Member);
-    rng.pick(&Vec::from_iter(members.chain(named))).cloned().unwrap_or(ResolvedTarget::All)
+    rng.pick(&super::campaign::tables(scenario).concat()).cloned().unwrap_or(ResolvedTarget::All)
 }
 
 /// Draws any machine of the cluster.

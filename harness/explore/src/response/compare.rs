@@ -172,15 +172,7 @@ fn choose(
     let Some(event) = runs.scenario().rare_event.clone() else {
         return Ok((all, "all".to_owned()));
     };
-    let after = || Extent::UntilAct(event.act.clone());
-    let queries: Vec<RunQuery> =
-        all.iter().map(|seed| RunQuery::new(base.clone(), *seed, after())).collect();
-    let rows = runs.execute("selecting seeds", &queries)?;
-    let chosen: Vec<u64> = rows
-        .iter()
-        .filter(|row| conditioned_seeds::occurred(&event, row))
-        .map(|row| row.seed)
-        .collect();
+    let chosen = conditioned_seeds::with_event(runs, &event, base, &all)?;
     if chosen.is_empty() {
         return Err(format!(
             "the rare event occurs with none of the {} seeds: {}",

@@ -114,9 +114,8 @@ impl Templates<'_> {
         let off =
             off.map(|off| self.variant(UnsafeControlAction::NotDone, "not done".to_owned(), off));
         let numbers = self.numbers();
-        let steps = self.scenario.acts.iter().flat_map(|act| &act.steps);
-        let steps = steps.filter(|s| s.factor.as_deref() == Some(self.group.factor));
-        let several = steps.count() > 1;
+        let steps = self.scenario.steps();
+        let several = steps.filter(|s| s.factor.as_deref() == Some(self.group.factor)).count() > 1;
         let one_less = numbers.iter().enumerate().filter(|_| several).filter_map(|(n, number)| {
             let changed = without_step(self.source, *number).ok()?;
             self.changed(

@@ -52,6 +52,19 @@ pub fn occurred(event: &RareEvent, row: &RunSummary) -> bool {
     })
 }
 
+/// Returns those of `seeds` with which the rare event occurs.
+pub(crate) fn with_event(
+    runs: &Runs,
+    event: &RareEvent,
+    settings: &Settings,
+    seeds: &[u64],
+) -> Result<Vec<u64>, String> {
+    let query =
+        |seed: &u64| RunQuery::new(settings.clone(), *seed, Extent::UntilAct(event.act.clone()));
+    let rows = runs.execute("selecting seeds", &seeds.iter().map(query).collect::<Vec<_>>())?;
+    Ok(rows.iter().filter(|row| occurred(event, row)).map(|row| row.seed).collect())
+}
+
 /// Returns `count` seeds for which the rare event occurs with these settings: fewer if it is very
 /// rare, and the first seeds if it is impossible. `likely` seeds are tried first, because settings
 /// that do not change the earlier acts have the same seeds.
@@ -65,12 +78,7 @@ pub fn select(
     likely: &[u64],
 ) -> Result<Seeds, String> {
     let Some(event) = runs.scenario().rare_event.clone() else { return Ok(Seeds::any(count)) };
-    let with_event = |seeds: &[u64]| -> Result<Vec<u64>, String> {
-        let extent = || Extent::UntilAct(event.act.clone());
-        let query = |seed: &u64| RunQuery::new(settings.clone(), *seed, extent());
-        let rows = runs.execute("selecting seeds", &seeds.iter().map(query).collect::<Vec<_>>())?;
-        Ok(rows.iter().filter(|row| occurred(&event, row)).map(|row| row.seed).collect())
-    };
+    let with_event = |seeds: &[u64]| with_event(runs, &event, settings, seeds);
     // Always all likely seeds: the order of the result must not depend on `count`.
     let mut found = with_event(likely)?;
     if found.len() >= count {

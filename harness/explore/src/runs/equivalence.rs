@@ -27,10 +27,8 @@ pub fn is_equivalent(scenario: &Scenario, row: &RunSummary, settings: &Settings)
 
 /// Whether a run with one of two settings may turn out to be equivalent to the other.
 pub fn may_be_equivalent(scenario: &Scenario, one: &Settings, other: &Settings) -> bool {
-    let controls_steps = |name: &str| {
-        let mut steps = scenario.acts.iter().flat_map(|act| &act.steps);
-        steps.any(|step| step.factor.as_deref() == Some(name))
-    };
+    let controls_steps =
+        |name: &str| scenario.steps().any(|step| step.factor.as_deref() == Some(name));
     let mut pairs = one.iter().zip(other.iter());
     pairs.all(|((name, one), (_, other))| {
         one == other || known_names::may_be_unused(name) || controls_steps(name)

@@ -1,6 +1,7 @@
 //! Groups queries into families: runs with a common beginning, which one worker executes.
 
 use super::query::RunQuery;
+use harness_scenario::lists::group_by;
 use harness_scenario::{Course, Scenario};
 
 /// The most runs of a family. Its worker then has at most six processes.
@@ -13,25 +14,17 @@ pub(super) fn group(
     waiting: &[usize],
     jobs: usize,
 ) -> Vec<Vec<usize>> {
-    let mut families: Vec<Vec<(Course, usize)>> = Vec::new();
-    let mut groups = Vec::new();
+    let (mut courses, mut groups) = (Vec::new(), Vec::new());
     for &n in waiting {
-        let query = &queries[n];
-        let Ok(course) = Course::of(scenario, &query.settings) else {
-            groups.push(vec![n]);
-            continue;
-        };
-        let is_related = |(theirs, other): &(Course, usize)| {
-            let other = &queries[*other];
-            (query.seed, &query.extent, &query.against)
-                == (other.seed, &other.extent, &other.against)
-                && course.has_beginning_of(theirs)
-        };
-        match families.iter_mut().find(|family| is_related(&family[0])) {
-            Some(family) => family.push((course, n)),
-            None => families.push(vec![(course, n)]),
+        match Course::of(scenario, &queries[n].settings) {
+            Ok(course) => courses.push((course, n)),
+            Err(_) => groups.push(vec![n]),
         }
     }
+    let shared = |n: &usize| (queries[*n].seed, &queries[*n].extent, &queries[*n].against);
+    let families = group_by(courses, |(theirs, first), (course, n)| {
+        shared(n) == shared(first) && course.has_beginning_of(theirs)
+    });
     let size_max = waiting.len().div_ceil(jobs.max(1)).clamp(1, FAMILY_MAX);
     for mut family in families {
         family.sort();

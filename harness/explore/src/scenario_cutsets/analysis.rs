@@ -114,7 +114,7 @@ pub fn analyze_cut_sets(runs: &Runs, plan: &Plan) -> Result<CutSetAnalysis, Stri
         }
         _ => 0,
     };
-    let reacts = scenario.acts.iter().flat_map(|act| &act.steps).any(|step| step.symptom.is_some());
+    let reacts = scenario.steps().any(|step| step.symptom.is_some());
     let name = if reacts { "the staff react to symptoms" } else { "the steps run as written" };
     let mut searches = vec![search(runs, plan, name, &space, conditioned, &runs_after)?];
     if let Some((forced, space)) = forced(&searches[0].result) {

@@ -5,7 +5,7 @@ use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
 use harness_scenario::outcome::Severity;
-use harness_scenario::{Scenario, describe_duration};
+use harness_scenario::{Scenario, describe_duration, lists};
 
 /// The number of changes that one clause names.
 const CHANGES_MAX: usize = 4;
@@ -118,9 +118,6 @@ pub(super) fn changes(
 
 /// Replaces the end of a long list by its number, after the words `before`.
 fn shorten(mut all: Vec<String>, before: &str) -> Vec<String> {
-    if all.len() > CHANGES_MAX {
-        let more = all.split_off(CHANGES_MAX - 1).len();
-        all.push(format!("{before} {more} other changes"));
-    }
+    lists::shorten(&mut all, CHANGES_MAX, |more| format!("{before} {more} other changes"));
     all
 }

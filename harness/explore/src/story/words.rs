@@ -107,8 +107,8 @@ fn repetitions(scenario: &Scenario, run: &RunSummary, n: usize) -> Option<String
 
 /// Returns the most pods that the autoscaler of an entry allows, unless a step can have changed that.
 fn autoscaler_limit(scenario: &Scenario, entry: &TimelineEntry) -> Option<String> {
-    let mut steps = scenario.acts.iter().flat_map(|act| &act.steps);
-    if entry.kind != kinds::POD_AUTOSCALED || steps.any(|it| matches!(it.action, Action::Object(_)))
+    if entry.kind != kinds::POD_AUTOSCALED
+        || scenario.steps().any(|it| matches!(it.action, Action::Object(_)))
     {
         return None;
     }
