@@ -8,6 +8,7 @@ use super::text::{Paint, command, heading, paint, paragraph};
 use super::{assumption_legend, mark_assumption, skipped};
 use harness_explore::scenario_cutsets::condition::{self, Condition};
 use harness_explore::scenario_cutsets::{CutSetAnalysis, CutSetSearchReport};
+use harness_scenario::lists::distinct;
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, escape};
 
@@ -41,14 +42,8 @@ pub fn cut_sets(scenario: &Scenario, found: &CutSetAnalysis) -> String {
 /// Renders the factors of the cut sets of all searches, with one column per cut set.
 fn matrix(page: &mut String, scenario: &Scenario, found: &CutSetAnalysis) {
     heading(page, "Minimal cut sets");
-    let mut names: Vec<&str> = Vec::new();
-    for search in &found.searches {
-        for axis in &search.factors {
-            if !names.contains(&axis.name.as_str()) {
-                names.push(&axis.name);
-            }
-        }
-    }
+    let axes = found.searches.iter().flat_map(|search| &search.factors);
+    let names = distinct(axes.map(|axis| axis.name.as_str()));
     let columns: Vec<(String, &CutSetSearchReport, &[Condition])> = ('A'..)
         .zip(&found.searches)
         .flat_map(|(letter, search)| {
@@ -82,18 +77,13 @@ fn matrix(page: &mut String, scenario: &Scenario, found: &CutSetAnalysis) {
 
 /// Adds the levels that mean present and absent, except for `on` and `off`, and describes steps.
 fn levels(page: &mut String, found: &CutSetAnalysis) {
-    let mut legend: Vec<String> = Vec::new();
-    for axis in found.searches.iter().flat_map(|search| &search.factors) {
-        let one = match (axis.what.as_str(), axis.present.as_str(), axis.absent.as_str()) {
-            ("", "on", "off") => continue,
-            ("", present, absent) => format!("{}: {present} or {absent}", axis.name),
-            (what, ..) => format!("{}: {what}", axis.name),
-        };
-        if !legend.contains(&one) {
-            legend.push(one);
-        }
-    }
-    note(page, &legend.join(" · "));
+    let axes = found.searches.iter().flat_map(|search| &search.factors);
+    let legend = axes.filter_map(|axis| match (&*axis.what, &*axis.present, &*axis.absent) {
+        ("", "on", "off") => None,
+        ("", present, absent) => Some(format!("{}: {present} or {absent}", axis.name)),
+        (what, ..) => Some(format!("{}: {what}", axis.name)),
+    });
+    note(page, &distinct(legend).join(" · "));
 }
 
 fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSearchReport) {

@@ -8,6 +8,7 @@ use super::text::{Paint, heading, paint, paragraph, thousands};
 use crate::figures;
 use harness_explore::counterfactual::removal::{is_repair, planned};
 use harness_explore::story::{clause, ending_steps, phrase, summarize};
+use harness_scenario::lists::shorten;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{Downtime, Severity, StepResult, TimelineEntry};
 use harness_scenario::recipe::{Change, Effect};
@@ -54,18 +55,14 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
     let outages = (1..).zip(figures::outages(scenario, outcome));
     let mut outages: Vec<String> =
         outages.map(|(n, text): (usize, _)| format!("{n}: {text}")).collect();
-    if outages.len() > LINES_MAX {
-        let more = outages.split_off(LINES_MAX - 1).len();
-        outages.push(format!("and {more} smaller ones"));
-    }
+    shorten(&mut outages, LINES_MAX, |more| format!("and {more} smaller ones"));
     listed(&mut page, "outages", Paint::BAD, &outages);
     listed(&mut page, "failures", Paint::BAD, &figures::failures(scenario, outcome, LINES_MAX));
     let down = |period: &Downtime| format!("control plane: {}", period.describe(calendar));
     let mut down: Vec<String> = outcome.downtimes.iter().map(down).collect();
-    if down.len() > LINES_MAX {
-        let more = down.split_off(LINES_MAX - 1).len();
-        down.push(format!("and in {more} later periods, which `--json` lists"));
-    }
+    shorten(&mut down, LINES_MAX, |more| {
+        format!("and in {more} later periods, which `--json` lists")
+    });
     listed(&mut page, "down", Paint::BAD, &down);
     candidates(&mut page, scenario, outcome);
     let mut stuck: Vec<String> = outcome

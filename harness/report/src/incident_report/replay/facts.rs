@@ -9,6 +9,7 @@ use super::super::cause_graph::{brief, when};
 use super::Report;
 use super::clock::ReplayClock;
 use harness_explore::counterfactual::latent_timeline::{LatentCondition, lasting_conditions};
+use harness_scenario::lists::distinct;
 use harness_scenario::outcome::buckets::Bucket;
 use harness_scenario::outcome::{FaultRecord, JourneyOutcome, StepOutcome};
 use harness_scenario::{EntryPoint, Symptom};
@@ -78,13 +79,8 @@ fn conditions(report: &Report, clock: &ReplayClock) -> Vec<Fact> {
 /// Describes faults without a step. A fault of links has a record for each pair of machines.
 fn describe(faults: &[&FaultRecord]) -> String {
     let targets = |n: usize| {
-        let mut names: Vec<&str> = Vec::new();
-        for name in faults.iter().filter_map(|fault| fault.targets.get(n)) {
-            if !names.contains(&name.as_str()) {
-                names.push(name);
-            }
-        }
-        names.join(", ")
+        let names = faults.iter().filter_map(|fault| fault.targets.get(n));
+        distinct(names.map(String::as_str)).join(", ")
     };
     let (kind, from, to) = (&faults[0].kind, targets(0), targets(1));
     if to.is_empty() { format!("{kind} on {from}") } else { format!("{kind} from {from} to {to}") }
@@ -141,11 +137,8 @@ fn evidence(report: &Report, clock: &ReplayClock) -> Vec<Fact> {
         for text in step.seen.iter().take(EVIDENCE_MAX) {
             let source = format!("{} {}", scenario.calendar.minute(at), step.actor);
             let (from, to) = (clock.second(at), clock.second(end));
-            let fact = Fact { from, to, text: text.clone(), source };
-            if !facts.contains(&fact) {
-                facts.push(fact);
-            }
+            facts.push(Fact { from, to, text: text.clone(), source });
         }
     }
-    facts
+    distinct(facts)
 }

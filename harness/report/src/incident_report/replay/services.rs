@@ -141,8 +141,7 @@ fn places<'a>(report: &Report<'a>, calls: &'a Calls, journeys: &[&'a Journey]) -
         }
     }
     let last = columns.values().copied().max().unwrap_or(0);
-    let steps = report.scenario.acts.iter().flat_map(|act| &act.steps);
-    for step in steps {
+    for step in report.scenario.steps() {
         if let Action::Deploy { service, .. } | Action::Scale { service, .. } = &step.action {
             columns.entry(service).or_insert(last);
         }
