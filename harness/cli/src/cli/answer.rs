@@ -44,8 +44,7 @@ pub fn answer_family() -> Result<u8, CliError> {
     let first = request_of(question.first, trace)?;
     let mut requests = vec![first.clone()];
     for set in question.others {
-        let options = RunOptions { set, ..RunOptions::default() };
-        let settings = request::request(&first.scenario, &options, None)?.settings;
+        let settings = request::settings(&first.scenario, &set)?;
         requests.push(Request { settings, ..first.clone() });
     }
     let all = requests.clone();

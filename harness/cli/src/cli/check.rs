@@ -55,9 +55,8 @@ pub fn check(args: &CheckArgs) -> Result<u8, CliError> {
 /// Describes the size of a scenario.
 fn extent(scenario: &Scenario) -> String {
     let count = |n: usize, what: &str| format!("{n} {what}{}", if n == 1 { "" } else { "s" });
-    let all = || scenario.acts.iter().flat_map(|act| &act.steps);
-    let rules = all().filter(|step| step.rule.is_some()).count();
-    let (steps, objects) = (all().count() - rules, scenario.manifests.objects.len());
+    let rules = scenario.steps().filter(|step| step.rule.is_some()).count();
+    let (steps, objects) = (scenario.steps().count() - rules, scenario.manifests.objects.len());
     let (acts, factors) = (scenario.acts.len(), scenario.factors.len());
     let mut parts = vec![count(acts, "act"), count(steps, "step"), count(factors, "factor")];
     parts.extend((rules > 0).then(|| count(rules, "assumed rule")));

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::args::{CompareArgs, RunOptions};
+use super::args::CompareArgs;
 use super::engine::Engine;
 use super::error::CliError;
 use super::{analysis, request, search_luck};
@@ -19,8 +19,7 @@ pub fn run(args: &CompareArgs, engine: Engine) -> Result<u8, CliError> {
     let source = scenario::source(&args.scenario)?;
     let scenario = request::scenario(&args.scenario)?;
     let engine = &search_luck::apply(&scenario, args.search_luck, engine)?;
-    let options = RunOptions { set: args.set.clone(), ..RunOptions::default() };
-    let settings = request::request(&scenario, &options, None)?.settings;
+    let settings = request::settings(&scenario, &args.set)?;
     let policies = match args.policies.as_deref().filter(|path| !names_built_in(path, &scenario)) {
         Some(folder) => policy::of_folder(folder).map_err(|e| CliError::Usage(e.to_string()))?,
         None => policy::built_in(&scenario),

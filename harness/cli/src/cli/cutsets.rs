@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::args::{CutsetsArgs, RunOptions};
+use super::args::CutsetsArgs;
 use super::engine::Engine;
 use super::error::CliError;
 use super::{analysis, request, search_luck};
@@ -21,8 +21,7 @@ use harness_scenario::suggest;
 pub fn run(args: &CutsetsArgs, engine: Engine) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let engine = &search_luck::apply(&scenario, args.search_luck, engine)?;
-    let options = RunOptions { set: args.set.clone(), ..RunOptions::default() };
-    let settings = request::request(&scenario, &options, None)?.settings;
+    let settings = request::settings(&scenario, &args.set)?;
     check_factors(&scenario, "--factors", args.factors.as_deref())?;
     check_factors(&scenario, "--force-steps", args.force_steps.as_deref())?;
     check_forced_level(&scenario, args.force_steps.as_deref())?;

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use harness_explore::formats::DIGEST_TRACE;
 use harness_explore::sweep::RunKey;
 use harness_scenario::outcome::digest_trace::TraceFile;
-use harness_scenario::{Format, FormatError, Outcome};
+use harness_scenario::{FormatError, Outcome};
 
 /// Maximum number of stored traces.
 const TRACES_MAX: usize = 32;
-const FORMAT: Format = Format::new("digest trace", 1);
 
 /// Identifies the run of a trace.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -48,7 +48,7 @@ pub fn save(folder: &Path, key: &RunKey, outcome: &Outcome) -> io::Result<()> {
     let path = folder.join(format!("{digest}.trail"));
     std::fs::create_dir_all(folder)?;
     check_format(&path).map_err(io::Error::other)?;
-    let header = Header { format: Some(FORMAT.latest()), digest, seed, key };
+    let header = Header { format: Some(DIGEST_TRACE.latest()), digest, seed, key };
     TraceFile { header, trace: outcome.digest_trace.clone() }.write(&path)?;
     let mut traces = traces(folder)?;
     traces.retain(|(_, path)| check_format(path).is_ok());
@@ -87,7 +87,7 @@ pub fn find(folder: &Path, digest: &str) -> Result<Option<TraceFile<Header>>, St
 /// Checks the format of a file, if it has a readable header.
 fn check_format(path: &Path) -> Result<(), FormatError> {
     let header = File::open(path).ok().and_then(|file| BufReader::new(file).lines().next()?.ok());
-    header.map_or(Ok(()), |header| FORMAT.of_json(&header).map(drop))
+    header.map_or(Ok(()), |header| DIGEST_TRACE.of_json(&header).map(drop))
 }
 
 /// Returns the stored traces with their modification times.

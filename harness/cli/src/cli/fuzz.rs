@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::args::{FuzzArgs, RunOptions};
+use super::args::FuzzArgs;
 use super::error::CliError;
 use super::{analysis, output, request};
 use harness_explore::formats;
@@ -17,8 +17,7 @@ use harness_scenario::{Scenario, escape};
 pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let source = scenario::source(&args.scenario)?;
     let scenario = request::scenario(&args.scenario)?;
-    let choice = RunOptions { set: args.set.clone(), ..RunOptions::default() };
-    let settings = request::request(&scenario, &choice, None)?.settings;
+    let settings = request::settings(&scenario, &args.set)?;
     let plan = Plan {
         source,
         scenario: Arc::clone(&scenario),

@@ -1,6 +1,6 @@
 //! `anatomy fuzz --odds`.
 
-use super::args::{FuzzArgs, RunOptions};
+use super::args::FuzzArgs;
 use super::engine::Engine;
 use super::error::CliError;
 use super::{analysis, request};
@@ -11,8 +11,7 @@ use harness_report::terminal;
 /// Estimates the probability that a scenario fails.
 pub fn run(args: &FuzzArgs, engine: &Engine) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
-    let options = RunOptions { set: args.set.clone(), ..RunOptions::default() };
-    let settings = request::request(&scenario, &options, None)?.settings;
+    let settings = request::settings(&scenario, &args.set)?;
     if settings.recipe_texts().next().is_some() {
         return Err(CliError::Usage(
             "--odds: the copies need settings without a recipe".to_owned(),

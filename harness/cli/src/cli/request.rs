@@ -1,16 +1,12 @@
 //! Builds a request for a run from the arguments. All checks happen before the run.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
-
-use xxhash_rust::xxh3::Xxh3;
 
 use super::args::RunOptions;
 use super::error::CliError;
 use harness_scenario::recipe::{Change, RecipeError};
-use harness_scenario::{self as scenario, suggest};
+use harness_scenario::{self as scenario, given_programs, suggest};
 use harness_scenario::{Request, Scenario, Settings};
 use harness_world as world;
 
@@ -73,6 +69,12 @@ pub fn request(
     Ok(request)
 }
 
+/// Returns the settings that the options `--set` give.
+pub fn settings(scenario: &Arc<Scenario>, set: &[String]) -> Result<Settings, CliError> {
+    let options = RunOptions { set: set.to_vec(), ..RunOptions::default() };
+    Ok(request(scenario, &options, None)?.settings)
+}
+
 /// Checks that the scenario allows `settings`. `origin` names their source in the error.
 pub fn check_constraints(
     scenario: &Scenario,
@@ -89,18 +91,7 @@ pub const RUNNING_PROGRAM: &str = "/proc/self/exe";
 
 /// Returns a hash of this program. Runs of different builds are not comparable.
 pub fn program_hash() -> String {
-    let hash = || -> std::io::Result<u64> {
-        let (mut file, mut hash) = (File::open(RUNNING_PROGRAM)?, Xxh3::new());
-        // Every worker reads the program, which has up to 100 MB.
-        let mut part = vec![0; 1 << 18];
-        loop {
-            match file.read(&mut part)? {
-                0 => return Ok(hash.digest()),
-                length => hash.update(&part[..length]),
-            }
-        }
-    };
-    hash().map_or_else(|_| "unknown".to_owned(), |hash| format!("{hash:016x}"))
+    given_programs::hash(&[RUNNING_PROGRAM.into()]).unwrap_or_else(|_| "unknown".to_owned())
 }
 
 /// Creates the error for a file that cannot be written.

@@ -1,6 +1,7 @@
 //! The tables of commands and options.
 
 use clap::{Arg, Command};
+use harness_scenario::lists::distinct;
 
 use super::table;
 use crate::cli::help;
@@ -139,10 +140,7 @@ pub fn options() -> String {
 pub fn options_of_test() -> String {
     let all = help::command();
     let test = all.find_subcommand("test").expect("a command");
-    let mut headings = Vec::new();
-    for heading in arguments(test).map(Arg::get_help_heading) {
-        headings.extend((!headings.contains(&heading)).then_some(heading));
-    }
+    let headings = distinct(arguments(test).map(Arg::get_help_heading));
     let tables = headings.into_iter().map(|heading| {
         let rows = arguments(test).filter(|arg| arg.get_help_heading() == heading).map(row);
         table(&[&heading.unwrap_or("option").to_lowercase(), "meaning"], rows)
