@@ -101,7 +101,7 @@ actions! {
     PacketLoss "packet-loss", Fault, [KUBERNETES, STANDALONE], ["from", "to", "amount", "duration" = ""];
     /// Drops all further packets of the existing connections, without a reset. New connections work.
     DropConnections "drop-connections" or "dropped-connections", Fault, [KUBERNETES, STANDALONE], ["from", "to"];
-    /// Adds `amount` of latency to each disk access.
+    /// Adds `amount` of latency to each disk access. A real program waits only when it syncs.
     SlowDisk "slow-disk", Fault, [KUBERNETES, STANDALONE], ["on", "amount", "duration" = ""];
     /// Fails the writes that need more space.
     DiskFull "disk-full" as "full-disk", Fault, [KUBERNETES, STANDALONE], ["on", "duration" = ""];

@@ -12,7 +12,7 @@ use super::test_containers::run_pod;
 /// Two servers that count their starts and stop in order. The second is the leader.
 const SERVERS: &str = r#"
 world = "machines"
-role = [{ name = "leader", command = "[ $NUMBER = 2 ] && [ -e /tmp/up ]" }, { name = "vacant", command = "false" }]
+role = [{ name = "leader", command = "[ $NUMBER = 2 ] && [ -e /tmp/up ]" }, { name = "vacant", command = "false" }, { name = "slow", on = "server-1", command = "sleep 2" }, { name = "noisy", on = "server-1", command = "echo Refused; false" }]
 file = [{ path = "log/a.wal", text = "0123456789" }, { path = "log/empty.wal", text = "" }]
 
 [[machine]]
@@ -58,6 +58,22 @@ fn command_signals_the_program_of_a_role_which_starts_again() {
     );
     assert_eq!(outcome["steps"][0]["machines"], json!(["server-2"]));
     assert_eq!(passes("faults-role", &steps, starts)["digest"], outcome["digest"]);
+}
+
+#[test]
+fn vacant_role_shows_how_its_command_has_failed() {
+    if !can_run() {
+        return;
+    }
+    let steps =
+        ["at = '+1s', action = 'kill', on = 'slow'", "at = '+4s', action = 'kill', on = 'noisy'"];
+    assert_eq!(
+        results(&passes("faults-vacant", &steps, ["true"; 2])),
+        [
+            "no machine has the role slow; on server-1, its command has not ended within 1 s",
+            "no machine has the role noisy; on server-1, its command ends with exit status 1: Refused"
+        ]
+    );
 }
 
 #[test]

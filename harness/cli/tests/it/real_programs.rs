@@ -182,6 +182,39 @@ fn printed_operations_are_checked_and_none_are_no_success() {
 }
 
 #[test]
+fn set_without_a_last_read_is_named_by_the_verdict_the_report_and_the_search() {
+    if !can_run() {
+        return;
+    }
+    let folder = Folder::new("real-unchecked");
+    let text = r#"
+        title = "Never read"
+        world = "machines"
+        time-zero = 2026-01-01T12:00:00Z
+        act = [{ name = "day", starts = 2026-01-01T12:00:00Z, ends = "+5s" }]
+        machine = [{ name = "m", command = "exec sleep 1000" }]
+        client = [{ command = """echo '{"type": "invoke", "f": "add", "value": 1}'; exec sleep 1000""" }]
+    "#;
+    let [scenario, cache, html] = ["a.toml", "cache", "a.html"].map(|name| folder.path(name));
+    std::fs::write(&scenario, text).expect("a file");
+    let page = |arguments: &[&str]| {
+        let output = anatomy(arguments).stdout;
+        Vec::from_iter(String::from_utf8_lossy(&output).split_whitespace()).join(" ")
+    };
+    assert!(
+        page(&["run", &scenario]).contains("all objectives met, but operations are not checked")
+    );
+    let search = page(&["fuzz", &scenario, "--seeds", "1", "--cache", &cache]);
+    assert!(search.contains("seed 0: no read of the set has succeeded"), "{search}");
+    page(&["report", &scenario, "-o", &html]);
+    let html = std::fs::read_to_string(html).expect("a report");
+    assert!(
+        html.contains("no journeys. Operations are not checked")
+            && !html.contains("Time to detect")
+    );
+}
+
+#[test]
 fn program_that_cannot_run_is_wrong_use() {
     let folder = Folder::new("real-missing");
     assert_rejected(

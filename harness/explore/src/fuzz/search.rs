@@ -58,6 +58,10 @@ pub struct Search {
     #[doc(hidden)]
     #[serde(rename = "assertions", skip_serializing_if = "Vec::is_empty")]
     pub goals: Vec<Goal>,
+    /// Why the operations of a schedule without a failure could not be checked.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unchecked: Option<String>,
 }
 
 /// A failing schedule.
@@ -232,7 +236,8 @@ pub(super) fn search_schedule(
             })
         }
     };
-    Ok(Search { seed, drawn: schedule.injections.len(), found, runs, goals: Vec::new() })
+    let drawn = schedule.injections.len();
+    Ok(Search { seed, drawn, found, runs, goals: Vec::new(), unchecked: None })
 }
 
 /// Checks that the scenario is healthy without injections.

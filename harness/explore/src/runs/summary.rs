@@ -62,6 +62,10 @@ pub struct RunSummary {
     #[doc(hidden)]
     #[serde(default, rename = "assertions", skip_serializing_if = "Vec::is_empty")]
     pub goals: Vec<Goal>,
+    /// Why the printed operations on a register or a set could not be checked.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unchecked: Option<String>,
     /// The timeline.
     #[serde(rename = "marks")]
     pub timeline: Vec<TimelineEntry>,
@@ -149,6 +153,7 @@ impl RunSummary {
             stuck_pools: outcome.stuck_pools().cloned().collect(),
             violations: outcome.violations.clone(),
             goals: outcome.real_programs.iter().flat_map(|it| it.goals.clone()).collect(),
+            unchecked: outcome.real_programs.as_ref().and_then(|it| it.unchecked.clone()),
             timeline: outcome.timeline.clone(),
             digest: outcome.digest.clone(),
             events: outcome.digest_trace.len() as u64,

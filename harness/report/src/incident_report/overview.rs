@@ -62,12 +62,20 @@ pub fn overview(report: &Report) -> Overview {
                 "No critical journey failed for a simulated minute.".to_owned(),
                 recovery(report, missed),
             ],
+            (None, None) if outcome.journeys.is_empty() => {
+                let notes = outcome.real_programs.iter().flat_map(|it| &it.unchecked);
+                let notes = notes.map(|why| format!("Operations are not checked, because {why}."));
+                ["The scenario has no journeys.".to_owned()].into_iter().chain(notes).collect()
+            }
             (None, None) => vec!["Every journey met its objective.".to_owned()],
         }
         .into_iter()
         .chain(beyond_journeys(report, began))
         .collect(),
-        figures: figures(report, &impact, missed.as_ref()),
+        figures: match outcome.journeys.is_empty() {
+            true => Vec::new(),
+            false => figures(report, &impact, missed.as_ref()),
+        },
     }
 }
 

@@ -103,6 +103,7 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
         }
         command(&mut page, 2, one.replay.as_deref().unwrap_or_default());
     }
+    page += &unchecked(results);
     let mut unmet = Goal::merge(results.iter().flat_map(|one| &one.search.goals));
     unmet.retain(|goal| !goal.met);
     if !unmet.is_empty() {
@@ -112,6 +113,26 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
     for Goal { assertion, place, .. } in unmet {
         paragraph(&mut page, "  ", 4, &format!("{assertion}, at {place}"));
     }
+    page
+}
+
+/// Names the seeds that have passed only because a checker has no result.
+fn unchecked(results: &[SavedFinding]) -> String {
+    let (mut page, mut all) = (String::new(), BTreeMap::<_, Vec<u64>>::new());
+    for search in results.iter().map(|one| one.search) {
+        search.unchecked.iter().for_each(|why| all.entry(why).or_default().push(search.seed));
+    }
+    if all.is_empty() {
+        return page;
+    }
+    page.push('\n');
+    heading(&mut page, "Schedules whose operations are not checked");
+    for (why, all) in all {
+        let noun = if all.len() == 1 { "seed" } else { "seeds" };
+        paragraph(&mut page, "  ", 4, &format!("{noun} {}: {why}", seeds(&all)));
+    }
+    let remedy = "They count as passed. To save and shrink them, add a [[check]] that fails if the system does not answer.";
+    paragraph(&mut page, "  ", 2, remedy);
     page
 }
 

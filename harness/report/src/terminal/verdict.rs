@@ -40,6 +40,9 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
         (true, _) if !outcome.violations.is_empty() => {
             vec!["all objectives met, but there are violations"]
         }
+        (true, _) if outcome.real_programs.as_ref().is_some_and(|it| it.unchecked.is_some()) => {
+            vec!["all objectives met, but operations are not checked"]
+        }
         (true, true) => vec!["all objectives met"],
         (true, false) => vec!["all objectives met, but the control plane was down"],
         (false, _) => reasons.collect(),

@@ -24,6 +24,10 @@ pub struct RealPrograms {
     #[doc(hidden)]
     #[serde(default, rename = "assertions", skip_serializing_if = "Vec::is_empty")]
     pub goals: Vec<Goal>,
+    /// Why the printed operations on a register or a set could not be checked.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unchecked: Option<String>,
     /// The operations that clients have printed. A stored outcome lacks them.
     #[doc(hidden)]
     #[serde(skip)]

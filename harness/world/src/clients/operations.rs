@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use harness_scenario::outcome::history::{End, Ending, Operation, Stamp};
 use serde_json::Value;
 
-use super::printed::Printed;
+use super::printed::{Printed, plain};
 
 /// In a violation, the first process of a client has the client's number, and each further one this much more.
 const NUMBER_STEP: usize = 1000;
@@ -34,6 +34,8 @@ struct Process {
     number: usize,
     /// The operation that it has open.
     open: Option<usize>,
+    /// Whether that has begun before the one before it had ended, as after a restart of the client.
+    has_overlap: bool,
     /// Its number in the export, while the results of all its operations are known.
     exported: Option<u32>,
 }
@@ -92,8 +94,8 @@ impl Operations {
             }
         }
         let next = self.first + NUMBER_STEP * self.processes.len();
-        let new = Process { number: next, open: None, exported: None };
-        let Process { number, open, exported } =
+        let new = Process { number: next, open: None, has_overlap: false, exported: None };
+        let Process { number, open, has_overlap, exported } =
             self.processes.entry(entry["process"].to_string()).or_insert(new);
         let (now, mut all) = (self.printed.history.moment(), self.printed.operations());
         let now = Stamp { order: now.order, nanos: now.at.as_nanos() as u64 };
@@ -124,7 +126,7 @@ impl Operations {
                 end: None,
                 is_culprit: false,
             };
-            *open = Some(all.begin(operation));
+            *has_overlap = open.replace(all.begin(operation)).is_some();
             return Ok(());
         }
         let Some(index) = open.take() else {
@@ -136,7 +138,11 @@ impl Operations {
         };
         let operation = all.operations[index].clone();
         let has_key = || key.is_null() || all.text(operation.key) == key.to_string().as_str();
-        if all.text(operation.f) != f || !has_key() {
+        // The end of a lone write can have the answer of the store as its value.
+        let repeats_value = f == "add" || (*has_overlap && ["write", "cas"].contains(&f));
+        let is_same = || plain(all.text(operation.value)) == plain(&value.to_string());
+        let has_other_value = repeats_value && !value.is_null() && !is_same();
+        if all.text(operation.f) != f || !has_key() || has_other_value {
             let why = "it does not end the open operation of its process; give concurrent operations a `process` each";
             return Err(why.to_owned());
         }

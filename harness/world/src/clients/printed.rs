@@ -72,8 +72,8 @@ impl Printed {
     }
 
     /// Checks the sets, and gives the operations of registers to the history. The acts have ended at `end`. Returns
-    /// sentences on what was checked, so that a run without a check is not taken for a success.
-    pub fn check(&self, end: Moment) -> Vec<String> {
+    /// sentences on what was checked, and why a checker has no result, so that this is not taken for a success.
+    pub fn check(&self, end: Moment) -> (Vec<String>, Option<&'static str>) {
         let (all, mut notes) = (self.operations(), Vec::new());
         let (mut unknown, mut sets) = (BTreeMap::new(), BTreeMap::<_, Vec<&Operation>>::new());
         let key = |operation: &Operation| plain(all.text(operation.key));
@@ -103,6 +103,7 @@ impl Printed {
                 Err(why) => unchecked.entry(why).or_default().push(name),
             }
         }
+        let mut obstacle = unchecked.keys().next().copied();
         for (why, mut names) in unchecked {
             let more = names.split_off(names.len().min(3)).len();
             names.extend((more > 0).then(|| format!("{more} more")));
@@ -119,6 +120,9 @@ impl Printed {
             notes.push(format!("not checked: the keys of the operations {names}; a [[check]] can read them in $HISTORY"));
         }
         let operations = &mut self.history.data().operations;
+        if !registers.is_empty() && registers.iter().all(|it| it.answer().is_none()) {
+            obstacle.get_or_insert("no operation on a register has succeeded");
+        }
         operations.extend(registers);
         match operations.iter().filter(|it| it.answer().is_some()).count() {
             0 if !notes.is_empty() => {}
@@ -132,7 +136,7 @@ impl Printed {
             )
         };
         notes.extend(self.unread.lock().iter().map(unread));
-        notes
+        (notes, obstacle)
     }
 
     /// Returns the number of elements that the last read had to have, or why the set cannot be checked.
@@ -145,15 +149,15 @@ impl Printed {
     ) -> Result<usize, &'static str> {
         let with = |f: &'static str| own.iter().copied().filter(move |it| all.text(it.f) == f);
         if with("write").chain(with("cas")).next().is_some() {
-            return Err("it also has a `write` or a `cas`");
+            return Err("the set also has a `write` or a `cas`");
         }
         // During a fault, a read can be stale although nothing is lost.
         let mut reads = with("read").filter(|it| it.called.order > end.order).rev();
         let (read, elements) = reads
             .find_map(|it| Some((it, all.text(it.ended(Ending::Ok)?.value))))
-            .ok_or("no read of it has succeeded after the last act")?;
+            .ok_or("no read of the set has succeeded after the last act")?;
         if !elements.starts_with('[') {
-            return Err("its last read returns no list");
+            return Err("the last read of the set returns no list");
         }
         let addition = |it: &Operation| match it.ended(Ending::Ok) {
             Some(end) if end.at.order < read.called.order => Addition::Acknowledged,
@@ -203,7 +207,7 @@ fn items(list: &str) -> impl Iterator<Item = &str> {
 
 /// Returns a key or a value from its JSON. Stores return as text or as `1.0` what was written as `1`, so these are
 /// equal.
-fn plain(json: &str) -> Option<Cow<'_, str>> {
+pub(super) fn plain(json: &str) -> Option<Cow<'_, str>> {
     match json.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
         Some(text) if text.contains('\\') => {
             serde_json::from_str::<String>(json).ok().map(Cow::Owned)

@@ -106,9 +106,16 @@ impl Programs {
     }
 
     /// Returns whether the command of a role succeeds on a machine with power.
-    pub async fn has_role(&self, machine: &str, role: &str, text: &str) -> bool {
-        let completion = self.execute(machine, &format!("role-{role}"), text, ROLE_TIME).await;
-        matches!(completion, Completion::Succeeded)
+    ///
+    /// # Errors
+    /// A sentence, if it has not simply ended with the status 1.
+    pub async fn has_role(&self, machine: &str, role: &str, text: &str) -> Result<bool, String> {
+        match self.execute(machine, &format!("role-{role}"), text, ROLE_TIME).await {
+            Completion::Failed(why) if why != format!("ends with {}", Exit::Status(1)) => {
+                Err(format!("on {machine}, its command {why}"))
+            }
+            completion => Ok(matches!(completion, Completion::Succeeded)),
+        }
     }
 
     async fn execute(&self, machine: &str, name: &str, text: &str, limit: Duration) -> Completion {

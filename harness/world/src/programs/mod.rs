@@ -226,4 +226,10 @@ impl Programs {
             notes.push(sentence);
         }
     }
+
+    /// Records what has been checked of the printed operations, and why a checker has no result.
+    pub fn note_checks(&self, (sentences, obstacle): (Vec<String>, Option<&str>)) {
+        sentences.into_iter().for_each(|sentence| self.note(sentence));
+        self.0.state.lock().record.programs.unchecked = obstacle.map(str::to_owned);
+    }
 }

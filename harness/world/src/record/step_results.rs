@@ -79,9 +79,8 @@ fn result<'r>(
             FaultAction::PowerOff(_) => Some("no program ran on its machines"),
             FaultAction::DropConnections(..) => Some("its sides had no connection"),
             FaultAction::DiskFull(..) => Some("no write needed more space"),
-            FaultAction::SlowDisk(..) | FaultAction::DiskError(..) => {
-                Some("no program used the disk")
-            }
+            FaultAction::SlowDisk(..) => Some("no program waited for the disk"),
+            FaultAction::DiskError(..) => Some("no program used the disk"),
             _ => Some("it affected no packet"),
         };
         return why.map_or((StepResult::Effect, ""), |why| (StepResult::NoEffect, why));

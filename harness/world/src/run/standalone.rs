@@ -115,7 +115,7 @@ pub(crate) async fn run(
         }
         if let Some(programs) = &programs {
             if !scenario.commands.clients.is_empty() {
-                printed.check(end).into_iter().for_each(|sentence| programs.note(sentence));
+                programs.note_checks(printed.check(end));
             }
             commands::run_checks(world, programs, &scenario.commands.checks, &printed).await;
         }

@@ -29,7 +29,7 @@ fn check<L: AsRef<str>>(lines: &[L]) -> Result<Checked, String> {
             end = if line == END { printed.history.moment() } else { end };
             operations.read(line)?;
         }
-        let notes = printed.check(end).join("\n");
+        let notes = printed.check(end).0.join("\n");
         let violations = run_checkers::violations(&printed.history, &MemberObservers::default());
         let (all, mut json) = (printed.finish(), Vec::new());
         all.write_json(&mut json).expect("memory");
@@ -101,7 +101,7 @@ fn last_read_after_the_acts_decides_a_set() {
         late.notes
     );
     for (more, note) in
-        [(&[][..], "no read of it has succeeded after"), (&[("read", "ok", "3")], "no list")]
+        [(&[][..], "no read of the set has succeeded"), (&[("read", "ok", "3")], "no list")]
     {
         let checked = with(more);
         assert!(checked.violations.is_empty() && checked.notes.contains(note), "{}", checked.notes);
@@ -163,6 +163,13 @@ fn malformed_operation_is_refused_with_its_line() {
     for (lines, expected) in [
         (vec![&*ok], "no line with the type invoke"),
         (vec![&read, &ok], "does not end the open operation"),
+        (vec![&write, &line("invoke", "write", "2"), &ok], "does not end the open operation"),
+        (vec![&line("invoke", "add", "1"), &line("ok", "add", "2")], "does not end the open"),
+        (vec![&line("invoke", "add", "1"), &line("fail", "add", "2")], "does not end the open"),
+        (
+            vec![&write, &line("invoke", "cas", "[1, 2]"), &line("ok", "cas", "[1, 3]")],
+            "does not end the open operation",
+        ),
         (vec![&write, &ok.replace("\"value", "\"key")], "does not end the open operation"),
         (
             vec![&read, r#"{"type": "ok", "f": "read", "result": 1}"#],

@@ -1,5 +1,7 @@
 //! The faults and targets that only real programs have: commands, damaged files and roles.
 
+use std::collections::BTreeMap;
+
 use futures_util::future::join_all;
 use harness_scenario::{Action, FaultAction, FaultDuration, ResolvedTarget, Target};
 use tokio::time::Instant;
@@ -25,6 +27,7 @@ impl FaultInjector {
         let names = |target: &Target, role: &str| {
             self.parts(target).contains(&ResolvedTarget::Named(role.to_owned()))
         };
+        let mut failures = BTreeMap::new();
         for role in self.roles.iter().filter(|role| targets.iter().any(|it| names(it, &role.name)))
         {
             let (plan, name) = (self.plan(), &role.name);
@@ -32,8 +35,10 @@ impl FaultInjector {
             // A paused program would only let the fault wait.
             machines.retain(|it| !self.processes(it).iter().any(|it| self.world.is_paused(it)));
             let answers = machines.iter().map(|it| programs.has_role(it, name, &role.command));
-            let mut answers = join_all(answers).await.into_iter();
-            machines.retain(|_| answers.next() == Some(true));
+            let answers = join_all(answers).await;
+            failures.extend(answers.iter().find_map(|it| Some((name, it.clone().err()?))));
+            let mut answers = answers.into_iter();
+            machines.retain(|_| answers.next() == Some(Ok(true)));
             if !plan.holds_until(Instant::now()).await {
                 log_no_effect(
                     keyword,
@@ -51,7 +56,8 @@ impl FaultInjector {
         }
         for target in targets.iter().filter(|it| injector.machines(it).is_empty()) {
             if let Some(role) = self.roles.iter().find(|role| names(target, &role.name)) {
-                log_no_effect(keyword, &format!("no machine has the role {}", role.name));
+                let why = failures.get(&role.name).map_or(String::new(), |it| format!("; {it}"));
+                log_no_effect(keyword, &format!("no machine has the role {}{why}", role.name));
                 return None;
             }
         }
