@@ -15,9 +15,20 @@ use crate::clock::UPTIME;
 
 const PAGE_SIZE: u64 = 4096;
 /// The names of those files that programs open relative to a folder.
-const NAMES: [&str; 12] = [
-    "stat", "statm", "status", "io", "meminfo", "uptime", "loadavg", "cpuinfo", "online",
-    "possible", "urandom", "cgroup",
+const NAMES: [&str; 13] = [
+    "stat",
+    "statm",
+    "status",
+    "io",
+    "meminfo",
+    "uptime",
+    "loadavg",
+    "cpuinfo",
+    "online",
+    "possible",
+    "urandom",
+    "cgroup",
+    "mountinfo",
 ];
 
 impl Scheduler {
@@ -180,6 +191,7 @@ impl Scheduler {
             }
             "schedstat" => real().map(|_| format!("{} 0 1\n", time.as_nanos())),
             "cgroup" => real().map(|_| "0::/\n".to_owned()),
+            "mountinfo" => real().map(|text| revise_mounts(&text)),
             "oom_score" => real().map(|_| "0\n".to_owned()),
             "io" => real().map(|text| {
                 text.lines()
@@ -282,6 +294,38 @@ fn revise_status(
         let _ = writeln!(text, "{name}:\t{value}");
     }
     text
+}
+
+/// The same for a file `mountinfo`, which every program of Go 1.25 reads. The numbers of mounts are those that were free
+/// on the whole machine. That of a device has to agree with `stat`, so it gets a fixed length.
+fn revise_mounts(real: &str) -> String {
+    let mut known = Vec::new();
+    let mut renumber = |id| {
+        let place = known.iter().position(|it| *it == id).unwrap_or_else(|| {
+            known.push(id);
+            known.len() - 1
+        });
+        (place + 100).to_string()
+    };
+    let mut text = String::new();
+    for (own, rest) in real.lines().filter_map(|line| line.split_once(" - ")) {
+        let fields =
+            own.split(' ').enumerate().map(|(place, field)| match (place, field.split_once(':')) {
+                (0 | 1, _) => renumber(field),
+                (2, Some(("0", minor))) => format!("0:{minor:0>7}"),
+                (6.., Some((tag, _))) => format!("{tag}:{}", renumber(field)),
+                _ => field.to_owned(),
+            });
+        let _ = writeln!(text, "{} - {rest}", Vec::from_iter(fields).join(" "));
+    }
+    text
+}
+
+#[test]
+fn mounts_keep_their_tree_and_have_the_same_length_with_any_numbers() {
+    let real = "1739 962 0:53 /a / rw - tmpfs tmpfs rw\n87 1739 254:0 /b:1 /b ro master:7 - ext4 /dev/vda rw\n";
+    let revised = "100 101 0:0000053 /a / rw - tmpfs tmpfs rw\n102 100 254:0 /b:1 /b ro master:103 - ext4 /dev/vda rw\n";
+    assert_eq!(revise_mounts(real), revised);
 }
 
 #[test]
