@@ -241,6 +241,11 @@ async fn range(server: &Server) -> Result<(), Status> {
     let Some(range) = server.cache.get(&target(server, id, "kubernetes", "").key()) else {
         return Ok(());
     };
+    // From then on, the condition belongs to the controller-manager, which has another message.
+    let mut conditions = range.value["status"]["conditions"].as_array().into_iter().flatten();
+    if conditions.any(|it| it["type"] == "Ready" && it["status"] != "Unknown") {
+        return Ok(());
+    }
     let message = "Kubernetes default Service CIDR is ready";
     let ready = json!({ "type": "Ready", "status": "True", "message": message });
     set_condition(server, id, &range, ready, Owner::Applier("kubernetes-service-cidr-controller"))
