@@ -82,7 +82,8 @@ pub(crate) fn find_groups(
     }
     let volumes = config.mounts.iter().map(|mount| {
         let group = volume_group(config).filter(|_| !matches!(mount.volume, Volume::Node(_)));
-        (Path::new("/").join(&mount.path), group)
+        let place = Path::new("/").join(&mount.path);
+        (root.resolve(&place).unwrap_or(place), group)
     });
     Groups { members: members.into_iter().collect(), volumes: volumes.collect() }
 }

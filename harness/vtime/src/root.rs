@@ -265,7 +265,11 @@ impl Root {
     }
 
     /// Returns a path without links.
-    fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
+    ///
+    /// # Errors
+    /// The links form a loop.
+    #[doc(hidden)]
+    pub fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
         let steps = |path: &Path| -> Vec<OsString> {
             let steps = path.components().rev().filter(|it| *it != Component::CurDir);
             steps.map(|it| it.as_os_str().to_owned()).collect()

@@ -211,6 +211,17 @@ fn volumes_belong_to_the_group_of_their_pod() {
 }
 
 #[test]
+fn volume_behind_a_link_has_its_group_and_a_user_may_choose_only_its_own() {
+    let text = "cd /tmp; touch a; chgrp 2000 a; own=$?; chgrp 99 a; \
+                echo $own $? $(stat -L -c %g /var/run/secrets/kubernetes.io/serviceaccount/token)";
+    let spec = json!({
+        "securityContext": { "fsGroup": 2000, "runAsUser": 1000 },
+        "containers": [script(text, json!({}))],
+    });
+    run_pod("", "sh", spec, "").assert(0, &["| 0 1 2000\n"]);
+}
+
+#[test]
 fn container_opens_terminals_and_has_the_input_of_its_manifest() {
     let open = "python3 -c 'import os; a, b = os.openpty(); os.write(b, b\"x\"); print(os.ttyname(b), os.read(a, 1))'";
     let input = "echo $(tty) term=$TERM; timeout 2 cat; echo cat $?";

@@ -51,11 +51,13 @@ impl Scheduler {
         let process = self.process(index);
         let is_possible =
             |map, id: u64| id as u32 == u32::MAX || is_mapped(process, map, id as u32);
+        // The groups of a machine's user are not known.
+        let members = &self.settings.shared.groups.members;
         match (is_possible("uid_map", user), is_possible("gid_map", group)) {
             (true, true) => CONTINUE,
-            (true, false) => DONE,
-            (false, _) if is_mapped(process, "uid_map", 0) => DONE,
-            (false, _) => Effect::Reply(Reply::Fail(Errno::PERM)),
+            (true, false) if members.is_empty() || members.contains(&(group as u32)) => DONE,
+            _ if is_mapped(process, "uid_map", 0) => DONE,
+            _ => Effect::Reply(Reply::Fail(Errno::PERM)),
         }
     }
 }
