@@ -59,7 +59,9 @@ pub fn request(
         let message = format!("--until {until}: `{}` has no such act; {help}", scenario.name);
         return Err(CliError::Usage(message));
     }
-    let origin = if options.set.is_empty() { scenario.found_by.as_str() } else { "--set" };
+    let has_set =
+        options.set.iter().any(|it| !it.starts_with(harness_scenario::given_programs::PREFIX));
+    let origin = if has_set { "--set" } else { scenario.found_by.as_str() };
     world::check_capacity(scenario, &settings)
         .map_err(|why| CliError::Usage(format!("{origin}: {why}")))?;
     let seed = seed.unwrap_or(scenario.seed);

@@ -173,6 +173,34 @@ fn assertion_of_a_pod_is_a_violation_of_its_scenario() {
 }
 
 #[test]
+fn pod_of_a_scenario_reaches_another_by_exec_and_log_and_its_warning_is_shown() {
+    if !can_run() || !test_support::requires("kubectl") {
+        return;
+    }
+    let shop = Shop::with("exec", "image = [{ name = 'tool', command = 'sh' }]");
+    let pod = |name: &str, script: &str| {
+        let container = json!({ "name": "c", "image": "tool", "args": ["-c", script] });
+        let sysctls = json!([{ "name": "net.ipv4.tcp_syncookies", "value": "0" }]);
+        let spec = json!({ "containers": [container], "securityContext": { "sysctls": sysctls } });
+        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name }, "spec": spec })
+    };
+    let objects = [
+        json!({
+            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding", "metadata": { "name": "all" },
+            "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin" },
+            "subjects": [{ "kind": "ServiceAccount", "name": "default", "namespace": "shop" }],
+        }),
+        pod("a", "echo logged; sleep 1000"),
+        pod("b", "sleep 20; echo got `kubectl logs a` `kubectl exec a -- hostname`; sleep 1000"),
+    ];
+    let objects = String::from_iter(objects.map(|it| format!("\n---\n{it}")));
+    shop.write("shop.yaml", &format!("{}{objects}", super::shop::MANIFEST));
+    let events = shop.folder.join("events").to_string_lossy().into_owned();
+    shop.prints("run", &["--events", &events], &["the `sysctls` of the pod shop/a have no effect"]);
+    assert!(std::fs::read_to_string(events).expect("a file").contains("got logged a"));
+}
+
+#[test]
 fn assertion_fails_a_test_of_a_pod_or_of_a_command() {
     let script = format!("{REPORT}; report always sound false");
     let container =

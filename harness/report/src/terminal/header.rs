@@ -40,6 +40,9 @@ pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
     }
     let mut versions = scenario.assumed_versions();
     versions.retain(|(name, _)| outcome.settings.program(name).is_none());
+    if scenario.real_kubernetes(&outcome.settings).is_some() {
+        versions.retain(|(name, _)| *name != "etcd-client");
+    }
     if !versions.is_empty() {
         let versions: Vec<_> = versions.iter().map(|(name, to)| format!("{name} {to}")).collect();
         let assumed = format!("{} (assumed; set others in [versions])", versions.join(", "));

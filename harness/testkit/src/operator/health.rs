@@ -135,7 +135,10 @@ pub(crate) fn find_no_reaction(
 }
 
 fn is_work(entry: &Entry) -> bool {
-    entry.is_change() || (entry.request().is_some() && entry.moment.object.ends_with("/exec"))
+    let is_for = |subresource| entry.moment.object.ends_with(subresource);
+    // The answers to these writes are not the pod that they change.
+    let moves_pod = entry.is_accepted_write() && (is_for("/binding") || is_for("/eviction"));
+    entry.is_change() || moves_pod || (entry.request().is_some() && is_for("/exec"))
 }
 
 /// Returns the indices of the steps without a reaction. After a deletion, the garbage collector can do all work.

@@ -113,7 +113,7 @@ impl Workers {
                 last: Lock::default(),
                 pace: Lock::new(world.rng(&format!("engine/{}", worker.host.name))),
             });
-            let config = kubelet::Config {
+            let mut config = kubelet::Config {
                 node: worker.host.name.clone(),
                 zone: worker.host.zone.clone(),
                 labels: BTreeMap::new(),
@@ -128,6 +128,13 @@ impl Workers {
                 pod_ips: Vec::new(),
                 runtime: engine.clone(),
             };
+            if programs.is_some() {
+                // The apiserver then passes `exec`, logs and forwarded ports on to the kubelet.
+                config.status["nodeInfo"]["containerRuntimeVersion"] =
+                    kubelet::server::RUNTIME.into();
+                config.status["daemonEndpoints"]["kubeletEndpoint"]["Port"] =
+                    kubelet::server::PORT.into();
+            }
             let program: Program = Arc::new(move |env: Env, _| {
                 let config = kubelet::Config { pod_ips: engine.addresses(), ..config.clone() };
                 let version = *installed.lock();

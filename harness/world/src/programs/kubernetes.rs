@@ -6,6 +6,7 @@ use std::sync::Arc;
 use harness_containers::control_plane::{self, Binary, Plane, Report};
 use harness_scenario::commands::Command;
 use harness_scenario::given_programs::KUBERNETES;
+use harness_scenario::outcome::event_kind::LEADER_ACQUIRED;
 use harness_scenario::{Action, ChangeAction, Scenario, Settings};
 use harness_vtime::Exit;
 
@@ -87,6 +88,14 @@ impl Programs {
                 let report = |report: Report<'_>| match report {
                     Report::Line(line) => {
                         tracing::info!(kind = "program.line", "{line}");
+                        if line.to_lowercase().contains("successfully acquired lease") {
+                            tracing::info!(
+                                kind = LEADER_ACQUIRED,
+                                lock = name,
+                                identity = machine,
+                                "{machine} leads {name}"
+                            );
+                        }
                         programs.keep_line(&mut lines, line.to_owned());
                     }
                     Report::Doubt(reason) => programs.note_doubt(&label, reason),

@@ -18,6 +18,7 @@ use mini_apiserver::tls::Acceptor;
 use serde_json::Value;
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use super::Programs;
 use super::api_writes::Tap;
 use crate::base::topology::{Topology, port};
 use crate::services::pods::model::service_of;
@@ -143,7 +144,10 @@ impl ImagePrograms {
 }
 
 /// Logs what the programs do. Returns only with the reason why the run cannot go on.
-pub(crate) async fn follow(notices: &mut UnboundedReceiver<Notice>) -> String {
+pub(crate) async fn follow(
+    notices: &mut UnboundedReceiver<Notice>,
+    programs: Option<&Programs>,
+) -> String {
     let mut warnings = std::collections::BTreeSet::new();
     loop {
         match notices.recv().await.expect("the runtime has a sender") {
@@ -157,6 +161,8 @@ pub(crate) async fn follow(notices: &mut UnboundedReceiver<Notice>) -> String {
             }
             Notice::Warning(text) if warnings.insert(text.clone()) => {
                 tracing::info!(kind = PROGRAM_WARNING, "{text}");
+                // Most pods start before the timeline does.
+                programs.inspect(|it| it.note(text));
             }
             Notice::Warning(_) => {}
             Notice::Failure(why) => return why,

@@ -54,7 +54,7 @@ pub(crate) async fn run(
         .map_err(RunError::CannotRun)?;
     let result = tokio::select! {
         biased;
-        why = pods::follow(&mut notices) => Err(RunError::CannotRun(why)),
+        why = pods::follow(&mut notices, real.as_ref()) => Err(RunError::CannotRun(why)),
         result = run_cluster(world, request, (topology, external), Some(&programs), real.clone()) => result,
     };
     real.inspect(|real| real.add_assertions(programs.runtime.assertions()));
