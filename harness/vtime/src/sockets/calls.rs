@@ -119,6 +119,12 @@ impl Stack {
             Call::accept => self.accept(request, 0),
             Call::accept4 => self.accept(request, arguments[3] as i32),
             Call::connect => self.connect(request, given()?.ok_or(Errno::AFNOSUPPORT)?),
+            // Python's `ssl` tries this on each socket that it wraps.
+            Call::recvfrom | Call::recvmsg
+                if matches!(socket.role, Role::Idle | Role::Listening(_)) =>
+            {
+                Err(Errno::NOTCONN)
+            }
             Call::sendto | Call::sendmsg => self.send_to_peer(call, request),
             _ => Ok(Outcome::Continue),
         }

@@ -97,6 +97,8 @@ static void connecting(void) {
     SHOW(option(refused, SOL_SOCKET, SO_ERROR));
     set(listener, IPPROTO_TCP, TCP_NODELAY, 1), listen(listener, 5);
     SHOW(accept(listener, 0, 0));
+    SHOW(recv(listener, &seen, 1, 0));
+    SHOW(recv(quick, &seen, 1, 0));
     SHOW(connect(client, AS_ANY(address)));
     SHOW(connect(client, AS_ANY(address)));
     SHOW(await(listener, POLLIN));
