@@ -10,15 +10,7 @@ use std::time::Duration;
 
 const JOB: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/kubernetes/job.toml");
 const SCHEDULES: u32 = 60;
-const SMALLEST: &str = r#"
-title = "The smallest real control plane"
-time-zero = 2026-01-01T12:00:00Z
-act = [{ name = "idle", starts = 2026-01-01T12:00:00Z, ends = "+LENGTH" }]
-cluster = { zones = ["a"], namespace = "default", etcd-members = 1, apiservers = 1 }
-number = [{ name = "workers", default = 1, min = 1, max = 2 }]
-workload = { patience = "1s", journey = [{ name = "reads", entry = "api-list", rate = 0.05, objective = 0.1 }] }
-manifests = "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}"
-"#;
+const SMALLEST: &str = include_str!("smallest-plane.toml");
 /// The unit of the times in /proc (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
@@ -73,7 +65,7 @@ fn main() {
     };
     let idle = |length| {
         let file = folder.path().join("smallest.toml");
-        std::fs::write(&file, SMALLEST.replace("LENGTH", length)).expect("a file");
+        std::fs::write(&file, SMALLEST.replace("60s", length)).expect("a file");
         measure(
             folder.path(),
             &["run", file.to_str().expect("a path in UTF-8"), "--program", &programs],

@@ -1,6 +1,7 @@
-//! The CPU time of a virtual minute of three real members, beside a real minute of the same cluster.
+//! The CPU time of a virtual minute of three real members, beside a real minute of the same cluster, and the
+//! share of anatomy in the CPU time of three systems.
 //!
-//! It needs `etcd` 3.4 or newer on the `PATH`, and the ports 23791 to 23796 of the loopback interface.
+//! It needs the programs of `.ci/programs` on the `PATH`, and the ports 23791 to 23796 of the loopback interface.
 
 #![expect(clippy::disallowed_methods, reason = "the second cluster runs in real time")]
 
@@ -12,6 +13,11 @@ use std::thread::sleep;
 use std::time::Duration;
 
 const SCENARIO: &str = include_str!("../../../docs/real-programs/three-members.toml");
+const SYSTEMS: [(&str, &str); 3] = [
+    ("etcd", "docs/real-programs/three-members.toml --program etcd=etcd"),
+    ("ZooKeeper", "docs/real-programs/zookeeper.toml"),
+    ("Kubernetes", "harness/cli/benches/smallest-plane.toml --program kubernetes=FOLDER"),
+];
 const WRITES_PER_SECOND: u32 = 12;
 /// The unit of the times in /proc (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -34,6 +40,22 @@ fn simulated(folder: &Path, seconds: u32, more: &str) -> f64 {
     let output = run.output().expect("the program starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     cpu_time("self", 16) - before
+}
+
+/// Returns the CPU time of anatomy itself in a run, and that of its programs.
+fn shares(folder: &Path, arguments: &[String]) -> [f64; 2] {
+    let mut run = Command::new(env!("CARGO_BIN_EXE_anatomy"));
+    run.args(["run", "--quiet"]).args(arguments).env("ANATOMY_STATE", folder);
+    run.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
+    let mut run = run.stdout(Stdio::null()).spawn().expect("the program starts");
+    let process = run.id().to_string();
+    // A process keeps its times until it is reaped.
+    while !std::fs::read_to_string(format!("/proc/{process}/stat")).expect("it").contains(") Z ") {
+        sleep(Duration::from_millis(100));
+    }
+    let times = [14, 16].map(|field| cpu_time(&process, field));
+    assert!(run.wait().expect("it has ended").success(), "{arguments:?}");
+    times
 }
 
 struct Member(Child);
@@ -89,5 +111,15 @@ fn main() {
         [("in real time", real), ("in virtual time", plain), ("the same with points", with_points)]
     {
         println!("| {name} | {time:.1} s | {:.2} |", time / real);
+    }
+    println!("\n| system | CPU time of a run | share of anatomy |\n|---|---|---|");
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let plane = std::env::split_paths(&path).find(|it| it.join("kube-apiserver").is_file());
+    let plane = plane.expect("kube-apiserver is on the PATH");
+    for (name, arguments) in SYSTEMS {
+        let arguments =
+            arguments.split(' ').map(|it| it.replace("FOLDER", &plane.to_string_lossy()));
+        let [own, programs] = shares(folder.path(), &Vec::from_iter(arguments));
+        println!("| {name} | {:.1} s | {:.0} % |", own + programs, 100.0 * own / (own + programs));
     }
 }
