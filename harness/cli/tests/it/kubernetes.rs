@@ -112,6 +112,20 @@ fn fault_follows_a_lease_to_its_next_holder() {
 }
 
 #[test]
+fn restarted_leader_waits_for_its_former_lease() {
+    let folder = Folder::new("restarted-leader");
+    let steps = ["at = '+1s', action = 'kill', on = 'the holder of kube-scheduler'"];
+    let scenario = file(&folder, CLUSTER, &steps);
+    let text = std::fs::read_to_string(&scenario).expect("a file").replace("+10s", "+25s");
+    std::fs::write(&scenario, text).expect("a file");
+    let outcome = run(&[&scenario]).1;
+    let timeline = outcome["timeline"].as_array().expect("a list").iter();
+    let leads = timeline.filter(|it| it["kind"] == "leader.acquired");
+    let times = Vec::from_iter(leads.filter_map(|it| it["at"].as_f64()).filter(|at| *at > 0.0));
+    assert!(matches!(times[..], [at] if at > 13.0), "{times:?}");
+}
+
+#[test]
 fn real_programs_leave_the_range_of_services_alone_and_a_binding_is_work() {
     if !can_run() || !test_support::requires("kube-controller-manager") {
         return;

@@ -116,16 +116,19 @@ impl ControlPlane {
             let (server, leader_lock) = (master.port(port::APISERVER), config.leader_lock);
             let mut housekeeping = Description::new(server).housekeeping();
             housekeeping.root_certificate = Some(root_certificate.to_owned());
-            let (name, release) = (master.name.clone(), installed.clone());
+            let release = installed.clone();
             let manager = until_stopped(move |env| {
-                let (identity, version) = (name.clone(), *release.lock());
+                let version = *release.lock();
+                let identity = candidate(&env, version);
                 let config = controllers::Config { server, leader_lock, identity, version };
                 controllers::run_with_rate_limit(env, config, housekeeping.clone(), limit)
                     .map_err(|error| error.to_string())
             });
-            let config = scheduler::Config { server, leader_lock, identity: master.name.clone() };
             let scheduler = until_stopped(move |env| {
-                let running = scheduler::run_release(env, config.clone(), *installed.lock());
+                let version = *installed.lock();
+                let config =
+                    scheduler::Config { server, leader_lock, identity: candidate(&env, version) };
+                let running = scheduler::run_release(env, config, version);
                 running.map_err(|error| error.to_string())
             });
             let units = [
@@ -191,5 +194,15 @@ impl ControlPlane {
             sleep(pause).await;
         }
         Ok(())
+    }
+}
+
+/// Returns the name of a process in an election. In 1.35 each process has its own, so it has to wait for the lease of
+/// the one before it.
+fn candidate(env: &Env, version: Version) -> String {
+    let own = env.identity();
+    match own.incarnation {
+        earlier @ 1.. if version >= Version::V1_35 => format!("{}_{}", own.machine, earlier + 1),
+        _ => own.machine.clone(),
     }
 }

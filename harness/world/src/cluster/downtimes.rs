@@ -32,6 +32,9 @@ const RENEWAL: Duration = Duration::from_millis(2500);
 /// A working cluster writes at least this often: it renews leases every 2 s, and takes over the
 /// lease of a lost master after 15 s.
 const WRITE_SILENCE: Duration = Duration::from_secs(30);
+/// The part of such a silence in which an apiserver has to be in reach. A leader that has started again
+/// writes nothing until its former lease has expired.
+const TAKEOVER: Duration = Duration::from_secs(20);
 
 /// What can be wrong with the apiservers. Each implies the later ones.
 const PROBLEMS: [&str; 3] = [
@@ -95,7 +98,7 @@ impl Downtimes {
         let downtimes = Downtimes::default();
         let found = downtimes.clone();
         world.spawn(async move {
-            let mut quorum_since = world.now();
+            let (mut quorum_since, mut in_reach) = (world.now(), Duration::ZERO);
             loop {
                 sleep(POLL).await;
                 let now = world.now();
@@ -105,10 +108,15 @@ impl Downtimes {
                 }
                 let silence = leaders.last_write().map_or(Duration::ZERO, |at| at.elapsed());
                 let silence = silence.min(now - quorum_since);
-                if let Some((why, time)) =
-                    apiservers.as_ref().and_then(|all| all.problem(world, silence))
-                {
-                    found.note(ControlPlanePart::Apiservers, why, time, now);
+                let Some(apiservers) = &apiservers else { continue };
+                if let Some(why) = apiservers.problem(world) {
+                    found.note(ControlPlanePart::Apiservers, why, Duration::ZERO, now);
+                    in_reach = in_reach.min(silence);
+                    continue;
+                }
+                in_reach = (in_reach + POLL).min(silence);
+                if silence >= WRITE_SILENCE && in_reach >= TAKEOVER {
+                    found.note(ControlPlanePart::Apiservers, PROBLEMS[2], silence - RENEWAL, now);
                 }
             }
         });
@@ -201,17 +209,13 @@ fn time_without_quorum(world: World, etcd: &Etcd, leaders: &Leaders) -> Option<D
 }
 
 impl Apiservers {
-    /// Returns what is wrong and for how long. `silence` is the time in which etcd had a quorum and
-    /// no write.
-    fn problem(&self, world: World, silence: Duration) -> Option<(&'static str, Duration)> {
+    /// Returns why no request can reach an apiserver.
+    fn problem(&self, world: World) -> Option<&'static str> {
         let all = self.units.iter().enumerate();
         let mut running = all.filter(|(_, unit)| is_running(world, unit.process())).peekable();
         if running.peek().is_none() {
-            Some((PROBLEMS[0], Duration::ZERO))
-        } else if !running.any(|(n, _)| self.backends.is_healthy(n)) {
-            Some((PROBLEMS[1], Duration::ZERO))
-        } else {
-            (silence >= WRITE_SILENCE).then(|| (PROBLEMS[2], silence - RENEWAL))
+            return Some(PROBLEMS[0]);
         }
+        (!running.any(|(n, _)| self.backends.is_healthy(n))).then_some(PROBLEMS[1])
     }
 }
