@@ -48,13 +48,8 @@ pub(crate) struct State {
 
 impl Registry {
     pub fn new(notices: UnboundedSender<Notice>) -> Self {
-        Registry {
-            notices,
-            opens_at: watch::Sender::new(Duration::ZERO),
-            creation: Default::default(),
-            state: Lock::default(),
-            on_start: OnceLock::new(),
-        }
+        let (opens_at, creation, state, on_start) = Default::default();
+        Registry { notices, opens_at, creation, state, on_start }
     }
 }
 

@@ -22,7 +22,7 @@ use crate::site::{Interior, Site};
 use crate::sockets::{Interface, Member};
 
 /// The capacity of a pipe, so that one read empties it.
-const BUFFER_SIZE: usize = 64 * 1024;
+pub(crate) const BUFFER_SIZE: usize = 64 * 1024;
 
 /// A program and its subprocesses, in virtual time.
 ///
@@ -32,10 +32,10 @@ pub struct Child {
     // It kills the processes, whose files then go with `life`.
     pub(crate) scheduler: Scheduler,
     pub(crate) life: Life,
-    loopback: Loopback,
-    output: Output,
-    buffer: Vec<u8>,
-    lingers: bool,
+    pub(crate) loopback: Loopback,
+    pub(crate) output: Output,
+    pub(crate) buffer: Vec<u8>,
+    pub(crate) lingers: bool,
 }
 
 /// The state of a program whose threads all wait.
@@ -78,15 +78,6 @@ impl fmt::Display for Exit {
 }
 
 impl Child {
-    pub(crate) fn new(
-        life: Life,
-        scheduler: Scheduler,
-        loopback: Loopback,
-        output: Output,
-    ) -> Self {
-        Child { life, scheduler, loopback, output, buffer: vec![0; BUFFER_SIZE], lingers: false }
-    }
-
     /// Sets the clock, delivers what was sent, and runs the program until all its threads wait.
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use rustix::pipe::{PipeFlags, pipe_with};
 use tempfile::TempDir;
 
 use crate::calls;
-use crate::child::{Child, Life};
+use crate::child::{BUFFER_SIZE, Child, Life};
 use crate::disk::Disk;
 use crate::error::{Context, Error, Requirement};
 use crate::kernel::{self, Namespaces, Plan, Spawned, Stage};
@@ -389,12 +389,9 @@ impl Launch {
             points: self.points,
         };
         let root = life.pidfd.try_clone().to("watch the program")?;
-        Ok(Child::new(
-            life,
-            Scheduler::new(listener, pid, root, settings)?,
-            loopback,
-            Output::new(output, self.keeps_output),
-        ))
+        let scheduler = Scheduler::new(listener, pid, root, settings)?;
+        let (output, buffer) = (Output::new(output, self.keeps_output), vec![0; BUFFER_SIZE]);
+        Ok(Child { scheduler, life, loopback, output, buffer, lingers: false })
     }
 
     fn private(&self) -> &Path {

@@ -22,12 +22,8 @@ pub(crate) struct Output {
 impl Output {
     /// `pipe` must not block.
     pub fn new(pipe: OwnedFd, keeps_bytes: bool) -> Self {
-        Output {
-            pipe,
-            open: Vec::new(),
-            lines: VecDeque::new(),
-            bytes: keeps_bytes.then(VecDeque::new),
-        }
+        let bytes = keeps_bytes.then(VecDeque::new);
+        Output { pipe, open: Vec::new(), lines: VecDeque::new(), bytes }
     }
 
     /// Reads from the pipe. Returns whether there was anything.

@@ -81,10 +81,10 @@ pub(crate) fn find(source: &dyn Source, name: Option<&str>) -> io::Result<Found>
     let tops =
         Vec::from_iter(["manifest.json", "index.json"].into_iter().filter(|it| source.has(it)));
     if tops.is_empty() {
-        return Err(io::Error::other(
+        refuse!(
             "it has neither manifest.json nor index.json; write it with `docker save`, or unpack a root file system \
-             to a folder",
-        ));
+             to a folder"
+        );
     }
     // Docker writes both, and lists other platforms only in the second.
     for top in tops {
@@ -98,9 +98,7 @@ pub(crate) fn find(source: &dyn Source, name: Option<&str>) -> io::Result<Found>
     let digests = texts(&document["rootfs"]["diff_ids"]);
     if !digests.is_empty() && digests.len() != layers.len() {
         let (listed, known) = (layers.len(), digests.len());
-        return Err(io::Error::other(format!(
-            "its manifest has {listed} layers, and its configuration {known}"
-        )));
+        refuse!("its manifest has {listed} layers, and its configuration {known}");
     }
     let mut digests = digests.into_iter();
     let layers = layers.into_iter().map(|part| Layer { part, content_digest: digests.next() });
@@ -112,7 +110,7 @@ impl Search<'_> {
     fn visit(&mut self, part: &Part, names: &[String], level: u32) -> io::Result<()> {
         self.manifests += 1;
         if self.manifests > MANIFESTS_MAX {
-            return Err(io::Error::other(format!("it has more than {MANIFESTS_MAX} manifests")));
+            refuse!("it has more than {MANIFESTS_MAX} manifests");
         }
         let document = self.source.read(part)?;
         let invalid = |what| io::Error::other(format!("{}: {what}", part.path));
@@ -160,10 +158,7 @@ impl Search<'_> {
     ) -> io::Result<()> {
         let document = self.source.read(&part)?;
         if !document.is_object() {
-            return Err(io::Error::other(format!(
-                "{}: it is no configuration of an image",
-                part.path
-            )));
+            refuse!("{}: it is no configuration of an image", part.path);
         }
         if let Some(own) = self.level(&document) {
             self.candidates.push(Candidate {
@@ -217,7 +212,7 @@ impl Search<'_> {
         if candidates.is_empty() {
             let others = Vec::from_iter(others).join(" and ");
             let only = if others.is_empty() { "" } else { ", but only " };
-            return Err(io::Error::other(format!("it has no image for linux/amd64{only}{others}")));
+            refuse!("it has no image for linux/amd64{only}{others}");
         }
         let known = BTreeSet::from_iter(candidates.iter().filter_map(|it| it.names.first()));
         let known = Vec::from_iter(known.into_iter().map(|it| format!("`{it}`"))).join(", ");
@@ -232,10 +227,7 @@ impl Search<'_> {
         let mut candidates = candidates.into_iter();
         let Some(first) = candidates.next() else {
             let known = if known.is_empty() { "none with a name" } else { &known };
-            return Err(io::Error::other(format!(
-                "it has no image `{}`, but {known}",
-                name.unwrap_or_default()
-            )));
+            refuse!("it has no image `{}`, but {known}", name.unwrap_or_default());
         };
         let mut same = vec![first];
         for other in candidates {

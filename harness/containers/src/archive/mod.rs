@@ -3,6 +3,11 @@
 //! `index` finds the image, `compression` reads its layers, and a `tree` applies them. Each part is compared with its
 //! digest before it is used.
 
+/// Returns an error with a formatted text.
+macro_rules! refuse {
+    ($($text:tt)*) => { return Err(io::Error::other(format!($($text)*))) };
+}
+
 mod compression;
 mod index;
 #[cfg(test)]
@@ -20,7 +25,6 @@ use std::path::{Path, PathBuf};
 use ring::digest::{Context, SHA256, SHA512};
 use serde_json::Value;
 
-use compression::Compression;
 pub(crate) use index::Config;
 use index::{Layer, Part, Source};
 use tree::Tree;
@@ -100,7 +104,7 @@ fn is_archive(path: &Path) -> bool {
     }
     let head = File::open(path).and_then(|file| head(&file)).unwrap_or_default();
     let has_extension = path.extension().is_some_and(|own| EXTENSIONS.iter().any(|it| own == *it));
-    Compression::of(&head).is_some()
+    compression::of(&head).is_some()
         || head.get(TAR.1..).is_some_and(|it| it.starts_with(TAR.0))
         || has_extension && found.permissions().mode() & 0o111 == 0
 }
@@ -134,7 +138,7 @@ impl Source for Parts {
         let read = || {
             let file = self.open(path)?;
             if file.metadata()?.len() > JSON_MAX {
-                return Err(io::Error::other(format!("it has more than {} MiB", JSON_MAX >> 20)));
+                refuse!("it has more than {} MiB", JSON_MAX >> 20);
             }
             verify(&file, digest.as_deref())?;
             Ok(serde_json::from_reader(io::BufReader::new(file))?)
@@ -152,12 +156,14 @@ fn head(mut file: &File) -> io::Result<Vec<u8>> {
 
 /// Returns a file without its compression. A new one has the name `scratch` only for a moment.
 fn decompress(file: File, scratch: &Path) -> io::Result<File> {
-    let Some(compression) = Compression::of(&head(&file)?) else { return Ok(file) };
+    let Some((name, decode)) = compression::of(&head(&file)?) else { return Ok(file) };
     let mut plain = File::create_new(scratch)?;
     fs::remove_file(scratch)?;
-    io::copy(&mut compression.read(file)?, &mut plain).map_err(|error| match error.kind() {
-        io::ErrorKind::StorageFull => io::Error::other("its files do not fit into the memory"),
-        _ => explain(format_args!("its {compression} data is damaged or cut short"), &error),
+    io::copy(&mut decode(io::BufReader::new(file))?, &mut plain).map_err(|error| {
+        match error.kind() {
+            io::ErrorKind::StorageFull => io::Error::other("its files do not fit into the memory"),
+            _ => explain(format_args!("its {name} data is damaged or cut short"), &error),
+        }
     })?;
     plain.rewind().map(|()| plain)
 }
@@ -169,9 +175,7 @@ fn verify(mut file: &File, digest: Option<&str>) -> io::Result<()> {
         Some(("sha256", expected)) => (Context::new(&SHA256), expected),
         Some(("sha512", expected)) => (Context::new(&SHA512), expected),
         _ => {
-            return Err(io::Error::other(format!(
-                "its digest {digest:?} is neither sha256 nor sha512"
-            )));
+            refuse!("its digest {digest:?} is neither sha256 nor sha512");
         }
     };
     let mut buffer = vec![0; 1 << 16];
@@ -179,9 +183,7 @@ fn verify(mut file: &File, digest: Option<&str>) -> io::Result<()> {
         context.update(&buffer[..length]);
     }
     if hexadecimal(context.finish().as_ref()) != expected {
-        return Err(io::Error::other(format!(
-            "it is damaged: its content does not have the digest {digest}"
-        )));
+        refuse!("it is damaged: its content does not have the digest {digest}");
     }
     file.rewind()
 }

@@ -89,7 +89,7 @@ impl Tree {
         let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else { return Ok(()) };
         let hidden = name.as_bytes().strip_prefix(WHITEOUT);
         if matches!(hidden, Some(b"" | b"." | b"..")) {
-            return Err(io::Error::other("this whiteout names no file"));
+            refuse!("this whiteout names no file");
         }
         let folder = match self.open(parent, OFlags::DIRECTORY) {
             Err(Errno::NOENT | Errno::NOTDIR) => return Ok(()),
@@ -171,10 +171,7 @@ impl Tree {
             }
             EntryType::Char | EntryType::Block => return Ok(()),
             other => {
-                return Err(io::Error::other(format!(
-                    "it has the unknown type {}",
-                    other.as_byte()
-                )));
+                refuse!("it has the unknown type {}", other.as_byte());
             }
         }
         for (name, value) in attributes {
@@ -208,9 +205,7 @@ impl Extensions {
             if key == "mtime" {
                 time = record.value().ok().and_then(parse_time).unwrap_or(time);
             } else if key.starts_with("GNU.sparse.") {
-                return Err(io::Error::other(
-                    "it is a sparse file in the format pax, which is not supported",
-                ));
+                refuse!("it is a sparse file in the format pax, which is not supported");
             } else if name.starts_with("user.") && !name.starts_with("user.overlay.") {
                 attributes.push((name.to_owned(), record.value_bytes().to_vec()));
             }
@@ -247,7 +242,7 @@ fn for_each_entry(
         let (path, kind) = (plain(&entry.path()?), entry.header().entry_type());
         let size = if kind.is_gnu_sparse() { entry.header().entry_size()? } else { entry.size() };
         if entry.raw_file_position().saturating_add(size) > length {
-            return Err(io::Error::other(format!("it is cut short in {path:?}")));
+            refuse!("it is cut short in {path:?}");
         }
         if !kind.is_pax_global_extensions() {
             visit(&path, &mut entry).map_err(|error| explain(format_args!("{path:?}"), &error))?;
