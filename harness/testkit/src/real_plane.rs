@@ -7,9 +7,10 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use harness_containers::control_plane::{Binary, Client, Plane, Report, Role, SECURE_PORT, Server};
+use harness_containers::control_plane::{Binary, Client, Plane, Role, SECURE_PORT, Server};
 use harness_env::{Env, Lock};
 use harness_sim::World;
+use harness_vtime::{Child, Event, Host};
 use mini_apiserver::current::selection::{Controller, Controllers};
 
 /// The controllers that the cluster keeps in any case: without them, no user can create a pod before the tested
@@ -115,24 +116,17 @@ impl RealPlane {
 
     /// Runs a program until it is dropped or fails.
     pub async fn run(self: Arc<Self>, env: Env, binary: Binary, role: Role) -> Result<(), String> {
-        let (name, mut lines) = (binary.component.name(), VecDeque::new());
-        let report = |report: Report<'_>| match report {
-            Report::Line(line) => {
-                lines.drain(..lines.len().saturating_sub(LINES_SHOWN - 1));
-                lines.push_back(format!("\n  {line}"));
-            }
-            Report::Doubt(reason) => {
-                self.doubt
-                    .lock()
-                    .get_or_insert_with(|| format!("{name} {reason}, and two runs can differ"));
-            }
+        let name = binary.component.name();
+        let mut output = Output { real: &self, name, lines: VecDeque::new() };
+        let end = match self.plane.spawn(&env, &binary, &role).await {
+            Ok((mut child, _tasks)) => child.drive(self.plane.world, &env, &mut output).await,
+            Err(error) => Err(error),
         };
-        let end = self.plane.run(&env, (&binary, &role), std::future::pending(), report).await;
         let end = end.map_or_else(
             |error| format!("cannot run: {error}"),
             |exit| format!("ends with {exit}"),
         );
-        let why = format!("the cluster's {name} {end}{}", String::from_iter(lines));
+        let why = format!("the cluster's {name} {end}{}", String::from_iter(output.lines));
         self.fail(why.clone());
         Err(why)
     }
@@ -147,6 +141,30 @@ impl RealPlane {
 
     pub fn doubt(&self) -> Option<String> {
         self.doubt.lock().clone()
+    }
+}
+
+/// Keeps the last lines of a program.
+struct Output<'a> {
+    real: &'a RealPlane,
+    name: &'static str,
+    lines: VecDeque<String>,
+}
+
+impl Host for Output<'_> {
+    async fn take(&mut self, event: Event) {
+        let Event::Line(line) = event else { return };
+        self.lines.drain(..self.lines.len().saturating_sub(LINES_SHOWN - 1));
+        self.lines.push_back(format!("\n  {line}"));
+    }
+
+    fn doubt(&mut self, reason: &str) {
+        let text = || format!("{} {reason}, and two runs can differ", self.name);
+        self.real.doubt.lock().get_or_insert_with(text);
+    }
+
+    async fn give(&mut self, _: &mut Child) {
+        std::future::pending().await
     }
 }
 

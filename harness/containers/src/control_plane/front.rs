@@ -37,30 +37,15 @@ pub(super) type Body = UnsyncBoxBody<Bytes, hyper::Error>;
 type Sender = SendRequest<Full<Bytes>>;
 
 pub(super) struct Front {
-    env: Env,
+    pub env: Env,
     pub executor: Executor,
-    interface: Interface,
-    connector: Connector,
+    pub interface: Interface,
+    pub connector: Connector,
     /// The open connections. Those of watches are not ready for a request.
-    connections: Lock<Vec<Sender>>,
+    pub connections: Lock<Vec<Sender>>,
 }
 
 impl Front {
-    pub fn new(
-        env: &Env,
-        executor: Executor,
-        interface: Interface,
-        connector: Connector,
-    ) -> Arc<Self> {
-        Arc::new(Front {
-            env: env.clone(),
-            executor,
-            interface,
-            connector,
-            connections: Lock::default(),
-        })
-    }
-
     /// Serves until it is dropped.
     pub async fn serve(self: Arc<Self>, port: u16) {
         while self.get("/readyz").await.is_err() {

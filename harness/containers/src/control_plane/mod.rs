@@ -12,13 +12,11 @@ mod kubelets;
 pub mod storage;
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::pin::{Pin, pin};
 use std::sync::Arc;
 
-use futures_util::future::OptionFuture;
-use harness_env::Env;
+use harness_env::{Env, Tasks};
 use harness_sim::World;
-use harness_vtime::{Child, Directory, Event, Exit, Host, Isolation, Launch, Network, Record};
+use harness_vtime::{Child, Directory, Error, Isolation, Launch, Network, Record};
 use mini_apiserver::tls::{Acceptor, Authority, Connector, KeyPair};
 
 pub use binary::{Binary, Component};
@@ -33,7 +31,7 @@ const FRONT: &str = "front";
 
 /// What the real programs of one run share.
 pub struct Plane {
-    world: World,
+    pub world: World,
     network: Network,
     authority: String,
     /// The certificate of the apiservers. Its key also signs the tokens of service accounts.
@@ -47,13 +45,6 @@ pub struct Plane {
 pub enum Role {
     Server(Server),
     Client(Client),
-}
-
-/// What a running program reports.
-pub enum Report<'a> {
-    Line(&'a str),
-    /// Why another run with the same seed can differ, as a sentence without its subject.
-    Doubt(&'a str),
 }
 
 struct Addresses;
@@ -92,70 +83,40 @@ impl Plane {
         Arc::new(make().expect("a run has random numbers, and the names are valid"))
     }
 
-    /// Runs a program in the process of `env`. It gets `SIGTERM` when `stop` ends, and is killed when this is dropped.
+    /// Starts a program for the process of `env`, which has to drive it. The tasks serve its plain ports.
     ///
     /// # Errors
     /// It cannot run in virtual time.
-    pub async fn run(
+    pub async fn spawn(
         &self,
         env: &Env,
-        (binary, role): (&Binary, &Role),
-        stop: impl Future<Output = ()> + Send,
-        report: impl FnMut(Report<'_>) + Send,
-    ) -> Result<Exit, String> {
-        let failed = |error: harness_vtime::Error| error.to_string();
+        binary: &Binary,
+        role: &Role,
+    ) -> Result<(Child, Tasks), Error> {
         let (own, files) = match role {
             Role::Server(server) => self.server_flags(env.ip(), server),
             Role::Client(client) => self.client_flags(binary.component, client),
         };
         let flags = own.into_iter().chain(binary.flags.iter().cloned());
         let words = [binary.path.clone().into_os_string()].into_iter().chain(flags.map(Into::into));
-        let mut launch = Launch::new(words, &Isolation::Namespaces).map_err(failed)?;
+        let mut launch = Launch::new(words, &Isolation::Namespaces)?;
         launch.env_clear().own_address().hostname(&env.identity().machine).directory("/");
         launch.seed(env.rng(&format!("program at {:?}", self.world.now())).bits());
         files.into_iter().for_each(|(name, content)| _ = launch.file(name, content));
-        let mut child = launch.spawn_in(self.world).await.map_err(failed)?;
+        let mut child = launch.spawn_in(self.world).await?;
         let (interface, tasks) = (self.network.attach(env), env.tasks());
         child.join(&interface);
         if let Role::Server(server) = role {
-            let front = front::Front::new(env, tasks.executor(), interface, self.connector.clone());
+            let front = Arc::new(front::Front {
+                env: env.clone(),
+                executor: tasks.executor(),
+                interface,
+                connector: self.connector.clone(),
+                connections: Default::default(),
+            });
             tasks.spawn(kubelets::serve(env.clone(), front.clone(), self.acceptor.clone()));
             tasks.spawn(front.serve(server.plain_port));
         }
-        let stop = pin!(stop);
-        child
-            .drive(self.world, env, &mut Observer { stop: Some(stop), report })
-            .await
-            .map_err(failed)
-    }
-}
-
-struct Observer<'a, Stop, OnReport> {
-    /// `None` once the program was told to stop.
-    stop: Option<Pin<&'a mut Stop>>,
-    report: OnReport,
-}
-
-impl<Stop, OnReport> Host for Observer<'_, Stop, OnReport>
-where
-    Stop: Future<Output = ()> + Send,
-    OnReport: FnMut(Report<'_>) + Send,
-{
-    async fn take(&mut self, event: Event) {
-        if let Event::Line(line) = event {
-            (self.report)(Report::Line(&line));
-        }
-    }
-
-    fn doubt(&mut self, reason: &str) {
-        (self.report)(Report::Doubt(reason));
-    }
-
-    async fn give(&mut self, child: &mut Child) {
-        if OptionFuture::from(self.stop.as_mut()).await.is_none() {
-            return std::future::pending().await;
-        }
-        self.stop = None;
-        child.terminate();
+        Ok((child, tasks))
     }
 }

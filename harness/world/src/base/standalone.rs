@@ -1,7 +1,5 @@
 //! The machines of a system without Kubernetes.
 
-use std::net::{IpAddr, Ipv4Addr};
-
 use harness_sim::MachineSpec;
 
 use super::topology::Host;
@@ -27,11 +25,8 @@ impl Machines {
     /// The machines of a scenario.
     pub fn of(scenario: &Scenario) -> Self {
         let zones = &scenario.cluster.zones;
-        let host = |name: String, zone: &str, group: u8, n: usize| Host {
-            name,
-            zone: zone.to_owned(),
-            ip: IpAddr::V4(Ipv4Addr::new(10, group, 0, n as u8 + 1)),
-        };
+        let host =
+            |name: String, zone: &str, group, n: usize| Host::new(name, zone, [group, 0, n + 1]);
         let member = |n: usize| host(format!("etcd-{}", n + 1), &zones[n % zones.len()], 1, n);
         let named = scenario.commands.machines.iter().enumerate();
         Machines {
@@ -44,8 +39,7 @@ impl Machines {
 
     /// The machines as the simulator needs them.
     pub fn specs(&self) -> impl Iterator<Item = MachineSpec> {
-        let all = self.etcd.iter().chain([&self.clients, &self.office]).chain(&self.named);
-        all.map(|host| MachineSpec::new(&host.name).zone(&host.zone).ip(host.ip).cores(2))
+        self.etcd.iter().chain([&self.clients, &self.office]).chain(&self.named).map(Host::spec)
     }
 }
 

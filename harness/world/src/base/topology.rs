@@ -3,7 +3,7 @@
 //! Programs use IP addresses, because there was no name service between the simulated services and
 //! linkerd either. Machines of one kind are spread over the zones in turn.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 
 use harness_sim::MachineSpec;
 
@@ -57,6 +57,16 @@ pub struct Host {
 }
 
 impl Host {
+    pub(super) fn new(name: impl Into<String>, zone: &str, [group, high, low]: [usize; 3]) -> Self {
+        let ip = [10, group as u8, high as u8, low as u8].into();
+        Host { name: name.into(), zone: zone.to_owned(), ip }
+    }
+
+    /// Returns the machine as the simulator needs it.
+    pub(super) fn spec(&self) -> MachineSpec {
+        MachineSpec::new(&self.name).zone(&self.zone).ip(self.ip).cores(2)
+    }
+
     /// The address of a port.
     pub fn port(&self, port: u16) -> SocketAddr {
         SocketAddr::new(self.ip, port)
@@ -121,38 +131,20 @@ impl Topology {
     /// The machines of a scenario with these settings.
     pub fn of(scenario: &Scenario, settings: &Settings) -> Self {
         let zones = &scenario.cluster.zones;
-        let spread = |kind: &str, group: u8, count: usize| -> Vec<Host> {
-            (0..count)
-                .map(|n| Host {
-                    name: format!("{kind}-{}", n + 1),
-                    zone: zones[n % zones.len()].clone(),
-                    ip: address(group, 0, n as u8 + 1),
-                })
-                .collect()
+        let zone = |n: usize| zones[n % zones.len()].as_str();
+        let numbered = |kind: &str, group, n: usize| {
+            Host::new(format!("{kind}-{}", n + 1), zone(n), [group, n / 200, n % 200 + 1])
         };
-        let outside = |name: &str, n: u8| Host {
-            name: name.to_owned(),
-            zone: name.to_owned(),
-            ip: address(9, 0, n),
-        };
-        let inside = |name: &str, n: u8| Host {
-            name: name.to_owned(),
-            zone: zones[n as usize % zones.len()].clone(),
-            ip: address(8, 0, n),
-        };
+        let spread = |kind, group, count| (0..count).map(|n| numbered(kind, group, n)).collect();
+        let outside = |name: &str, n| Host::new(name, name, [9, 0, n]);
+        let inside = |name: &str, n| Host::new(name, zone(n), [8, 0, n]);
         let nodes = scenario.platform.nodes.clone();
         let workers =
             settings.number("workers") as usize + nodes.as_ref().map_or(0, |it| it.spare as usize);
         let worker = |n: usize| Worker {
-            host: Host {
-                name: format!("node-{}", n + 1),
-                zone: zones[n % zones.len()].clone(),
-                ip: address(3, (n / 200) as u8, (n % 200) as u8 + 1),
-            },
-            pod_ips: (0..PODS_PER_WORKER)
-                .map(|pod| {
-                    IpAddr::V4(Ipv4Addr::new(100, 64 + (n / 250) as u8, (n % 250) as u8, pod + 1))
-                })
+            host: numbered("node", 3, n),
+            pod_ips: (1..=PODS_PER_WORKER)
+                .map(|pod| [100, 64 + (n / 250) as u8, (n % 250) as u8, pod].into())
                 .collect(),
         };
         Topology {
@@ -182,8 +174,7 @@ impl Topology {
 
     /// The machines as the simulator needs them.
     pub fn machines(&self) -> Vec<MachineSpec> {
-        let plain =
-            |host: &Host| MachineSpec::new(&host.name).zone(&host.zone).ip(host.ip).cores(2);
+        let plain = Host::spec;
         let worker = |worker: &Worker| {
             plain(&worker.host).cores(self.worker_cores()).pod_ips(worker.pod_ips.iter().copied())
         };
@@ -209,8 +200,4 @@ impl Topology {
     pub fn etcd_client(&self, n: usize) -> SocketAddr {
         self.etcd[n].port(port::ETCD_CLIENT)
     }
-}
-
-fn address(group: u8, high: u8, low: u8) -> IpAddr {
-    IpAddr::V4(Ipv4Addr::new(10, group, high, low))
 }

@@ -27,6 +27,26 @@ pub type StopSignal = watch::Receiver<bool>;
 pub type Program =
     Arc<dyn Fn(Env, StopSignal) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
+/// Returns the program of a unit that calls `start` at each start.
+pub(crate) fn program<F>(start: impl Fn(Env, StopSignal) -> F + Send + Sync + 'static) -> Program
+where
+    F: Future<Output = Result<(), String>> + Send + 'static,
+{
+    Arc::new(move |env, stop_signal| Box::pin(start(env, stop_signal)))
+}
+
+/// As [`unless_stopped`], but the program has its turn before the signal.
+pub(crate) async fn until_stopped(
+    mut stop_signal: StopSignal,
+    program: impl Future<Output = Result<(), String>>,
+) -> Result<(), String> {
+    tokio::select! {
+        biased;
+        result = program => result,
+        () = stop_requested(&mut stop_signal) => Ok(()),
+    }
+}
+
 /// Waits for the stop signal.
 pub async fn stop_requested(stop_signal: &mut StopSignal) {
     if stop_signal.wait_for(|stop| *stop).await.is_err() {
@@ -73,7 +93,7 @@ impl std::panic::RefUnwindSafe for Unit {}
 
 struct State {
     program: Program,
-    wanted: bool,
+    /// It grows at each start and stop, which ends the supervision of the one before.
     generation: u64,
     running: Option<(Process, watch::Sender<bool>)>,
 }
@@ -81,7 +101,7 @@ struct State {
 impl Unit {
     /// A stopped unit.
     pub fn new(world: World, machine: &str, name: &str, program: Program) -> Self {
-        let state = State { program, wanted: false, generation: 0, running: None };
+        let state = State { program, generation: 0, running: None };
         Unit {
             world,
             machine: machine.to_owned(),
@@ -107,7 +127,6 @@ impl Unit {
     pub fn start(&self) {
         let generation = {
             let mut state = self.state.lock();
-            state.wanted = true;
             state.generation += 1;
             state.generation
         };
@@ -146,8 +165,7 @@ impl Unit {
     }
 
     fn is_current(&self, generation: u64) -> bool {
-        let state = self.state.lock();
-        state.wanted && state.generation == generation
+        self.state.lock().generation == generation
     }
 
     /// The current process.
@@ -159,7 +177,7 @@ impl Unit {
     pub async fn stop(&self) {
         let running = {
             let mut state = self.state.lock();
-            state.wanted = false;
+            state.generation += 1;
             state.running.take()
         };
         let Some((process, stop)) = running else { return };

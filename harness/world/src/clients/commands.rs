@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use super::journeys::send_at_rate;
 use super::operations::Operations;
 use super::printed::Printed;
-use crate::base::unit::{Program, Unit, stop_requested, unless_stopped};
+use crate::base::unit::{Unit, program, stop_requested, unless_stopped};
 use crate::programs::{Programs, Role, Spec};
 use crate::record::telemetry::Located;
 
@@ -35,9 +35,9 @@ pub(crate) fn start_clients(
     let (mut units, history) = (Vec::new(), &printed.history);
     for (index, client) in scenario.commands.clients.iter().enumerate() {
         let shared = (programs.clone(), client.clone(), printed.clone());
-        let program: Program = Arc::new(move |env, mut stop_signal| {
+        let run = program(move |env, mut stop_signal| {
             let (programs, client, printed) = shared.clone();
-            Box::pin(async move {
+            async move {
                 let (operations, mut asked) =
                     (Operations::new(index, printed), stop_signal.clone());
                 let run =
@@ -49,23 +49,23 @@ pub(crate) fn start_clients(
                 tokio::select! { biased; () = run => {}, () = limit => {} }
                 stop_requested(&mut stop_signal).await;
                 Ok(())
-            })
+            }
         });
-        units.push(Unit::started(world, &client.command.machine, &client.name, program));
+        units.push(Unit::started(world, &client.command.machine, &client.name, run));
     }
     for journey in &scenario.workload.journeys {
         let Some(command) = scenario.commands.journeys.get(&journey.name) else { continue };
         let spec = Arc::new(Spec::of(&journey.name, command));
         let shared =
             (programs.clone(), journey.clone(), spec, scenario.workload.patience, history.clone());
-        let program: Program = Arc::new(move |env, stop_signal| {
+        let run = program(move |env, stop_signal| {
             let (programs, journey, spec, patience, history) = shared.clone();
-            Box::pin(unless_stopped(stop_signal, async move {
+            unless_stopped(stop_signal, async move {
                 let request = |_| request(programs.clone(), env.clone(), spec.clone(), patience);
                 send_at_rate(&env, &journey, history.samples, request).await
-            }))
+            })
         });
-        units.push(Unit::started(world, &command.machine, &journey.name, program));
+        units.push(Unit::started(world, &command.machine, &journey.name, run));
     }
     units
 }

@@ -121,8 +121,8 @@ async fn send(
     entry: EntryPoint,
     n: u64,
 ) -> Result<(), Failure> {
-    let called = history.moment();
     if entry == EntryPoint::Write {
+        let called = history.moment();
         let filler = if n.is_multiple_of(LARGE_EVERY) { LARGE } else { 0 };
         let (key, value) = (format!("{name}/{n}"), format!("{n}{}", ".".repeat(filler)));
         let request = client_calls::put(&Bytes::from(key.clone()), &Bytes::from(value.clone()));
@@ -132,13 +132,23 @@ async fn send(
         history.data().acknowledged.push((key, StoredValue { value, revision }));
         return Ok(());
     }
-    let serializable = entry == EntryPoint::SerializableRead;
+    read(session, history, format!("get {READ_KEY}"), entry == EntryPoint::SerializableRead).await
+}
+
+/// Reads a key, and records the revision of a linearizable answer under the name `what`.
+pub(super) async fn read(
+    session: &Session,
+    history: &ClientHistory,
+    what: String,
+    serializable: bool,
+) -> Result<(), Failure> {
+    let called = history.moment();
     let mut request = client_calls::range(&Keys::One(READ_KEY.into()));
     request.serializable = serializable;
     let answer = session.call(|client| async move { client.range(request).await }).await?;
     if !serializable {
         let revision = answer.header.map_or(0, |header| header.revision);
-        history.record_revision(format!("get {READ_KEY}"), called, revision, false);
+        history.record_revision(what, called, revision, false);
     }
     Ok(())
 }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use mini_etcd::server::observer::{Observation, Observer};
+use mini_etcd::server::observer::Observer;
 
-use crate::record::leaders::Leaders;
+use crate::record::leaders::{Leaders, MemberObserver};
 use harness_checkers::raft;
 
 /// The observations of all members. Clones share them.
@@ -19,18 +19,7 @@ pub struct MemberObservers {
 impl MemberObservers {
     /// An observer for the member on a machine.
     pub fn on(&self, machine: &str) -> Arc<dyn Observer> {
-        Arc::new(MemberObserver { machine: machine.to_owned(), observers: self.clone() })
-    }
-}
-
-struct MemberObserver {
-    machine: String,
-    observers: MemberObservers,
-}
-
-impl Observer for MemberObserver {
-    fn observe(&self, member: u64, what: Observation<'_>) {
-        self.observers.leaders.record(&self.machine, &what);
-        self.observers.raft.observe(member, what);
+        let (leaders, raft) = (self.leaders.clone(), Some(self.raft.clone()));
+        Arc::new(MemberObserver { machine: machine.to_owned(), leaders, raft })
     }
 }

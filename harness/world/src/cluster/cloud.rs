@@ -11,6 +11,7 @@ use harness_scenario::outcome::event_kind::{NODE_ADDED, NODE_RECREATED};
 use harness_scenario::platform::Nodes;
 use harness_scenario::{Action, ObjectAction, Scenario, describe_duration};
 use harness_sim::World;
+use mini_apiserver::common::controller::pod_status;
 use mini_apiserver::current::autoscaler;
 use mini_apiserver::rest_client::{Client, Error, Identity, accessors, ignore_not_found};
 use serde_json::{Value, json};
@@ -80,11 +81,6 @@ pub(crate) fn pods_on(node: &str) -> String {
     format!("/api/v1/pods?fieldSelector=spec.nodeName%3D{node}")
 }
 
-/// Returns the path of a pod.
-pub(crate) fn path_of(pod: &Value) -> String {
-    format!("/api/v1/namespaces/{}/pods/{}", accessors::namespace(pod), accessors::name(pod))
-}
-
 impl Cloud {
     async fn repair(&self, env: &Env) {
         let Some(patience) = self.nodes.repair_after else { return };
@@ -135,7 +131,7 @@ impl Cloud {
         let (pods, at_once) =
             (self.api.list(&pods_on(node)).await?, json!({ "gracePeriodSeconds": 0 }));
         for pod in accessors::items(&pods, "/items") {
-            ignore_not_found(self.api.delete_with(&path_of(pod), &at_once).await)?;
+            ignore_not_found(self.api.delete_with(&pod_status::path(pod), &at_once).await)?;
         }
         Ok(())
     }

@@ -18,7 +18,7 @@ use mini_apiserver::{Version, apiserver, current, scheduler};
 use tokio::time::{Duration, sleep};
 
 use crate::base::topology::{Topology, port};
-use crate::base::unit::{Program, StopSignal, SupervisedMachine, Unit, stop_requested};
+use crate::base::unit::{SupervisedMachine, Unit, program, until_stopped};
 
 /// Settings of all masters.
 #[derive(Clone)]
@@ -39,23 +39,6 @@ pub struct ControlPlane {
     versions: Vec<Arc<Lock<Version>>>,
     /// The keys with which the apiservers start.
     keys: Arc<Lock<Keys>>,
-}
-
-/// A program that is dropped when it has to stop.
-fn until_stopped<F>(program: impl Fn(Env) -> F + Send + Sync + 'static) -> Program
-where
-    F: Future<Output = Result<(), String>> + Send + 'static,
-{
-    Arc::new(move |env: Env, mut stop_signal: StopSignal| {
-        let running = program(env);
-        Box::pin(async move {
-            tokio::select! {
-                biased;
-                result = running => result,
-                () = stop_requested(&mut stop_signal) => Ok(()),
-            }
-        })
-    })
 }
 
 /// Runs an apiserver with the keys of `[control-plane]`.
@@ -109,27 +92,31 @@ impl ControlPlane {
             let installed = Arc::new(Lock::new(version));
             versions.push(installed.clone());
             let (api, release, keys) = (config.apiserver.clone(), installed.clone(), keys.clone());
-            let apiserver = until_stopped(move |env| {
+            let apiserver = program(move |env, stop| {
                 let api = apiserver::Config { version: *release.lock(), ..api.clone() };
-                run_apiserver(env, api, platform::ControlPlane::of(&keys.lock()))
+                until_stopped(
+                    stop,
+                    run_apiserver(env, api, platform::ControlPlane::of(&keys.lock())),
+                )
             });
             let (server, leader_lock) = (master.port(port::APISERVER), config.leader_lock);
             let mut housekeeping = Description::new(server).housekeeping();
             housekeeping.root_certificate = Some(root_certificate.to_owned());
             let release = installed.clone();
-            let manager = until_stopped(move |env| {
+            let manager = program(move |env, stop| {
                 let version = *release.lock();
                 let identity = candidate(&env, version);
                 let config = controllers::Config { server, leader_lock, identity, version };
-                controllers::run_with_rate_limit(env, config, housekeeping.clone(), limit)
-                    .map_err(|error| error.to_string())
+                let running =
+                    controllers::run_with_rate_limit(env, config, housekeeping.clone(), limit);
+                until_stopped(stop, running.map_err(|error| error.to_string()))
             });
-            let scheduler = until_stopped(move |env| {
+            let scheduler = program(move |env, stop| {
                 let version = *installed.lock();
                 let config =
                     scheduler::Config { server, leader_lock, identity: candidate(&env, version) };
                 let running = scheduler::run_release(env, config, version);
-                running.map_err(|error| error.to_string())
+                until_stopped(stop, running.map_err(|error| error.to_string()))
             });
             let units = [
                 (APISERVER, apiserver),

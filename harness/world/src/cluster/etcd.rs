@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb as pb;
+use futures_util::TryFutureExt;
 use harness_env::{Env, Lock};
 use harness_sim::{Process, World};
 use mini_etcd::Profile;
@@ -21,7 +22,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::base::retry::{OPERATOR_PATIENCE, RETRY_LIMIT, given_up, retry};
 use crate::base::topology::{Host, port};
-use crate::base::unit::{Program, Unit, stop_requested};
+use crate::base::unit::{Program, Unit, program, stop_requested};
 use crate::base::wording::log_no_effect;
 use crate::programs::Programs;
 use harness_scenario::Action;
@@ -126,13 +127,9 @@ impl Etcd {
         if let Some((programs, path)) = self.programs.as_ref().zip(self.state.lock().path.clone()) {
             return programs.member(&path, &host.name, config);
         }
-        Arc::new(move |env: Env, mut stop_signal| {
-            let config = config();
-            Box::pin(async move {
-                server::run(env, config, async move { stop_requested(&mut stop_signal).await })
-                    .await
-                    .map_err(|e| e.to_string())
-            })
+        program(move |env, mut stop_signal| {
+            let stop = async move { stop_requested(&mut stop_signal).await };
+            server::run(env, config(), stop).map_err(|e| e.to_string())
         })
     }
 

@@ -5,8 +5,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use harness_env::host::BoxFuture;
-use harness_env::{Env, Lock, Rng};
+use harness_env::{Lock, Rng};
 use harness_scenario::platform::Nodes;
 use harness_sim::{Process, World};
 use mini_apiserver::Version;
@@ -18,7 +19,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::topology::{Topology, Worker};
-use crate::base::unit::{Program, SupervisedMachine, Unit, stop_requested};
+use crate::base::unit::{SupervisedMachine, Unit, program, until_stopped};
 use crate::services::generated_objects::BANK;
 use crate::services::pods::model::{NodeModel, SharedModel};
 use crate::services::pods::registry::Registry;
@@ -135,14 +136,11 @@ impl Workers {
                 config.status["daemonEndpoints"]["kubeletEndpoint"]["Port"] =
                     kubelet::server::PORT.into();
             }
-            let program: Program = Arc::new(move |env: Env, _| {
+            let kubelet = program(move |env, _| {
                 let config = kubelet::Config { pod_ips: engine.addresses(), ..config.clone() };
-                let version = *installed.lock();
-                Box::pin(async move {
-                    kubelet::run_release(env, config, version).await.map_err(|e| e.to_string())
-                })
+                kubelet::run_release(env, config, *installed.lock()).map_err(|e| e.to_string())
             });
-            let mut units = vec![Unit::new(world, &worker.host.name, "kubelet", program)];
+            let mut units = vec![Unit::new(world, &worker.host.name, "kubelet", kubelet)];
             units.extend(start_routing(world, worker, images));
             workers.machines.push(SupervisedMachine { host: worker.host.clone(), units });
         }
@@ -182,12 +180,12 @@ impl Workers {
 fn start_routing(world: World, worker: &Worker, images: &Images) -> Option<Unit> {
     let (routes, name) = (images.routes(worker)?, &worker.host.name);
     let (own, entries, workload) = (routes.clone(), images.entries(), images.workload.clone());
-    let ports: Program = Arc::new(move |env, _| {
-        Box::pin(own.clone().serve_node_ports(world, env, entries.clone(), workload.clone()))
+    let ports = program(move |env, _| {
+        own.clone().serve_node_ports(world, env, entries.clone(), workload.clone())
     });
     // They belong to the kernel, so they are no program that a fault can kill.
     Unit::new(world, name, "node-ports", ports).start();
-    let follow: Program = Arc::new(move |env, _| Box::pin(routes.clone().follow(world, env)));
+    let follow = program(move |env, _| routes.clone().follow(world, env));
     Some(Unit::new(world, name, KUBE_PROXY, follow))
 }
 
@@ -254,14 +252,9 @@ impl Runtime for Engine {
         Box::pin(async move {
             let program = program?;
             sleep(takes).await;
-            let (stop, mut stop_signal) = watch::channel(false);
-            let process = world.start_at(&machine, &sandbox.name, sandbox.ip, |env| async move {
-                tokio::select! {
-                    biased;
-                    result = program(env) => result,
-                    () = stop_requested(&mut stop_signal) => Ok(()),
-                }
-            });
+            let (stop, stop_signal) = watch::channel(false);
+            let run = |env| async move { until_stopped(stop_signal, program(env)).await };
+            let process = world.start_at(&machine, &sandbox.name, sandbox.ip, run);
             process.keepalive(apiserver, KEEPALIVE);
             let image = sandbox.image.split(':').next().unwrap_or_default();
             let (pod, service) =

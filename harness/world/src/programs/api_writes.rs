@@ -3,43 +3,45 @@
 //! The connections have HTTP/1.1, and a client sends a request only after the answer to its last one. So the first
 //! line after an answer has begun is that of a request.
 
-use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 
+use harness_env::Lock;
 use harness_scenario::Scenario;
 use harness_scenario::manifests::Manifests;
 use harness_scenario::outcome::event_kind::PROGRAM_WROTE;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_util::io::{InspectReader, InspectWriter};
 
 /// The bytes of a request within which its first line must end.
 const LINE_MAX: usize = 2048;
 /// The resources that controllers write all the time, without an effect on the application.
 const ROUTINE: [&str; 2] = ["leases", "events"];
 
-/// The connection of a program.
-pub(crate) struct Tap<S> {
-    stream: S,
+/// Returns the connection of a program, which then logs each write that succeeds.
+pub(crate) fn tap(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
     program: String,
     scenario: Arc<Scenario>,
-    /// The beginning of the request that has no answer yet.
-    request: Vec<u8>,
-}
-
-impl<S> Tap<S> {
-    pub fn new(stream: S, program: String, scenario: Arc<Scenario>) -> Self {
-        Tap { stream, program, scenario, request: Vec::new() }
-    }
-
-    fn log(&self, request: &[u8]) -> Option<()> {
-        let request = String::from_utf8_lossy(request);
-        let (method, rest) = request.split_once(' ')?;
-        let (verb, object) = describe(&self.scenario.manifests, method, rest.split_once(' ')?.0)?;
-        let (program, write) = (&self.program, format!("{} {verb} {object}", self.program));
-        tracing::info!(kind = PROGRAM_WROTE, program, method, object, write, "{verb} {object}");
-        Some(())
-    }
+) -> impl AsyncRead + AsyncWrite + Unpin {
+    // The beginning of the request that has no answer yet.
+    let open = Arc::new(Lock::new(Vec::new()));
+    let request = open.clone();
+    let stream = InspectReader::new(stream, move |bytes| {
+        let mut open = open.lock();
+        let room = LINE_MAX - open.len();
+        open.extend(bytes.iter().take(room));
+    });
+    InspectWriter::new(stream, move |answer| {
+        let request: Vec<u8> = std::mem::take(&mut request.lock());
+        if answer.starts_with(b"HTTP/1.1 2")
+            && let Some((method, rest)) = String::from_utf8_lossy(&request).split_once(' ')
+            && let Some((target, _)) = rest.split_once(' ')
+            && let Some((verb, object)) = describe(&scenario.manifests, method, target)
+        {
+            let write = format!("{program} {verb} {object}");
+            tracing::info!(kind = PROGRAM_WROTE, program, method, object, write, "{verb} {object}");
+        }
+    })
 }
 
 /// Returns the verb and the object of a request that changes an object.
@@ -68,42 +70,6 @@ fn describe(manifests: &Manifests, method: &str, target: &str) -> Option<(&'stat
         [name, "scale"] => Some(("scales", format!("{kind}/{name}"))),
         [name, "eviction"] => Some(("evicts", format!("{kind}/{name}"))),
         _ => None,
-    }
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for Tap<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let before = buf.filled().len();
-        ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
-        let room = LINE_MAX - self.request.len();
-        self.request.extend(buf.filled()[before..].iter().take(room));
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for Tap<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let request = std::mem::take(&mut self.request);
-        if buf.starts_with(b"HTTP/1.1 2") {
-            self.log(&request);
-        }
-        Pin::new(&mut self.stream).poll_write(cx, buf)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
 

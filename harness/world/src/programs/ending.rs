@@ -1,6 +1,5 @@
 //! Decides what the end of a program means: wrong use, the effect of a fault, or a finding.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use harness_checkers::Violation;
@@ -10,7 +9,7 @@ use harness_sim::{Fault, FaultReport};
 use harness_vtime::Exit;
 
 use super::{Ended, Programs, Role, Spec};
-use crate::base::unit::{Program, stop_requested};
+use crate::base::unit::{Program, program, stop_requested};
 
 /// The name of the violation.
 const CRASH: &str = "crash";
@@ -98,30 +97,39 @@ impl Programs {
         on_line: impl Fn(&str) + Clone + Send + Sync + 'static,
     ) -> Program {
         let programs = self.clone();
-        Arc::new(move |env, mut stop_signal| {
+        program(move |env, mut stop_signal| {
             let (programs, spec, on_line) = (programs.clone(), spec(), on_line.clone());
-            Box::pin(async move {
+            async move {
                 let on_line = |line: &str| {
                     on_line(line);
                     Ok(())
                 };
                 let ended =
                     programs.run(&env, &spec, stop_requested(&mut stop_signal), on_line).await;
-                let is_final = !programs.was_commanded(&env.identity().machine, &ended);
-                match ended.exit {
-                    _ if ended.is_asked => {}
-                    Exit::Status(0) if spec.role == Role::Server && is_final => {
-                        stop_requested(&mut stop_signal).await
-                    }
-                    Exit::Status(0) => {}
-                    _ => {
-                        programs.judge(&env.identity().machine, &spec, &ended).await;
-                        return Err(ended.describe());
-                    }
+                let machine = &env.identity().machine;
+                let is_final =
+                    spec.role == Role::Server && !programs.was_commanded(machine, &ended);
+                programs.conclude(machine, &spec, &ended).await?;
+                if is_final && !ended.is_asked {
+                    stop_requested(&mut stop_signal).await;
                 }
                 Ok(())
-            })
+            }
         })
+    }
+
+    /// Returns the result of a unit whose program has ended.
+    pub(super) async fn conclude(
+        &self,
+        machine: &str,
+        spec: &Spec,
+        ended: &Ended,
+    ) -> Result<(), String> {
+        if ended.is_asked || ended.exit == Exit::Status(0) {
+            return Ok(());
+        }
+        self.judge(machine, spec, ended).await;
+        Err(ended.describe())
     }
 
     /// Ends the run if a command has not found its program.
@@ -143,7 +151,7 @@ impl Programs {
     }
 
     /// Judges the failure of a supervised program.
-    pub(super) async fn judge(&self, machine: &str, spec: &Spec, ended: &Ended) {
+    async fn judge(&self, machine: &str, spec: &Spec, ended: &Ended) {
         let (world, scenario) = (self.0.world, &self.0.request.scenario);
         let label = format!("{} on {machine}", spec.name);
         self.check_started(&label, ended).await;

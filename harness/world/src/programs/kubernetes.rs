@@ -1,17 +1,15 @@
 //! The real programs of Kubernetes as the units of the masters.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use harness_containers::control_plane::{self, Binary, Plane, Report};
+use harness_containers::control_plane::{self, Binary, Plane};
 use harness_scenario::commands::Command;
 use harness_scenario::given_programs::KUBERNETES;
 use harness_scenario::outcome::event_kind::LEADER_ACQUIRED;
 use harness_scenario::{Action, ChangeAction, Scenario, Settings};
-use harness_vtime::Exit;
 
-use super::{Ended, Programs, Role, Spec};
-use crate::base::unit::{Program, stop_requested};
+use super::{Programs, Spec};
+use crate::base::unit::{Program, program, stop_requested};
 
 /// The release whose kubelets and generated objects fit a real control plane.
 const RELEASE: &str = "1.35";
@@ -79,40 +77,26 @@ impl Programs {
         role: control_plane::Role,
     ) -> Program {
         let (programs, plane, own) = (self.clone(), plane.clone(), Arc::new((binary, role)));
-        Arc::new(move |env, mut stop_signal| {
+        program(move |env, mut stop_signal| {
             let (programs, plane, own) = (programs.clone(), plane.clone(), own.clone());
-            Box::pin(async move {
-                let (name, machine) = (own.0.component.name(), &env.identity().machine);
-                let label = format!("{name} on {machine}");
-                let (began, mut lines) = (programs.0.world.now(), VecDeque::new());
-                let report = |report: Report<'_>| match report {
-                    Report::Line(line) => {
-                        tracing::info!(kind = "program.line", "{line}");
-                        if line.to_lowercase().contains("successfully acquired lease") {
-                            tracing::info!(
-                                kind = LEADER_ACQUIRED,
-                                lock = name,
-                                identity = machine,
-                                "{machine} leads {name}"
-                            );
-                        }
-                        programs.keep_line(&mut lines, line.to_owned());
+            async move {
+                let (lock, identity) = (own.0.component.name(), &env.identity().machine);
+                let (mut child, _tasks) = match plane.spawn(&env, &own.0, &own.1).await {
+                    Ok(started) => started,
+                    Err(error) => programs.fail(format!("{lock} on {identity}: {error}")).await,
+                };
+                let on_line = |line: &str| {
+                    if line.to_lowercase().contains("successfully acquired lease") {
+                        let kind = LEADER_ACQUIRED;
+                        tracing::info!(kind, lock, identity, "{identity} leads {lock}");
                     }
-                    Report::Doubt(reason) => programs.note_doubt(&label, reason),
+                    Ok(())
                 };
-                let stop = stop_requested(&mut stop_signal);
-                let exit = match plane.run(&env, (&own.0, &own.1), stop, report).await {
-                    Ok(exit) => exit,
-                    Err(error) => programs.fail(format!("{label}: {error}")).await,
-                };
-                let ended = Ended { exit, is_asked: *stop_signal.borrow(), began, lines };
-                if ended.is_asked || ended.exit == Exit::Status(0) {
-                    return Ok(());
-                }
-                let spec = Spec::of(name, &Command::default()).with_role(Role::Server);
-                programs.judge(machine, &spec, &ended).await;
-                Err(ended.describe())
-            })
+                let (spec, stop) =
+                    (Spec::of(lock, &Command::default()), stop_requested(&mut stop_signal));
+                let ended = programs.drive(&env, &spec, &mut child, stop, on_line).await;
+                programs.conclude(identity, &spec, &ended).await
+            }
         })
     }
 }

@@ -176,21 +176,16 @@ pub(crate) async fn around<T>(
     record.add_assertions(&assertions, &request.scenario.calendar);
     let mut ways = BTreeMap::<String, Vec<String>>::new();
     for (name, machine) in machines {
-        machine
-            .disk
-            .unfollowed()
-            .into_iter()
-            .for_each(|it| ways.entry(it).or_default().push(name.clone()));
+        for way in machine.disk.unfollowed() {
+            ways.entry(way).or_default().push(name.clone());
+        }
     }
     let sentence = |(what, on): (&String, &Vec<String>)| {
         format!("on {}, {what}; a power loss keeps such writes", join_names(on))
     };
-    record.programs.notes.extend(ways.iter().take(WAYS_MAX).map(sentence));
-    let more = ways.len().saturating_sub(WAYS_MAX);
-    record
-        .programs
-        .notes
-        .extend((more > 0).then(|| format!("it also keeps the writes of {more} more such cases")));
+    let (notes, more) = (&mut record.programs.notes, ways.len().saturating_sub(WAYS_MAX));
+    notes.extend(ways.iter().take(WAYS_MAX).map(sentence));
+    notes.extend((more > 0).then(|| format!("it also keeps the writes of {more} more such cases")));
     Ok((result?, Some(record)))
 }
 

@@ -19,7 +19,7 @@ use serde_json::Value;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::Programs;
-use super::api_writes::Tap;
+use super::api_writes::tap;
 use crate::base::topology::{Topology, port};
 use crate::services::pods::model::service_of;
 use crate::services::pods::{StartedPod, StartedPods};
@@ -189,7 +189,7 @@ async fn end_tls(
             if let Ok((client, _)) = handshake.await
                 && let Ok(mut server) = env.connect(api).await
             {
-                let mut client = Tap::new(client, program, scenario);
+                let mut client = tap(client, program, scenario);
                 // On an error both connections are dropped, and both peers see it.
                 let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
             }

@@ -72,7 +72,9 @@ where
         {
             return self.programs.fail(format!("{}: {why}", self.label)).await;
         }
-        self.programs.keep_line(&mut self.lines, line);
+        let Shared { world, request, .. } = &*self.programs.0;
+        self.lines.drain(..self.lines.len().saturating_sub(LINES_MAX - 1));
+        self.lines.push_back((request.scenario.calendar.offset_of(world.wall()), line));
     }
 
     fn report(&mut self, line: &str) {
@@ -81,7 +83,8 @@ where
     }
 
     fn doubt(&mut self, reason: &str) {
-        self.programs.note_doubt(&self.label, reason);
+        let record = &mut self.programs.0.state.lock().record;
+        record.programs.not_exact.get_or_insert_with(|| format!("{} {reason}", self.label));
     }
 
     async fn inspect(&mut self, child: &mut Child, rest: &Rest) -> bool {
@@ -218,17 +221,5 @@ impl Programs {
             self.note(format!("programs with points run with {variables}"));
         }
         launch
-    }
-
-    /// Adds a line to the last ones of a program.
-    pub(super) fn keep_line(&self, lines: &mut VecDeque<(f64, String)>, line: String) {
-        lines.drain(..lines.len().saturating_sub(LINES_MAX - 1));
-        lines.push_back((self.0.request.scenario.calendar.offset_of(self.0.world.wall()), line));
-    }
-
-    /// Notes the first reason for which another run can differ.
-    pub(super) fn note_doubt(&self, label: &str, reason: &str) {
-        let record = &mut self.0.state.lock().record;
-        record.programs.not_exact.get_or_insert_with(|| format!("{label} {reason}"));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use harness_checkers::raft;
 use harness_env::Lock;
 use mini_etcd::raft::Role;
 use mini_etcd::server::observer::{Observation, Observer};
@@ -91,17 +92,20 @@ impl Leaders {
 
     /// An observer for the member on a machine.
     pub fn on(&self, machine: &str) -> Arc<dyn Observer> {
-        Arc::new(LeaderObserver { machine: machine.to_owned(), leaders: self.clone() })
+        Arc::new(MemberObserver { machine: machine.to_owned(), leaders: self.clone(), raft: None })
     }
 }
 
-struct LeaderObserver {
-    machine: String,
-    leaders: Leaders,
+/// Passes the observations of a member to the record, and to the checker of Raft.
+pub(crate) struct MemberObserver {
+    pub machine: String,
+    pub leaders: Leaders,
+    pub raft: Option<raft::Listener>,
 }
 
-impl Observer for LeaderObserver {
-    fn observe(&self, _: u64, what: Observation<'_>) {
+impl Observer for MemberObserver {
+    fn observe(&self, member: u64, what: Observation<'_>) {
         self.leaders.record(&self.machine, &what);
+        self.raft.as_ref().inspect(|raft| raft.observe(member, what));
     }
 }

@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use super::director::{DirectorState, end_scenario, run_acts, start_warm_up_rules};
 use super::outcome::SimulatedRun;
 use super::race::DirectedRace;
+use super::release;
 use crate::base::topology::{Topology, port};
 use crate::cluster::balancer::{self, Backends};
 use crate::cluster::control_plane::{self, ControlPlane};
@@ -69,16 +70,10 @@ async fn run_cluster(
     real: Option<Programs>,
 ) -> Result<DirectorState, RunError> {
     let (scenario, settings) = (&request.scenario, &request.settings);
-    let parse = |component: &str| scenario.version(settings, component);
     let members = scenario.cluster.etcd_members as usize;
-    let profile = parse("etcd").parse().map_err(|_| format!("etcd {}", parse("etcd")))?;
-    let version: Version =
-        parse("kubernetes").parse().map_err(|_| format!("kubernetes {}", parse("kubernetes")))?;
-    let generation = parse("etcd-client")
-        .parse()
-        .map_err(|_| format!("etcd-client {}", parse("etcd-client")))?;
-    let mesh = parse("linkerd").to_owned();
-
+    let (profile, generation) = (release(request, "etcd")?, release(request, "etcd-client")?);
+    let version: Version = release(request, "kubernetes")?;
+    let mesh = scenario.version(settings, "linkerd").to_owned();
     let leaders = Leaders::default();
     let real_etcd = real.as_ref().and_then(|it| it.of_members(&leaders));
     let certificates = Certificates::of(request, &topology.etcd)?;

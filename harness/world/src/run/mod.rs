@@ -99,6 +99,12 @@ fn simulate<T>(
     })
 }
 
+/// Returns the version of a component at the start.
+fn release<T: std::str::FromStr>(request: &Request, component: &str) -> Result<T, String> {
+    let version = request.scenario.version(&request.settings, component);
+    version.parse().map_err(|_| format!("{component} {version}"))
+}
+
 fn machines(request: &Request) -> Vec<MachineSpec> {
     match request.scenario.world {
         SystemKind::KUBERNETES => Topology::of(&request.scenario, &request.settings).machines(),

@@ -142,8 +142,7 @@ fn start_etcd(
     programs: Option<&Programs>,
 ) -> Result<Arc<Etcd>, String> {
     let (scenario, settings) = (&request.scenario, &request.settings);
-    let version = scenario.version(settings, "etcd");
-    let profile = version.parse().map_err(|_| format!("etcd {version}"))?;
+    let profile = super::release(request, "etcd")?;
     let members = standalone::members(scenario, settings, request.seed);
     let programs = programs.and_then(|it| it.of_members(&observers.leaders));
     let (observers, count) = (observers.clone(), settings.number("snapshot-count") as u64);
@@ -186,18 +185,11 @@ impl StaffContext {
             for number in 1..=client.count {
                 let (pause, kind) = (client.pause, client.kind);
                 let (endpoints, history) = (endpoints.clone(), self.history.clone());
-                let name = match kind {
-                    ClientKind::Kv => "kv",
-                    ClientKind::Lease => "lease",
-                    ClientKind::Lock => "lock",
-                    ClientKind::Read => "read",
-                    ClientKind::Transfer => "transfer",
-                    ClientKind::Watch => "watch",
-                };
+                let name = format!("{kind:?}-{number}").to_lowercase();
                 // Watchers must receive the last write, so they never stop.
                 let never = watch::channel(false).1;
                 let stop_signal = if kind == ClientKind::Watch { &never } else { stop_signal };
-                self.start(&format!("{name}-{number}"), stop_signal, move |env| async move {
+                self.start(&name, stop_signal, move |env| async move {
                     let context =
                         ClientContext { env, number, pause, endpoints, request_timeout, history };
                     match kind {

@@ -126,7 +126,10 @@ impl FaultInjector {
             log_no_effect(Action::Fault(fault.clone()).keyword(), &why);
             return Ok(());
         }
-        let on = |target: &Target| self.machines(target);
+        let names = |target| join_names(&self.machines(target));
+        let each = |target, duration: &FaultDuration, fault: &(dyn Fn(String) -> Fault + Sync)| {
+            self.inject_for(self.machines(target).into_iter().map(fault).collect(), *duration)
+        };
         let sides = |from, to| describe_sides(&self.labels(from), &self.labels(to));
         let kind = format!("step.{}", fault.name());
         let log = |text: String| tracing::info!(kind, because, "{text}");
@@ -185,34 +188,25 @@ impl FaultInjector {
                 }
             }
             FaultAction::SlowDisk(target, by, duration) => {
-                let machines = on(target);
-                let (names, longer) = (join_names(&machines), format_duration(*by));
-                log(format!("each disk access of {names} takes {longer} longer"));
-                let slow = |machine: String| Fault::SlowDisk { machine, by: *by };
-                self.inject_for(machines.into_iter().map(slow).collect(), *duration).await;
+                let longer = format_duration(*by);
+                log(format!("each disk access of {} takes {longer} longer", names(target)));
+                each(target, duration, &|machine| Fault::SlowDisk { machine, by: *by }).await;
             }
             FaultAction::DiskFull(target, duration) => {
-                let machines = on(target);
-                log(format!("the disk of {} is full", join_names(&machines)));
-                let full = |machine| Fault::FullDisk { machine };
-                self.inject_for(machines.into_iter().map(full).collect(), *duration).await;
+                log(format!("the disk of {} is full", names(target)));
+                each(target, duration, &|machine| Fault::FullDisk { machine }).await;
             }
             FaultAction::DiskError(target, duration) => {
-                let machines = on(target);
-                log(format!("the disk of {} fails", join_names(&machines)));
-                let failing = |machine| Fault::FailingDisk { machine };
-                self.inject_for(machines.into_iter().map(failing).collect(), *duration).await;
+                log(format!("the disk of {} fails", names(target)));
+                each(target, duration, &|machine| Fault::FailingDisk { machine }).await;
             }
             FaultAction::ClockSkew(target, by, duration) => {
-                let machines = on(target);
-                let (names, ahead) = (join_names(&machines), format_duration(*by));
-                log(format!("the clock of {names} is {ahead} ahead"));
+                log(format!("the clock of {} is {} ahead", names(target), format_duration(*by)));
                 let nanos = by.as_nanos() as i64;
-                let skew = |machine| Fault::Skew { machine, nanos };
-                self.inject_for(machines.into_iter().map(skew).collect(), *duration).await;
+                each(target, duration, &|machine| Fault::Skew { machine, nanos }).await;
             }
             FaultAction::PullError(target, image, duration) => {
-                let machines = on(target);
+                let machines = self.machines(target);
                 let images = if image == "*" { "any image" } else { image };
                 let side = text::describe_side(&machines);
                 log(format!("{} cannot pull {images}", side.trim_matches(['(', ')'])));

@@ -11,12 +11,13 @@ mod reaction;
 mod results;
 mod rule;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::{Env, Lock};
 use harness_sim::{Exit, World};
 use mini_apiserver::rest_client::Client;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::faults::FaultInjector;
@@ -101,7 +102,7 @@ impl StepRunner {
         if due.step.rule.is_some() {
             return self.run_rule(due, staff).await;
         }
-        let (at, actor, action) = (self.now(), due.step.actor.clone(), due.step.action.keyword());
+        let at = self.now();
         if due.step.symptom.is_none() && due.decision == StepTrigger::Never {
             self.log.add(due.outcome(at, 0.0, Vec::new()));
             return;
@@ -109,14 +110,11 @@ impl StepRunner {
         self.log.expect(due.undecided(at, 0.0));
         let number = Arc::new(Lock::new(None));
         let (runner, logged) = (self.clone(), number.clone());
-        let process_id = Arc::new(OnceLock::new());
-        let own_id = process_id.clone();
         let act_ends = Instant::now() + due.left;
         let is_plain_fault = due.step.symptom.is_none()
             && matches!(&due.step.action, Action::Fault(one) if !matches!(one, FaultAction::Chaos(_)));
-        let program = move |env| async move {
+        let program = move |env, due: ScheduledStep| async move {
             let staff = staff(env, &due.step.actor);
-            let due = ScheduledStep { process_id: own_id.get().copied(), ..due };
             match runner.await_symptom(&due, at, &staff, &logged).await {
                 Some(because) if !runner.log.is_closed() => {
                     let number = logged.lock().expect("the decision is recorded");
@@ -125,15 +123,8 @@ impl StepRunner {
                 _ => Ok(()),
             }
         };
-        let worker = match is_plain_fault {
-            // It draws no random numbers, so it must not move those of the actor's later steps.
-            true => self.world.start_aside(&self.machine, &actor, program),
-            false => self.world.start(&self.machine, &actor, program),
-        };
-        // The process starts only when this task waits.
-        process_id.get_or_init(|| worker.id);
-        let error = error_of(worker.exited().await);
-        error.iter().for_each(|why| log_failure(action, &actor, why));
+        // A plain fault draws no random numbers, so it must not move those of the actor's later steps.
+        let error = self.perform(due, is_plain_fault, program).await;
         if let Some(number) = number.lock().take() {
             self.log.record_end(number, self.now(), error);
         }
@@ -145,21 +136,42 @@ impl StepRunner {
         due: ScheduledStep,
         staff: impl FnOnce(Env, &str) -> D + Send + 'static,
     ) {
-        let (actor, action) = (due.step.actor.clone(), due.step.action.keyword());
-        let number = self.log.add(due.outcome(self.now(), 0.0, Vec::new()));
-        let (runner, process_id) = (self.clone(), Arc::new(OnceLock::new()));
-        let own_id = process_id.clone();
-        let worker = self.world.start(&self.machine, &actor, move |env| async move {
-            let staff = staff(env.clone(), &due.step.actor);
-            let due = ScheduledStep { process_id: own_id.get().copied(), ..due };
-            runner.follow_rule(&env, &due, &staff, number).await;
+        let (runner, number) =
+            (self.clone(), self.log.add(due.outcome(self.now(), 0.0, Vec::new())));
+        let program = move |env: Env, due: ScheduledStep| async move {
+            runner.follow_rule(&env, &due, &staff(env.clone(), &due.step.actor), number).await;
             Ok(())
-        });
-        process_id.get_or_init(|| worker.id);
-        if let Some(why) = error_of(worker.exited().await) {
-            log_failure(action, &actor, &why);
+        };
+        if let Some(why) = self.perform(due, false, program).await {
             self.log.record_end(number, self.now(), Some(why));
         }
+    }
+
+    /// Runs the process of a step's actor, and returns why it has failed.
+    async fn perform<F: Future<Output = Result<(), String>> + Send + 'static>(
+        &self,
+        due: ScheduledStep,
+        is_aside: bool,
+        program: impl FnOnce(Env, ScheduledStep) -> F + Send + 'static,
+    ) -> Option<String> {
+        let (actor, action) = (due.step.actor.clone(), due.step.action.keyword());
+        let (sender, mut id) = oneshot::channel();
+        let program = move |env| async move {
+            program(env, ScheduledStep { process_id: id.try_recv().ok(), ..due }).await
+        };
+        let worker = match is_aside {
+            true => self.world.start_aside(&self.machine, &actor, program),
+            false => self.world.start(&self.machine, &actor, program),
+        };
+        // The process starts only when this task waits.
+        let _ = sender.send(worker.id);
+        let why = match worker.exited().await {
+            Exit::Returned(result) => result.err()?,
+            Exit::Crashed(why) | Exit::Unsupported(why) => format!("its tool crashed: {why}"),
+            Exit::Killed | Exit::PowerLost => "its tool was stopped".to_owned(),
+        };
+        log_failure(action, &actor, &why);
+        Some(why)
     }
 
     /// Executes a step, and repeats it until the end of its act or the next `heal`.
@@ -243,14 +255,6 @@ impl StepRunner {
             }
             sleep(due.recheck_interval).await;
         }
-    }
-}
-
-fn error_of(exit: Exit) -> Option<String> {
-    match exit {
-        Exit::Returned(result) => result.err(),
-        Exit::Crashed(why) | Exit::Unsupported(why) => Some(format!("its tool crashed: {why}")),
-        Exit::Killed | Exit::PowerLost => Some("its tool was stopped".to_owned()),
     }
 }
 

@@ -74,9 +74,7 @@ impl Etcd {
     pub async fn add(&self, env: &Env, limit: RetryLimit) -> Result<usize, String> {
         self.check_disks()?;
         let n = self.unused_host()?;
-        let host = &self.hosts[n];
-        let url = server::config::url(host.port(port::ETCD_PEER));
-        let client = self.client(env);
+        let (url, client) = (self.peer_url(n), self.client(env));
         self.state.lock().next = n + 1;
         self.state.lock().uncertain.insert(n);
         let add = || async {
@@ -95,14 +93,17 @@ impl Etcd {
         Ok(n)
     }
 
+    fn peer_url(&self, n: usize) -> String {
+        server::config::url(self.hosts[n].port(port::ETCD_PEER))
+    }
+
     fn start_announced(&self, n: usize) {
         self.add_unit(n, self.program(n, self.listed.clone(), InitialState::Existing));
     }
 
     /// Stores what etcd lists. A member that has not joined yet reads it at its next start.
     fn record_members(&self, members: &[(u64, String)]) {
-        let url = |n: &usize| server::config::url(self.hosts[*n].port(port::ETCD_PEER));
-        let is_listed = |n: &usize| members.iter().any(|(_, at)| *at == url(n));
+        let is_listed = |n: &usize| members.iter().any(|(_, at)| *at == self.peer_url(*n));
         let listed = (0..self.hosts.len()).filter(is_listed).collect();
         *self.listed.lock() = listed;
     }
@@ -112,8 +113,7 @@ impl Etcd {
     /// # Errors
     /// etcd has rejected the change until `limit`, or another member has lost its disk.
     pub async fn remove(&self, env: &Env, n: usize, limit: RetryLimit) -> Result<(), String> {
-        let url = server::config::url(self.hosts[n].port(port::ETCD_PEER));
-        let client = self.client(env);
+        let (url, client) = (self.peer_url(n), self.client(env));
         let id = retry(limit, || listed(&client)).await?.into_iter().find(|(_, at)| *at == url);
         let (id, _) = id.ok_or("it is not a member of the cluster")?;
         // No member loses its disk between this check and the entry in `uncertain`.
@@ -183,8 +183,7 @@ impl Etcd {
         };
         self.record_members(&listed);
         for n in uncertain {
-            let url = server::config::url(self.hosts[n].port(port::ETCD_PEER));
-            let is_member = listed.iter().any(|(_, at)| *at == url);
+            let is_member = listed.iter().any(|(_, at)| *at == self.peer_url(n));
             match (is_member, self.members().contains(&n)) {
                 (true, false) => self.start_announced(n),
                 (false, true) => self.stop_removed(n).await,

@@ -14,7 +14,7 @@ use super::StaffContext;
 use crate::base::standalone::Machines;
 use crate::base::topology::Host;
 use crate::clients::client_history::ClientHistory;
-use crate::clients::transfer;
+use crate::clients::{client_calls, transfer};
 use crate::cluster::etcd::client_of;
 use harness_checkers::{durability, watch};
 
@@ -58,11 +58,8 @@ pub async fn audit(
     request_timeout: Duration,
 ) -> String {
     let acknowledged = history.data().acknowledged.clone();
-    let read = timeout(
-        request_timeout,
-        client_of(env, "auditor", &machines.etcd).range(everything(false)),
-    )
-    .await;
+    let client = client_of(env, "auditor", &machines.etcd);
+    let read = timeout(request_timeout, client.range(everything(false))).await;
     let Ok(Ok(answer)) = read else { return "no member answers".to_owned() };
     let lost = durability::check(&acknowledged, &written(&answer.kvs)).len();
     match lost {
@@ -110,8 +107,7 @@ pub async fn run(env: Env, context: StaffContext) -> Result<(), String> {
 
 /// Returns the revision of the write.
 async fn write_last_key(env: &Env, hosts: &[&Host]) -> Result<i64, String> {
-    let key = Bytes::from_static(LAST_KEY);
-    let put = pb::PutRequest { key, value: Bytes::from("x"), ..Default::default() };
+    let put = client_calls::put(&Bytes::from_static(LAST_KEY), &"x".into());
     let hosts = hosts.iter().copied();
     let result = timeout(RECOVERY_MAX, client_of(env, "auditor", hosts).put(put)).await;
     let answer = result.map_err(|_| "no answer")?.map_err(|error| error.to_string())?;

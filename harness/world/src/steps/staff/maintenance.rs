@@ -6,6 +6,7 @@ use anatomy_proto::etcdserverpb as pb;
 use harness_scenario::Target;
 use harness_scenario::outcome::event_kind::MACHINE_UPGRADED;
 use mini_apiserver::Version;
+use mini_apiserver::common::controller::pod_status;
 use mini_apiserver::rest_client::accessors;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -14,7 +15,7 @@ use super::change::Changed;
 use super::{ClusterStaff, KUBECTL_TIMEOUT};
 use crate::base::retry::{RETRY_LIMIT, retry};
 use crate::base::topology::port;
-use crate::cluster::cloud::{heartbeat, path_of, pods_on};
+use crate::cluster::cloud::{heartbeat, pods_on};
 use crate::services::generated_objects::MESH;
 
 /// The pause before the next machine, in which the load balancer finds the last one healthy.
@@ -69,7 +70,11 @@ impl ClusterStaff {
         let remaining = || async {
             let pods = self.api.list(&pods_on(node)).await.map_err(|error| error.to_string())?;
             Ok::<Vec<_>, String>(
-                accessors::items(&pods, "/items").iter().filter(can_move).map(path_of).collect(),
+                accessors::items(&pods, "/items")
+                    .iter()
+                    .filter(can_move)
+                    .map(pod_status::path)
+                    .collect(),
             )
         };
         let pods = retry(RETRY_LIMIT, remaining).await?;

@@ -10,6 +10,7 @@ use harness_containers::Selector;
 use harness_scenario::manifests::{Manifests, server_containers};
 use harness_scenario::outcome::event_kind::DRAIN_BLOCKED;
 use harness_scenario::{Action, ObjectAction, Selection, describe_object};
+use mini_apiserver::common::controller::pod_status;
 use mini_apiserver::rest_client::Error;
 use mini_apiserver::rest_client::accessors::{self, items, text};
 use serde_json::{Value, json};
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 use super::ClusterStaff;
 use crate::base::retry::{RETRY_LIMIT, retry};
 use crate::base::wording::log_no_effect;
-use crate::cluster::cloud::{path_of, pods_on};
+use crate::cluster::cloud::pods_on;
 
 pub(super) const STRATEGIC: &str = "application/strategic-merge-patch+json";
 
@@ -257,7 +258,7 @@ impl ClusterStaff {
         let can_move =
             |pod: &&Value| accessors::controller(pod).is_none_or(|it| it["kind"] != "DaemonSet");
         let evict = |pod: &Value| {
-            let (path, uid) = (path_of(pod), accessors::uid(pod).to_owned());
+            let (path, uid) = (pod_status::path(pod), accessors::uid(pod).to_owned());
             let metadata =
                 json!({ "name": accessors::name(pod), "namespace": accessors::namespace(pod) });
             let eviction =
