@@ -139,6 +139,12 @@ impl Container {
         Pod::process_name(&self.pod.config)
     }
 
+    /// Returns the address of its pod.
+    #[doc(hidden)]
+    pub fn address(&self) -> std::net::IpAddr {
+        self.pod.config.ip
+    }
+
     /// Returns the machine of its node.
     pub fn machine(&self) -> &str {
         &self.pod.machine

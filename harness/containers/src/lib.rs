@@ -32,4 +32,6 @@ pub use assertions::{Assertion, Assertions, Failure};
 pub use container::{Container, Notice};
 pub use image::{Image, Selector};
 pub use runtime::Runtime;
+#[doc(hidden)]
+pub use services::Passage;
 pub use shared::{NOT_EXACT, not_exact};

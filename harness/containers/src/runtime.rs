@@ -1,7 +1,7 @@
 //! The containers of all nodes of a run.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::container::{Container, Notice};
 use crate::engine::{NodeEngine, Registry};
 use crate::image::{Image, Selector};
 use crate::pod::Pod;
-use crate::services::Services;
+use crate::services::{Passage, Services};
 use crate::shared::{Report, Shared};
 
 /// The container runtime of a simulated cluster. Clones are the same runtime.
@@ -69,6 +69,15 @@ impl Runtime {
     /// Passes the connections of pods to `from` on to `to`.
     pub fn redirect(&self, from: SocketAddr, to: SocketAddr) {
         self.services.redirect(from, to);
+    }
+
+    /// Lets `router` decide on the connections from the address of a pod to another pod. Only the first router counts.
+    #[doc(hidden)]
+    pub fn route_with(
+        &self,
+        router: impl Fn(Ipv4Addr, SocketAddr) -> Option<Passage> + Send + Sync + 'static,
+    ) {
+        self.services.router.get_or_init(|| Box::new(router));
     }
 
     /// Lets pods reach `server` at a port of the host `name`, which is outside of the cluster.

@@ -3,7 +3,7 @@
 //! One copy of the objects serves all nodes, and no answer is cached.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::{Arc, OnceLock};
 
 use harness_env::{Env, Lock};
@@ -21,7 +21,22 @@ const DOMAIN: &str = ".cluster.local";
 /// The address of the first host outside of the cluster, from the range for documentation.
 const FIRST_HOST: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
+/// The address of the cluster's name server in the `resolv.conf` of a pod.
+const NAME_SERVER: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::new(10, 96, 0, 10), 53));
+
+/// The way of a connection to a pod, in a cluster whose pods without a program serve requests too.
+#[doc(hidden)]
+pub struct Passage {
+    /// The address that it reaches.
+    pub address: SocketAddr,
+    /// Whether the program is meant to call that pod.
+    pub is_expected: bool,
+}
+
+pub(crate) type Router = Box<dyn Fn(Ipv4Addr, SocketAddr) -> Option<Passage> + Send + Sync>;
+
 pub(crate) struct Services {
+    pub router: OnceLock<Router>,
     world: World,
     /// Those of the images that have programs.
     selectors: Vec<Selector>,
@@ -71,8 +86,8 @@ fn full_name(service: &Value) -> String {
 
 impl Services {
     pub fn new(world: World, selectors: Vec<Selector>, warn: Report) -> Self {
-        let (objects, hosts, redirections, connections) = Default::default();
-        Services { world, selectors, warn, objects, hosts, redirections, connections }
+        let (router, objects, hosts, redirections, connections) = Default::default();
+        Services { router, world, selectors, warn, objects, hosts, redirections, connections }
     }
 
     pub async fn follow(&self, env: Env, apiserver: SocketAddr) {
@@ -122,7 +137,7 @@ impl Services {
     }
 
     /// Warns of a connection to a pod that has no program at all.
-    fn check_target(&self, objects: &Objects, to: SocketAddr) {
+    fn check_target(&self, objects: &Objects, to: SocketAddr, behaviour: &str) {
         let (pods, ip) = (objects.pods.all(), to.ip().to_string());
         let is_target =
             |pod: &&Arc<Value>| pod["status"]["podIP"] == *ip && !accessors::is_finished(pod);
@@ -132,7 +147,7 @@ impl Services {
         if !images.iter().any(|image| self.selectors.iter().any(|it| it.matches(image))) {
             let name = Selector::of(images.first().unwrap_or(&""));
             (self.warn)(format!(
-                "a program connects to a pod of the image `{name}`, which has no program and never answers"
+                "a program connects to a pod of the image `{name}`, which has no program and {behaviour}"
             ));
         }
     }
@@ -149,7 +164,13 @@ impl Directory for Services {
         if let Some(service) = objects.service_at(to) {
             to = self.balance(objects, &service, from, (to, false), None)?;
         }
-        self.check_target(objects, to);
+        if let Some(passage) = self.router.get().and_then(|router| router(from, to)) {
+            if !passage.is_expected {
+                self.check_target(objects, to, "answers only plain HTTP");
+            }
+            return Some(passage.address);
+        }
+        self.check_target(objects, to, "never answers");
         Some(self.redirections.lock().get(&to).copied().unwrap_or(to))
     }
 
@@ -160,10 +181,24 @@ impl Directory for Services {
         former: Option<SocketAddr>,
     ) -> Option<SocketAddr> {
         let objects = self.objects.get()?;
-        match objects.service_at(to) {
-            Some(service) => self.balance(objects, &service, from, (to, true), former),
-            None => Some(to),
+        let Some(service) = objects.service_at(to) else { return Some(to) };
+        // The name server of a node has the same address here. CoreDNS forwards to it, and would ask itself.
+        let uses_that_of_node = |pod: &Arc<Value>| {
+            pod["spec"]["dnsPolicy"] == "Default"
+                && text(pod, "/status/podIP").parse() == Ok(from)
+                && !accessors::is_finished(pod)
+        };
+        if to == NAME_SERVER && objects.pods.all().iter().any(uses_that_of_node) {
+            return None;
         }
+        let found = self.balance(objects, &service, from, (to, true), former);
+        if to == NAME_SERVER && found.is_none() {
+            let name = accessors::name(&service);
+            (self.warn)(format!(
+                "a program looks up a name while the Service {name} has no ready pod, and the simulator answers in its place"
+            ));
+        }
+        found
     }
 }
 

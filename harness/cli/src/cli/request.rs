@@ -17,11 +17,11 @@ pub fn scenario(name: &str) -> Result<Arc<Scenario>, CliError> {
     for warning in source.warnings(&scenario) {
         super::output::print_labelled("warning", &warning);
     }
-    for image in world::unused_images(&scenario) {
-        let text = format!(
-            "{}: [[image]] `{image}` has no effect: no manifest has this image",
-            source.file
-        );
+    let unused = world::unused_images(&scenario).into_iter();
+    let unused =
+        unused.map(|it| format!("[[image]] `{it}` has no effect: no manifest has this image"));
+    for warning in unused.chain(world::idle_parts(&scenario)) {
+        let text = format!("{}: {warning}", source.file);
         super::output::print_labelled("warning", &scenario::escape::terminal(&text));
     }
     if !scenario.found_by.eq_ignore_ascii_case(name) {

@@ -15,6 +15,7 @@ mod manifests;
 mod manual;
 mod outages;
 mod program;
+mod proxies;
 mod real_faults;
 mod real_programs;
 mod recovery;

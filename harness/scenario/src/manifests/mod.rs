@@ -4,6 +4,7 @@ mod ports;
 mod resources;
 mod workloads;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use apimachinery::manifest;
@@ -33,6 +34,31 @@ pub struct Manifests {
     pub images: Vec<ImageProgram>,
     /// A sentence on each object that is left out or has no behaviour.
     pub warnings: Vec<String>,
+    /// The requests to real programs, by the name of their journey.
+    #[doc(hidden)]
+    pub requests: BTreeMap<String, JourneyRequest>,
+}
+
+/// The keys `method` and `url` of a journey.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JourneyRequest {
+    /// In upper case.
+    pub method: Option<String>,
+    /// The URL.
+    pub url: Option<Url>,
+}
+
+/// The parts of a URL of plain HTTP.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Url {
+    /// With the port, if the URL has one.
+    pub host: String,
+    /// The port.
+    pub port: Option<u16>,
+    /// With the query.
+    pub path: String,
 }
 
 /// The program of an image.
@@ -56,7 +82,7 @@ fn items<'v>(object: &'v Value, pointer: &str) -> &'v [Value] {
 
 /// Whether a cluster creates an object itself, so that only an export has it: the Service of the API, and what a
 /// built-in controller owns.
-fn is_made_by_cluster(object: &Value) -> bool {
+pub(crate) fn is_made_by_cluster(object: &Value) -> bool {
     let is_built_in = |owner: &Value| {
         owner["controller"] == true && ["apps/v1", "batch/v1"].contains(&text(owner, "/apiVersion"))
     };
@@ -64,6 +90,12 @@ fn is_made_by_cluster(object: &Value) -> bool {
         && object["metadata"]["name"] == "kubernetes"
         && text(object, "/metadata/namespace") == "default")
         || items(object, "/metadata/ownerReferences").iter().any(is_built_in)
+}
+
+/// Whether an object is a Service with an address of another cluster, as the output of `kubectl get` has.
+pub(crate) fn has_foreign_address(object: &Value) -> bool {
+    let is_foreign = |ip: &str| ip != "None" && !ip.starts_with("10.96.");
+    object["kind"] == "Service" && object["spec"]["clusterIP"].as_str().is_some_and(is_foreign)
 }
 
 impl Manifests {
@@ -82,11 +114,7 @@ impl Manifests {
             if is_namespaced {
                 metadata.insert("namespace".into(), given.unwrap_or(self.namespace.clone().into()));
             }
-            // The output of `kubectl get` has the addresses of another cluster.
-            let is_foreign = |ip: &str| ip != "None" && !ip.starts_with("10.96.");
-            if object["kind"] == "Service"
-                && object["spec"]["clusterIP"].as_str().is_some_and(is_foreign)
-            {
+            if has_foreign_address(&object) {
                 object["spec"].as_object_mut()?.retain(|field, _| !field.starts_with("clusterIP"));
             }
             Some(object)

@@ -16,7 +16,7 @@ use crate::settings::Settings;
 use crate::spelling::{keyword, quantity};
 
 /// The keys of text that keeps its letter case.
-const FREE_TEXT: [&str; 18] = [
+const FREE_TEXT: [&str; 19] = [
     "title",
     "summary",
     "include",
@@ -32,6 +32,7 @@ const FREE_TEXT: [&str; 18] = [
     "image",
     "command",
     "directory",
+    "url",
     "for-each",
     "when",
     "until",

@@ -242,6 +242,11 @@ tables! {
         pub on: Option<Spanned<String>>,
         /// The services, in order. Each calls the next one through the mesh.
         pub path: Option<Spanned<Vec<Spanned<String>>>>,
+        /// The URL of its requests to [real programs](real-proxies.md#the-request). The default follows from the
+        /// Ingress of the next service.
+        pub url: Option<Spanned<String>>,
+        /// The method of those requests: `GET`, `POST` (the default), `PUT`, `PATCH` or `DELETE`.
+        pub method: Option<Spanned<String>>,
         /// The requests per second (a Poisson process), 0.001 to 10,000.
         pub rate: Spanned<f64>,
         /// The expected success ratio, 0 to 1.

@@ -1,6 +1,6 @@
 //! Checks manifests and patches as the apiserver would, and finds the line of a mistake.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use apimachinery::selector::Label;
@@ -12,9 +12,15 @@ use super::arguments::Arguments;
 use super::file::{File, WrittenManifest};
 use super::texts::Text;
 use crate::error::{Problem, not_among, problem};
-use crate::manifests::{ApiResource, ImageProgram, InstalledWorkload, Manifests};
+use crate::manifests::{
+    ApiResource, ImageProgram, InstalledWorkload, Manifests, has_foreign_address,
+    is_made_by_cluster,
+};
 use crate::object_action::describe_object;
 use crate::{ObjectAction, Selection, SystemKind, placeholder};
+
+/// The words between the name of an object and the reason why it is left out.
+const LEFT_OUT: &str = " is left out, because ";
 
 /// An object with its manifest and the first line of its document.
 struct Located<'f> {
@@ -29,11 +35,19 @@ pub(super) fn read(file: &File, world: SystemKind) -> Result<Manifests, Problem>
     if let (SystemKind::STANDALONE, Some(written)) = (world, own) {
         return Err(problem(written.span(), "`manifests` is not allowed in this kind of scenario"));
     }
-    let installed = own.map_or(Ok(Vec::new()), parse)?;
+    let mut installed = own.map_or(Ok(Vec::new()), parse)?;
     let (mut applied, mut withdrawn) = (Vec::new(), Vec::new());
     for step in &file.step {
         let list = if step.action.get_ref() == "apply" { &mut applied } else { &mut withdrawn };
         list.extend(step.manifest.as_ref().map_or(Ok(Vec::new()), parse)?);
+    }
+    let mut warnings = BTreeSet::from_iter(file.file_warnings.iter().cloned());
+    let hooks = installed.iter().chain(&applied).filter(|it| !manifest::is_installed(&it.object));
+    warnings.extend(hooks.map(|it| {
+        format!("{}{LEFT_OUT}`helm install` runs no such hook", describe_object(&it.object))
+    }));
+    for list in [&mut installed, &mut applied, &mut withdrawn] {
+        list.retain(|it| manifest::is_installed(&it.object));
     }
     let all = || installed.iter().chain(&applied).chain(&withdrawn);
     let namespace = file.cluster.namespace.as_ref().map(|name| name.get_ref().clone());
@@ -42,9 +56,9 @@ pub(super) fn read(file: &File, world: SystemKind) -> Result<Manifests, Problem>
         namespace: namespace.unwrap_or_default(),
         custom: all().flat_map(|it| ApiResource::defined_by(&it.object)).collect(),
         images: images(file)?,
+        requests: super::requests::read(file)?,
         ..Manifests::default()
     };
-    let mut warnings = BTreeSet::from_iter(file.file_warnings.iter().cloned());
     for located in installed.iter().chain(&applied) {
         warnings.extend(located.check(&manifests)?);
         warnings.extend(located.idle_parts(&manifests));
@@ -56,7 +70,7 @@ pub(super) fn read(file: &File, world: SystemKind) -> Result<Manifests, Problem>
             warnings.extend(located.check(&manifests)?);
         }
     }
-    manifests.warnings = warnings.into_iter().collect();
+    manifests.warnings = join_left_out(warnings);
     let [installed, applied] =
         [installed, applied].map(|all| manifests.complete(all.into_iter().map(|it| it.object)));
     if manifests.is_given {
@@ -65,6 +79,24 @@ pub(super) fn read(file: &File, world: SystemKind) -> Result<Manifests, Problem>
     }
     manifests.objects = installed;
     Ok(manifests)
+}
+
+/// Makes one sentence of those on the objects that are left out for the same reason.
+fn join_left_out(warnings: BTreeSet<String>) -> Vec<String> {
+    let (mut all, mut names) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    for warning in &warnings {
+        match warning.split_once(LEFT_OUT) {
+            Some((name, why)) => names.entry(why).or_default().push(name),
+            None => all.push(warning.clone()),
+        }
+    }
+    all.extend(names.into_iter().filter_map(|(why, names)| {
+        Some(match names.split_last()? {
+            (only, []) => format!("{only}{LEFT_OUT}{why}"),
+            (last, rest) => format!("{} and {last} are left out, because {why}", rest.join(", ")),
+        })
+    }));
+    all
 }
 
 fn images(file: &File) -> Result<Vec<ImageProgram>, Problem> {
@@ -100,8 +132,9 @@ fn parse(written: &Spanned<WrittenManifest>) -> Result<Vec<Located<'_>>, Problem
         let objects = objects.map_err(|wrong| problem(text.span(wrong.line), wrong.message))?;
         all.extend(objects.into_iter().map(|(line, object)| Located { object, text, line }));
     }
-    all.retain(|it| manifest::is_installed(&it.object));
-    if all.is_empty() && !written.get_ref().texts.is_empty() {
+    if !all.iter().any(|it| manifest::is_installed(&it.object))
+        && !written.get_ref().texts.is_empty()
+    {
         return Err(problem(written.span(), "the manifest has no objects"));
     }
     Ok(all)
@@ -215,7 +248,7 @@ impl Located<'_> {
             "APIService" | "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration"
                 if manifests.images.is_empty() =>
             {
-                Some(format!("{name} is left out, because no [[image]] gives its server a program"))
+                Some(format!("{name}{LEFT_OUT}no [[image]] gives its server a program"))
             }
             _ => None,
         })
@@ -228,6 +261,9 @@ impl Located<'_> {
         else {
             return Vec::new();
         };
+        if is_made_by_cluster(&self.object) {
+            return vec![format!("{name}{LEFT_OUT}the cluster creates such objects itself")];
+        }
         let ignored = validate::warnings::update(resource, &self.object).into_iter();
         // A scenario has a load balancer and an autoscaler of its own.
         let ignored = ignored.filter(|it| !it.contains("Service spec.type"));
@@ -240,9 +276,15 @@ impl Located<'_> {
             ))
         }));
         let is_set = |it: &Value| !it.is_null() && *it != "None";
-        if resource.kind == "Ingress" {
+        if has_foreign_address(&self.object) && spec["clusterIP"] != "" {
             all.push(format!(
-                "{name} routes no request: journeys enter at the Service of their first service"
+                "{name}: the run ignores spec.clusterIP, which is outside of 10.96.0.0/16"
+            ));
+        }
+        // With programs, that depends on their images and on the journeys.
+        if resource.kind == "Ingress" && manifests.images.is_empty() {
+            all.push(format!(
+                "{name} routes no request, because no [[image]] gives its controller a program"
             ));
         } else if resource.kind == "Service" {
             let fields = [
@@ -273,7 +315,8 @@ impl Located<'_> {
             all.iter().filter(|it| it.kind == kind).map(|it| &*it.api_version).collect();
         match versions[..] {
             _ if is_add_on => Ok(format!(
-                "objects of the kind {kind} are left out, because no manifest defines it"
+                "{}{LEFT_OUT}no manifest defines the kind {kind}",
+                describe_object(&self.object)
             )),
             [] => {
                 Err(not_among(self.span("kind"), "the kind", kind, all.iter().map(|it| &*it.kind)))

@@ -25,6 +25,7 @@ mod object_warnings;
 mod parameters;
 mod parse;
 mod platform;
+mod requests;
 mod resolve;
 mod rule;
 pub(crate) mod schema;

@@ -9,18 +9,21 @@
 //! * [`member`]: a real etcd as a member; [`kubernetes`]: the programs of the masters; `trap`: the fault of that name
 //! * `command`: the commands of steps and roles; `damage`: faults of files; `assertions`: those of the programs
 //! * `pods`: real programs for the images of manifests; `api_writes`: the log of their writes
+//! * `traffic`: their calls of simulated pods; `idle_parts`: the objects and keys that have no effect beside them
 
 mod api_writes;
 mod assertions;
 mod command;
 mod damage;
 mod ending;
+pub(crate) mod idle_parts;
 pub(crate) mod kubernetes;
 mod machine;
 pub(crate) mod member;
 pub mod pods;
 mod process;
 mod surroundings;
+mod traffic;
 mod trap;
 
 use std::collections::BTreeMap;

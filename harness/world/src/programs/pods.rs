@@ -20,9 +20,11 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::Programs;
 use super::api_writes::tap;
+use super::traffic::Traffic;
 use crate::base::topology::{Topology, port};
 use crate::services::pods::model::service_of;
 use crate::services::pods::{StartedPod, StartedPods};
+use crate::services::simulated_images::Images;
 
 /// The images that have programs.
 pub(crate) type ProgramImages = Vec<(Selector, Arc<Image>)>;
@@ -108,15 +110,20 @@ impl ImagePrograms {
         Ok((ImagePrograms { runtime, root_certificate }, notices))
     }
 
-    /// Lets faults select the containers.
-    pub fn register_in(&self, started: StartedPods, scenario: Arc<Scenario>) {
+    /// Lets faults select the containers, and lets them and the simulated pods call each other.
+    pub fn register_in(&self, world: World, started: StartedPods, images: &Arc<Images>) {
+        let (traffic, images) = (Traffic::new(world, images).map(Arc::new), images.clone());
+        if let Some(traffic) = traffic.clone() {
+            self.runtime.route_with(move |from, to| traffic.pass(from, to));
+        }
         self.runtime.on_start(move |container: &Container| {
+            traffic.iter().for_each(|it| it.add(container));
             let (pod, own) =
                 (container.pod(), container.name.rsplit('/').next().unwrap_or_default());
             let entry = || StartedPod {
                 machine: container.machine().to_owned(),
                 pod: accessors::name(&pod).to_owned(),
-                service: service_of(&scenario, &pod, own).0,
+                service: service_of(&images.scenario, &pod, own).0,
                 process: container.process().clone(),
             };
             // The sockets belong to the process of the pod.

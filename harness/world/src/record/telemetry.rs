@@ -6,9 +6,11 @@
 //!
 //! * `trace`: the way of one request, from which follow the reason and the place of its failure
 //! * `figures`: the requests of services and journeys, live and for the outcome
+//! * `programs`: the pods with real programs, and their connections
 //! * `rollouts`: when the pods of a service had a change
 
 mod figures;
+mod programs;
 mod rollouts;
 mod trace;
 
@@ -25,6 +27,7 @@ use tokio::time::Instant;
 pub use figures::{Live, journey, service};
 pub(crate) use figures::{Load, Miss, PodRecord, Visit, containers, request_ended, unanswered};
 pub(super) use figures::{bucket, is_during};
+pub(crate) use programs::{Connection, Fate, RealServices, connects};
 pub(crate) use rollouts::{rollout_began, scaling_began};
 pub(crate) use trace::{Located, POD_START, POLICY_DROPS, Trace};
 
@@ -42,6 +45,7 @@ pub(crate) struct Record {
     /// The entries of etcd's log that have changed pods, workloads or Services, with their times.
     pub entries: Vec<(f64, Bytes)>,
     pub writes: Vec<Write>,
+    pub real: RealServices,
 }
 
 /// A request of a step that changes an object.
@@ -71,6 +75,7 @@ pub(crate) fn begin(world: World, zero: WallTime) {
         last_hop: None,
         entries: Vec::new(),
         writes: Vec::new(),
+        real: RealServices::default(),
     }));
 }
 

@@ -137,7 +137,7 @@ async fn run_cluster(
         runtime,
         has_real_masters,
     ));
-    programs.inspect(|programs| programs.register_in(workers.pods.clone(), scenario.clone()));
+    programs.inspect(|programs| programs.register_in(world, workers.pods.clone(), &images));
     let (others, zones) = (
         [control_plane.masters.clone(), workers.machines.clone()].concat(),
         &scenario.cluster.zones,

@@ -8,6 +8,8 @@
 //! | `POST /<journey>` with a [`Request`] | a [`Reply`]: 200 success, 502 or 504 a later service failed, 503 not booked |
 //! | `GET /healthz` | 200 as long as the program runs |
 //! | `GET /metrics` | requests by journey and outcome, of the journeys that begin here |
+//! | any with a `Forwarded`, from a real proxy | as for the journey; 404 if its path leads to another service |
+//! | any other, in a scenario with real programs | a [`Reply`] after the work and the calls of a request |
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,9 +22,11 @@ use super::metrics::Metrics;
 use super::payments::database;
 use super::payments::payment::{Booking, Reply, Request};
 use super::pods::container::{self, Container, Spec};
+use super::pods::real_call::Forwarded;
+use super::pods::real_pods::RealPods;
 use super::pods::resolver::Resolver;
 use super::pods::retries::Retries;
-use super::pods::routes;
+use super::pods::routes::{self, Routes, ServicePort};
 use crate::base::http::{
     Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, serve, to_json,
 };
@@ -98,19 +102,38 @@ impl Pod {
     /// What has failed.
     pub async fn probe(&self, services: &[String]) -> Result<(), String> {
         let _open = self.container.work(1).await?;
-        let journey = self.config.workload.journeys[0].name.clone();
-        let request =
-            Request { id: PROBE.to_owned(), journey, amount: 0, card: None, hops: Vec::new() };
+        let request = self.untraced();
         for service in services {
             self.call(service, &request).await.map_err(|(_, why)| why)?;
         }
         Ok(())
     }
 
+    /// Returns a request that belongs to no user.
+    fn untraced(&self) -> Request {
+        let first = self.config.workload.journeys.first();
+        let journey = first.map_or(PROBE, |it| &it.name).to_owned();
+        Request { id: PROBE.to_owned(), journey, amount: 0, card: None, hops: Vec::new() }
+    }
+
     async fn answer(&self, incoming: IncomingRequest) -> Answer {
+        let real = self.container.routes.as_ref().and_then(Routes::real);
+        if let Some(real) = real
+            && let Ok(forwarded) = serde_json::from_slice(&incoming.body)
+        {
+            return Box::pin(self.forwarded(real, forwarded)).await;
+        }
+        let is_journey = || {
+            serde_json::from_slice::<Request>(&incoming.body).is_ok_and(|it| {
+                it.id != PROBE && incoming.path.strip_prefix('/') == Some(&it.journey)
+            })
+        };
         match (&incoming.method, incoming.path.as_str()) {
             (&Method::GET, "/healthz") => Answer::text(StatusCode::OK, "ok"),
             (&Method::GET, "/metrics") => Answer::text(StatusCode::OK, self.metrics.render()),
+            _ if real.is_some() && !is_journey() => {
+                self.reply(Box::pin(self.handle(self.untraced())).await)
+            }
             (&Method::POST, path) => self.journey(path.trim_start_matches('/'), &incoming).await,
             _ => Answer::not_found("POST /<journey>, GET /healthz or GET /metrics"),
         }
@@ -127,15 +150,44 @@ impl Pod {
         let entry = journey.path.first().is_some_and(|first| *first == self.config.name);
         let pending = entry.then(|| self.metrics.begin(name));
         let began = tokio::time::Instant::now();
-        let (status, error) = match self.handle(request).await {
+        let result = self.handle(request).await;
+        if let Some(pending) = pending {
+            pending.end(result.is_ok() && journey.is_in_time(began.elapsed()));
+        }
+        self.reply(result)
+    }
+
+    /// Answers a request of a journey that has come through real programs.
+    async fn forwarded(
+        &self,
+        real: &RealPods,
+        Forwarded { via, mut request }: Forwarded,
+    ) -> Answer {
+        let (id, own) = (request.id.clone(), &self.config.name);
+        let passed = request.hops.iter().take_while(|it| real.services.contains(*it)).count();
+        let last = request.hops.drain(..passed).next_back();
+        let wanted = (!request.hops.is_empty()).then(|| request.hops.remove(0));
+        if let Some(wanted) = wanted.filter(|it| !real.can_serve(own, it)) {
+            Trace(&id).fails(
+                FailureReason::Error,
+                &format!("404 from {own}, which gets the requests for {wanted}"),
+            );
+            return Answer::not_found(&format!("a request for {own}"));
+        }
+        Trace(&id).passes(last.as_ref().unwrap_or(&via), own, self.container.env.ip());
+        let result = self.handle(request).await;
+        if result.is_ok() {
+            Trace(&id).returns_to(&via);
+        }
+        self.reply(result)
+    }
+
+    fn reply(&self, result: Result<(), (StatusCode, String)>) -> Answer {
+        let (status, error) = match result {
             Ok(()) => (StatusCode::OK, None),
             Err((status, why)) => (status, Some(format!("{}: {why}", self.config.name))),
         };
-        let ok = error.is_none();
-        if let Some(pending) = pending {
-            pending.end(ok && journey.is_in_time(began.elapsed()));
-        }
-        Answer::json(status, &Reply { ok, error })
+        Answer::json(status, &Reply { ok: error.is_none(), error })
     }
 
     async fn handle(&self, request: Request) -> Result<(), (StatusCode, String)> {
@@ -199,7 +251,9 @@ impl Pod {
         let (trace, env) = (Trace(&request.id), &self.container.env);
         let from = tokio::time::Instant::now();
         trace.heads_for(Some(env), FailurePlace::Proxy, next);
-        let routed = self.container.route(next, self.config.proxy);
+        let (routes, within) = (self.container.routes.as_ref(), self.container.profile.timeout);
+        let port = routes.map_or(ServicePort::Http(0), |it| it.port_of(&request.journey, next));
+        let routed = self.container.route(next, port, self.config.proxy);
         let target =
             routed.as_ref().ok().filter(|_| self.container.routes.is_some()).map(SocketAddr::ip);
         trace.calls((&self.config.name, &env.identity().machine), next, target);
@@ -214,14 +268,6 @@ impl Pod {
                 ));
             }
         };
-        let outgoing = OutgoingRequest {
-            method: Method::POST,
-            to,
-            host: next,
-            path: &format!("/{}", request.journey),
-            body: to_json(request),
-            within: self.container.profile.timeout,
-        };
         let look_up = async {
             if self.container.dns.is_some() {
                 trace.resolves(env, &self.config.name);
@@ -230,12 +276,22 @@ impl Pod {
             }
             Ok(())
         };
-        let reuses = self.container.profile.has_keepalive;
-        let answer = self.client.send_after(look_up, reuses, outgoing).await;
-        if self.container.routes.is_some() {
-            routes::explain(trace, &answer);
-        }
-        trace.called(from, &answer);
+        let answer = match routes.and_then(|it| it.real_call((&request.journey, next), to, within))
+        {
+            Some(call) => Box::pin(call.send(&self.client, look_up, request)).await,
+            None => {
+                let (path, body) = (&format!("/{}", request.journey), to_json(request));
+                let outgoing =
+                    OutgoingRequest { method: Method::POST, to, host: next, path, body, within };
+                let reuses = self.container.profile.has_keepalive;
+                let answer = self.client.send_after(look_up, reuses, outgoing).await;
+                if routes.is_some() {
+                    routes::explain(trace, &answer);
+                }
+                trace.called(from, &answer);
+                answer
+            }
+        };
         match answer {
             Ok(answer) if answer.status == StatusCode::OK => Ok(()),
             Ok(answer) => {

@@ -53,6 +53,8 @@ pub struct Images {
     pub(crate) scenario: Scenario,
     pub(crate) registry: Registry,
     pub(crate) webhooks: Option<Webhooks>,
+    /// What the workers know, if the cluster has no mesh.
+    pub(crate) directory: Option<Arc<Directory>>,
     /// What the containers of each worker share.
     specs: BTreeMap<String, Spec>,
 }
@@ -82,6 +84,7 @@ impl Images {
         Images {
             webhooks: Webhooks::of(scenario),
             specs: topology.workers.iter().map(spec).collect(),
+            directory,
             scenario: scenario.clone(),
             registry: Registry::default(),
             apiserver: topology.api(),
@@ -107,6 +110,9 @@ impl Images {
         let own = self.applications.iter().find(|app| app.name == service && has_mesh);
         let port = own.and_then(|app| app.entry).unwrap_or(port::SERVICE);
         let spec = self.spec(worker, service, template::profile(sandbox), &sandbox.image);
+        if let Some(routes) = &spec.routes {
+            routes.add_occupant(service, sandbox.ip, Some([port.into()].into()));
+        }
         let program = self.role(worker, service, port, &sandbox.namespace);
         Ok(Box::new(move |env| Box::pin(container::run(env, spec, program))))
     }
@@ -166,7 +172,11 @@ impl Images {
 
     /// Returns the table of endpoints of a worker, if the cluster has no mesh.
     pub(crate) fn routes(&self, worker: &Worker) -> Option<Routes> {
-        self.specs.get(&worker.host.name)?.routes.clone()
+        self.routes_on(&worker.host.name).cloned()
+    }
+
+    pub(crate) fn routes_on(&self, machine: &str) -> Option<&Routes> {
+        self.specs.get(machine)?.routes.as_ref()
     }
 
     /// Returns the first services of the journeys with their ports on the nodes.

@@ -101,6 +101,23 @@ impl Client {
         }
     }
 
+    /// As [`Client::send_after`], on a connection of its own. Calls `connected` when that is open.
+    pub(crate) async fn send_anew(
+        &self,
+        look_up: impl Future<Output = Result<(), String>>,
+        outgoing: OutgoingRequest<'_>,
+        connected: impl FnOnce(),
+    ) -> Result<Answer, RequestError> {
+        let OutgoingRequest { to, within, .. } = outgoing;
+        let exchange = async {
+            look_up.await.map_err(RequestError::Unresolved)?;
+            let fresh = self.pool.connect(to).await.map_err(|e| RequestError::Connect(to, e))?;
+            connected();
+            exchange_on(fresh, &outgoing, false).await
+        };
+        tokio::time::timeout(within, exchange).await.unwrap_or(Err(RequestError::TimedOut(within)))
+    }
+
     /// Sends a `GET` request.
     ///
     /// # Errors

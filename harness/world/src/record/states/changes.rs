@@ -15,6 +15,9 @@ const SERIES_PAUSE: f64 = 130.0;
 /// The seconds for which a connection can lag after a fault: TCP retransmits with a back-off.
 pub(super) const LAG: f64 = 30.0;
 
+/// The share of the time of a request below which a delay does not explain its failure.
+const DELAY_SHARE_MIN: f64 = 0.01;
+
 /// One end of a path.
 #[derive(Clone, Copy)]
 pub(super) struct Party<'p> {
@@ -38,9 +41,23 @@ impl<'r> Tracer<'r> {
         self.action(fault.step_index?)
     }
 
-    /// Returns the faults with an effect that are active within a period.
+    /// Returns the seconds by which a fault delays each packet or disk access; infinite if it does more than that.
+    pub(super) fn delay(self, fault: &FaultRecord) -> f64 {
+        match self.action_of(fault) {
+            Some(Action::Fault(
+                FaultAction::SlowLink(.., by, _) | FaultAction::SlowDisk(_, by, _),
+            )) => by.as_secs_f64(),
+            _ => f64::INFINITY,
+        }
+    }
+
+    /// Returns the faults that are active within a period, and large enough to fail a request.
     pub(super) fn faults(self, (from, to): (f64, f64)) -> impl Iterator<Item = &'r FaultRecord> {
-        let harmful = self.outcome.faults.iter().filter(|it| it.effects > 0);
+        let workload = &self.scenario.workload;
+        let limits = workload.journeys.iter().filter_map(|it| it.latency);
+        let least = limits.fold(workload.patience, Ord::min).as_secs_f64() * DELAY_SHARE_MIN;
+        let all = self.outcome.faults.iter();
+        let harmful = all.filter(move |it| it.effects > 0 && self.delay(it) >= least);
         harmful.filter(move |it| it.start <= to && it.end.is_none_or(|end| end >= from))
     }
 
@@ -150,12 +167,18 @@ impl<'r> Tracer<'r> {
         wanted: ComponentState,
         (from, to): (f64, f64),
     ) -> Option<&'r StateChange> {
+        // The process of a real container is `NAMESPACE/POD/CONTAINER`.
+        let is_own = |name: &str| {
+            let of_pod = name.split_once('/').and_then(|it| it.1.split_once('/'));
+            name == process
+                || of_pod.is_some_and(|(pod, rest)| pod == process && !rest.contains(' '))
+        };
         let own = self
             .outcome
             .state_changes
             .iter()
             .rev()
-            .filter(|it| it.at <= to && it.machine == machine && it.process == process);
+            .filter(|it| it.at <= to && it.machine == machine && is_own(&it.process));
         for change in own {
             if change.state == wanted {
                 return Some(change);
@@ -188,12 +211,9 @@ impl<'r> Tracer<'r> {
             };
             fits(one, other) || fits(other, one)
         };
-        let all = Vec::from_iter(self.faults(period).filter(lies_between));
-        // A small delay beside a partition is not the reason.
-        let is_delay = |it: &FaultRecord| {
-            matches!(self.action_of(it), Some(Action::Fault(FaultAction::SlowLink(..))))
-        };
-        self.fault(all.into_iter().max_by_key(|it| !is_delay(it))?)
+        // A delay beside a partition is not the reason, and a later delay replaces an earlier one.
+        let all = self.faults(period).filter(lies_between);
+        self.fault(all.max_by_key(|it| self.delay(it).is_infinite())?)
     }
 
     /// Returns why a program of a machine does not reach the API within a period: it is paused, or its path fails.

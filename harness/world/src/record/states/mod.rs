@@ -8,6 +8,7 @@
 //! * `way`: from a caller to a pod, with or without the mesh
 //! * `pods`: why a service has no pod that serves
 //! * `load`: why its pods are slow, wrong or out of memory
+//! * `programs`: why a real proxy or name server fails
 //! * `control_plane`: etcd, the apiservers and the state of nodes
 
 mod changes;
@@ -15,9 +16,10 @@ mod control_plane;
 mod load;
 pub mod objects;
 mod pods;
+mod programs;
 mod way;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
@@ -26,7 +28,7 @@ use harness_scenario::outcome::{
 use harness_scenario::{Calls, Outcome, Scenario};
 use harness_sim::Event;
 
-use super::telemetry::{Miss, Record, Write, bucket, is_during};
+use super::telemetry::{Miss, RealServices, Record, Write, bucket, is_during};
 use objects::Objects;
 
 /// The number of outages that get an account, and of the requests of each that are followed.
@@ -42,6 +44,10 @@ const PAUSE: f64 = 30.0;
 #[derive(Clone, Default)]
 struct Finding {
     links: Vec<Link>,
+    /// The links that it is about. The others are their causes.
+    subjects: Vec<Link>,
+    /// The pairs of a cause and its effect.
+    arrows: Vec<(Link, Link)>,
     /// The changes that can have ended it.
     reliefs: Vec<Link>,
     /// The end of the state that is nearest to the requests.
@@ -51,7 +57,12 @@ struct Finding {
 
 impl Finding {
     fn of(link: Link) -> Self {
-        Finding { links: vec![link], ..Finding::default() }
+        Finding::of_all(vec![link])
+    }
+
+    /// Returns states that have the same causes.
+    fn of_all(links: Vec<Link>) -> Self {
+        Finding { subjects: links.clone(), links, ..Finding::default() }
     }
 
     /// Returns a state that begins at a time.
@@ -62,6 +73,15 @@ impl Finding {
     /// Adds what has led to it.
     fn after(mut self, causes: impl IntoIterator<Item = Finding>) -> Self {
         for cause in causes {
+            let is_last = |link: &&Link| {
+                !cause.arrows.iter().any(|(from, to)| from == *link && cause.links.contains(to))
+            };
+            for from in cause.links.iter().filter(is_last) {
+                // A step is an input of the run.
+                let effects = self.subjects.iter().filter(|it| !it.is_action());
+                self.arrows.extend(effects.map(|to| (from.clone(), to.clone())));
+            }
+            self.arrows.extend(cause.arrows);
             self.links.splice(0..0, cause.links);
             self.reliefs.extend(cause.reliefs);
             self.recovery = self.recovery.or(cause.recovery);
@@ -111,6 +131,7 @@ struct Tracer<'r> {
     calls: &'r Calls,
     objects: &'r Objects,
     writes: &'r [Write],
+    real: &'r RealServices,
     /// The events by kind, with their times.
     events: &'r BTreeMap<&'r str, Vec<(f64, &'r Event)>>,
     /// The time of the first of these failures, and the end of their outage.
@@ -125,7 +146,10 @@ pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], sce
     outcome.services = record.figures.services(&outcome.acts);
     let has_loop =
         |(_, entry): &(f64, bytes::Bytes)| entry.windows(11).any(|it| it == b"LoopBackOff");
+    let has_stable_names = record.figures.has_restarts()
+        && scenario.manifests.workloads.iter().any(|it| it.kind == "StatefulSet");
     if record.figures.misses.is_empty()
+        && !has_stable_names
         && !(scenario.manifests.is_given && record.entries.iter().any(has_loop))
     {
         return;
@@ -136,6 +160,13 @@ pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], sce
         by_kind.entry(&event.kind).or_default().push((at, event));
     }
     let objects = Objects::decode(&record.entries, scenario);
+    if has_stable_names {
+        record.figures.correct_restarts(|name, time| {
+            let pods = objects.pods.iter().filter(|pod| pod.name() == name);
+            pods.map(objects::Pod::created).rfind(|at| *at <= time)
+        });
+        outcome.services = record.figures.services(&outcome.acts);
+    }
     add_restarts(outcome, &objects);
     way::correct_reasons(&mut record.figures.misses, &by_kind);
     outcome.failures = record.figures.failures(&outcome.acts);
@@ -153,6 +184,7 @@ pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], sce
         calls: &calls,
         objects: &objects,
         writes: &record.writes,
+        real: &record.real,
         events: &by_kind,
         onset: 0.0,
         end: 0.0,
@@ -250,6 +282,12 @@ impl Tracer<'_> {
 
     /// Returns what has ended the state behind the last failures.
     fn end_of(self, outage: &OutagePeriod, findings: &[(&Miss, Finding)]) -> Vec<Link> {
+        // A repair that restarts a program also fails the requests that are waiting for it.
+        let is_earlier = |(miss, found): &(&Miss, Finding)| {
+            found.links.iter().all(|it| !it.is_action() || it.at <= miss.began)
+        };
+        let findings =
+            &findings[..findings.iter().rposition(is_earlier).map_or(findings.len(), |n| n + 1)];
         let Some((miss, last)) =
             findings.last().filter(|(miss, _)| miss.began > outage.end as f64 - 2.0 * PAUSE)
         else {
@@ -322,7 +360,10 @@ fn chains(findings: &[(&Miss, Finding)], samples: usize) -> Vec<Chain> {
             }
         }
         links.sort_by(|one, other| one.at.total_cmp(&other.at));
-        Chain { links, share: share(n), is_inferred: groups[n].0.is_inferred }
+        let index = |link: &Link| links.iter().position(|it| it.is_like(link));
+        let arrows = groups[n].0.arrows.iter().filter_map(|(from, to)| index(from).zip(index(to)));
+        let arrows = Vec::from_iter(BTreeSet::from_iter(arrows.filter(|(from, to)| from != to)));
+        Chain { links, arrows, share: share(n), is_inferred: groups[n].0.is_inferred }
     };
     let told = first.into_iter().chain(others.max_by_key(|n| groups[*n].1));
     told.map(chain).collect()

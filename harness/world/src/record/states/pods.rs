@@ -2,7 +2,7 @@
 
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{ComponentState, FailureReason, Link, StateChange};
-use harness_scenario::{Action, ChangeAction, FaultAction};
+use harness_scenario::{Action, ChangeAction, FaultAction, Programs};
 use mini_apiserver::rest_client::accessors::items;
 use serde_json::Value;
 
@@ -107,7 +107,9 @@ impl<'r> Tracer<'r> {
             .clone()
             .filter_map(|pod| Some((pod, pod.left(time)?.at)))
             .max_by(|one, other| one.1.total_cmp(&other.1));
-        let since = left.map_or(self.onset.min(self.outcome.acts.first()?.start), |it| it.1);
+        // A service that has never had a ready pod had none in the warm-up.
+        let warm_up = self.outcome.acts.first()?.start - INSTANT;
+        let since = left.map_or(self.onset.min(warm_up), |it| it.1);
         let recovery = self.recovery(service, time, |_| true);
         let removal = left
             .filter(|(pod, at)| pod.at(*at).is_some_and(|it| it.is_deleted))
@@ -244,6 +246,10 @@ impl<'r> Tracer<'r> {
             false => format!("a container of {service} ends ({})", ended.exit),
         };
         let patched = self.writer("pods", &pod.key, (pod.created(), ended.at));
+        if patched.is_none() && self.is_real(service) {
+            let cause = self.reconfiguration(service, None, (f64::MIN, ended.at));
+            return Some(Finding::state(ended.at, "crash", text).after(cause));
+        }
         Some(Finding::state(ended.at, "crash", text).after(
             patched.or_else(|| self.template_change(service, pod.created())).map(Finding::of),
         ))
@@ -376,6 +382,16 @@ impl<'r> Tracer<'r> {
             .map(|it| it.at)
             .or(Some(pod.created() + profile.start_time.as_secs_f64() + START_MAX)
                 .filter(|at| *at < time))?;
+        // A container that has not started has no probe.
+        if pod.left(time).is_none() && (now.ip.is_empty() || now.reason == "ContainerCreating") {
+            let period = (pod.created(), time);
+            let cause = self
+                .cut_off((&now.node, "kubelet"), Programs::Kubelets, period)
+                .or_else(|| self.control_plane_down(period))
+                .or_else(|| self.stuck_client("secrets", time).map(Finding::inferred));
+            let text = format!("a new pod of {service} does not start on {}", now.node);
+            return Some(Finding::state(pod.created(), "not-started", text).after(cause));
+        }
         let cause = self.failing_probe(pod, &profile.readiness_calls, failing);
         Some(
             Finding::state(
@@ -417,6 +433,23 @@ impl<'r> Tracer<'r> {
                 .within(service, FailureReason::TimedOut, period)
                 .filter(|it| !it.links.is_empty())
         };
+        // A program that does not serve yet has called nothing.
+        let start_time = self.scenario.platform.profile(&pod.service).start_time.as_secs_f64();
+        let start = self.entered(
+            (caller.1, pod.name()),
+            ComponentState::Running,
+            (time - INSTANT, time - INSTANT),
+        );
+        if start.is_some_and(|it| time < it.at + start_time) {
+            let template = || {
+                self.template_change(&pod.service, pod.created())
+                    .map(|it| Finding::of(it).inferred())
+            };
+            let text = format!("{} needs longer to start than its probe allows", pod.service);
+            return Some(
+                Finding::state(time, "slow-start", text).after(changed().or_else(template)),
+            );
+        }
         let found = self
             .pause(pod, (time - LAG, time))
             .or_else(|| calls.iter().find_map(callee))

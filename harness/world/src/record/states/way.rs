@@ -15,7 +15,6 @@ use super::{Finding, Tracer, state};
 use crate::record::telemetry::{Miss, POD_START, POLICY_DROPS};
 
 const NAMER_READY: &str = "mesh.namer.ready";
-const ENDPOINT_DEAD: &str = "mesh.endpoint.dead";
 const MESH_STARTED: &str = "mesh.started";
 /// The label of the pods of the mesh.
 const MESH: &str = "linkerd";
@@ -85,9 +84,11 @@ impl<'r> Tracer<'r> {
             {
                 self.control_plane(call.period).filter(|_| failure.service != "the database")
             }
+            _ if self.name_server_of(miss).is_some() => self.at_name_server(miss),
             _ if failure.reason == FailureReason::NoName || failure.detail == "in DNS look-ups" => {
                 self.look_up((call.service, &miss.machine), (miss.began, miss.ended))
             }
+            (_, FailurePlace::Service) if self.is_real(call.service) => self.at_program(miss, call),
             (_, FailurePlace::Service) => {
                 let pods = self
                     .pods_of(call.service)
@@ -107,7 +108,7 @@ impl<'r> Tracer<'r> {
                 self.wiring(call.service, call.period.0)
             }
             (_, FailurePlace::LoadBalancer) if hop.is_none() => self.entry(call),
-            _ => self.call(call),
+            _ => self.call(call).or_else(|| self.closed_port(miss)),
         };
         // No state shows that a connection is dead.
         let drops = |it: &Action| {
@@ -117,9 +118,11 @@ impl<'r> Tracer<'r> {
             self.last_step(self.onset, drops)
                 .filter(|it| failure.reason == FailureReason::TimedOut && self.onset - it.at < LAG)
         };
-        found
-            .filter(|it| !it.links.is_empty())
-            .or_else(|| dropped().map(|it| Finding::of(it).inferred()))
+        found.filter(|it| !it.links.is_empty()).or_else(|| {
+            let text = "the last request on a dead connection times out".to_owned();
+            let end = state(miss.ended, "given-up", text);
+            Some(Finding::of(dropped()?).relieved_by([end]).inferred())
+        })
     }
 
     /// Returns why a look-up of a caller has failed.
@@ -130,7 +133,10 @@ impl<'r> Tracer<'r> {
             .call(call)
             .or_else(|| self.policy(call))
             .or_else(|| self.deleted_service(period.1, caller.0));
-        let cause = cause.or_else(|| self.within(service, FailureReason::TimedOut, period))?;
+        let cause = cause.or_else(|| match self.is_real(service) {
+            true => self.reconfiguration(service, None, self.reload_time()),
+            false => self.within(service, FailureReason::TimedOut, period),
+        })?;
         let report = self
             .series_of(kinds::DNS_FAILED, caller.0, period.1)
             .filter(|it| it.at > cause.links.last().map_or(f64::MIN, |last| last.at));
@@ -178,7 +184,7 @@ impl<'r> Tracer<'r> {
             .or_else(|| self.callee(call))
     }
 
-    fn callee(self, call: Call) -> Option<Finding> {
+    pub(super) fn callee(self, call: Call) -> Option<Finding> {
         let (from, to) = call.period;
         if let Some(ip) = call.target {
             let pod = self
@@ -215,7 +221,7 @@ impl<'r> Tracer<'r> {
     }
 
     /// Returns the addresses in the Endpoints of a service.
-    fn listed(self, service: &str, time: f64) -> Vec<&'r str> {
+    pub(super) fn listed(self, service: &str, time: f64) -> Vec<&'r str> {
         let last = self.objects.at("endpoints", &self.route(service), time);
         let subsets = last.into_iter().flat_map(|it| items(&it.object, "/subsets"));
         subsets.flat_map(|it| items(it, "/addresses")).map(|it| text(it, "/ip")).collect()
@@ -231,7 +237,7 @@ impl<'r> Tracer<'r> {
     }
 
     /// Returns why a pod to which a call goes does not answer it.
-    fn unreachable(self, pod: &Pod, call: Call) -> Option<Finding> {
+    pub(super) fn unreachable(self, pod: &Pod, call: Call) -> Option<Finding> {
         let now = pod.at(call.period.1)?;
         let service = Programs::Service(call.caller.0.to_owned());
         let of_caller = [service, Programs::Pods, Programs::Proxies];
@@ -247,14 +253,23 @@ impl<'r> Tracer<'r> {
             false => found,
         });
         let found = down.or_else(|| self.path_fault(caller, callee, call.period))?;
-        let is_own = |it: &Event| {
-            it.fields.get("endpoint").and_then(|it| it.split(':').next()) == Some(&now.ip)
+        // The outage is over while that pod is listed and silent, so the others have got its requests.
+        let later = self.end + LAG / 3.0;
+        let is_silent = || {
+            let period = (later, later);
+            self.down(pod, period).or_else(|| self.path_fault(caller, callee, period)).is_some()
         };
-        let avoided = self
-            .event(ENDPOINT_DEAD, (self.end - LAG, self.end + LAG / 3.0), is_own)
-            .filter(|_| !now.is_deleted && self.has_other(pod, call.period.1));
-        let avoided = avoided.map(|(at, _)| {
-            state(at, ENDPOINT_DEAD, format!("a proxy stops using that pod of {}", pod.service))
+        let is_avoided = self.scenario.has_mesh()
+            && pod.at(later).is_some_and(|it| it.is_endpoint())
+            && self.has_other(pod, later)
+            && is_silent();
+        let avoided = is_avoided.then(|| {
+            let who = if call.caller.0.is_empty() {
+                "the load balancer turns"
+            } else {
+                "the proxies turn"
+            };
+            state(call.period.1, "avoided", format!("{who} to the other pods of {}", pod.service))
         });
         Some(found.relieved_by(avoided))
     }
@@ -280,29 +295,37 @@ impl<'r> Tracer<'r> {
             .until(updated)
             .after(cause);
         }
-        let cause = self.lagging(call.caller.1, (since, from));
+        let text = match call.caller.0 {
+            proxy if self.is_real(proxy) => format!("{proxy} still sends requests"),
+            _ => "requests still go".to_owned(),
+        };
         Finding::state(
             since,
             "stale-routes",
-            format!("requests still go to pods of {service} that have stopped"),
+            format!("{text} to pods of {service} that have stopped"),
         )
-        .after(cause)
+        .after(self.lagging(call.caller, (since, from)))
     }
 
-    /// Returns why the routes of a machine do not follow the API within a period.
-    fn lagging(self, machine: &str, period: (f64, f64)) -> Option<Finding> {
-        self.cut_off((machine, "kube-proxy"), Programs::Proxies, period)
-            .or_else(|| self.control_plane_down(period))
+    /// Returns why the routes of a caller on a machine do not follow the API within a period.
+    fn lagging(self, caller: (&str, &str), period: (f64, f64)) -> Option<Finding> {
+        let cut = match self.is_real(caller.0) {
+            true => self.cut_off_program(caller, period),
+            false => self.cut_off((caller.1, "kube-proxy"), Programs::Proxies, period),
+        };
+        cut.or_else(|| self.control_plane_down(period))
     }
 
     /// Returns why a caller does not know the present pods of a service.
     fn stale_routes(self, call: Call) -> Option<Finding> {
         let (from, _) = call.period;
         let changed = self.objects.at("endpoints", &self.route(call.service), from)?.at;
-        let lag = self.lagging(call.caller.1, (changed, changed));
+        let lag = self.lagging(call.caller, (changed, changed));
+        // The call of a probe has no trace that places its failure on the way, so the callee may only be slow.
+        let within = if self.depth > 0 { 1.0 } else { LAG };
         let gone = self
             .pods_of(call.service)
-            .filter(|pod| pod.left(from).is_some_and(|it| lag.is_some() || from - it.at < LAG));
+            .filter(|pod| pod.left(from).is_some_and(|it| lag.is_some() || from - it.at < within));
         let left = |pod: &Pod| pod.left(from).map_or(f64::MIN, |it| it.at);
         let pod = gone.max_by(|one, other| left(one).total_cmp(&left(other)))?;
         self.unreachable(pod, call)
@@ -334,8 +357,16 @@ impl<'r> Tracer<'r> {
         });
         let labelled = labelled.filter_map(|it| self.writer("pods", &it.key, (it.at, it.at)));
         let at = cause.as_ref().map_or(versions[n].at, |it| it.at.max(versions[n].at));
+        let mut endpoints = self.objects.history("endpoints", &key).iter();
+        let filled = endpoints
+            .find(|it| it.at > time && !self.listed(service, it.at).is_empty())
+            .filter(|_| self.listed(service, time).is_empty())
+            .map(|it| {
+                state(it.at, "endpoints", format!("the Service of {service} selects a ready pod"))
+            });
         Some(
             Finding::state(at, "service", text)
+                .until(filled)
                 .after(cause.map(Finding::of))
                 .relieved_by(later.chain(labelled)),
         )
@@ -357,7 +388,7 @@ impl<'r> Tracer<'r> {
     }
 
     /// Returns the last change of a NetworkPolicy.
-    fn policy(self, call: Call) -> Option<Finding> {
+    pub(super) fn policy(self, call: Call) -> Option<Finding> {
         let policies =
             self.objects.changes.iter().filter(|((resource, _), _)| *resource == "networkpolicies");
         let all =
@@ -430,8 +461,9 @@ impl<'r> Tracer<'r> {
                 None => "a new proxy cannot read the Endpoints and has no routes",
             };
             let found = Finding::of(Link { text: text.to_owned(), ..first }).until(ready);
-            let found =
-                found.after(restart()).after(null().or_else(|| self.lagging(machine, (at, at))));
+            let found = found
+                .after(restart())
+                .after(null().or_else(|| self.lagging(("", machine), (at, at))));
             let done = self
                 .event(kinds::MESH_RESTARTED, (at.min(self.onset), self.end), |_| true)
                 .filter(|_| null().is_some());
@@ -441,8 +473,9 @@ impl<'r> Tracer<'r> {
                     kinds::MESH_RESTARTED,
                     "the last old proxy is replaced".to_owned(),
                 )
+                .after(restart())
             });
-            return Some(done.unwrap_or_default().after([found]));
+            return Some(Finding::default().after([found]).after(done));
         }
         let is_outdated = self
             .objects
@@ -464,11 +497,8 @@ impl<'r> Tracer<'r> {
                 .filter(|pod| pod.left(to).is_some())
                 .last()
                 .and_then(|pod| self.removal(pod, to));
-            Finding::of(Link { text, ..self.link((at, last)) })
-                .until(ready)
-                .after(restart)
-                .after(null())
-                .after(gone)
+            let frozen = Finding::of(Link { text, ..self.link((at, last)) });
+            Finding::default().after([frozen.until(ready).after(restart).after(null())]).after(gone)
         })
     }
 

@@ -85,6 +85,28 @@ impl PodRecord {
         image: String,
         profile: &Profile,
     ) -> Self {
+        let place = [&env.identity().machine, &env.identity().process].map(String::clone);
+        PodRecord::of(container, place, (service, image), profile, env.identity().incarnation > 0)
+    }
+
+    /// Starts the record of a container with a real program. `place` has its machine and its pod.
+    pub fn start_program(
+        container: Weak<dyn Load>,
+        place: [String; 2],
+        (service, image): (&str, String),
+        is_restart: bool,
+    ) -> Self {
+        with(|record| record.real.names.insert(service.to_owned()));
+        PodRecord::of(container, place, (service, image), &Profile::default(), is_restart)
+    }
+
+    fn of(
+        container: Weak<dyn Load>,
+        place: [String; 2],
+        (service, image): (&str, String),
+        profile: &Profile,
+        is_restart: bool,
+    ) -> Self {
         PodRecord(with(|record| {
             let life = Life {
                 service: service.into(),
@@ -92,8 +114,8 @@ impl PodRecord {
                 profile: profile.clone(),
                 started: record.now(),
                 ended: None,
-                is_restart: env.identity().incarnation > 0,
-                place: [&env.identity().machine, &env.identity().process].map(String::clone),
+                is_restart,
+                place,
                 container,
             };
             record.figures.containers.push(life);
@@ -290,6 +312,22 @@ fn by_bucket<'e>(requests: &'e [Ended], acts: &[ActSpan]) -> BTreeMap<i64, Vec<&
 }
 
 impl Figures {
+    pub fn has_restarts(&self) -> bool {
+        self.containers.iter().any(|life| life.is_restart)
+    }
+
+    /// Takes the first container of a new pod for no restart, although an earlier pod had its name. `created` returns
+    /// when the pod that has a name at a time was created.
+    pub fn correct_restarts(&mut self, created: impl Fn(&str, f64) -> Option<f64>) {
+        let mut starts: BTreeMap<[String; 2], f64> = BTreeMap::new();
+        for life in &mut self.containers {
+            let pod = life.place[1].split('/').next().unwrap_or_default();
+            let before = starts.insert(life.place.clone(), life.started);
+            life.is_restart &=
+                before.zip(created(pod, life.started)).is_none_or(|(before, at)| at <= before);
+        }
+    }
+
     pub fn failures(&self, acts: &[ActSpan]) -> Vec<FailureSeries> {
         let mut all: BTreeMap<(&str, &Failure), Failed> = BTreeMap::new();
         for miss in &self.misses {

@@ -131,6 +131,59 @@ impl<'r> Trace<'r> {
         self.heads_for(Some(env), FailurePlace::Service, service);
     }
 
+    /// Notes that the real program of `service` on a machine has accepted the connection.
+    pub fn enters(self, machine: &str, service: &str) {
+        self.change(|way| {
+            let timeout = Failure::at(service, FailureReason::TimedOut, "");
+            way.stays.push((Instant::now(), (timeout, machine.to_owned())));
+            way.failure = None;
+        });
+    }
+
+    /// Returns the machine of the pod of `service` in which the request has last been.
+    fn machine_of(self, service: &str) -> String {
+        let mut found = String::new();
+        self.change(|way| {
+            let mut places = way.stays.iter().map(|(_, place)| place);
+            let own =
+                places.rfind(|(it, _)| it.place == FailurePlace::Service && it.service == service);
+            found.extend(own.map(|(_, machine)| machine.as_str()));
+        });
+        found
+    }
+
+    /// Notes that the real program of `proxy` has passed the request on to the pod of `callee` at an address.
+    pub fn passes(self, proxy: &str, callee: &str, target: IpAddr) {
+        self.calls((proxy, &self.machine_of(proxy)), callee, Some(target));
+    }
+
+    /// Notes that a right answer is on its way back to the real program of `proxy`.
+    pub fn returns_to(self, proxy: &str) {
+        self.enters(&self.machine_of(proxy), proxy);
+    }
+
+    /// Whether the request is in a pod of `service`, and has not failed.
+    pub fn is_in(self, service: &str) -> bool {
+        let mut is_in = false;
+        self.change(|way| {
+            let is_own = |it: &Failure| it.place == FailurePlace::Service && it.service == service;
+            is_in = way.failure.is_none() && way.stays.last().is_some_and(|(_, it)| is_own(&it.0));
+        });
+        is_in
+    }
+
+    /// Gives a detail to a timeout that has none.
+    pub fn details_timeout(self, detail: &str) {
+        self.change(|way| {
+            if let Some((failure, _)) = &mut way.failure
+                && failure.reason == FailureReason::TimedOut
+                && failure.detail.is_empty()
+            {
+                detail.clone_into(&mut failure.detail);
+            }
+        });
+    }
+
     /// Notes that a pod of `service` looks up the name of the next one.
     pub fn resolves(self, env: &Env, service: &str) {
         self.stay(Some(env), || Failure::at(service, FailureReason::NoName, "no answer in time"));

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::memory::{Account, NodeMemory};
 use super::modelled::Sidecars;
-use super::routes::{Routes, Unrouted};
+use super::routes::{Routes, ServicePort, Unrouted};
 use crate::base::retry::wait;
 use crate::record::telemetry::{Load, PodRecord, Visit};
 
@@ -186,10 +186,15 @@ impl Container {
     ///
     /// # Errors
     /// As [`Routes::pick`].
-    pub fn route(&self, service: &str, proxy: SocketAddr) -> Result<SocketAddr, Unrouted> {
-        self.routes
-            .as_ref()
-            .map_or(Ok(proxy), |it| it.pick(service, Some(self.env.ip()), &mut self.choices.lock()))
+    pub fn route(
+        &self,
+        service: &str,
+        port: ServicePort,
+        proxy: SocketAddr,
+    ) -> Result<SocketAddr, Unrouted> {
+        self.routes.as_ref().map_or(Ok(proxy), |it| {
+            it.pick(service, port, Some(self.env.ip()), &mut self.choices.lock())
+        })
     }
 
     async fn use_cpu(&self, cpu: Duration) {

@@ -1,6 +1,6 @@
 //! A DNS server that knows the Services from the API, like the plugin `kubernetes` of CoreDNS.
 //!
-//! The simulator has no UDP. `GET /NAME/N` stands for the `N` queries of one look-up, and costs as much.
+//! `GET /NAME/N` stands for the `N` queries of one look-up, and costs as much.
 
 use std::sync::Arc;
 

@@ -6,6 +6,7 @@
 //! * `dns`, `webhook`: the programs of these roles
 //! * `model`, `modelled`, `registry`: the containers of manifests, and their images
 //! * `routes`, `network_policy`: kube-proxy and the network plugin, in a cluster without a mesh
+//! * `real_pods`, `occupants`, `real_call`, `name_query`: calls and look-ups at pods with real programs
 //! * `template`: how the keys reach a pod
 
 pub mod api_use;
@@ -14,7 +15,11 @@ pub mod dns;
 pub mod memory;
 pub mod model;
 pub mod modelled;
+mod name_query;
 mod network_policy;
+pub mod occupants;
+pub mod real_call;
+pub mod real_pods;
 pub mod registry;
 pub mod resolver;
 pub mod retries;

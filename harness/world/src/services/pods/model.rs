@@ -8,7 +8,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use apimachinery::quantity;
-use harness_containers::Selector;
 use harness_env::Lock;
 use harness_env::host::BoxFuture;
 use harness_scenario::Scenario;
@@ -23,6 +22,7 @@ use mini_apiserver::rest_client::accessors::{self, items, text};
 use serde_json::Value;
 
 use super::modelled::{Run, Sidecars};
+use super::real_pods::has_program;
 use super::{StartedPod, StartedPods};
 use crate::base::topology::Worker;
 use crate::services::simulated_images::{Images, KEEPALIVE, is_built_in};
@@ -175,15 +175,12 @@ pub struct SharedModel(pub Arc<NodeModel>);
 impl Model for SharedModel {
     fn covers(&self, pod: &Value, container: &Value) -> bool {
         let (regular, init) = (items(pod, "/spec/containers"), items(pod, "/spec/initContainers"));
-        let programs = &self.0.images.scenario.manifests.images;
-        let has_program = |container: &Value| {
-            programs.iter().any(|it| Selector(it.name.clone()).matches(text(container, "/image")))
-        };
+        let manifests = &self.0.images.scenario.manifests;
         let is_init = init.iter().any(|it| it["name"] == container["name"]);
         !is_built_in(text(pod, "/spec/containers/0/image"))
             && pod["spec"]["restartPolicy"] == "Always"
             && (!is_init || container["restartPolicy"] == "Always")
-            && !regular.iter().chain(init).any(has_program)
+            && !regular.iter().chain(init).any(|it| has_program(manifests, it))
     }
 
     fn start(

@@ -1,11 +1,12 @@
 //! Looks up the name of a service before a pod calls it.
 //!
 //! The answer would be the stable address of a Service, so only its success matters. The node's proxy
-//! stands for kube-proxy: it carries the queries, and then the call.
+//! stands for kube-proxy: it carries the queries, and then the call. A real server gets real queries.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use bytes::Bytes;
 use harness_env::Lock;
@@ -15,10 +16,17 @@ use http::{Method, StatusCode};
 use tokio::time::Instant;
 
 use super::container::Container;
+use super::name_query::{self, NO_ANSWER, NXDOMAIN};
+use super::occupants::RealPod;
+use super::routes::ServicePort;
 use crate::base::http::{Client, OutgoingRequest};
+use crate::record::telemetry::Visit;
 
 /// The default of `attempts` in resolv.conf(5).
 const ATTEMPTS: usize = 2;
+/// The first port from which queries are sent, as in `ip_local_port_range` of Linux, and the number of those ports.
+const FIRST_PORT: u16 = 32_768;
+const PORTS: u16 = 16_384;
 
 pub struct Resolver {
     container: Arc<Container>,
@@ -26,12 +34,15 @@ pub struct Resolver {
     proxy: SocketAddr,
     /// When each name was last resolved.
     cache: Lock<BTreeMap<String, Instant>>,
+    /// The number of ports that queries have taken.
+    ports: AtomicU16,
 }
 
 impl Resolver {
     pub fn new(container: &Arc<Container>, proxy: SocketAddr) -> Arc<Self> {
         let client = Client::new(&container.env);
-        Arc::new(Resolver { container: container.clone(), client, proxy, cache: Lock::default() })
+        let (cache, ports) = Default::default();
+        Arc::new(Resolver { container: container.clone(), client, proxy, cache, ports })
     }
 
     /// Resolves a name, if the cluster has DNS.
@@ -61,27 +72,64 @@ impl Resolver {
         let host = self.container.routes.as_ref().and_then(|routes| routes.host_name(name));
         let path = &format!("/{}/{}", host.as_deref().unwrap_or(name), profile.dns_lookups);
         for _ in 0..ATTEMPTS {
-            let to = match self.container.route(dns, self.proxy) {
+            let to = match self.container.route(dns, ServicePort::Dns, self.proxy) {
                 Ok(to) => to,
                 Err((FailureReason::TimedOut, _)) => {
                     tokio::time::sleep(profile.dns_timeout).await;
-                    why = "no DNS server answers";
+                    why = NO_ANSWER;
                     continue;
                 }
                 Err(_) => return Err("no DNS server is ready"),
             };
-            let (method, body, within) = (Method::GET, Bytes::new(), profile.dns_timeout);
-            let query = OutgoingRequest { method, to, host: dns, path, body, within };
-            why = match self.client.send(query).await.map(|answer| answer.status) {
-                Ok(StatusCode::OK) => {
+            let real = self.container.routes.as_ref().and_then(|it| it.real_pod(dns, to.ip()));
+            let result = match real {
+                Some(pod) => {
+                    self.ask_program(&pod, to, (name, host.as_deref().unwrap_or(name))).await
+                }
+                None => self.ask_model(dns, to, path).await,
+            };
+            match result {
+                Ok(()) => {
                     self.cache.lock().insert(name.to_owned(), Instant::now());
                     return Ok(());
                 }
-                Ok(StatusCode::NOT_FOUND) => return Err("NXDOMAIN"),
-                Ok(StatusCode::SERVICE_UNAVAILABLE) => "SERVFAIL",
-                _ => "no DNS server answers",
-            };
+                Err(error) if name_query::FINAL.contains(&error) => return Err(error),
+                Err(error) => why = error,
+            }
         }
         Err(why)
+    }
+
+    async fn ask_model(&self, dns: &str, to: SocketAddr, path: &str) -> Result<(), &'static str> {
+        let (method, body, within) =
+            (Method::GET, Bytes::new(), self.container.profile.dns_timeout);
+        let query = OutgoingRequest { method, to, host: dns, path, body, within };
+        match self.client.send(query).await.map(|answer| answer.status) {
+            Ok(StatusCode::OK) => Ok(()),
+            Ok(StatusCode::NOT_FOUND) => Err(NXDOMAIN),
+            Ok(StatusCode::SERVICE_UNAVAILABLE) => Err("SERVFAIL"),
+            _ => Err(NO_ANSWER),
+        }
+    }
+
+    /// Asks a real server for a service, whose `host` is relative to `svc.cluster.local`.
+    async fn ask_program(
+        &self,
+        pod: &RealPod,
+        to: SocketAddr,
+        (service, host): (&str, &str),
+    ) -> Result<(), &'static str> {
+        let Container { env, profile, routes, .. } = &*self.container;
+        let mut numbers = (0..PORTS).map(|_| self.ports.fetch_add(1, Ordering::Relaxed) % PORTS);
+        let port =
+            numbers.find_map(|n| env.bind_datagrams(FIRST_PORT + n).ok()).ok_or(NO_ANSWER)?;
+        let name = format!("{host}.svc.cluster.local");
+        let address = routes.as_ref().and_then(|it| it.cluster_ip(service));
+        let mut visit = Visit::begin(&pod.service, pod.container);
+        let answers = name_query::ask(&*port, to, (&name, address), profile.dns_lookups as u16);
+        let result =
+            tokio::time::timeout(profile.dns_timeout, answers).await.unwrap_or(Err(NO_ANSWER));
+        visit.set_ok(result.is_ok());
+        result
     }
 }

@@ -4,7 +4,7 @@
 //! table routes while kube-proxy is down, and goes stale. A pod connects to the chosen pod directly.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,10 +16,13 @@ use http::{Method, StatusCode};
 use mini_apiserver::rest_client::accessors::{items, text};
 use mini_apiserver::rest_client::informer::{Informer, Store};
 use mini_apiserver::rest_client::{Client as ApiClient, Identity};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::network_policy::{self, End};
+use super::occupants::{Occupant, Occupants, RealPod};
+use super::real_call::RealCall;
+use super::real_pods::RealPods;
 use crate::base::http::{
     Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, serve,
 };
@@ -45,8 +48,19 @@ pub type Ports = Option<BTreeSet<u64>>;
 /// The reason for which a call reaches no pod, and its detail.
 pub type Unrouted = (FailureReason, String);
 
+/// The port of a Service that a call names. Only a pod with a real program tells its ports apart.
+#[derive(Clone, Copy)]
+pub enum ServicePort {
+    Http(u16),
+    Dns,
+}
+
 /// What all workers know.
 pub struct Directory {
+    pub real: RealPods,
+    pub occupants: Occupants,
+    /// Whether the scenario has a real program.
+    has_programs: bool,
     /// The key of the Service of each service, and its port at the address of a node.
     services: BTreeMap<String, (String, u16)>,
     /// The ports of the last pod of each service at each address.
@@ -67,12 +81,17 @@ impl Directory {
         let names = scenario.services.iter().map(|service| &service.name);
         let mentions = |word| scenario.source.contains(word);
         let lists = OF_POLICIES.into_iter().filter(|_| mentions("NetworkPolicy"));
+        let (real, nodes) =
+            (RealPods::of(scenario), Vec::from_iter(topology.workers.iter().map(|it| it.host.ip)));
+        let has_services =
+            mentions("TrafficPolicy") && mentions("Local") || !real.called.is_empty();
         Arc::new(Directory {
-            lists: lists
-                .chain((mentions("TrafficPolicy") && mentions("Local")).then_some(SERVICES))
-                .collect(),
+            real,
+            occupants: Occupants::new(nodes.clone()),
+            has_programs: !scenario.manifests.images.is_empty(),
+            lists: lists.chain(has_services.then_some(SERVICES)).collect(),
             services: names.zip(port::HOST_NETWORK..).map(entry).collect(),
-            nodes: topology.workers.iter().map(|worker| worker.host.ip).collect(),
+            nodes,
             api: topology.api(),
             ports: Lock::default(),
         })
@@ -121,7 +140,84 @@ impl Routes {
 
     /// Notes the ports of a pod that starts.
     pub fn set_ports(&self, service: &str, ip: IpAddr, ports: Ports) {
+        self.add_occupant(service, ip, ports.clone());
         self.directory.ports.lock().insert((ip, service.to_owned()), ports);
+    }
+
+    /// Lets real programs reach a simulated pod at these ports.
+    pub fn add_occupant(&self, service: &str, ip: IpAddr, ports: Ports) {
+        if let Some(port) = self.port_at(service, ip).filter(|_| self.directory.has_programs) {
+            self.directory.occupants.add(ip, service, Occupant::Simulated(ports, port));
+        }
+    }
+
+    /// Returns the services with real programs, if the scenario has an `[[image]]`.
+    pub fn real(&self) -> Option<&RealPods> {
+        self.directory.has_programs.then_some(&self.directory.real)
+    }
+
+    /// Returns the pod that was picked for a service, if it runs a real program.
+    pub fn real_pod(&self, service: &str, ip: IpAddr) -> Option<RealPod> {
+        self.real().and_then(|_| self.directory.occupants.real_at(ip, Some(service)))
+    }
+
+    /// Returns the port at which a journey calls a service.
+    pub fn port_of(&self, journey: &str, service: &str) -> ServicePort {
+        ServicePort::Http(self.directory.real.port(journey, service))
+    }
+
+    /// Prepares the call of the pod that was picked for a service, if it runs a real program.
+    pub fn real_call<'c>(
+        &self,
+        (journey, service): (&str, &'c str),
+        to: SocketAddr,
+        within: Duration,
+    ) -> Option<RealCall<'c>> {
+        let pod = self.real_pod(service, to.ip())?;
+        Some(RealCall {
+            service,
+            pod,
+            to,
+            target: self.directory.real.target(journey, service),
+            within,
+        })
+    }
+
+    /// Returns the address of the Service of a service, if the worker knows one.
+    pub fn cluster_ip(&self, service: &str) -> Option<Ipv4Addr> {
+        text(&*self.service_object(service)?, "/spec/clusterIP").parse().ok()
+    }
+
+    fn service_object(&self, service: &str) -> Option<Arc<Value>> {
+        self.others.lock().get(SERVICES)?.get(&self.directory.services.get(service)?.0)
+    }
+
+    /// Whether the NetworkPolicies allow a connection of TCP.
+    pub fn allows(&self, from: IpAddr, to: SocketAddr) -> bool {
+        self.is_allowed(from, to.ip(), &[json!({ "port": to.port() })])
+    }
+
+    /// Returns the port of Endpoints for a port of the Service. Without that number, it is the first one with a usual
+    /// name of HTTP, or else the first one.
+    fn target_port<'v>(
+        &self,
+        service: &str,
+        wanted: ServicePort,
+        targets: &'v [Value],
+    ) -> Option<&'v Value> {
+        let (number, protocol) = match wanted {
+            ServicePort::Http(number) => (number, "TCP"),
+            ServicePort::Dns => (53, "UDP"),
+        };
+        let object = self.service_object(service);
+        let ports = object.as_ref().map_or(targets, |it| items(it, "/spec/ports")).iter();
+        let rank = |it: &&Value| {
+            let is_http =
+                ["http", "web"].contains(&text(it, "/name")) || it["appProtocol"] == "http";
+            (it["port"] != number, !is_http)
+        };
+        let port = ports.filter(|it| it["protocol"] == protocol).min_by_key(rank)?;
+        targets.iter().find(|it| text(it, "/name") == text(port, "/name"))
     }
 
     /// Draws a ready pod of a service, for the pod at `from` or else for a user.
@@ -131,6 +227,7 @@ impl Routes {
     pub fn pick(
         &self,
         service: &str,
+        port: ServicePort,
         from: Option<IpAddr>,
         rng: &mut Rng,
     ) -> Result<SocketAddr, Unrouted> {
@@ -161,28 +258,36 @@ impl Routes {
             let ip = text(address, "/ip").parse().ok()?;
             Some((SocketAddr::new(ip, self.port_at(service, ip)?), items(subset, "/ports")))
         });
-        let (to, targets) = chosen.ok_or_else(|| no_route("its Service has no ready pod"))?;
+        let (mut to, mut targets) =
+            chosen.ok_or_else(|| no_route("its Service has no ready pod"))?;
+        let is_real = self.real_pod(service, to.ip()).is_some();
+        if is_real {
+            let target = self.target_port(service, port, targets);
+            let target = target.ok_or_else(|| no_route("its Service has no port for the call"))?;
+            to.set_port(target["port"].as_u64().unwrap_or_default() as u16);
+            targets = std::slice::from_ref(target);
+        }
         if !self.is_allowed(from.unwrap_or(self.node.1), to.ip(), targets) {
             return Err((FailureReason::TimedOut, POLICY_DROPS.to_owned()));
         }
         let mut targets = targets.iter().filter_map(|it| it["port"].as_u64());
         let ports = self.directory.ports.lock();
         match (targets.clone().next(), ports.get(&(to.ip(), service.to_owned()))) {
-            (Some(first), Some(Some(open))) if !targets.any(|port| open.contains(&port)) => Err((
-                FailureReason::Refused,
-                format!("its pods do not listen on the targetPort {first}"),
-            )),
+            (Some(first), Some(Some(open)))
+                if !is_real && !targets.any(|port| open.contains(&port)) =>
+            {
+                Err((
+                    FailureReason::Refused,
+                    format!("its pods do not listen on the targetPort {first}"),
+                ))
+            }
             _ => Ok(to),
         }
     }
 
     /// Whether the Service of a service keeps a request on the node at which it arrives.
     fn is_local_only(&self, service: &str, is_external: bool) -> bool {
-        let object = self
-            .others
-            .lock()
-            .get(SERVICES)
-            .and_then(|all| all.get(&self.directory.services.get(service)?.0));
+        let object = self.service_object(service);
         let field = if is_external { "externalTrafficPolicy" } else { "internalTrafficPolicy" };
         object.is_some_and(|it| it["spec"][field] == "Local")
     }
@@ -320,7 +425,8 @@ impl NodePort {
         };
         let (pending, began, trace) =
             (self.metrics.begin(&journey.name), Instant::now(), Trace(&request.id));
-        let picked = self.routes.pick(&self.service, None, &mut self.rng.lock());
+        let port = self.routes.port_of(&journey.name, &self.service);
+        let picked = self.routes.pick(&self.service, port, None, &mut self.rng.lock());
         trace.calls(
             ("", &self.routes.node.0),
             &self.service,
@@ -336,11 +442,19 @@ impl NodePort {
         };
         // The client gives up first.
         let (host, path, within) = (&self.service, &incoming.path, 2 * self.workload.patience);
-        let outgoing =
-            OutgoingRequest { method: Method::POST, to, host, path, body: incoming.body, within };
-        let result = self.client.send(outgoing).await;
-        explain(trace, &result);
-        trace.called(began, &result);
+        let result = match self.routes.real_call((&journey.name, host), to, within) {
+            Some(call) => Box::pin(call.send(&self.client, async { Ok(()) }, &request)).await,
+            None => {
+                let (method, body) = (Method::POST, incoming.body);
+                let result = self
+                    .client
+                    .send(OutgoingRequest { method, to, host, path, body, within })
+                    .await;
+                explain(trace, &result);
+                trace.called(began, &result);
+                result
+            }
+        };
         let answer =
             result.unwrap_or_else(|why| Answer::text(StatusCode::BAD_GATEWAY, why.to_string()));
         pending.end(answer.status == StatusCode::OK && journey.is_in_time(began.elapsed()));

@@ -6,19 +6,19 @@ use std::sync::OnceLock;
 use apimachinery::manifest;
 use apimachinery::selector::Selector as Labels;
 use futures_util::future::try_join_all;
-use harness_containers::Selector;
-use harness_scenario::manifests::{Manifests, server_containers};
+use harness_scenario::manifests::Manifests;
 use harness_scenario::outcome::event_kind::DRAIN_BLOCKED;
 use harness_scenario::{Action, ObjectAction, Selection, describe_object};
 use mini_apiserver::common::controller::pod_status;
 use mini_apiserver::rest_client::Error;
-use mini_apiserver::rest_client::accessors::{self, items, text};
+use mini_apiserver::rest_client::accessors::{self, items};
 use serde_json::{Value, json};
 
 use super::ClusterStaff;
 use crate::base::retry::{RETRY_LIMIT, retry};
 use crate::base::wording::log_no_effect;
 use crate::cluster::cloud::pods_on;
+use crate::programs::idle_parts::has_server;
 
 pub(super) const STRATEGIC: &str = "application/strategic-merge-patch+json";
 
@@ -186,7 +186,7 @@ impl ClusterStaff {
     /// Applies objects on the server, and creates the namespaces that they need.
     pub(super) async fn apply_all(&self, objects: &[Value]) -> Result<Vec<Written>, String> {
         let (mut namespaces, mut written) = (BTreeSet::from([""]), Vec::new());
-        for object in objects.iter().filter(|object| self.has_server(object)) {
+        for object in objects.iter().filter(|object| has_server(self.manifests(), object)) {
             let name = accessors::namespace(object);
             if namespaces.insert(name) {
                 let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
@@ -197,30 +197,6 @@ impl ClusterStaff {
             written.extend(result.map_err(|why| format!("{}: {why}", describe_object(object)))?);
         }
         Ok(written)
-    }
-
-    /// Whether an object needs no server in the cluster, or that server has a program. A model would not answer.
-    fn has_server(&self, object: &Value) -> bool {
-        let manifests = self.manifests();
-        let services: Vec<&Value> = match text(object, "/kind") {
-            "APIService" => vec![&object["spec"]["service"]],
-            kind if kind.ends_with("WebhookConfiguration") => {
-                items(object, "/webhooks").iter().map(|it| &it["clientConfig"]["service"]).collect()
-            }
-            _ => return true,
-        };
-        let has_program = |workload: &Value| {
-            let mut images =
-                server_containers(&workload["spec"]["template"]).map(|it| text(it, "/image"));
-            images.any(|image| {
-                manifests.images.iter().any(|it| Selector(it.name.clone()).matches(image))
-            })
-        };
-        let is_served = |service: &Value| {
-            let is_near = |it: &&Value| it["metadata"]["namespace"] == service["namespace"];
-            manifests.objects.iter().filter(is_near).any(has_program)
-        };
-        services.into_iter().all(is_served)
     }
 
     /// Installs the manifests of the scenario, and waits until their pods are ready.

@@ -1,0 +1,89 @@
+//! Checks the keys `url` and `method` of journeys.
+
+use std::collections::BTreeMap;
+
+use toml::Spanned;
+
+use super::file::File;
+use crate::error::{Problem, not_among, problem};
+use crate::manifests::{JourneyRequest, Url};
+
+const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
+
+/// Returns the requests of the journeys that have one of these keys.
+pub(super) fn read(file: &File) -> Result<BTreeMap<String, JourneyRequest>, Problem> {
+    let mut all = BTreeMap::new();
+    for journey in &file.workload.journey {
+        let Some(key) = journey.url.as_ref().or(journey.method.as_ref()) else { continue };
+        if file.image.is_empty() {
+            let message = "`url` and `method` need an [[image]]: only a real program reads them";
+            return Err(problem(key.span(), message));
+        }
+        let method = |written: &Spanned<String>| {
+            let known = METHODS.into_iter().find(|it| it.eq_ignore_ascii_case(written.get_ref()));
+            known
+                .map(str::to_owned)
+                .ok_or_else(|| not_among(written.span(), "the method", written.get_ref(), METHODS))
+        };
+        let url = |it: &Spanned<String>| split(it.get_ref()).map_err(|why| problem(it.span(), why));
+        let request = JourneyRequest {
+            method: journey.method.as_ref().map(method).transpose()?,
+            url: journey.url.as_ref().map(url).transpose()?,
+        };
+        all.insert(journey.name.get_ref().clone(), request);
+    }
+    Ok(all)
+}
+
+fn split(url: &str) -> Result<Url, &'static str> {
+    const EXPECTED: &str = "expected a URL such as http://shop.example.com/cart";
+    let rest = match url.trim().split_once("://") {
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => rest,
+        Some((scheme, _)) if scheme.eq_ignore_ascii_case("https") => {
+            return Err("journeys send plain HTTP, so the URL has to begin with http://");
+        }
+        _ => return Err(EXPECTED),
+    };
+    // A client does not send the fragment.
+    let rest = rest.split('#').next().unwrap_or_default();
+    let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    let (name, port) = host.split_once(':').map_or((host, None), |(name, port)| (name, Some(port)));
+    if name.is_empty() || !name.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it)) {
+        return Err(EXPECTED);
+    } else if !path.chars().all(|it| it.is_ascii_graphic() && !"\"<>`".contains(it)) {
+        return Err("the path of the URL has a character that needs the form %XX");
+    }
+    let number = |port: &str| port.parse().ok().filter(|it| *it > 0);
+    Ok(Url {
+        host: host.to_owned(),
+        port: port.map(|it| number(it).ok_or("expected a port from 1 to 65535")).transpose()?,
+        path: format!("/{}", path.strip_prefix('/').unwrap_or(path)),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn url_is_split_or_refused_with_its_cause() {
+        for (url, host, port, path) in [
+            ("http://a.example", "a.example", None, "/"),
+            (" HTTP://a:81/b/c?d=e#f ", "a:81", Some(81), "/b/c?d=e"),
+            ("http://a?b", "a", None, "/?b"),
+        ] {
+            assert_eq!(split(url), Ok(Url { host: host.into(), port, path: path.into() }));
+        }
+        for (url, why) in [
+            ("a.example/b", "such as"),
+            ("http:///b", "such as"),
+            ("http://me@a", "such as"),
+            ("https://a", "plain HTTP"),
+            ("http://a:0", "a port"),
+            ("http://a/b c", "%XX"),
+            ("http://a/ü", "%XX"),
+        ] {
+            assert!(split(url).is_err_and(|it| it.contains(why)), "{url}");
+        }
+    }
+}
