@@ -79,6 +79,11 @@ pub(super) fn describe(page: &mut String, scenario: &Scenario) {
             let _ = writeln!(page, "      {dim}{line}{dim:#}");
         }
     }
+    if scenario.rare_event.is_some() && scenario.factors.iter().all(|it| it.name != "race") {
+        let _ = writeln!(page, "    {:22}chance | directed  {warn}[input]{warn:#}", "race");
+        let doc = "`directed` dictates the order of the calls in the race of the rare event; no analysis varies it";
+        wrap(doc, 92).iter().for_each(|line| _ = writeln!(page, "      {dim}{line}{dim:#}"));
+    }
     if !scenario.constraints.is_empty() {
         let _ = writeln!(page, "\n  {head}constraints{head:#} (levels that exclude each other)");
     }

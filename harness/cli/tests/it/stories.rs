@@ -207,3 +207,105 @@ fn new_follows_the_kustomization_keeps_braces_and_gives_workers_storage() {
         "{warnings}"
     );
 }
+
+#[test]
+fn tiny_delay_on_the_path_is_a_candidate_but_not_in_the_story() {
+    let path = "from = 'service web'\nto = 'service cart'";
+    let slow =
+        step("+5s", &format!("action = 'slow-link'\n{path}\namount = '2ms'\nduration = '40s'"));
+    let drop = step("+10s", &format!("action = 'drop-connections'\n{path}"));
+    let expected = [
+        "At 12:00:10 the connections between",
+        "ends after the last request on a dead connection times out",
+        "candidates 12:00:05: 2 ms more latency between the pods of web and the pods of cart for 40 s",
+    ];
+    let page = Shop::with("delay", &[CALLS, &slow, &drop].concat()).prints("run", &[], &expected);
+    assert!(!page.contains("there is 2 ms"), "{page}");
+}
+
+#[test]
+fn selector_that_runs_ahead_of_its_pods_ends_with_the_first_of_them() {
+    let patch = |at, object: &str, patch: &str| {
+        step(at, &format!("action = 'patch'\nobject = '{object}'\npatch = '{patch}'"))
+    };
+    let template = "spec: {template: {metadata: {labels: {team: a}}, \
+                    spec: {containers: [{name: cart, readinessProbe: {tcpSocket: {port: 80}, periodSeconds: 2}}]}}}";
+    let steps = [
+        patch("+10s", "deployment/cart", template),
+        patch("+11s", "service/cart", "spec: {selector: {team: a}}"),
+    ];
+    let services =
+        "service = [{ name = 'web', calls = ['cart'] }, { name = 'cart', start-time = '30s' }]\n";
+    let shop = Shop::with("selector", &format!("{services}{}", steps.concat()));
+    shop.prints("run", &[], &["the Service of cart selects a ready pod"]);
+}
+
+#[test]
+fn new_pod_of_a_stateful_set_is_no_restart() {
+    let delete = step("+10s", "action = 'delete'\nobject = 'pod/db-0'");
+    let kill = step("+50s", "action = 'kill'\non = 'service db'");
+    let shop = Shop::with("stateful", &format!("{delete}{kill}"));
+    let set = "{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {selector: {matchLabels: {app: db}}, \
+               template: {metadata: {labels: {app: db}}, spec: {nodeName: node-1, containers: [{name: db, image: db}]}}}}";
+    shop.write("shop.yaml", &format!("{}\n---\n{set}\n", super::shop::MANIFEST));
+    shop.prints("run", &[], &["db 0 0 – – 0 – 1 web"]);
+}
+
+#[test]
+fn report_of_a_failing_dns_has_its_row_and_the_arrow_to_its_kills() {
+    let services = "service = [{ name = 'web', calls = ['cart'] }, \
+                    { name = 'dns', role = 'dns', memory = '10Mi', memory-per-request = '100Mi' }]\n";
+    let patch = "spec: {template: {spec: {containers: [{name: dns, resources: {limits: {memory: 50Mi}}}]}}}";
+    let limit =
+        step("+10s", &format!("action = 'patch'\nobject = 'deployment/dns'\npatch = '{patch}'"));
+    let shop = Shop::with("dns", &format!("{services}{limit}"));
+    let dns = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: dns}, spec: {selector: {matchLabels: {app: dns}}, \
+               template: {metadata: {labels: {app: dns}}, spec: {containers: [{name: dns, image: dns}]}}}}\n---\n\
+               {apiVersion: v1, kind: Service, metadata: {name: dns}, spec: {selector: {app: dns}, ports: [{port: 80}]}}";
+    shop.write("shop.yaml", &format!("{}\n---\n{dns}\n", super::shop::MANIFEST));
+    let path = |name: &str| shop.folder.join(name).to_string_lossy().into_owned();
+    let page = report(&shop.file, &path("report.html"), &["--markdown", &path("report.md")]);
+    let nodes = graph(&page);
+    assert!(
+        nodes.iter().any(|it| it.contains("killed for memory") && it.ends_with("← 1")),
+        "{nodes:?}"
+    );
+    assert!(page.contains("<strong>dns</strong> <small>service</small>"), "{page}");
+    assert!(!page.contains(">mesh</text>"), "{page}");
+    let markdown = std::fs::read_to_string(path("report.md")).expect("a post-mortem");
+    assert!(!markdown.contains("No acknowledged"), "{markdown}");
+}
+
+#[test]
+fn failing_probe_is_blamed_on_a_slow_callee_only_if_the_program_has_started() {
+    let story = |start: &str, expected: &str| {
+        let services = format!(
+            "service = [{{ name = 'web', liveness-calls = ['cart'], start-time = '{start}' }}]\n"
+        );
+        let slow = step("+5s", "action = 'configure'\nservice = 'cart'\nset = { delay = '2s' }");
+        let page = Shop::with("slow-probe", &(services + &slow)).prints("run", &[], &[expected]);
+        assert!(!page.contains("that have stopped"), "{page}");
+        page
+    };
+    assert!(
+        story("4s", "delay = 2s to cart; at").contains("pods of web fail their liveness probe")
+    );
+    let page = story("20s", "web needs longer to start than its probe allows");
+    assert!(!page.contains("delay = 2s to cart; at"), "{page}");
+}
+
+#[test]
+fn list_shows_the_race_only_of_a_scenario_with_a_rare_event() {
+    prints(&["list", "monzo-2017"], &["race chance | directed"]);
+    assert!(!prints(&["list", "quiet-etcd"], &[]).contains("directed"));
+}
+
+#[test]
+fn chain_has_the_state_of_most_failures_and_not_the_gap_of_its_rollout() {
+    let patch = "spec: {strategy: {type: Recreate, rollingUpdate: null}}";
+    let recreate =
+        step("+2s", &format!("action = 'patch'\nobject = 'deployment/cart'\npatch = '{patch}'"));
+    let errors = step("+10s", "action = 'configure'\nservice = 'cart'\nset = { errors = '90%' }");
+    let shop = Shop::with("usual", &[CALLS, &recreate, &errors].concat());
+    shop.prints("run", &[], &["then cart answers with errors"]);
+}

@@ -64,6 +64,8 @@ const HARMS: &[Harm] = &[
     (Cluster::Api, &["action = 'disk-full', on = 'etcd-1', duration = '70s'"], "", &["the disk of etcd-1"]),
     (Cluster::Manifests, &["action = 'deploy', service = 'api', version = '2'"], "", &["while a new one starts", "before it serves"]),
     (Cluster::Manifests, &["action = 'drop-connections', from = 'service web', to = 'service api'"], "", &["lose all packets"]),
+    (Cluster::Mesh, &["action = 'restart-mesh', within = '5s'"], "", &["has no proxy"]),
+    (Cluster::Api, &["action = 'configure-control-plane', set = { cpu-per-request = '1s' }"], "action = 'configure-control-plane', set = { cpu-per-request = '300us' }", &["at the control plane"]),
 ];
 
 const HARMLESS: [&str; 9] = [

@@ -2,9 +2,8 @@
 
 use crate::runs::RunSummary;
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{EventKind, Link, OutagePeriod, StepOutcome, TimelineEntry};
-use harness_scenario::platform::Role;
-use harness_scenario::{Action, Calls, ChangeAction, Scenario};
+use harness_scenario::outcome::{Link, OutagePeriod, StepOutcome, TimelineEntry};
+use harness_scenario::{Calls, Scenario};
 
 /// Whether an entry is about something that the journeys of an outage need, or about no single service.
 pub fn concerns(
@@ -24,54 +23,6 @@ pub fn concerns(
         },
     };
     outage.journeys.iter().any(|journey| calls.can_reach(&services, &journey.name))
-}
-
-/// Whether an entry can lead to a later one: by their kinds, and by their services or resources. The report draws
-/// such arrows, and the story does not use them.
-pub fn can_lead_to(
-    scenario: &Scenario,
-    calls: &Calls,
-    steps: &[StepOutcome],
-    from: &TimelineEntry,
-    to: &TimelineEntry,
-) -> bool {
-    if !EventKind::find(&from.kind).is_some_and(|kind| kind.causes.contains(&to.kind.as_str())) {
-        return false;
-    }
-    let has_role =
-        |role| from.service().is_some_and(|it| scenario.platform.profile(it).role == role);
-    match from.announced_step(scenario, steps) {
-        Some((Action::Deploy { service, .. }, _)) => to.service() == Some(service),
-        // A proxy fails on a service without pods.
-        Some((Action::Scale { replicas, .. }, _)) => *replicas == 0,
-        // The effects of other steps are failures of machines and of the control plane.
-        Some((
-            Action::Object(_)
-            | Action::Rollback { .. }
-            | Action::Change(ChangeAction::Surge { .. }),
-            _,
-        )) => false,
-        Some((action @ Action::Fault(_), _)) if !calls.services_of_action(action).is_empty() => {
-            false
-        }
-        // A fault without a duration, such as a lost connection, ends at once and has effects later.
-        Some((Action::Fault(_), step)) => {
-            step.ended.is_none_or(|end| to.at <= end || end - from.at < 1.0)
-        }
-        _ if from.kind == kinds::QUOTA_LOST => {
-            from.field("client").is_some_and(|resource| to.needs_resource(resource))
-        }
-        _ if to.kind == kinds::POD_PULL_FAILED => from.service() == to.service(),
-        _ if to.kind == kinds::DNS_FAILED => has_role(Role::Dns),
-        _ if to.kind == kinds::WEBHOOK_FAILED => has_role(Role::Webhook),
-        _ if [kinds::POD_UNHEALTHY, kinds::POD_OVERLOADED, kinds::POD_OUT_OF_MEMORY]
-            .contains(&&*to.kind) =>
-        {
-            let services = calls.service_of_event(from).zip(calls.service_of_event(to));
-            services.is_none_or(|(one, other)| calls.are_related(one, other))
-        }
-        _ => true,
-    }
 }
 
 /// Returns the events that report the states behind the failed requests of an outage, in order of time.

@@ -26,9 +26,9 @@ use harness_scenario::outcome::{
 use harness_scenario::{Calls, Outcome, Request, Scenario, describe_duration};
 
 #[doc(hidden)]
-pub use chain::{can_lead_to, concerns, trace_back};
+pub use chain::{concerns, trace_back};
 #[doc(hidden)]
-pub use words::{clause, latency, phrase, thousands};
+pub use words::{clause, fault_duration, latency, phrase, thousands};
 
 /// The number of events during an outage that a story names.
 const EVENTS_MAX: usize = 4;
@@ -299,6 +299,9 @@ impl<'a> Part<'a> {
                 thousands(first.requests),
                 describe(first)
             ),
+            None if self.outage.failed == 1 => {
+                format!("; it {}", describe(main).replacen("were ", "was ", 1))
+            }
             None if main.requests == self.outage.failed => format!("; they {}", describe(main)),
             None => format!("; {count} of them {}", describe(main)),
         }

@@ -82,14 +82,19 @@ pub(super) fn link(scenario: &Scenario, run: &RunSummary, link: &Link) -> String
     if entry.kind == "step.slow-link" {
         text.insert_str(0, "there is ");
     }
-    if let Some((Action::Fault(fault), _)) = entry.announced_step(scenario, &run.steps)
+    text + &fault_duration(scenario, &run.steps, entry)
+}
+
+/// Returns ` for 30 s` if an entry announces a fault with a duration that its text lacks, and otherwise nothing.
+pub fn fault_duration(scenario: &Scenario, steps: &[StepOutcome], entry: &TimelineEntry) -> String {
+    if let Some((Action::Fault(fault), _)) = entry.announced_step(scenario, steps)
         && !matches!(fault, FaultAction::Pause(..))
         && let Some((_, duration)) =
             fault.clone().durations_mut().into_iter().find(|it| it.0 == "duration")
     {
-        text += &format!(" for {}", describe_duration(duration.as_secs_f64()));
+        return format!(" for {}", describe_duration(duration.as_secs_f64()));
     }
-    text
+    String::new()
 }
 
 /// Says how often the entry `n` recurs: as the action of a rule, or as the first of a series.
@@ -145,6 +150,7 @@ pub(super) fn tell(
     counts_events: bool,
 ) -> String {
     let (mut clauses, mut before) = (Vec::new(), String::new());
+    let (calendar, mut day) = (&scenario.calendar, scenario.calendar.day(0.0));
     for one in links {
         let mut what = link(scenario, run, one);
         if let Some(n) = one.entry.filter(|n| one.text.is_empty() && *n < run.timeline.len()) {
@@ -158,8 +164,14 @@ pub(super) fn tell(
             true => "in the warm-up".to_owned(),
             false => format!("at {}", scenario.calendar.time_and_day(one.at)),
         };
+        // After an event of another day, a time alone would be read as one of that day.
+        let is_back = !is_early
+            && std::mem::replace(&mut day, calendar.day(one.at)) != day
+            && day == calendar.day(0.0);
         clauses.push(if time == before {
             format!("then {what}")
+        } else if is_back {
+            format!("{time} on {day} {what}")
         } else {
             format!("{time} {what}")
         });

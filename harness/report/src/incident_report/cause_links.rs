@@ -48,8 +48,8 @@ struct Links<'a> {
     report: &'a Report<'a>,
     calls: Calls,
     run: RunSummary,
-    /// The pairs of entries that can lead to each other.
-    possible: Vec<(usize, usize)>,
+    /// The pairs of entries of which the first has led to the second.
+    recorded: Vec<(usize, usize)>,
     /// The entries of the causal chain that are steps, and those that are events.
     steps: Vec<usize>,
     events: Vec<usize>,
@@ -97,7 +97,7 @@ fn leads(arrows: &Arrows, from: &Source, to: &Source) -> bool {
 impl<'a> Links<'a> {
     fn of(report: &'a Report<'a>) -> Self {
         let Report { scenario, outcome, .. } = report;
-        let possible =
+        let recorded =
             timeline_arrows::causal_links(report).into_iter().filter(|it| !it.is_evidence);
         // That a client of the API fails too is a side effect, unless it serves requests.
         let is_aside = |n: &usize| {
@@ -111,7 +111,7 @@ impl<'a> Links<'a> {
             report,
             calls: Calls::of(scenario, &outcome.settings),
             run: summarize(scenario, outcome),
-            possible: possible.map(|link| (link.from, link.to)).collect(),
+            recorded: recorded.map(|link| (link.from, link.to)).collect(),
             steps,
             events,
         }
@@ -187,16 +187,6 @@ impl<'a> Links<'a> {
         outages.sort_by_key(|outage| outage.start);
         let end = |outage: &OutagePeriod| {
             let mut all = BTreeSet::from_iter(likely_chain(scenario, calls, run, outage));
-            if trace_back(outage).is_empty() {
-                let is_linked =
-                    |n: &usize| self.possible.iter().any(|(from, to)| from == n || to == n);
-                all.extend(
-                    self.events
-                        .iter()
-                        .copied()
-                        .filter(|n| is_linked(n) && self.precedes(*n, outage)),
-                );
-            }
             if run.outages.is_empty() {
                 let is_other =
                     |n: &usize| run.timeline[*n].step.is_none_or(|it| !repairs.contains(&it));
@@ -211,7 +201,7 @@ impl<'a> Links<'a> {
         let mut nodes = BTreeSet::from_iter(ends.iter().flat_map(|(_, all)| all.iter().cloned()));
         let mut arrows = Arrows::new();
         // They are in the order of their ends, so each chain is followed back to its start.
-        for (from, to) in self.possible.iter().rev() {
+        for (from, to) in self.recorded.iter().rev() {
             if nodes.contains(&Source::Entry(*to)) {
                 nodes.insert(Source::Entry(*from));
                 arrows.insert((Source::Entry(*from), Source::Entry(*to)));
@@ -259,12 +249,12 @@ impl<'a> Links<'a> {
             ends.push((end, self.sources(found, |it| names.contains(&&it.factor), &[])));
         }
         nodes.extend(ends.iter().flat_map(|(_, all)| all.iter().cloned()));
-        let possible =
-            self.possible.iter().map(|(from, to)| (Source::Entry(*from), Source::Entry(*to)));
+        let recorded =
+            self.recorded.iter().map(|(from, to)| (Source::Entry(*from), Source::Entry(*to)));
         let effects = found.changes().flat_map(|change| self.effects(found, change, &nodes));
         let is_drawn =
             |(from, to): &(Source, Source)| from < to && nodes.contains(from) && nodes.contains(to);
-        let arrows = possible.chain(effects).filter(is_drawn).collect();
+        let arrows = recorded.chain(effects).filter(is_drawn).collect();
         (ends, arrows)
     }
 

@@ -1,7 +1,7 @@
 //! The availability of each journey and service per minute, with the alerts.
 //!
-//! The row of a service counts the requests of all journeys that need it. A bar at the bottom means
-//! that an alert was firing. Hatching means that the objective was missed without an alert: users
+//! The row of a service counts the requests that failed in it or on the way to it. A bar at the bottom
+//! means that an alert was firing. Hatching means that the objective was missed without an alert: users
 //! saw a failure that monitoring did not see ("differential observability", Huang et al., "Gray
 //! failure", HotOS 2017).
 
@@ -14,10 +14,13 @@ use super::axis::{Axis, Tick, round};
 use super::impact::{self, Impact};
 use super::{DRAWING_WIDTH, Report};
 use crate::terminal::duration;
-use harness_scenario::Calls;
 use harness_scenario::outcome::buckets::{Bucket, WIDTH as BUCKET};
 use harness_scenario::outcome::event_kind::{ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED};
-use harness_scenario::outcome::{Event, JourneyOutcome, pod_service};
+use harness_scenario::outcome::{
+    Event, FailurePlace, FailureReason, FailureSeries, JourneyOutcome, pod_service,
+};
+use harness_scenario::platform::Role;
+use harness_scenario::{Calls, Outcome};
 
 const LEFT: f64 = 130.0;
 const ROW: f64 = 26.0;
@@ -125,7 +128,7 @@ pub fn health(report: &Report) -> Health {
     let alerts = Alerts::of(events, to);
     let monitored = impact::is_monitored(scenario);
     let journeys = journeys(report, from);
-    let services = services(report, &journeys);
+    let services = services(report, &journeys, from);
     let begin = TOP + ROW * journeys.len() as f64;
     let gap = if services.is_empty() { 0.0 } else { GAP };
     let strips: Vec<Strip> = journeys
@@ -178,36 +181,62 @@ fn journeys<'a>(report: &Report<'a>, from: f64) -> Vec<Line<'a>> {
     report.outcome.journeys.iter().map(line).collect()
 }
 
-/// Returns the services that journeys need, in the order of their calls. The objective of a
+/// Returns the services that journeys need, in the order of their calls, and then those of DNS. The objective of a
 /// service is the lowest of its journeys.
-fn services<'a>(report: &Report<'a>, journeys: &[Line<'a>]) -> Vec<Line<'a>> {
+fn services<'a>(report: &Report<'a>, journeys: &[Line<'a>], from: f64) -> Vec<Line<'a>> {
     let scenario = report.scenario;
     let calls = Calls::of(scenario, &report.outcome.settings);
     let needed = |journey: &str| calls.hops(journey).iter().filter(|hop| !hop.is_optional);
+    let is_dns = |name: &str| scenario.platform.profile(name).role == Role::Dns;
+    let called = scenario.workload.journeys.iter().flat_map(|journey| needed(&journey.name));
+    let known = || scenario.services.iter().map(|service| service.name.as_str());
+    let called = called.filter_map(|hop| known().find(|name| *name == hop.to));
     let mut names: Vec<&str> = Vec::new();
-    for hop in scenario.workload.journeys.iter().flat_map(|journey| needed(&journey.name)) {
-        let known = scenario.services.iter().find(|service| service.name == hop.to);
-        names.extend(known.map(|it| it.name.as_str()).filter(|name| !names.contains(name)));
+    for name in called.chain(known().filter(|name| is_dns(name))) {
+        names.extend((!names.contains(&name)).then_some(name));
     }
     let service = |name: &'a str| {
-        let needs = |line: &&Line| needed(line.name).any(|hop| hop.to == name);
-        let mut sums: BTreeMap<i64, Bucket> = BTreeMap::new();
-        for bucket in journeys.iter().filter(needs).flat_map(|line| &line.buckets) {
-            let sum = sums.entry(bucket.start).or_default();
-            sum.start = bucket.start;
-            sum.requests += bucket.requests;
-            sum.ok += bucket.ok;
-        }
+        let needs = |line: &&Line| {
+            !line.buckets.is_empty() && needed(line.name).any(|hop| hop.to == name || is_dns(name))
+        };
+        let mut buckets = requests(report.outcome, name, is_dns(name));
+        buckets.retain(|bucket| bucket.start as f64 >= from);
         Line {
             name,
             doc: "",
             objective: journeys.iter().filter(needs).map(|l| l.objective).fold(1.0, f64::min),
-            buckets: sums.into_values().collect(),
+            buckets,
             journeys: journeys.iter().filter(needs).map(|line| line.name).collect(),
             service: true,
         }
     };
-    names.into_iter().map(service).filter(|line| !line.buckets.is_empty()).collect()
+    names.into_iter().map(service).filter(|line| !line.journeys.is_empty()).collect()
+}
+
+/// Returns the requests that were meant for a service. One that fails in a later service is a success of this one.
+fn requests(outcome: &Outcome, service: &str, is_dns: bool) -> Vec<Bucket> {
+    let mut all: BTreeMap<i64, Bucket> = BTreeMap::new();
+    for own in outcome.services.iter().filter(|it| it.name == service).flat_map(|it| &it.buckets) {
+        // DNS calls no other service, so each failure is its own.
+        let ok = own.requests - if is_dns { own.failed } else { 0 };
+        all.insert(own.start, Bucket { start: own.start, requests: own.requests, ok });
+    }
+    for FailureSeries { failure, buckets, .. } in &outcome.failures {
+        let is_look_up = failure.reason == FailureReason::NoName;
+        let has_arrived = failure.place == FailurePlace::Service && !is_look_up;
+        let is_own = match is_look_up {
+            true => is_dns && !failure.detail.ends_with("NXDOMAIN"),
+            false => failure.service == service,
+        };
+        for (start, count) in buckets.iter().filter(|_| is_own) {
+            let sum = all.entry(*start).or_insert(Bucket { start: *start, ..Bucket::default() });
+            match has_arrived {
+                true => sum.ok = sum.ok.saturating_sub(*count),
+                false => sum.requests += count,
+            }
+        }
+    }
+    all.into_values().filter(|bucket| bucket.requests > 0).collect()
 }
 
 fn rows(report: &Report, impact: &Impact) -> Vec<Row> {

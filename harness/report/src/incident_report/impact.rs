@@ -223,15 +223,17 @@ fn journey_impact(
     }
 }
 
-/// Returns the failed share in the worst hour, or in the whole time if it is shorter.
+/// Returns the failed share in the worst hour. No request fails in the part of an hour that the run does not cover.
 fn worst_hour(buckets: &[Bucket]) -> f64 {
     let end = buckets.last().map_or(0, |last| last.start + WIDTH);
     let begins_act = |n: usize| n == 0 || buckets[n].start - buckets[n - 1].start > HOUR;
     let whole = |n: &usize| begins_act(*n) || buckets[*n].start + HOUR <= end;
     let share = |n: usize| {
         let until = buckets[n].start + HOUR;
-        let hour = Bucket::sum(buckets[n..].iter().take_while(|bucket| bucket.start < until));
-        hour.failed() as f64 / hour.requests.max(1) as f64
+        let inside = &buckets[n..buckets.partition_point(|bucket| bucket.start < until)];
+        let covered = inside.last().map_or(0, |last| last.start + WIDTH - buckets[n].start);
+        let hour = Bucket::sum(inside);
+        hour.failed() as f64 / hour.requests.max(1) as f64 * covered as f64 / HOUR as f64
     };
     (0..buckets.len()).filter(whole).map(share).fold(0.0, f64::max)
 }

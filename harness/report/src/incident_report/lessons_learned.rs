@@ -43,8 +43,23 @@ fn went_well(report: &Report, impact: &Impact) -> Vec<String> {
         let payments = thousands(payments);
         lessons.push(format!("Stand-in accepted {payments} payments, which were booked later."));
     }
-    if impact.data_errors == Some(0) && report.outcome.violations.is_empty() {
-        lessons.push("No acknowledged write or payment was lost or repeated.".to_owned());
+    let scenario = report.scenario;
+    let has_writes = !scenario.clients.is_empty()
+        || report
+            .outcome
+            .real_programs
+            .as_ref()
+            .is_some_and(|it| !it.history.operations.is_empty() && it.unchecked.is_none());
+    let checked = match (has_writes, scenario.has_database()) {
+        (true, true) => Some("write or payment"),
+        (true, false) => Some("write"),
+        (false, true) => Some("payment"),
+        (false, false) => None,
+    };
+    if let Some(what) =
+        checked.filter(|_| impact.data_errors == Some(0) && report.outcome.violations.is_empty())
+    {
+        lessons.push(format!("No acknowledged {what} was lost or repeated."));
     }
     lessons
 }

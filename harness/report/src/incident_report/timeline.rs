@@ -176,7 +176,8 @@ pub fn timeline(report: &Report) -> Timeline {
         }
         if !rows.is_empty() {
             let height = ROW * (rows.len() as f64 + 0.5);
-            lanes.push(Lane { name, y, height });
+            let has_only_services = *lane == event_kind::Lane::Mesh && !scenario.has_mesh();
+            lanes.push(Lane { name: if has_only_services { "services" } else { name }, y, height });
             y += height;
         }
     }

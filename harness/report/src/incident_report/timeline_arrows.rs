@@ -1,17 +1,15 @@
 //! The arrows between timeline entries.
 //!
-//! An arrow joins two links of the causal chain if the table of event kinds says that the earlier
-//! kind causes the later one, and if both are about the same service or resource. Other arrows lead
-//! from the evidence of a symptom to the step that an operator took. No arrow leaves a step that the
-//! explanation of the run has found to be no cause.
+//! An arrow joins two entries if the recorded states lead from one to the other, as in the story. Other arrows lead
+//! from the evidence of a symptom to the step that an operator took. No arrow leaves a step that the explanation of the
+//! run has found to be no cause.
 
 use std::collections::BTreeMap;
 
 use super::{Report, cause_text};
 use harness_explore::counterfactual::removal::planned;
-use harness_explore::story::can_lead_to;
 use harness_scenario::outcome::{EventKind, StepOutcome, TimelineEntry};
-use harness_scenario::{Calls, Outcome, Symptom};
+use harness_scenario::{Outcome, Symptom};
 
 /// An arrow between two timeline entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +27,7 @@ pub struct CausalLink {
 /// Returns the arrows of a run, ordered by the later entry.
 pub fn causal_links(report: &Report) -> Vec<CausalLink> {
     let outcome = report.outcome;
-    let (chain, calls) = (chain_entries(outcome), Calls::of(report.scenario, &outcome.settings));
+    let chain = chain_entries(outcome);
     let mut links: Vec<CausalLink> = Vec::new();
     let mut add = |from: usize, to: usize, is_evidence: bool| {
         let necessary = is_necessary(report, &outcome.timeline[to]);
@@ -37,9 +35,12 @@ pub fn causal_links(report: &Report) -> Vec<CausalLink> {
             links.push(CausalLink { from, to, is_evidence, necessary });
         }
     };
-    for (n, to) in chain.iter().enumerate() {
-        for from in chain[..n].iter().filter(|from| causes(report, &calls, **from, *to)) {
-            add(*from, *to, false);
+    let recorded =
+        outcome.accounts.iter().flat_map(|it| &it.chains).flat_map(|it| it.entry_arrows());
+    for (from, to) in recorded.filter(|(_, to)| *to < outcome.timeline.len()) {
+        let step = outcome.timeline[from].announced_step(report.scenario, &outcome.steps);
+        if !step.is_some_and(|(_, step)| is_ruled_out(report, step)) {
+            add(from, to, false);
         }
     }
     for (n, step) in outcome.steps.iter().enumerate() {
@@ -80,15 +81,6 @@ pub fn announcement(outcome: &Outcome, n: usize) -> Option<usize> {
         entry.step == Some(n) && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
     outcome.timeline.iter().position(is_announcement)
-}
-
-/// Returns whether one link of the causal chain leads to a later one.
-fn causes(report: &Report, calls: &Calls, from: usize, to: usize) -> bool {
-    let Report { scenario, outcome, .. } = report;
-    let (from, to) = (&outcome.timeline[from], &outcome.timeline[to]);
-    let step = from.announced_step(scenario, &outcome.steps);
-    can_lead_to(scenario, calls, &outcome.steps, from, to)
-        && !step.is_some_and(|(_, step)| is_ruled_out(report, step))
 }
 
 /// Returns the entries that show the evidence of a step: a link of the causal chain if there is

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use super::text::{Paint, duration, heading, paint, paragraph};
 use harness_explore::counterfactual::removal::planned;
+use harness_explore::story::fault_duration;
 use harness_scenario::Calendar;
 use harness_scenario::outcome::event_kind::{ETCD_LEADER, Lane};
 use harness_scenario::outcome::{ActSpan, EventKind, TimelineEntry};
@@ -28,7 +29,12 @@ pub(super) fn timeline(scenario: &Scenario, outcome: &Outcome, folds: bool) -> S
         let is_in_act = |entry: &&TimelineEntry| {
             outcome.acts.iter().rev().find(|a| a.start <= entry.at) == Some(act)
         };
-        let entries: Vec<&TimelineEntry> = outcome.timeline.iter().filter(is_in_act).collect();
+        let with_duration = |entry: &TimelineEntry| TimelineEntry {
+            text: entry.text.clone() + &fault_duration(scenario, &outcome.steps, entry),
+            ..entry.clone()
+        };
+        let entries = Vec::from_iter(outcome.timeline.iter().filter(is_in_act).map(with_duration));
+        let entries = Vec::from_iter(&entries);
         if folds {
             let is_rule = |n: usize| {
                 let step = outcome.steps.get(n).and_then(|step| planned(scenario, step));

@@ -7,7 +7,7 @@ use anstyle::Style;
 use super::text::{Paint, heading, paint, paragraph, thousands};
 use crate::figures;
 use harness_explore::counterfactual::removal::{is_repair, planned};
-use harness_explore::story::{clause, ending_steps, phrase, summarize};
+use harness_explore::story::{clause, ending_steps, fault_duration, phrase, summarize};
 use harness_scenario::lists::shorten;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{Downtime, Severity, StepResult, TimelineEntry};
@@ -190,12 +190,21 @@ fn describe_links(scenario: &Scenario, outcome: &Outcome, links: &[&TimelineEntr
     let describe = |links: &[&TimelineEntry]| {
         let describe = |(n, link): (usize, &&TimelineEntry)| {
             let text = if n == 0 { clause(link) } else { phrase(link) };
-            text + describe_result(scenario, outcome, link)
+            text + &fault_duration(scenario, &outcome.steps, link)
+                + describe_result(scenario, outcome, link)
         };
         let texts: Vec<String> = links.iter().enumerate().map(describe).collect();
-        format!("{}: {}", scenario.calendar.time_and_day(links[0].at), texts.join(", "))
+        let at = scenario.calendar.time_and_day(onset_of(outcome, links[0]));
+        format!("{at}: {}", texts.join(", "))
     };
     links.chunk_by(is_same).map(describe).collect()
+}
+
+/// Returns when a failure began, which can be up to a minute before a program reports it.
+fn onset_of(outcome: &Outcome, sign: &TimelineEntry) -> f64 {
+    let links = outcome.accounts.iter().flat_map(|it| &it.chains).flat_map(|it| &it.links);
+    let is_own = |n: usize| outcome.timeline.get(n).is_some_and(|it| it.is_same_event(sign));
+    links.filter(|it| it.entry.is_some_and(is_own)).map(|it| it.at).fold(sign.at, f64::min)
 }
 
 /// Returns a remark on the step of a link. The result of a rule is not that of its first action.

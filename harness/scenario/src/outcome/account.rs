@@ -1,5 +1,7 @@
 //! What the recorded states of a run say about the failed requests of an outage.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 /// The states that made the requests of an outage fail, the steps behind them, and their end.
@@ -21,12 +23,14 @@ pub struct Account {
     pub single_pod: Option<String>,
 }
 
-/// Steps and states, of which each has led to a later one, in order of time.
+/// Steps and states, that have led to failed requests, in order of time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Chain {
     /// The steps and the states.
     pub links: Vec<Link>,
+    /// The pairs of a cause and its effect, as indexes of `links`. A link without an effect leads to the failed requests.
+    pub arrows: Vec<(usize, usize)>,
     /// The share of the failed requests that it explains, estimated from a sample.
     pub share: f64,
     /// Whether one of its steps is only the last change of something that several steps can affect, such as a load.
@@ -50,6 +54,30 @@ pub struct Link {
     /// The step that acts or ends: an index of the steps of the outcome.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub step: Option<usize>,
+}
+
+impl Chain {
+    /// Returns the pairs of entries of the timeline of which the first has led to the second, directly or through states
+    /// that have no entry.
+    pub fn entry_arrows(&self) -> Vec<(usize, usize)> {
+        let entry = |n: usize| self.links.get(n)?.entry;
+        let mut all = Vec::new();
+        for (start, from) in (0..self.links.len()).filter_map(|n| Some((n, entry(n)?))) {
+            let (mut seen, mut open) = (BTreeSet::new(), vec![start]);
+            while let Some(cause) = open.pop() {
+                for (_, effect) in
+                    self.arrows.iter().filter(|it| it.0 == cause && seen.insert(it.1))
+                {
+                    match entry(*effect) {
+                        // An entry can stand for a series that began before this cause.
+                        Some(to) => all.extend((from < to).then_some((from, to))),
+                        None => open.push(*effect),
+                    }
+                }
+            }
+        }
+        all
+    }
 }
 
 impl Link {

@@ -15,7 +15,7 @@ pub struct EventKind {
     pub lane: Lane,
     /// The sign with which reports draw it.
     pub tone: Tone,
-    /// The kinds of events that it can cause, if both are links of the causal chain.
+    /// Always empty: a run records which event has led to which.
     pub causes: &'static [&'static str],
     /// The symptom that operators recognize by it.
     pub symptom: Option<Symptom>,
@@ -81,10 +81,6 @@ impl EventKind {
         }
     }
 
-    const fn causes(self, causes: &'static [&'static str]) -> Self {
-        EventKind { causes, ..self }
-    }
-
     const fn shows(self, symptom: Symptom) -> Self {
         EventKind { symptom: Some(symptom), ..self }
     }
@@ -128,10 +124,8 @@ event_kinds! {
     APISERVER_STARTED        "apiserver.started"           Always     ControlPlane Neutral;
     APISERVER_TIMEOUT        "apiserver.timeout"           HalfHourly ControlPlane Bad;
     APISERVER_TOO_MANY       "apiserver.too-many-requests" HalfHourly ControlPlane Neutral;
-    CLIENT_ABANDONS_ENDPOINT "etcd-client.endpoint.abandoned" HalfHourly ControlPlane Bad
-        .causes(&[CLIENT_WITHOUT_ENDPOINTS]).lasting();
-    CLIENT_WITHOUT_ENDPOINTS "etcd-client.endpoints.exhausted" Always ControlPlane Bad
-        .causes(&[ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED]).link().lasting();
+    CLIENT_ABANDONS_ENDPOINT "etcd-client.endpoint.abandoned" HalfHourly ControlPlane Bad .lasting();
+    CLIENT_WITHOUT_ENDPOINTS "etcd-client.endpoints.exhausted" Always ControlPlane Bad .link().lasting();
     COMMAND_UNDONE           "command.undone"              Always     Faults       Neutral;
     DISK_WRITES_LOST         "disk.writes-lost"            Always     Faults       Neutral;
     ENDPOINTS_GIVEN_UP       "endpoints.given-up"          HalfHourly ControlPlane Bad .lasting();
@@ -140,8 +134,7 @@ event_kinds! {
     ETCD_GROWN               "etcd.grown"                  Always     Operators    Neutral;
     ETCD_LEADER              "etcd.leader"                 Always     Etcd         Neutral;
     ETCD_MEMBER_ADDED        "etcd.member.added"           Always     Etcd         Neutral;
-    ETCD_READY               "etcd.ready"                  Always     Etcd         Good
-        .causes(&[QUOTA_LOST]);
+    ETCD_READY               "etcd.ready"                  Always     Etcd         Good;
     ETCD_UPGRADED            "etcd.upgraded"               Always     Operators    Neutral;
     JOURNEY_FAILS            "journey.fails"               Always     Clients      Neutral;
     JOURNEY_WELL             "journey.well"                Always     Clients      Neutral;
@@ -155,15 +148,13 @@ event_kinds! {
     NAMER_FROZEN             "mesh.namer.frozen"           Always     Mesh         Bad
         .shows(Symptom::MeshStale).lasting();
     NODE_EVICTED             "node.evicted"                Always     Nodes        Bad .lasting();
-    NODE_LOST                "node.lost"                   Always     Nodes        Bad
-        .causes(&[NODE_EVICTED]).shows(Symptom::NodesLost);
+    NODE_LOST                "node.lost"                   Always     Nodes        Bad .shows(Symptom::NodesLost);
     NODE_READY               "node.ready"                  Always     Nodes        Good;
     POD_MOUNT_FAILED         "pod.mount-failed"            HalfHourly Nodes        Bad
         .shows(Symptom::PodsNotStarting).link();
     POD_STARTED              "pod.started"                 Always     Nodes        Good;
     PROCESS_CRASHED          "process.crashed"             Always     Other        Bad .lasting();
-    QUOTA_LOST               "etcd-client.quota.lost"      Always     ControlPlane Bad
-        .causes(&[ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED]).lasting();
+    QUOTA_LOST               "etcd-client.quota.lost"      Always     ControlPlane Bad .lasting();
     QUOTA_RECOVERED          "etcd-client.quota.recovered" Always     ControlPlane Good;
     RACE_DIRECTED            "etcd-client.race.directed"   Always     ControlPlane Action;
     RECONCILED               "reconciled"                  Always     StandIn      Good;
@@ -171,30 +162,20 @@ event_kinds! {
     SERVICE_DELETED          "service.deleted"             Always     Operators    Neutral;
     STANDIN_OFF              "standin.off"                 Always     StandIn      Good;
     STANDIN_ON               "standin.on"                  Always     StandIn      Bad;
-    APISERVER_FAILED         "apiserver.failed"            Series     ControlPlane Bad
-        .causes(&[API_REQUEST_FAILED, API_FORGOTTEN, NODE_RECREATED]).link();
-    APISERVER_OVERLOADED     "apiserver.overloaded"        Series     ControlPlane Bad
-        .causes(&[API_REQUEST_FAILED, API_FORGOTTEN, NODE_RECREATED]).link();
+    APISERVER_FAILED         "apiserver.failed"            Series     ControlPlane Bad .link();
+    APISERVER_OVERLOADED     "apiserver.overloaded"        Series     ControlPlane Bad .link();
     API_REQUEST_FAILED       "api.request-failed"          Series     Clients      Bad .link();
-    API_FORGOTTEN            "service.api-lost"            Series     Nodes        Bad
-        .causes(&[DNS_FAILED, WEBHOOK_FAILED]).link();
-    CALL_RETRIED             "service.retries"             Series     Mesh         Bad
-        .causes(&[POD_OUT_OF_MEMORY, POD_OVERLOADED]).link();
+    API_FORGOTTEN            "service.api-lost"            Series     Nodes        Bad .link();
+    CALL_RETRIED             "service.retries"             Series     Mesh         Bad .link();
     DNS_FAILED               "dns.failed"                  Series     Mesh         Bad .link();
     MACHINE_UPGRADED         "machine.upgraded"            Always     Operators    Neutral;
     NODE_ADDED               "node.added"                  Always     Nodes        Good;
-    NODE_RECREATED           "node.recreated"              Always     Nodes        Bad
-        .causes(&[POD_PENDING]).link();
-    POD_OUT_OF_MEMORY        "pod.out-of-memory"           Series     Nodes        Bad
-        .causes(&[DNS_FAILED, WEBHOOK_FAILED, POD_PULL_FAILED]).link();
-    POD_OVERLOADED           "pod.overloaded"              Series     Nodes        Bad
-        .causes(&[DNS_FAILED, WEBHOOK_FAILED, POD_UNHEALTHY]).link();
-    POD_PENDING              "pod.pending"                 Series     Nodes        Bad
-        .causes(&[DNS_FAILED, WEBHOOK_FAILED]).link();
-    POD_PREEMPTED            "pod.preempted"               Series     Nodes        Bad
-        .causes(&[POD_PENDING]).link();
-    WEBHOOK_FAILED           "apiserver.webhook-failing"   Series     ControlPlane Bad
-        .causes(&[APISERVER_FAILED, API_REQUEST_FAILED, NODE_RECREATED]).link();
+    NODE_RECREATED           "node.recreated"              Always     Nodes        Bad .link();
+    POD_OUT_OF_MEMORY        "pod.out-of-memory"           Series     Nodes        Bad .link();
+    POD_OVERLOADED           "pod.overloaded"              Series     Nodes        Bad .link();
+    POD_PENDING              "pod.pending"                 Series     Nodes        Bad .link();
+    POD_PREEMPTED            "pod.preempted"               Series     Nodes        Bad .link();
+    WEBHOOK_FAILED           "apiserver.webhook-failing"   Series     ControlPlane Bad .link();
     POD_PULL_FAILED          "pod.pull-failed"             Series     Nodes        Bad .link();
     POD_UNHEALTHY            "pod.unhealthy"               Series     Nodes        Bad .link();
     POD_AUTOSCALED           "pod.autoscaled"              Always     Nodes        Neutral;
@@ -206,14 +187,10 @@ event_kinds! {
     RULE_ENDED               "rule.ended"                  Always     Operators    Good;
     STEP_NO_EFFECT           "step.no-effect"              Always     Operators    Neutral;
     STEP_DELETE_SERVICES     "step.delete-empty-services"  Always     Operators    Action .link();
-    STEP_DEPLOY              "step.deploy"                 Always     Operators    Action
-        .causes(&[ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED]).link();
-    STEP_RESTART_APISERVERS  "step.restart-apiservers"     Always     Operators    Action
-        .causes(&[NAMER_FROZEN]).link();
-    STEP_RESTART_MESH        "step.restart-mesh"           Always     Operators    Action
-        .causes(&[NAMER_FAILED]).link();
-    STEP_SCALE               "step.scale"                  Always     Operators    Action
-        .causes(&[NAMER_FROZEN, NAMER_FAILED]).link();
+    STEP_DEPLOY              "step.deploy"                 Always     Operators    Action .link();
+    STEP_RESTART_APISERVERS  "step.restart-apiservers"     Always     Operators    Action .link();
+    STEP_RESTART_MESH        "step.restart-mesh"           Always     Operators    Action .link();
+    STEP_SCALE               "step.scale"                  Always     Operators    Action .link();
     STEP_ETCD_GROW           "step.etcd-grow"              Always     Operators    Action .link();
     STEP_ETCD_REPLACE        "step.etcd-replace"           Always     Operators    Action .link();
     STEP_ETCD_RESTART        "step.etcd-rolling-restart"   Always     Operators    Action .link();
@@ -222,19 +199,17 @@ event_kinds! {
     STEP_REPLACE_MEMBERS     "step.replace-silent-members" Always     Operators    Action .link();
 }
 
-/// The row of all other steps. Not each of them can have these effects.
-const STEP: EventKind = EventKind::new("step.", Repetition::Always, Lane::Operators, Tone::Action)
-    .causes(&[NODE_LOST, PROCESS_CRASHED, APISERVER_TIMEOUT, LEADER_LOST]);
+/// The row of all other steps.
+const STEP: EventKind = EventKind::new("step.", Repetition::Always, Lane::Operators, Tone::Action);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn every_cause_and_every_kind_has_one_row() {
+    fn every_kind_has_one_row() {
         for (n, kind) in KINDS.iter().enumerate() {
             assert!(KINDS[..n].iter().all(|other| other.name != kind.name), "{}", kind.name);
-            assert!(kind.causes.iter().all(|name| KINDS.iter().any(|k| k.name == *name)));
         }
     }
 

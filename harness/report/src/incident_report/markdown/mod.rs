@@ -12,7 +12,7 @@ use markup::{heading, section, table};
 
 use super::{Report, health, impact, lessons_learned, overview, recorded_incident, summary_card};
 use crate::terminal::duration;
-use harness_explore::story::clause;
+use harness_explore::story::{clause, fault_duration};
 use harness_explore::sweep::RecoveryMap;
 use harness_scenario::FaultAction;
 use harness_scenario::outcome::TimelineEntry;
@@ -68,7 +68,8 @@ pub fn markdown(report: &Report, maps: &[RecoveryMap]) -> String {
     }
     let line = |entry: &TimelineEntry| {
         let (clock, since) = (clock(report, entry.at), relative(entry.at));
-        format!("{clock} ({since}) · {} · {}", entry.actor, entry.text)
+        let lasts = fault_duration(report.scenario, &outcome.steps, entry);
+        format!("{clock} ({since}) · {} · {}{lasts}", entry.actor, entry.text)
     };
     section(&mut page, "Timeline", outcome.timeline.iter().map(line));
     section(&mut page, "Violations", card.violations);
@@ -101,7 +102,7 @@ fn add_impact(page: &mut String, report: &Report, card: &summary_card::Card) {
         "success ratio",
         "failed in the worst 10 s",
         "objective missed for",
-        "without an alert",
+        "missed without an alert",
         "time to detect",
         "burn rate, worst hour",
         "error budget of 30 days",

@@ -2,7 +2,7 @@
 
 use super::*;
 use harness_explore::counterfactual::latent_timeline::lasting_conditions;
-use harness_scenario::outcome::StepOutcome;
+use harness_scenario::outcome::{Account, Chain, Link, StepOutcome};
 
 fn entry(at: f64, actor: &str, kind: &str, text: &str, fields: &[(&str, &str)]) -> TimelineEntry {
     let (actor, kind, text) = (actor.to_owned(), kind.to_owned(), text.to_owned());
@@ -85,7 +85,20 @@ fn outcome() -> Outcome {
         acts: fixtures::outcome(&request).acts,
         ..RunRecord::default()
     };
-    Outcome { causal_chain, ..Outcome::of(&request, record) }
+    // The lost quota and the deploy lead to a state without an entry, and so does the service without pods.
+    let chain = |entries: &[Option<usize>], arrows: &[(usize, usize)]| Chain {
+        links: entries.iter().map(|entry| Link { entry: *entry, ..Link::default() }).collect(),
+        arrows: arrows.to_vec(),
+        ..Chain::default()
+    };
+    let chains = vec![
+        chain(&[Some(0), Some(2), Some(5), None], &[(0, 1), (1, 3), (2, 3)]),
+        chain(&[Some(3), Some(5), Some(7)], &[(0, 2), (1, 2)]),
+        chain(&[Some(1), None, Some(10), Some(11)], &[(0, 1), (1, 3), (2, 3)]),
+        chain(&[Some(1), None, Some(9), Some(12)], &[(0, 1), (1, 3), (2, 3)]),
+    ];
+    let accounts = vec![Account { chains, ..Account::default() }];
+    Outcome { causal_chain, accounts, ..Outcome::of(&request, record) }
 }
 
 fn with_outcome<T>(analyses: &Analyses, test: impl FnOnce(&Report) -> T) -> T {
@@ -101,9 +114,8 @@ fn arrows_join_causes_and_evidence_with_their_effects() {
         let links = links.iter().filter(|link| link.is_evidence == evidence);
         links.map(|link| (link.from, link.to)).collect()
     };
-    // The lost quota for endpoints prevents updates of Endpoints, and that for secrets the start of
-    // pods. The service without pods causes both exceptions.
-    let causes = [(0, 2), (0, 3), (2, 4), (3, 7), (5, 7), (1, 11), (10, 11), (1, 12), (9, 12)];
+    // No arrow joins the lost quota and the deploy, which only follows it in its chain.
+    let causes = [(0, 2), (3, 7), (5, 7), (1, 11), (10, 11), (1, 12), (9, 12)];
     assert_eq!(of(false), causes);
     assert_eq!(of(true), [(6, 8), (4, 9), (7, 10), (12, 13)]);
     assert!(links.iter().all(|link| !link.necessary), "no explanation");
@@ -134,7 +146,7 @@ fn timeline_has_long_activities_and_causes_of_entries() {
         assert!(mark.link && mark.causes.len() == 2, "{:?}", mark.causes);
         assert!(mark.causes.iter().any(|line| line.ends_with("deploys ledger v2")));
         let page = report.html();
-        assert_eq!(page.matches("class=\"arrow cause\"").count(), 9);
+        assert_eq!(page.matches("class=\"arrow cause\"").count(), 7);
         assert_eq!(page.matches("class=\"arrow evidence\"").count(), 4);
     });
 }
@@ -160,7 +172,7 @@ fn arrows_and_latent_conditions_do_not_depend_on_texts() {
     }
     blank.steps.iter_mut().flat_map(|step| &mut step.seen).for_each(|text| "x".clone_into(text));
     let (times, links) = drawn(&outcome);
-    assert_eq!((times.len(), links.len()), (4, 13));
+    assert_eq!((times.len(), links.len()), (4, 11));
     assert_eq!(drawn(&blank), (times, links));
 }
 

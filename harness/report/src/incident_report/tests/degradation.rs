@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::*;
-use harness_scenario::outcome::{ActSpan, Sample, StepOutcome};
+use harness_scenario::outcome::{Account, ActSpan, Chain, Link, Sample, StepOutcome};
 use harness_scenario::{Request, find};
 
 /// Tests the report of a partition between nodes and control plane from second 0 to 1080. Requests of
@@ -49,6 +49,16 @@ fn with_degradation<T>(test: impl FnOnce(&Report) -> T) -> T {
     };
     let (mut outcome, analyses) = (Outcome::of(&request, record), &Analyses::default());
     outcome.causal_chain = outcome.timeline.clone();
+    let link =
+        |n: usize| Link { entry: Some(n), step: outcome.timeline[n].step, ..Link::default() };
+    let chain = Chain {
+        links: (0..3).map(link).collect(),
+        arrows: vec![(0, 1), (1, 2)],
+        ..Chain::default()
+    };
+    let journey = "customer-ops".to_owned();
+    outcome.accounts =
+        vec![Account { start: 600, journey, chains: vec![chain], ..Account::default() }];
     let scenario = &request.scenario;
     test(&Report { scenario, outcome: &outcome, events: &[], analyses, build: "" })
 }
@@ -81,4 +91,12 @@ fn graph_leads_from_a_fault_through_its_effects_to_the_missed_objectives() {
     assert_eq!(texts, expected);
     assert_eq!(graph.edges.len(), 3);
     assert!(graph.nodes.is_sorted_by(|one, other| one.x < other.x));
+}
+
+#[test]
+fn burn_rate_of_a_run_below_an_hour_is_that_of_an_hour_with_its_failures() {
+    let journeys = with_degradation(impact::impact).journeys;
+    let own = journeys.iter().find(|it| it.name == "customer-ops").expect("the journey");
+    let expected = 30.0 / 3600.0 / (1.0 - own.objective);
+    assert!(own.burn.is_some_and(|burn| (burn - expected).abs() < 1e-6), "{own:?}");
 }

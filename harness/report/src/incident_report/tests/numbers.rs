@@ -63,17 +63,36 @@ fn scenario_without_monitoring_has_no_undetected_time() {
 }
 
 #[test]
-fn row_of_a_service_counts_the_journeys_that_need_it() {
-    let health = with_report(health::health);
+fn row_of_a_service_counts_only_the_failures_in_it_and_on_the_way_to_it() {
+    use harness_scenario::outcome::{
+        Failure, FailurePlace, FailureReason, FailureSeries, ServiceFigures, ServiceOutcome,
+    };
+    let request = fixtures::request();
+    let (scenario, mut outcome) = (&request.scenario, fixtures::outcome(&request));
+    let figures = ServiceFigures { requests: 10, failed: 10, ..ServiceFigures::default() };
+    let service = |name: &str| ServiceOutcome {
+        name: name.to_owned(),
+        buckets: vec![figures],
+        ..ServiceOutcome::default()
+    };
+    let failed = |name: &str, place| FailureSeries {
+        journey: "app-feed".to_owned(),
+        failure: Failure { place, ..Failure::at(name, FailureReason::TimedOut, "") },
+        machines: [].into(),
+        latency: 1.0,
+        buckets: [(0, 10)].into(),
+    };
+    outcome.services = vec![service("edge"), service("feed")];
+    outcome.failures =
+        vec![failed("ledger", FailurePlace::Proxy), failed("feed", FailurePlace::Service)];
+    let analyses = &Analyses::default();
+    let health =
+        health::health(&Report { scenario, outcome: &outcome, events: &[], analyses, build: "" });
     let strip = |name: &str| health.strips.iter().find(|s| s.name == name).expect("a row");
     assert!(health.services.is_some_and(|y| y < strip("edge").y));
-    // current-payment needs the ledger and has an alert after 70 s. app-feed has no alert.
-    let (ledger, feed) = (strip("ledger"), strip("feed"));
-    assert_eq!((ledger.undetected.len(), feed.undetected.len()), (1, 1));
-    assert!(ledger.undetected[0].width < feed.undetected[0].width);
-    assert_eq!(strip("current-payment").alerts.len(), 1);
     let classes = |name: &str| strip(name).cells.iter().map(|c| c.class).collect::<Vec<_>>();
-    assert!(classes("feed").contains(&"s0") && !classes("card-processor").contains(&"s0"));
+    assert_eq!(["edge", "feed", "ledger"].map(classes), [["s4"], ["s0"], ["s0"]]);
+    assert_eq!((strip("edge").undetected.len(), strip("ledger").undetected.len()), (0, 1));
 }
 
 #[test]

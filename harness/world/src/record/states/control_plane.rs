@@ -176,7 +176,7 @@ impl Tracer<'_> {
         down.or(webhook).or_else(abandoned)
     }
 
-    /// Returns the faults of the control plane within a period: all that stop a machine, or else the last that slows one.
+    /// Returns the faults of the control plane within a period: all that stop a machine, or else the worst that slows one.
     fn plane_faults(self, (from, to): (f64, f64)) -> Option<Finding> {
         let is_standalone = self.scenario.world != SystemKind::KUBERNETES;
         let is_part = |machine: &String| is_standalone || !machine.starts_with("node-");
@@ -202,11 +202,17 @@ impl Tracer<'_> {
                     FaultAction::SlowDisk(..)
                     | FaultAction::SlowLink(..)
                     | FaultAction::PacketLoss(..),
-                )) => delays.extend(self.fault(fault)),
+                )) => delays.push(fault),
                 _ => stops.extend(self.fault(fault)),
             }
         }
-        let all = if stops.is_empty() { Vec::from_iter(delays.pop()) } else { stops };
+        let worst =
+            delays.into_iter().max_by(|one, other| self.delay(one).total_cmp(&self.delay(other)));
+        let all = if stops.is_empty() {
+            Vec::from_iter(worst.and_then(|it| self.fault(it)))
+        } else {
+            stops
+        };
         let found = Finding::default().after(all);
         let is_inferred = found.root().0.len() > 1;
         (!found.links.is_empty()).then_some(Finding { is_inferred, ..found })

@@ -56,8 +56,7 @@ impl Tracer<'_> {
         let retries = self.series(kinds::CALL_RETRIED, time, |it| {
             it.fields.get("service").is_some_and(|it| self.callers(service).contains(&it.as_str()))
         });
-        let found =
-            Finding { links: overload.into_iter().chain(retries).collect(), ..Finding::default() };
+        let found = Finding::of_all(overload.into_iter().chain(retries).collect());
         Some(found.after([self.load(service)]))
     }
 

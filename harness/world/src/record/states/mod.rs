@@ -109,6 +109,10 @@ impl Finding {
         self.links.iter().map(|it| it.at).fold(f64::MIN, f64::max)
     }
 
+    fn kinds(&self) -> BTreeSet<&str> {
+        self.links.iter().map(|link| &*link.kind).collect()
+    }
+
     /// Returns what the findings of one chain share: their steps, or else their first state.
     fn root(&self) -> (Vec<usize>, String) {
         let mut steps = Vec::from_iter(self.links.iter().filter_map(|link| link.step));
@@ -347,6 +351,18 @@ fn chains(findings: &[(&Miss, Finding)], samples: usize) -> Vec<Chain> {
                 }
             }
             None => groups.push((finding, 1)),
+        }
+    }
+    // A step can lead to a short state, such as a rollout, before the one in which most of its requests fail.
+    for (known, count) in &mut groups {
+        let first: &Finding = known;
+        let (root, told) = (first.root(), first.kinds());
+        let own = findings.iter().map(|it| &it.1).filter(|it| it.root() == root);
+        let is_usual = |one: &&Finding| {
+            2 * own.clone().filter(|it| it.kinds() == one.kinds()).count() > *count
+        };
+        if let Some(usual) = own.clone().find(is_usual).filter(|it| !it.kinds().is_subset(&told)) {
+            *known = usual;
         }
     }
     let share = |n: usize| groups[n].1 as f64 / samples as f64;
