@@ -34,7 +34,7 @@ const RENEWAL: Duration = Duration::from_millis(2500);
 const WRITE_SILENCE: Duration = Duration::from_secs(30);
 /// The part of such a silence in which an apiserver has to be in reach. A leader that has started again
 /// writes nothing until its former lease has expired.
-const TAKEOVER: Duration = Duration::from_secs(20);
+const TAKEOVER: Duration = Duration::from_secs(25);
 
 /// What can be wrong with the apiservers. Each implies the later ones.
 const PROBLEMS: [&str; 3] = [
