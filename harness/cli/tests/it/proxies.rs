@@ -141,6 +141,21 @@ fn real_name_server_answers_the_look_ups_of_simulated_pods() {
 }
 
 #[test]
+fn token_of_a_pod_outlasts_the_jump_to_the_first_act() {
+    if !requires("kubectl") {
+        return;
+    }
+    let shop = Shop::with("proxy-token", "image = [{ name = 'sh', command = 'sh' }]");
+    let late = "{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: late},
+        roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: cluster-admin},
+        subjects: [{kind: ServiceAccount, name: default, namespace: shop}]}\n---
+        {apiVersion: v1, kind: Pod, metadata: {name: late}, spec: {restartPolicy: Never,
+        containers: [{name: a, image: sh, args: [-c, 'sleep 115; kubectl delete deployment cart']}]}}\n";
+    shop.write("shop.yaml", &format!("{MANIFEST}---\n{late}"));
+    shop.prints("run", &[], &["late deletes deployment/cart"]);
+}
+
+#[test]
 fn parts_without_an_effect_beside_a_program_are_named() {
     let journey = "path = ['web'], url = 'http://shop.example/'";
     let shop = shop("idle", "proxy", journey, "service = [{ name = 'edge', delay = '1s' }]");

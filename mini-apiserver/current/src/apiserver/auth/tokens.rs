@@ -21,6 +21,10 @@ use crate::text;
 const LEGACY_ISSUER: &str = "kubernetes/serviceaccount";
 /// The seconds for which a token outlasts its expiry, or the deletion of an object with finalizers.
 const LEEWAY: i64 = 60;
+/// The seconds for which a pod asks for its usual token, and for which Kubernetes accepts that token
+/// (`--service-account-extend-token-expiration`).
+const POD_LIFETIME: i64 = 3607;
+const EXTENDED_LIFETIME: i64 = 365 * 24 * 3600;
 const INVALID: &str = "invalid bearer token";
 const INVALIDATED: &str = "service account token has been invalidated";
 
@@ -42,7 +46,7 @@ pub fn reference(object: &Value) -> Value {
 }
 
 /// Returns a token that expires. `bound` has the references `pod`, `secret` and `node` of the objects
-/// with which it ends, and `expires` is in Unix seconds.
+/// with which it ends, and `now` and `expires` are in Unix seconds.
 ///
 /// # Errors
 /// 500 if etcd fails.
@@ -51,9 +55,9 @@ pub async fn issue(
     account: &Value,
     mut bound: Value,
     audiences: &Value,
-    expires: i64,
+    (now, expires): (i64, i64),
 ) -> Result<String, Status> {
-    let (meta, now) = (&account["metadata"], server.env.wall().unix());
+    let meta = &account["metadata"];
     bound["namespace"] = meta["namespace"].clone();
     bound["serviceaccount"] = reference(account);
     let claims = json!({
@@ -182,12 +186,27 @@ async fn check_account(
     Ok(User { uid: uid.to_string(), ..User::service_account(namespace, name) })
 }
 
+/// Returns the Unix second until which a token is valid.
+fn end_of(server: &Server, claims: &Value) -> Option<i64> {
+    let expires = claims["exp"].as_i64()?;
+    let is_for_server = |all: &Vec<Value>| {
+        let own = audiences(server);
+        all.iter().all(|it| own.iter().any(|own| it == own))
+    };
+    let issued = claims["iat"].as_i64().filter(|issued| {
+        expires.checked_sub(*issued) == Some(POD_LIFETIME)
+            && claims["kubernetes.io"]["pod"].is_object()
+            && claims["aud"].as_array().is_some_and(is_for_server)
+    });
+    Some(issued.map_or(expires, |issued| issued.saturating_add(EXTENDED_LIFETIME)))
+}
+
 async fn check_bound(server: &Server, claims: &Value) -> Result<User, String> {
     let now = server.env.wall().unix();
     if claims["nbf"].as_i64().is_some_and(|first| now + LEEWAY < first) {
         return Err("service account token is not valid yet".to_string());
     }
-    if claims["exp"].as_i64().is_none_or(|last| last < now - LEEWAY) {
+    if end_of(server, claims).is_none_or(|last| last < now - LEEWAY) {
         return Err("service account token has expired".to_string());
     }
     let bound = &claims["kubernetes.io"];

@@ -51,9 +51,10 @@ pub async fn create(
         ..(*target.resource).clone()
     };
     managed::update(&resource, &writer::of(server, call, "CreateOptions")?, None, &mut request);
-    let expires = server.env.wall().unix() + seconds;
+    let now = server.env.wall().unix();
+    let expires = now + seconds;
     let audiences = &request["spec"]["audiences"];
-    let token = tokens::issue(server, &account.value, bound, audiences, expires).await?;
+    let token = tokens::issue(server, &account.value, bound, audiences, (now, expires)).await?;
     let meta = &account.value["metadata"];
     for field in ["name", "namespace", "uid"] {
         request["metadata"][field] = meta[field].clone();
