@@ -31,6 +31,15 @@ END
 }
 
 #[test]
+fn time_that_is_over_ends_the_runs_without_faults_and_is_no_success() {
+    // Each run starts the program once.
+    let line = r#"anatomy test --max-time 1ms --timeout 10s -- sh -c "echo >> $OUT/runs; exec python3 -B python/reads_first.py"
+        echo "status $?, runs $(wc -l < "$OUT/runs")""#;
+    shell(line)
+        .assert(0, &["the time was over during the runs without faults", "status 2, runs 1\n"]);
+}
+
+#[test]
 fn moment_names_its_program_and_so_does_the_timeline() {
     let program = "python3 -B python/reads_first.py";
     let test = format!(

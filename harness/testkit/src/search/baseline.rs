@@ -55,6 +55,10 @@ fn learn<C: Subject>(case: &C, settings: &Settings) -> Result<Arc<C::Expected>, 
     case.learn(settings).map(Arc::new).map_err(|run| Failure::without_faults(&run, 1))
 }
 
+pub(super) fn check_time(settings: &Settings) -> Result<(), Failure> {
+    settings.check_time().map_err(|run| Failure::without_faults(&run, 0))
+}
+
 impl<C: Subject> Baseline<C> {
     /// `given` is the text of the process that has started this worker, whose run need not be equal to its own.
     pub fn new(case: &C, settings: &Settings, given: Option<&str>) -> Result<Self, Failure> {
@@ -82,6 +86,7 @@ impl<C: Subject> Baseline<C> {
             None => {}
         }
         let expected = learn(case, settings)?;
+        check_time(settings)?;
         let mut good = case.run(settings, &Schedule::default(), &expected);
         if good.violation.is_some() {
             blame_files(case, &mut good);

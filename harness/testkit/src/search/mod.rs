@@ -34,7 +34,7 @@ mod violation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use harness_sim::{Digest, Report};
 use serde::Serialize;
@@ -175,6 +175,8 @@ pub struct Settings {
     pub accepts: bool,
     /// The real time after which no further schedule begins.
     pub max_time: Option<Duration>,
+    /// The end of that time, while the runs without faults are executed.
+    pub deadline: Option<Instant>,
     /// The folder of the cache.
     pub cache: Option<PathBuf>,
     /// The texts that a cache depends on, besides [`Subject::identity`].
@@ -187,6 +189,20 @@ pub struct Settings {
     pub is_patient: bool,
     /// Whether every second schedule is a late watch, as long as there are any.
     pub favours_late_watches: bool,
+}
+
+impl Settings {
+    /// Fails if the time for the runs without faults is over. No schedule can be judged without all of them.
+    pub(crate) fn check_time(&self) -> Result<(), Box<RunResult>> {
+        #[expect(clippy::disallowed_methods, reason = "limits the test, not a run")]
+        if self.deadline.is_none_or(|deadline| Instant::now() < deadline) {
+            return Ok(());
+        }
+        let title = "the time was over during the runs without faults, so no fault was tested; allow more time, or \
+                     limit the number of schedules instead";
+        let violation = Some(Violation::new(HOST, title, Vec::new()));
+        Err(Box::new(RunResult { violation, ..RunResult::default() }))
+    }
 }
 
 /// The result of a run.

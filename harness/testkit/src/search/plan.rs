@@ -62,8 +62,12 @@ impl<'a, C: Subject> Plan<'a, C> {
         #[expect(clippy::disallowed_methods, reason = "limits the test, not a run")]
         let start = Instant::now();
         let accepted = AcceptedFindings::read(settings).map_err(Failure::of_host)?;
+        // A worker gets its time with each round.
+        let time = settings.max_time.filter(|_| learned.is_none());
+        let timed =
+            Settings { deadline: time.and_then(|it| start.checked_add(it)), ..settings.clone() };
         let Baseline { expected, mut good, cache, is_reused, notes } =
-            Baseline::new(case, settings, learned)?;
+            Baseline::new(case, &timed, learned)?;
         let flaws = case.flaws(&expected);
         if let Some(flaw) = flaws.first().filter(|_| !settings.keeps_going) {
             let doubts = case.doubts(&expected);
@@ -71,6 +75,7 @@ impl<'a, C: Subject> Plan<'a, C> {
         }
         let mut warnings = Vec::new();
         if !is_reused {
+            baseline::check_time(&timed)?;
             let mut again = case.run(settings, &Schedule::default(), &expected);
             if baseline::fingerprint(case, &good) != baseline::fingerprint(case, &again) {
                 let violation = non_deterministic(&good, &again);
@@ -81,6 +86,9 @@ impl<'a, C: Subject> Plan<'a, C> {
                 let files = if case.keeps_files() { format!("; {FILES}") } else { String::new() };
                 let difference = violation.details.concat();
                 warnings.push(format!("two runs without faults differ: {difference}{files}"));
+            }
+            if budget > 0 {
+                baseline::check_time(&timed)?;
             }
         }
         let mut offers = case.faults(settings, &good.history);

@@ -230,7 +230,9 @@ impl Search<'_> {
         let own: BTreeSet<_> = Shard::of(shard, 0..plan.schedules().len()).collect();
         plan.retain(|index| own.contains(&index));
 
-        let bar = output::bar(own.len(), "schedules");
+        // Without a terminal, the lines below tell more than those of a bar.
+        let draw = if std::io::stderr().is_terminal() { output::bar } else { output::part_bar };
+        let bar = draw(own.len(), "schedules");
         let (mut next_line, mut warnings) = (FIRST_INTERVAL, plan.warnings());
         let mut announced = 0;
         let mut progress = |rounds: &Rounds<'_, Operator>| {
