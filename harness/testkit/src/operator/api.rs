@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use http::{Method, Request, header};
+use http::request::Builder;
+use http::{HeaderMap, Method, Request, header};
 use serde_json::Value;
 
 use crate::service::HttpService;
@@ -36,6 +37,15 @@ impl Api {
         self.send(Method::POST, collection, "json", object).await
     }
 
+    /// Creates an object as the sender of a request with these headers.
+    pub async fn create_as(&self, sender: &HeaderMap, collection: &str, object: &Value) -> Answer {
+        let identity = sender.iter().filter(|(name, _)| {
+            *name == header::AUTHORIZATION || name.as_str().starts_with("impersonate-")
+        });
+        let request = identity.fold(Request::builder(), |it, (name, value)| it.header(name, value));
+        self.finish(request.method(Method::POST), collection, "json", object).await
+    }
+
     pub async fn delete(&self, path: &str) -> Answer {
         self.send(Method::DELETE, path, "json", &Value::Null).await
     }
@@ -53,11 +63,15 @@ impl Api {
     }
 
     async fn send(&self, method: Method, path: &str, format: &str, body: &Value) -> Answer {
+        self.finish(Request::builder().method(method), path, format, body).await
+    }
+
+    async fn finish(&self, request: Builder, path: &str, format: &str, body: &Value) -> Answer {
         let failed = |error: &dyn fmt::Display| Refusal {
             status: None,
             message: format!("{path}: {error}"),
         };
-        let request = Request::builder().method(method).uri(crate::text::one_word(path));
+        let request = request.uri(crate::text::one_word(path));
         let request = request.header(header::CONTENT_TYPE, format!("application/{format}"));
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let request = request.body(body).map_err(|error| failed(&error))?;

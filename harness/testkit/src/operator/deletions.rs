@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::api::items;
+use super::case::Expected;
 use super::checks::{self, DELETIONS};
 use super::end_state::EndState;
 use super::mirror::Change;
@@ -47,14 +48,15 @@ fn follow_groups<'a>(
     }
 }
 
-/// Counts the deletions of a run. It leaves out those of a surplus: of an object that has had as many older ones
-/// beside it, for all of its life, as `peaks` allows in all.
+/// Counts the deletions of a run. With `usual`, it leaves out those of a surplus: of an object that has had as many
+/// older ones beside it, for all of its life, as runs without faults have in all. The age does not count in a
+/// temporary group, whose objects the program deletes without faults too, and of which none is left.
 pub(crate) fn count(
     changes: &[Change],
     history: &[Entry],
     state: &EndState,
     tolerance: &Tolerance,
-    peaks: &Deletions,
+    usual: Option<&Expected>,
 ) -> Deletions {
     let deleted = history.iter().filter_map(Entry::api).flat_map(|api| &api.deleted);
     let names = state.names(tolerance);
@@ -64,11 +66,18 @@ pub(crate) fn count(
     let changed: BTreeSet<_> = changes.iter().map(|change| &change.key).collect();
     let installed = state.objects.stored.iter().filter(|(key, _)| !changed.contains(key));
     let mut deleted: BTreeSet<_> = deleted.map(String::as_str).collect();
-    if !deleted.is_empty() {
+    if let Some(usual) = usual.filter(|_| !deleted.is_empty()) {
+        let left: BTreeSet<_> = state
+            .written()
+            .map(|(key, it)| names.replace(&tolerance.stable_key(key, it.value())))
+            .collect();
         let mut is_surplus = BTreeMap::new();
         follow_groups(changes, state, tolerance, |uid, group, living| {
             if let Some(older) = living.iter().position(|it| *it == uid) {
-                is_surplus.insert(uid, peaks.get(group).is_some_and(|peak| older >= *peak));
+                let is_temporary =
+                    usual.deletions.get(group).is_some_and(|it| *it > 0) && !left.contains(group);
+                let others = if is_temporary { living.len() - 1 } else { older };
+                is_surplus.insert(uid, usual.peaks.get(group).is_some_and(|peak| others >= *peak));
             }
         });
         deleted.retain(|uid| is_surplus.get(uid) != Some(&true));

@@ -17,7 +17,7 @@ use super::interference::BROKEN_GROUP;
 use super::mirror::{Mirror, is_report};
 use super::names::{Names, addresses_of};
 use super::objects::{Objects, Stored};
-use super::renaming::{self, Choices, Shape};
+use super::renaming::{self, Choices, Reading, Shape};
 use super::tolerance::Tolerance;
 
 /// The number of characters of a value that a report shows.
@@ -182,7 +182,7 @@ impl EndState {
     }
 
     /// Returns the groups, and the free values that they hide.
-    fn read(&self, other: &EndState, tolerance: &Tolerance) -> (Groups, Choices) {
+    pub fn read(&self, other: &EndState, tolerance: &Tolerance) -> Reading {
         let names = self.names(tolerance);
         let (mut groups, mut choices) = (Groups::new(), Choices::new());
         for (key, stored) in &self.objects.stored {
@@ -204,16 +204,15 @@ impl EndState {
 
     /// Returns how this state differs from `expected`. Relations count only if nothing else differs.
     pub fn differences(&self, expected: &EndState, tolerance: &Tolerance) -> Vec<Difference> {
-        let (actual, own) = self.read(expected, tolerance);
-        let (wanted, usual) = expected.read(self, tolerance);
-        let mut differences = compare_groups(&actual, &wanted, tolerance);
-        for (prefix, members) in renaming::series(&wanted) {
+        let (actual, wanted) = (self.read(expected, tolerance), expected.read(self, tolerance));
+        let mut differences = compare_groups(&actual.0, &wanted.0, tolerance);
+        for (prefix, members) in renaming::series(&wanted.0) {
             if !differences.is_empty() && tolerance.interchangeable.contains(prefix) {
                 renaming::exchange_members(&members, &mut differences, [&actual, &wanted]);
             }
         }
         match differences.is_empty() {
-            true => renaming::broken_relations(&own, &usual, &tolerance.loose),
+            true => renaming::broken_relations(&actual.1, &wanted.1, &tolerance.loose),
             false => differences,
         }
     }

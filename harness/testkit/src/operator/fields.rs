@@ -23,11 +23,9 @@ pub(crate) const LEADER: &str = "control-plane.alpha.kubernetes.io/leader";
 const TOKEN_VOLUME: &str = "kube-api-access-";
 /// Fields that the cluster fills by the history of an object.
 const METADATA: [&str; 5] = ["uid", "resourceVersion", "generation", "managedFields", "selfLink"];
-const HISTORY: [&str; 10] = [
+const HISTORY: [&str; 8] = [
     LEADER,
     CONTAINERS,
-    "nodePort",
-    "healthCheckNodePort",
     "containerID",
     "lastState",
     "collisionCount",
@@ -41,7 +39,7 @@ const PLACEMENT: [&str; 4] =
 /// The fields in which a pod has its own addresses.
 const POD_ADDRESSES: [&str; 3] = ["podIP", "hostIP", "ip"];
 /// Words in the names of numbers that count how much work a result took.
-const EFFORTS: [&str; 10] = [
+const EFFORTS: [&str; 9] = [
     "attempt",
     "retry",
     "retries",
@@ -51,11 +49,9 @@ const EFFORTS: [&str; 10] = [
     "reconcile",
     "reconciliation",
     "transition",
-    "heartbeat",
 ];
 /// Words in the names of numbers that grow with each leader or each write.
-const TERMS: [&str; 7] =
-    ["term", "epoch", "fencing", "token", "generation", "revision", "sequence"];
+const TERMS: [&str; 5] = ["term", "epoch", "fencing", "token", "generation"];
 /// Words that turn such a name into that of a setting.
 const SETTINGS: [&str; 4] = ["max", "min", "limit", "threshold"];
 
@@ -304,7 +300,8 @@ mod tests {
         for (place, actual, expected, is_same) in [
             ("/data/fencing-token", "2", "1", true),
             ("/metadata/annotations/a.com~1term", "2", "1", true),
-            ("/data/revision", "1", "2", false),
+            ("/data/epoch", "1", "2", false),
+            ("/status/revision", "3", "2", false),
             ("/data/total", "2", "1", false),
             ("/data/hosts", "b 2\na 1\n", "a 1\nb 2\n", true),
             ("/data/hosts", "a 2\nb 1\n", "a 1\nb 2\n", false),

@@ -88,8 +88,12 @@ impl OtherClients {
             Fault::ReplacedChild => {
                 effect
                     .record(self.api.delete(&format!("{path}?gracePeriodSeconds=0")).await.is_ok());
-                // This fails while a finalizer keeps the old object.
-                let _ = self.api.create(collection, &copy(written)).await;
+                // Admission can write the creator into an object, so the program's account creates it if it may.
+                // Both attempts fail while a finalizer keeps the old object.
+                let copy = copy(written);
+                if self.api.create_as(&head.headers, collection, &copy).await.is_err() {
+                    let _ = self.api.create(collection, &copy).await;
+                }
             }
             _ => self.world.spawn(self.clone().harm_pod(
                 fault,

@@ -44,26 +44,39 @@ pub(crate) fn series(groups: &Groups) -> BTreeMap<&str, Vec<&str>> {
     all
 }
 
-/// Pairs of texts that stand for each other.
+/// The groups of a state, and the free values that they hide.
+pub(crate) type Reading = (Groups, Choices);
+
+/// Returns the only value of a place, also if it is hidden.
+fn only_value((groups, choices): &Reading, group: &str, place: &str) -> Option<String> {
+    let [value] = values(groups, group, place) else { return None };
+    let hidden = choices.values().flatten().find(|it| it.group == group && it.place == place);
+    Some(hidden.map_or_else(|| text(value), |it| it.value.clone()))
+}
+
+/// Texts of the expected state, each with the one that stands for it in the actual state.
 struct Exchange(Vec<[String; 2]>);
 
 impl Exchange {
-    /// Exchanges two members, and the ids that they have in both states.
-    fn of(members: [&str; 2], actual: &Groups, expected: &Groups) -> Self {
-        let names = Exchange(vec![members.map(str::to_owned)]);
+    /// Exchanges two members and their ids. A member has the same id in both states, or one that is free.
+    fn of([one, two]: [&str; 2], actual: &Reading, expected: &Reading) -> Self {
+        let names = Exchange([[one, two], [two, one]].map(|it| it.map(str::to_owned)).into());
         let mut pairs = names.0.clone();
-        for (group, objects) in expected {
+        let ids = |group: &str, place: &str| {
+            (values(&actual.0, group, place) == values(&expected.0, group, place)).then_some(())?;
+            only_value(expected, group, place).zip(only_value(actual, group, place))
+        };
+        for (group, objects) in &expected.0 {
             for place in objects.iter().take(1).flat_map(|it| it.keys()) {
-                let id = |group: &str, place: &str| match values(expected, group, place) {
-                    [id] if values(actual, group, place) == [id.clone()] => Some(text(id)),
-                    _ => None,
-                };
-                if !group.contains(members[0]) && !place.contains(members[0]) {
-                    continue;
+                if (group.contains(one) || place.contains(one))
+                    && let Some(first) = ids(group, place).filter(|it| is_id(&it.0))
+                    && let Some(second) = ids(&names.apply(group), &names.apply(place))
+                    && first.0 != second.0
+                    && names.apply(&first.0) != second.0
+                    && !second.0.is_empty()
+                {
+                    pairs.extend([[first.0, second.1], [second.0, first.1]]);
                 }
-                let ids = id(group, place).zip(id(&names.apply(group), &names.apply(place)));
-                let ids = ids.filter(|(one, two)| is_id(one) && names.apply(one) != *two);
-                pairs.extend(ids.filter(|(one, two)| one != two).map(<[String; 2]>::from));
             }
         }
         Exchange(pairs)
@@ -72,8 +85,7 @@ impl Exchange {
     fn apply(&self, mut text: &str) -> String {
         let mut result = String::new();
         while let Some(first) = text.chars().next() {
-            let mut pairs = self.0.iter().flat_map(|[one, two]| [(one, two), (two, one)]);
-            let found = pairs.find_map(|(old, new)| {
+            let found = self.0.iter().find_map(|[old, new]| {
                 let rest = text.strip_prefix(old.as_str())?;
                 (!rest.starts_with(|c: char| c.is_ascii_digit())).then_some((new.as_str(), rest))
             });
@@ -116,16 +128,16 @@ fn values<'a>(groups: &'a Groups, group: &str, place: &str) -> &'a [Value] {
 pub(crate) fn exchange_members(
     members: &[&str],
     differences: &mut Vec<Difference>,
-    [actual, expected]: [&Groups; 2],
+    [actual, expected]: [&Reading; 2],
 ) {
     let members = &members[..members.len().min(MEMBERS_MAX)];
     let pairs = (0..members.len()).flat_map(|one| (0..one).map(move |two| [one, two]));
     let exchanges = pairs.map(|pair| Exchange::of(pair.map(|it| members[it]), actual, expected));
     let explained = |exchange: &Exchange| {
-        differences.iter().filter(|it| exchange.explains(it, [actual, expected])).count()
+        differences.iter().filter(|it| exchange.explains(it, [&actual.0, &expected.0])).count()
     };
     if let Some(best) = exchanges.max_by_key(explained) {
-        differences.retain(|it| !best.explains(it, [actual, expected]));
+        differences.retain(|it| !best.explains(it, [&actual.0, &expected.0]));
     }
 }
 
@@ -234,6 +246,24 @@ mod tests {
             members(["follower", "follower", "leader"], 1),
         ] {
             assert_ne!(lines(&wrong, &expected, &tolerance), [""; 0]);
+        }
+    }
+
+    #[test]
+    fn id_of_the_leader_follows_an_exchange_also_if_the_ids_are_free() {
+        let cluster = |ids: [&str; 2], leader: usize, noted: &str| {
+            let member = |it: usize| json!({ "name": format!("db-{it}"), "id": ids[it], "leads": it == leader });
+            let status = json!({ "members": [member(0), member(1)], "leader": noted });
+            let pods = (0..2).map(|it| (format!("pods/d/db-{it}"), json!({})));
+            state(pods.chain([("a.io/dbs/d/db".to_owned(), json!({ "status": status }))]))
+        };
+        let mut tolerance =
+            Tolerance { interchangeable: ["db-".into()].into(), ..Tolerance::default() };
+        tolerance.add("a.io/dbs/d/db", "/status/members/db-1/id", Mask::Timing);
+        let expected = cluster(["cb0bbb2c", "544bdd39"], 0, "cb0bbb2c");
+        for (noted, is_equal) in [("5d84ea68", true), ("544bdd39", false)] {
+            let actual = cluster(["cb0bbb2c", "5d84ea68"], 1, noted);
+            assert_eq!(lines(&actual, &expected, &tolerance).is_empty(), is_equal, "{noted}");
         }
     }
 

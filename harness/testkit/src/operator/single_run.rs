@@ -290,7 +290,7 @@ fn verdict(
     let mut violation = all.reduce(Violation::and).or_else(kept)?;
     // 0.2.0 has counted the deletion of a surplus too.
     if let Some(end) = end {
-        let all = deletions::count(&evidence.changes, history, end, tolerance, &Default::default());
+        let all = deletions::count(&evidence.changes, history, end, tolerance, None);
         let former = deletions::find(&all, &expected.deletions, history, tolerance);
         violation.excused.extend(former.into_iter().flat_map(|it| it.symptoms));
     }
@@ -318,7 +318,7 @@ pub(crate) fn find_damage(
 ) -> Option<Violation> {
     let tolerance = &expected.tolerance;
     let deleted = case.has(DELETIONS).then(|| {
-        let actual = deletions::count(changes, history, end, tolerance, &expected.peaks);
+        let actual = deletions::count(changes, history, end, tolerance, Some(expected));
         deletions::find(&actual, &expected.deletions, history, tolerance)
     });
     let rewritten =

@@ -24,7 +24,7 @@ impl Expected {
     fn add_history(&mut self, run: &RunResult, evidence: &Evidence) {
         let Some(end) = &evidence.end else { return };
         let (changes, history, tolerance) = (&evidence.changes, &run.history, &self.tolerance);
-        let deleted = deletions::count(changes, history, end, tolerance, &Default::default());
+        let deleted = deletions::count(changes, history, end, tolerance, None);
         let peaks = deletions::peaks(changes, end, tolerance);
         for (counts, most) in [(deleted, &mut self.deletions), (peaks, &mut self.peaks)] {
             for (group, count) in counts {
@@ -64,7 +64,10 @@ impl Operator {
     }
 
     fn name_end(&self, mut run: RunResult) -> RunResult {
-        run.violation.iter_mut().for_each(|it| self.name_end_of(it));
+        // A result without any request is not that of a run.
+        if !run.history.is_empty() {
+            run.violation.iter_mut().for_each(|it| self.name_end_of(it));
+        }
         run
     }
 
@@ -149,6 +152,7 @@ impl Operator {
         let mut commands = commands::collect(&run.history);
         let (mut runs, mut usual) = (vec![(run, first)], 1);
         for (number, timing) in (1..).zip([Timing::Usual, Timing::Slow, Timing::Late]) {
+            settings.check_time()?;
             let settings =
                 Settings { seed: settings.seed.wrapping_add(number), ..settings.clone() };
             let (mut run, evidence) =
@@ -200,6 +204,7 @@ impl Operator {
         }
         expected.revised = excuses::revised_later(&runs[0].0, &runs[0].1, &expected);
         if let Some(shorter) = self.before_deletion() {
+            settings.check_time()?;
             let learned = shorter
                 .learn_with(settings, expected.definitions.clone())
                 .map_err(|run| shorter.name_end(*run))?;

@@ -67,10 +67,10 @@ pub(crate) fn learn_members(
     expected: &EndState,
     other: &EndState,
 ) -> Vec<Difference> {
-    let (actual, wanted) = (other.groups(expected, tolerance), expected.groups(other, tolerance));
-    let mut all = compare_groups(&actual, &wanted, tolerance);
+    let (actual, wanted) = (other.read(expected, tolerance), expected.read(other, tolerance));
+    let mut all = compare_groups(&actual.0, &wanted.0, tolerance);
     let mut open = all.clone();
-    for (prefix, members) in renaming::series(&wanted) {
+    for (prefix, members) in renaming::series(&wanted.0) {
         let count = open.len();
         if count > 0 {
             renaming::exchange_members(&members, &mut open, [&actual, &wanted]);

@@ -2,7 +2,11 @@
 
 use anatomy::{Manifests, OperatorTest};
 use futures_util::StreamExt;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::certificates::v1::{
+    CertificateSigningRequest, CertificateSigningRequestSpec,
+};
+use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use kube::api::{DynamicObject, GroupVersionKind, Patch, PatchParams};
 use kube::discovery::ApiResource;
 use kube::runtime::watcher::Event;
@@ -49,6 +53,34 @@ fn strongest_finding_comes_first_and_a_restart_confirms_a_difference() {
     assert_eq!(ranks.map(|it| it.1), ["object", "repaired", "value"], "{findings}");
     assert!(ranks.is_sorted(), "{findings}");
     assert!(findings.to_string().contains("5 control runs did not excuse it"), "{findings}");
+}
+
+#[test]
+fn node_port_may_differ_only_if_the_cluster_chooses_it() {
+    // After an error, it leaves the choice to the cluster, and so has another port than without faults.
+    let test = |port: Option<u16>| {
+        let run = move |client: Client| async move {
+            let services = Api::<Service>::default_namespaced(client);
+            for port in [port, None] {
+                let spec =
+                    json!({ "type": "NodePort", "ports": [{ "port": 80, "nodePort": port }] });
+                let service = json!({ "metadata": { "name": "web" }, "spec": spec });
+                let service = serde_json::from_value(service).expect("a Service");
+                if services.create(&Default::default(), &service).await.is_ok() {
+                    break;
+                }
+            }
+            std::future::pending::<()>().await;
+        };
+        let test = anatomy::operator(run).timeout(TIMEOUT);
+        test.try_replay("server-error@POST services/default/web").expect("a schedule")
+    };
+    test(None).expect("any port will do");
+    let failure = test(Some(30080)).expect_err("the port is lost").to_string();
+    assert!(
+        failure.contains(".spec.ports.nodePort is ") && failure.contains("expected 30080"),
+        "{failure}"
+    );
 }
 
 /// Returns a definition with a schema of this many fields.
@@ -133,8 +165,8 @@ fn two_holders_of_one_address_fail_unless_relations_are_skipped() {
 }
 
 #[test]
-fn surplus_after_a_late_watch_may_be_deleted_if_it_is_the_younger_object() {
-    let test = |keeps_oldest: bool| {
+fn surplus_after_a_late_watch_may_be_deleted_if_it_is_younger_or_temporary() {
+    let test = |keeps_oldest: bool, is_temporary: bool| {
         let run = move |client: Client| async move {
             let maps = maps(client.clone());
             let owner =
@@ -144,11 +176,15 @@ fn surplus_after_a_late_watch_may_be_deleted_if_it_is_the_younger_object() {
             let child: ConfigMap = serde_json::from_value(child).expect("a ConfigMap");
             let mut events = Box::pin(kube::runtime::watcher(maps.clone(), Default::default()));
             while !matches!(events.next().await, Some(Ok(Event::InitDone))) {}
-            let first = maps.create(&Default::default(), &child).await?;
+            let mut kept = maps.create(&Default::default(), &child).await?;
             if tokio::time::timeout(TIMEOUT / 6, events.next()).await.is_err() {
                 let second = maps.create(&Default::default(), &child).await?;
-                let surplus = if keeps_oldest { second } else { first };
+                let surplus =
+                    if keeps_oldest { second } else { std::mem::replace(&mut kept, second) };
                 maps.delete(&kube::ResourceExt::name_any(&surplus), &Default::default()).await?;
+            }
+            if is_temporary {
+                maps.delete(&kube::ResourceExt::name_any(&kept), &Default::default()).await?;
             }
             std::future::pending::<kube::Result<()>>().await
         };
@@ -158,6 +194,40 @@ fn surplus_after_a_late_watch_may_be_deleted_if_it_is_the_younger_object() {
         };
         anatomy::operator(run).timeout(TIMEOUT).faults(["delayed-watch"]).schedules(1)
     };
-    test(true).test();
-    assert_eq!(test(false).run().expect_err("the older one may be in use").check(), "deletions");
+    test(true, false).test();
+    test(false, true).test();
+    let failure = test(false, false).run().expect_err("the older one may be in use");
+    assert_eq!(failure.check(), "deletions");
+}
+
+#[test]
+fn replaced_child_keeps_the_creator_that_admission_writes_into_it() {
+    const REQUEST: &str = "-----BEGIN CERTIFICATE REQUEST-----
+MIGLMD8CAQAwDDEKMAgGA1UEAwwBYTAqMAUGAytlcAMhAMTwyNz+iqolR1xZnqEI
+zJVrHNBKAqKmvSLwPKOWosWqoAAwBQYDK2VwA0EA4euvNcGHzUJ5zG7chP1cz7Ql
+X+J5Ar+T2p45QOmfqScJ9U5AEVGhF8OBHGAQF91XxPszrcMoZtuRdi+Pbji3BQ==
+-----END CERTIFICATE REQUEST-----
+";
+    let run = async |client: Client| {
+        let spec = CertificateSigningRequestSpec {
+            request: ByteString(REQUEST.into()),
+            signer_name: "example.com/signer".into(),
+            usages: Some(vec!["client auth".into()]),
+            ..Default::default()
+        };
+        let mut request = CertificateSigningRequest { spec, ..Default::default() };
+        request.metadata.name = Some("own".into());
+        Api::all(client).create(&Default::default(), &request).await?;
+        std::future::pending::<kube::Result<()>>().await
+    };
+    let test = anatomy::operator(run).timeout(TIMEOUT);
+    let test = test
+        .install(concat!(env!("CARGO_MANIFEST_DIR"), "/../executables/pods/administrator.yaml"));
+    let test = test.check_objects("its creator", |all| {
+        let request = all.get("certificatesigningrequests/own").expect("a request");
+        assert_eq!(request["spec"]["username"], "system:serviceaccount:default:default");
+    });
+    let timeline = test.try_replay("replaced-child@POST certificatesigningrequests/own");
+    let timeline = timeline.expect("a schedule").expect("the copy equals its original");
+    assert!(timeline.contains("← replaced-child"), "{timeline}");
 }
