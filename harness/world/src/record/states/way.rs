@@ -451,7 +451,8 @@ impl<'r> Tracer<'r> {
             let first = self.series(kinds::NAMER_FAILED, at, |_| true)?;
             let first = self
                 .all(kinds::NAMER_FAILED)
-                .first()
+                .iter()
+                .find(|it| it.1.message.contains("NullPointerException"))
                 .filter(|_| null().is_some())
                 .map_or(first, |it| self.link(*it));
             let text = match null() {
