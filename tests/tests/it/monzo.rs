@@ -2,8 +2,8 @@
 //! with one or a few factors changed.
 //!
 //! The full incident runs once, and its printed result is a snapshot. The counterfactuals run a
-//! shorter version with the same acts before the outage, in which a race decides which clients lose
-//! their quota. Those here cover each of the two bugs; `.ci/release slow` adds the other factors.
+//! shorter version with the same acts before the outage, and with a directed race, so that no change
+//! shifts it by chance. Those here cover each of the two bugs; `.ci/release slow` adds the other factors.
 
 #[cfg(feature = "slow")]
 mod factors;
@@ -19,10 +19,14 @@ use crate::short_incident::{APISERVER_RESTART, DELETION, request, run, short_inc
 
 const MINUTE: i64 = 60;
 
-/// Runs the short incident with the settings in `set`. Checks that no payment is lost or
+/// A seed with which the directed race gives the recorded phases.
+const DIRECTED_SEED: u64 = 0;
+
+/// Runs the short incident with a directed race and the settings in `set`. Checks that no payment is lost or
 /// duplicated.
 fn counterfactual(set: &[&str]) -> &'static Outcome {
-    let outcome = shared_run(short_incident(), set, short_incident().seed);
+    let outcome = shared_run(short_incident(), &[&["race=directed"], set].concat(), DIRECTED_SEED);
+    assert!(outcome.assumptions.contains(&"race=directed".to_owned()));
     assert_eq!(outcome.violations, [], "{set:?}");
     outcome
 }
@@ -158,6 +162,7 @@ fn no_quota_is_lost_without_the_etcd_upgrade() {
 #[test]
 fn outage_is_partial_with_a_mesh_that_parses_null() {
     let outcome = counterfactual(&["linkerd=1.0.0"]);
+    assert!(lost_quotas(outcome).contains(&"endpoints"));
     assert_eq!(outcome.severity, Severity::Partial);
     assert_eq!(start_of(outcome, "partial"), Some(0));
     assert!(is_ended_by(APISERVER_RESTART, outcome), "{:?}", phases(outcome));
@@ -167,16 +172,4 @@ fn outage_is_partial_with_a_mesh_that_parses_null() {
 fn outage_stays_partial_without_a_restart_of_the_mesh() {
     let outcome = run_without_mesh_restart();
     assert_eq!((&outcome.violations[..], outcome.severity), (&[][..], Severity::Partial));
-}
-
-#[test]
-fn directed_race_loses_the_quota_only_of_the_client_with_the_bug() {
-    let lost = |set: &[&str]| {
-        let mut request = request(short_incident(), &[&["race=directed"], set].concat(), 1);
-        request.until = Some("morning".to_owned());
-        let outcome = harness_world::run(&request).expect("the cluster can be built");
-        assert!(outcome.assumptions.contains(&"race=directed".to_owned()));
-        lost_quotas(&outcome).contains(&"endpoints")
-    };
-    assert!(lost(&[]) && !lost(&["etcd-client=grpc-1.0.5"]));
 }

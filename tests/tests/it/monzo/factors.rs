@@ -37,7 +37,8 @@ fn no_quota_is_lost_without_a_restart_of_etcd_members() {
 #[test]
 fn endpoints_client_keeps_quota_with_three_members_or_endpoints_lock() {
     for set in ["etcd-resize=off", "leader-lock=endpoints"] {
-        let outcome = counterfactual(&[set]);
+        // This is a question about chance.
+        let outcome = shared_run(short_incident(), &[set], short_incident().seed);
         let resources = lost_quotas(outcome);
         assert!(resources.contains(&"secrets"), "the race occurs with {set}: {resources:?}");
         assert!(!resources.contains(&"endpoints"), "{set}");
@@ -71,14 +72,12 @@ fn lost_quota_has_no_effect_without_the_deploy() {
 
 #[test]
 fn outage_stays_partial_without_the_empty_service() {
-    // A change before the act `morning` also changes the race. `--search-luck` finds this luck.
-    let outcome = counterfactual(&["empty-service=off", "branch.recipe=09:01:00=luck:13"]);
+    let outcome = counterfactual(&["empty-service=off"]);
     assert!(lost_quotas(outcome).contains(&"endpoints"));
     assert_eq!(outcome.severity, Severity::Partial);
     assert_eq!(start_of(outcome, "partial"), Some(0));
     assert!(has_event(outcome, "mesh.restarted"), "new proxies can parse every list");
-    assert!(!has_event(outcome, "step.restart-apiservers"), "every pod starts");
-    assert_eq!(recovered_at(outcome), None);
+    assert!(is_ended_by(APISERVER_RESTART, outcome), "{:?}", phases(outcome));
 }
 
 #[test]
