@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::variation::text;
 
-/// Each value with the names of its fields, in lower case.
+/// Each value with the names of its fields, in lower case, and with a mark in brackets for each list that has it.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Given(BTreeMap<String, BTreeSet<String>>);
 
@@ -15,7 +15,17 @@ impl Given {
     /// Adds all values of the field `name`.
     pub fn add(&mut self, name: &str, value: &Value) {
         match value {
-            Value::Array(items) => items.iter().for_each(|item| self.add(name, item)),
+            Value::Array(items) => {
+                let names = Vec::from_iter(items.iter().map(|it| it.get("name").unwrap_or(it)));
+                if let [first, .., last] = names[..] {
+                    let mark = format!("[{:.40} {:.40}]", text(first), text(last));
+                    names
+                        .into_iter()
+                        .filter(|it| it.is_string())
+                        .for_each(|it| self.add(&mark, it));
+                }
+                items.iter().for_each(|item| self.add(name, item));
+            }
             Value::Object(fields) => fields.iter().for_each(|(name, field)| self.add(name, field)),
             _ => _ = self.0.entry(text(value)).or_default().insert(name.to_lowercase()),
         }
@@ -23,6 +33,12 @@ impl Given {
 
     pub fn has(&self, value: &str) -> bool {
         self.0.contains_key(value)
+    }
+
+    /// Returns whether a user has written both values into one list, from which the program can choose.
+    pub fn lists(&self, one: &str, two: &str) -> bool {
+        let both = self.0.get(one).zip(self.0.get(two));
+        both.is_some_and(|(one, two)| one.intersection(two).any(|it| it.starts_with('[')))
     }
 
     /// Returns whether a user has written this value to a field whose name is a part of that of `place`.

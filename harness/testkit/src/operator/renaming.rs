@@ -150,6 +150,13 @@ pub(crate) fn shape(group: &str, place: &str) -> Shape {
     (collection(group).to_owned(), Vec::from_iter(place.split('/').map(step)).join("/"))
 }
 
+/// As [`shape`], whatever the members of a list are called.
+pub(crate) fn kin(group: &str, place: &str) -> Shape {
+    let (parent, field) = place.rsplit_once('/').unwrap_or_default();
+    let steps = parent.split('/').enumerate().map(|(depth, it)| if depth < 3 { it } else { "*" });
+    (collection(group).to_owned(), Vec::from_iter(steps.chain([field])).join("/"))
+}
+
 /// A value that the program has chosen freely.
 pub(crate) struct Choice {
     pub group: String,
@@ -157,6 +164,8 @@ pub(crate) struct Choice {
     pub value: String,
     /// Whether no other holder has this value by chance, as with an address or an id.
     pub is_exclusive: bool,
+    /// Whether every run has as many holders of this value, as with a role.
+    pub is_counted: bool,
 }
 
 /// The free values of a state.
@@ -205,7 +214,17 @@ pub(crate) fn broken_relations(
                 ))
             })
         };
-        let (choice, how) = twins.or_else(stray)?;
+        let miscounted = || {
+            own.iter().filter(|it| it.is_counted).find_map(|choice| {
+                let count =
+                    |all: &[Choice]| all.iter().filter(|it| it.value == choice.value).count();
+                let (found, usual, all) = (count(own), count(wanted), own.len());
+                let how =
+                    || format!("as in {found} of {all} such places; without faults, in {usual}");
+                (found > usual).then(|| (choice, how()))
+            })
+        };
+        let (choice, how) = twins.or_else(miscounted).or_else(stray)?;
         let (place, text) = (choice.place.clone(), format!("{:?}, {how}", choice.value));
         Some(Difference::new(&choice.group, Kind::Relation { shape: shape.clone(), place, text }))
     };

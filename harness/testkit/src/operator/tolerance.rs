@@ -28,6 +28,8 @@ pub(crate) enum Mask {
     Optional,
     /// Several objects or entries get its values in an order that depends on the timing.
     Assigned,
+    /// Several objects or entries share out its values, as members do their roles. Each value is still counted.
+    Shared,
 }
 
 /// The differences that are no violation. A group is the key of objects without its random parts.
@@ -130,8 +132,10 @@ impl Tolerance {
         choices: &mut Choices,
     ) -> Fields {
         let mut choose = |shape, place: &str, value, is_exclusive| {
+            let is_counted = self.mask(group, place) == Some(Mask::Shared);
             let (group, place) = (group.to_owned(), place.to_owned());
-            choices.entry(shape).or_default().push(Choice { group, place, value, is_exclusive });
+            let choice = Choice { group, place, value, is_exclusive, is_counted };
+            choices.entry(shape).or_default().push(choice);
         };
         if let Some([_, word, _]) = self.split_numbered(key) {
             choose(renaming::shape(group, NAME), NAME, word.to_owned(), false);
@@ -170,7 +174,11 @@ impl Tolerance {
                     mask == Some(Mask::Assigned) && self.mask(collection(group), &place).is_none();
                 let field = if is_entry { parent(&place) } else { &place };
                 let is_exclusive = is_assigned || (mask == Some(Mask::Random) && is_id(&own));
-                choose(renaming::shape(group, field), &place, own, is_exclusive);
+                let shape = match mask {
+                    Some(Mask::Shared) => renaming::kin(group, &place),
+                    _ => renaming::shape(group, field),
+                };
+                choose(shape, &place, own, is_exclusive);
             }
             let all = compared.entry(place).or_default();
             all.append(&mut values);
@@ -201,7 +209,7 @@ impl Tolerance {
 
     /// Returns the patterns of what depends on the timing.
     pub fn describe_varying(&self) -> Vec<String> {
-        let places = self.places([Mask::Timing, Mask::Optional, Mask::Assigned]);
+        let places = self.places([Mask::Timing, Mask::Optional, Mask::Assigned, Mask::Shared]);
         let places = places.map(|(group, place)| Pattern::of(group, Some(place)).to_string());
         let periodic = self.periodic.iter().map(|pattern| format!("{pattern} (periodic)"));
         let names =

@@ -4,7 +4,7 @@
 //! from a run that has a surplus object, loses something that the users still want, or disagrees about a value that
 //! the users have given, or about health.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -14,7 +14,7 @@ use super::fields::{Fields, are_equivalent, integer};
 use super::health::is_unhealthy;
 use super::pattern::Pattern;
 use super::random_names::RandomNames;
-use super::renaming::{self, collection, shape};
+use super::renaming::{self, collection, kin, shape};
 use super::tolerance::{Mask, Tolerance, parent};
 
 /// The smallest number that is not equal to one of the users by chance.
@@ -48,6 +48,7 @@ pub(crate) fn learn_random(tolerance: &mut Tolerance, expected: &EndState, other
         }
     }
     let roles = learn_members(tolerance, expected, other);
+    learn_shared(tolerance, expected, other);
     for (group, one, two) in merged_groups(tolerance, expected, other) {
         for (place, values) in &one {
             if two.get(place).is_some_and(|others| !are_equivalent(place, others, values))
@@ -79,6 +80,35 @@ pub(crate) fn learn_members(
     }
     all.retain(|it| open.iter().all(|other| other.site() != it.site()));
     all
+}
+
+/// Adds the places among which words have only changed hands, and all others of their kin. Returns whether there are any.
+/// A value with a digit can be drawn from a pool, so another run may rightly have a new one.
+fn learn_shared(tolerance: &mut Tolerance, expected: &EndState, other: &EndState) -> bool {
+    let mut moved = BTreeMap::<_, [Vec<String>; 2]>::new();
+    for Difference { group, kind, .. } in other.differences(expected, tolerance) {
+        if let Kind::Field { place, actual, expected } = kind {
+            let [new, old] = moved.entry(kin(&group, &place)).or_default();
+            new.extend(actual.iter().map(text));
+            old.extend(expected.iter().map(text));
+        }
+    }
+    moved.retain(|_, sides| {
+        sides.iter_mut().for_each(|it| it.sort());
+        let is_word = |it: &String| !it.contains(char::is_numeric) && !tolerance.given.has(it);
+        let is_flag = |it: &String| it.parse::<bool>().is_ok();
+        sides[0] == sides[1] && sides[0].iter().all(|it| is_word(it) || is_flag(it))
+    });
+    if moved.is_empty() {
+        return false;
+    }
+    for (group, objects) in expected.groups(other, tolerance) {
+        let places = objects.iter().flat_map(|it| it.keys());
+        for place in places.filter(|place| moved.contains_key(&kin(&group, place))) {
+            tolerance.add(&group, place, Mask::Shared);
+        }
+    }
+    true
 }
 
 /// Adds the relations that hold in only one of two runs.
@@ -206,7 +236,8 @@ fn learn(
         return;
     }
     let words = learn_names(&mut learned, &differences);
-    if !learn_members(&mut learned, expected, other).is_empty() || !words.is_empty() {
+    let has_members = !learn_members(&mut learned, expected, other).is_empty();
+    if learn_shared(&mut learned, expected, other) || has_members || !words.is_empty() {
         differences = other.differences(expected, &learned);
     }
     for difference @ Difference { group, kind, .. } in &differences {
@@ -226,6 +257,7 @@ fn learn(
                 let is_racy = learned.racy.contains(&(group.clone(), place.clone()));
                 let is_renamed =
                     words.contains(&[expected, actual].map(|it| it.iter().map(text).collect()));
+                let is_listed = matches!((&actual[..], &expected[..]), ([new], [old]) if learned.given.lists(&text(new), &text(old)));
                 if !is_racy && actual.iter().chain(expected).any(|it| is_unhealthy(place, it)) {
                     return;
                 } else if actual.len() != expected.len() && is_remark(difference) {
@@ -233,6 +265,7 @@ fn learn(
                     continue;
                 } else if actual.len() != expected.len()
                     || !(is_racy
+                        || is_listed
                         || expected.iter().all(|it| is_choice(&learned, place, it, is_renamed)))
                 {
                     return;
@@ -358,6 +391,48 @@ mod tests {
             [(cluster(3, 3, "2"), 0), (cluster(3, 2, "2"), 1), (cluster(3, 3, "1"), 1)]
         {
             assert_eq!(lines(&actual, &expected, &tolerance).len(), count);
+        }
+    }
+
+    #[test]
+    fn roles_that_change_hands_are_counted_in_objects_and_in_entries() {
+        let role = |it: bool| if it { "leader" } else { "follower" };
+        let objects = |[a, b, c]: [bool; 3]| {
+            maps(
+                [("a", a), ("b", b), ("c", c)]
+                    .map(|(name, it)| (name, json!({ "role": role(it) }))),
+            )
+        };
+        let entries = |[a, b, c]: [bool; 3]| {
+            let all = [("a", a), ("b", b), ("c", c)]
+                .map(|(name, it)| json!({ "name": name, "leads": it }));
+            state([("a.io/ts/t".to_owned(), json!({ "status": { "members": all } }))])
+        };
+        let clusters: [&dyn Fn([bool; 3]) -> EndState; 2] = [&objects, &entries];
+        for (cluster, learn) in
+            clusters.iter().flat_map(|it| [learn_random, learn_choices].map(|learn| (it, learn)))
+        {
+            let (expected, mut tolerance) = (cluster([true, false, false]), Tolerance::default());
+            learn(&mut tolerance, &expected, &cluster([false, true, false]));
+            assert_eq!(lines(&cluster([false, false, true]), &expected, &tolerance), [""; 0]);
+            for (wrong, text) in
+                [([true, true, false], "as in 2 of 3"), ([false; 3], "as in 3 of 3")]
+            {
+                let found = lines(&cluster(wrong), &expected, &tolerance);
+                assert!(matches!(&found[..], [line] if line.contains(text)), "{found:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn program_may_choose_from_a_list_of_the_user_but_not_from_an_earlier_one() {
+        let leader = |it: &str| maps([("s", json!({ "leader": it }))]);
+        for (other, is_learned) in [("d", true), ("a", false)] {
+            let mut tolerance = Tolerance::default();
+            tolerance.given.add("members", &json!(["a", "b"]));
+            tolerance.given.add("members", &json!([{ "name": "c" }, { "name": "d" }]));
+            learn_choices(&mut tolerance, &leader("c"), &leader(other));
+            assert_eq!(lines(&leader(other), &leader("c"), &tolerance).is_empty(), is_learned);
         }
     }
 
