@@ -100,6 +100,51 @@ fn network_policy_drops_the_connections_of_a_proxy() {
 }
 
 #[test]
+fn policy_that_breaks_during_another_fault_has_its_own_time() {
+    let policy = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: in}, \
+                  spec: {podSelector: {matchLabels: {app: cart}}, ingress: [{}]}}";
+    let steps = [
+        step("+0s", &format!("action = 'apply'\nmanifest = '{policy}'")),
+        step(
+            "+10s",
+            "action = 'partition'\nfrom = 'service web'\nto = 'service cart'\nduration = '30s'",
+        ),
+        step(
+            "+30s",
+            "action = 'patch'\nobject = 'networkpolicy/in'\npatch = 'spec: {ingress: []}'",
+        ),
+    ];
+    let shop = Shop::with("proxy-late-policy", &steps.concat());
+    let text = std::fs::read_to_string(&shop.file).expect("the scenario");
+    shop.write("shop.toml", &text.replace("[\"web\"]", "['web', 'cart']"));
+    let expected = "spec.ingress = []; then a NetworkPolicy drops the packets to cart";
+    shop.prints("run", &[], &[expected]);
+}
+
+#[test]
+fn change_of_the_backends_service_is_blamed_and_not_an_earlier_one_of_its_ingress() {
+    let patch = |object, patch| format!("action = 'patch'\nobject = '{object}'\npatch = '{patch}'");
+    let steps = [
+        step("+0s", &patch("ingress/shop", "metadata: {annotations: {owner: web}}")),
+        step("+10s", &patch("service/web", "[{op: replace, path: /spec/ports/0/port, value: 81}]")),
+    ];
+    let shop = shop("service", "proxy", THROUGH_EDGE, &steps.concat());
+    check(&shop, &["At 12:00:10 team patches service/web"]);
+}
+
+#[test]
+fn program_without_rights_is_named() {
+    if !requires("kubectl") {
+        return;
+    }
+    let shop = Shop::with("proxy-rights", "image = [{ name = 'sh', command = 'sh' }]");
+    let pod = "{apiVersion: v1, kind: Pod, metadata: {name: reader}, spec: {restartPolicy: Never,
+        containers: [{name: a, image: sh, args: [-c, 'kubectl get secrets; sleep 9999']}]}}\n";
+    shop.write("shop.yaml", &format!("{MANIFEST}---\n{pod}"));
+    shop.prints("run", &[], &["the API forbids requests of reader"]);
+}
+
+#[test]
 fn proxy_is_called_at_the_target_port_of_its_service() {
     let patch = "spec: {ports: [{port: 80, targetPort: 8000}]}";
     let steps =

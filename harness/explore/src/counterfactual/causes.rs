@@ -115,9 +115,11 @@ impl Cause {
             (seeds, reaching) => {
                 let share = self.necessity;
                 text += &format!("; {reaching} of {seeds} other seeds reach {target}, ");
+                // An outage is known by its beginning, and a later cause can fill most of its time.
+                let what = if self.remaining.is_some() { "its beginning" } else { "it" };
                 text += &match share.hits == reaching {
-                    true => "and the removal prevents it for each of them".to_owned(),
-                    false => format!("and the removal prevents it for {share}"),
+                    true => format!("and the removal prevents {what} for each of them"),
+                    false => format!("and the removal prevents {what} for {share}"),
                 };
             }
         }

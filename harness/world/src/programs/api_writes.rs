@@ -12,16 +12,18 @@ use harness_scenario::outcome::event_kind::PROGRAM_WROTE;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::io::{InspectReader, InspectWriter};
 
+use super::Programs;
+
 /// The bytes of a request within which its first line must end.
 const LINE_MAX: usize = 2048;
 /// The resources that controllers write all the time, without an effect on the application.
 const ROUTINE: [&str; 2] = ["leases", "events"];
 
-/// Returns the connection of a program, which then logs each write that succeeds.
+/// Returns the connection of a program, which then logs each write that succeeds, and notes a lack of rights.
 pub(crate) fn tap(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     program: String,
-    scenario: Arc<Scenario>,
+    (scenario, notes): (Arc<Scenario>, Option<Programs>),
 ) -> impl AsyncRead + AsyncWrite + Unpin {
     // The beginning of the request that has no answer yet.
     let open = Arc::new(Lock::new(Vec::new()));
@@ -33,6 +35,11 @@ pub(crate) fn tap(
     });
     InspectWriter::new(stream, move |answer| {
         let request: Vec<u8> = std::mem::take(&mut request.lock());
+        if let Some(notes) = notes.as_ref().filter(|_| answer.starts_with(b"HTTP/1.1 403")) {
+            notes.note(format!(
+                "the API forbids requests of {program}; check the roles of its service account"
+            ));
+        }
         if answer.starts_with(b"HTTP/1.1 2")
             && let Some((method, rest)) = String::from_utf8_lossy(&request).split_once(' ')
             && let Some((target, _)) = rest.split_once(' ')

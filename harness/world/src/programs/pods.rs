@@ -91,6 +91,7 @@ impl ImagePrograms {
         topology: &Topology,
         scenario: &Arc<Scenario>,
         images: ProgramImages,
+        notes: Option<Programs>,
     ) -> Result<(Self, UnboundedReceiver<Notice>), String> {
         let ((runtime, notices), api) = (Runtime::new(world, images)?, topology.api());
         let secure = topology.api_balancer.port(port::APISERVER_TLS);
@@ -103,7 +104,7 @@ impl ImagePrograms {
             Ok(())
         });
         let (acceptor, root_certificate) = api_certificate(&[[10, 96, 0, 1].into()])?;
-        let clients = (runtime.clone(), scenario.clone());
+        let clients = (runtime.clone(), scenario.clone(), notes);
         world.start(&topology.api_balancer.name, "elb-tls", move |env| {
             end_tls(env, acceptor, api, clients)
         });
@@ -181,7 +182,7 @@ async fn end_tls(
     env: Env,
     acceptor: Acceptor,
     api: SocketAddr,
-    (runtime, scenario): (Runtime, Arc<Scenario>),
+    (runtime, scenario, notes): (Runtime, Arc<Scenario>, Option<Programs>),
 ) -> Result<(), String> {
     let (tasks, listener) =
         (env.tasks(), crate::base::http::listen(&env, port::APISERVER_TLS).await?);
@@ -191,12 +192,13 @@ async fn end_tls(
             runtime.container_at(client.peer_addr()).map_or("a program".to_owned(), |it| {
                 service_of(&scenario, &it.pod(), it.name.rsplit('/').next().unwrap_or_default()).0
             });
-        let (env, scenario, handshake) = (env.clone(), scenario.clone(), acceptor.accept(client));
+        let (env, run, handshake) =
+            (env.clone(), (scenario.clone(), notes.clone()), acceptor.accept(client));
         tasks.spawn(async move {
             if let Ok((client, _)) = handshake.await
                 && let Ok(mut server) = env.connect(api).await
             {
-                let mut client = tap(client, program, scenario);
+                let mut client = tap(client, program, run);
                 // On an error both connections are dropped, and both peers see it.
                 let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
             }

@@ -51,8 +51,9 @@ pub(crate) async fn run(
     if images.is_empty() {
         return run_cluster(world, request, (topology, external), None, real).await;
     }
-    let (programs, mut notices) = ImagePrograms::start(world, &topology, &request.scenario, images)
-        .map_err(RunError::CannotRun)?;
+    let (programs, mut notices) =
+        ImagePrograms::start(world, &topology, &request.scenario, images, real.clone())
+            .map_err(RunError::CannotRun)?;
     let result = tokio::select! {
         biased;
         why = pods::follow(&mut notices, real.as_ref()) => Err(RunError::CannotRun(why)),

@@ -141,6 +141,8 @@ struct Tracer<'r> {
     /// The time of the first of these failures, and the end of their outage.
     onset: f64,
     end: f64,
+    /// The time of the first one with the place and the reason of this one. It can have a later cause than the others.
+    own_onset: f64,
     /// The number of services through which the question has come. Their probes can call each other.
     depth: u8,
 }
@@ -192,6 +194,7 @@ pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], sce
         events: &by_kind,
         onset: 0.0,
         end: 0.0,
+        own_onset: 0.0,
         depth: 0,
     };
     let accounts = outages.iter().map(|outage| tracer.account(outage, misses)).collect();
@@ -251,16 +254,23 @@ impl Tracer<'_> {
         let first_act = self.outcome.acts.first().map_or(f64::MIN, |act| act.start);
         let misses =
             Vec::from_iter(all.iter().filter(is_own).filter(|miss| miss.began >= first_act));
-        let mut onsets = Vec::new();
-        for (n, miss) in misses.iter().enumerate() {
-            let follows = n > 0 && miss.began - misses[n - 1].began < PAUSE;
-            onsets.push(if follows { onsets[n - 1] } else { miss.ended });
-        }
+        let onset = |n: usize, is_alike: &dyn Fn(&Miss) -> bool| {
+            let mut first = misses[n];
+            for miss in misses[..n].iter().rev().filter(|it| is_alike(it)) {
+                if first.began - miss.began >= PAUSE {
+                    break;
+                }
+                first = miss;
+            }
+            first.ended
+        };
         let count = misses.len().min(SAMPLES);
         let sample = |k: usize| {
             let n = k * (misses.len() - 1) / (count - 1).max(1);
-            let found =
-                Tracer { onset: onsets[n], end: outage.end as f64, ..self }.follow(misses[n])?;
+            let own_onset = onset(n, &|it| it.failure == misses[n].failure);
+            let tracer =
+                Tracer { onset: onset(n, &|_| true), own_onset, end: outage.end as f64, ..self };
+            let found = tracer.follow(misses[n])?;
             (!found.links.is_empty()).then_some((misses[n], found))
         };
         let findings = Vec::from_iter((0..count).filter_map(sample));

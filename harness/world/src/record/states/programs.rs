@@ -8,6 +8,7 @@ use harness_scenario::outcome::{FailureReason, Link};
 use harness_scenario::platform::Role;
 
 use super::changes::{LAG, Party};
+use super::objects::Pod;
 use super::way::Call;
 use super::{Finding, Tracer};
 use crate::base::topology::API_BALANCER;
@@ -24,7 +25,7 @@ impl<'r> Tracer<'r> {
 
     /// Returns the period in which a change can have begun the failures of a running program.
     pub(super) fn reload_time(self) -> (f64, f64) {
-        (self.onset - RELOAD_MAX, self.onset)
+        (self.own_onset - RELOAD_MAX, self.own_onset)
     }
 
     /// Returns why a request that a real program has accepted has failed, without reaching a simulated pod.
@@ -78,7 +79,7 @@ impl<'r> Tracer<'r> {
                     Some(status) => format!("{} answers with {status}", call.service),
                     None => format!("{} does not answer in time", call.service),
                 };
-                Finding::state(self.onset, "errors", text).after([cause])
+                Finding::state(self.own_onset, "errors", text).after([cause])
             });
             let began = |it: &Finding| it.links.first().map_or(f64::MIN, |it| it.at);
             changed.chain(kept).max_by(|one, other| began(one).total_cmp(&began(other)))
@@ -90,7 +91,7 @@ impl<'r> Tracer<'r> {
         let service = &miss.failure.service;
         let changed = self.objects.at("services", &self.route(service), miss.began)?.at;
         let is_refused = miss.failure.reason == FailureReason::Refused && self.is_real(service);
-        (is_refused && (self.onset - LAG..=self.onset).contains(&changed))
+        (is_refused && (self.own_onset - LAG..=self.own_onset).contains(&changed))
             .then(|| self.wiring(service, miss.began).map(Finding::inferred))?
     }
 
@@ -100,10 +101,27 @@ impl<'r> Tracer<'r> {
         let caller = (&*it.caller, &*it.machine);
         let call = Call { service: &it.callee, caller, target: Some(&target), period };
         match it.fate {
-            Fate::Dropped => self.policy(call),
+            Fate::Dropped => self.dropped(it, call),
             Fate::Closed => self.wiring(call.service, it.at),
             Fate::Sent => self.callee(call),
         }
+    }
+
+    /// Returns the policy that drops a connection. Open connections stay, so it acts only once the callee needs new ones.
+    fn dropped(self, last: &Connection, call: Call) -> Option<Finding> {
+        let own = |it: &&Connection| {
+            it.at <= last.at && (&it.caller, &it.callee) == (&last.caller, &last.callee)
+        };
+        let series = self.real.connections.iter().rev().filter(own);
+        let first = series.take_while(|it| it.fate == Fate::Dropped).last()?.at;
+        let found = Tracer { own_onset: first, ..self }.policy(call)?;
+        let is_recent =
+            |pod: &&Pod| pod.left(first).is_some_and(|it| it.at > found.latest().max(first - LAG));
+        let replaced =
+            self.pods_of(call.service).find(is_recent).and_then(|pod| self.removal(pod, first));
+        let text = format!("{} needs a new connection to {}", last.caller, last.callee);
+        let need = replaced.map(|cause| Finding::state(first, "connection", text).after([cause]));
+        Some(Finding::default().after([found]).after(need))
     }
 
     /// Returns the real name server whose answer has failed a look-up.
@@ -123,7 +141,7 @@ impl<'r> Tracer<'r> {
         let changed = self.reconfiguration(service, None, self.reload_time());
         let cause = changed.or(cut.map(Finding::inferred))?;
         let text = format!("{service} {}", miss.failure.detail);
-        Some(Finding::state(self.onset, "errors", text).after([cause]))
+        Some(Finding::state(self.own_onset, "errors", text).after([cause]))
     }
 
     /// Returns the fault between the real program of a service on a machine and the API.
@@ -138,7 +156,8 @@ impl<'r> Tracer<'r> {
     }
 
     /// Returns the last step within a period that has changed the settings of a real program: its pod template, or a
-    /// ConfigMap or Secret that this names. With `backends`, the Ingresses of those and all custom objects count too.
+    /// ConfigMap or Secret that this names. With `backends`, the Services and Ingresses of those and all custom
+    /// objects count too.
     pub(super) fn reconfiguration(
         self,
         service: &str,
@@ -167,6 +186,7 @@ impl<'r> Tracer<'r> {
             };
             match write.resource.as_str() {
                 "configmaps" | "secrets" => Some(own) == namespace && template.contains(name),
+                "services" => backends.into_iter().flatten().any(|it| self.route(it) == write.key),
                 "ingresses" => backends.is_some_and(leads_on),
                 "ingressclasses" => backends.is_some(),
                 other => backends.is_some() && manifests.custom.iter().any(|it| it.plural == other),

@@ -400,7 +400,7 @@ impl<'r> Tracer<'r> {
         };
         let (earlier, later): (Vec<_>, Vec<_>) = all
             .into_iter()
-            .partition(|(_, versions, n)| versions[*n].at <= call.period.0.min(self.onset));
+            .partition(|(_, versions, n)| versions[*n].at <= call.period.0.min(self.own_onset));
         let last =
             earlier.iter().max_by(|one, other| one.1[one.2].at.total_cmp(&other.1[other.2].at))?;
         let text = format!("a NetworkPolicy drops the packets to {}", call.service);
