@@ -12,15 +12,17 @@ POD = {
 
 seen = None
 while True:
-    if farm := call("GET", FARM):
-        size = farm["spec"]["size"]
+    farm, pods = call("GET", FARM), call("GET", PODS)
+    if farm and pods:
+        size, noted = farm["spec"]["size"], farm.get("status", {}).get("size")
         if "--faulty" not in sys.argv:
-            seen = farm.get("status", {}).get("size")
-        if seen not in (None, size):
+            seen = noted
+        # Each write waits until the one before it has taken effect.
+        if pods["items"] and seen not in (None, size):
             call("DELETE", f"{PODS}/db?gracePeriodSeconds=0")
-        if farm.get("status", {}).get("size") != size:
+        elif noted != size:
             call("PATCH", FARM, {"status": {"size": size}})
-        seen = size
-        if not call("GET", f"{PODS}/db"):
+        elif not pods["items"]:
             call("POST", PODS, POD)
+        seen = size
     time.sleep(5)
