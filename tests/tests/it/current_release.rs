@@ -117,8 +117,8 @@ fn steps_that_look_harmless_are_candidates_because_one_run_cannot_tell() {
             ("14:00", "kill", "on = 'master-1'"),
             ("14:00", "pause", "on = 'node-1', duration = '5s'"),
             ("14:00", "deploy", "service = 'reports', version = 'v1', replicas = 1"),
-            ("14:00:20", "power-off", "on = 'all members'"),
-            ("14:00:50", "power-on", "on = 'all members'"),
+            ("14:00:30", "power-off", "on = 'all members'"),
+            ("14:01", "power-on", "on = 'all members'"),
             ("14:02", "power-off", "on = 'all nodes'"),
         ],
     );

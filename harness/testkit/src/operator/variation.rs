@@ -383,7 +383,7 @@ mod tests {
             maps([("a", json!({ "number": noted })), (&child, json!({ "size": size }))])
         };
         let (expected, mut tolerance) = (cluster(2, 2, "2"), Tolerance::default());
-        tolerance.given.add("size", &json!(["1", "2"]));
+        ["1", "2"].into_iter().for_each(|size| tolerance.given.add("size", &json!(size)));
         learn_choices(&mut tolerance, &expected, &cluster(1, 1, "1"));
         assert_eq!(tolerance.describe_varying(), [""; 0], "the size is that of the user");
         learn_choices(&mut tolerance, &expected, &cluster(1, 1, "2"));
