@@ -63,13 +63,21 @@ fn delayed(
     expected: &Arc<Expected>,
     history: &[Entry],
 ) -> Option<EndState> {
-    let case = Operator { delays: delays(history)?, ..case.clone() };
+    let delays = delays(history).filter(|_| settings.deadline.allows_run())?;
+    let case = Operator { delays, ..case.clone() };
     let (run, evidence) = witness(&case, settings, expected, Timing::Delayed)?;
     let is_given_up = |entry: &Entry| {
         case.delays.iter().any(|(moment, _)| entry.is_at(moment))
             && entry.request().is_some_and(|it| it.status.is_none())
     };
     evidence.end.filter(|_| run.exits.is_empty() && !run.history.iter().any(is_given_up))
+}
+
+/// Returns whether any control could excuse an end state. If the run itself could not serve as one, no other can.
+pub(crate) fn can_excuse(expected: &Expected, tolerance: &Tolerance, end: &EndState) -> bool {
+    let mut widest = tolerance.clone();
+    variation::learn_choices(&mut widest, expected.nearest(end).0, end);
+    expected.nearest_with(end, &widest).1.is_empty()
 }
 
 /// Judges a run whose only violation is its end state.
@@ -90,10 +98,7 @@ pub(crate) fn judge(
             return Outcome::Excused("two members have exchanged their roles".to_owned());
         }
     }
-    // If the run itself could not serve as a control, no other one can excuse it.
-    let mut widest = tolerance.clone();
-    variation::learn_choices(&mut widest, expected.nearest(end).0, end);
-    if !open(&widest).is_empty() {
+    if !can_excuse(expected, &tolerance, end) {
         return Outcome::Upheld(0);
     }
     let delay = std::iter::once_with(|| delayed(case, settings, expected, &run.history));
@@ -101,7 +106,8 @@ pub(crate) fn judge(
     let seeds = SEEDS.filter_map(|number| {
         let settings = Settings { seed: settings.seed.wrapping_add(number), ..settings.clone() };
         let cell = expected.witnesses.seeds.lock().entry(number).or_default().clone();
-        cell.get_or_init(|| witness(case, &settings, expected, Timing::Usual)?.1.end).clone()
+        let control = || witness(case, &settings, expected, Timing::Usual)?.1.end;
+        settings.deadline.once(&cell, control)?.clone()
     });
     let controls = (delay.flatten().map(|it| (it, "after a mere delay")))
         .chain(merged.map(|it| (it.end, "if it gets several steps at once")))

@@ -53,15 +53,18 @@ pub(crate) fn witness(
     run.violation.is_none().then_some((run, evidence))
 }
 
-/// Returns the places that every new process writes, as the lock of a leader or the fingerprint of a key in memory. A
-/// Secret is none of them: its readers keep the old value.
-pub(crate) fn values_of_process<'a>(
+/// Returns the places that every new process writes even without a workload, as the lock of a leader or the fingerprint
+/// of a key in memory. A Secret is none of them: its readers keep the old value.
+pub(crate) fn values_of_process(
     case: &Operator,
     settings: &Settings,
-    expected: &'a Arc<Expected>,
-) -> &'a Rewritten {
-    expected.witnesses.restarted.get_or_init(|| {
-        let Some((_, evidence)) = witness(case, settings, expected, Timing::Restarted) else {
+    expected: &Arc<Expected>,
+) -> Rewritten {
+    let restart = || {
+        let mut idle = Operator { workload: Vec::new(), always: Vec::new(), ..case.clone() };
+        // It cannot reach the expected state, so it ends when it is at rest.
+        idle.skipped.push(checks::END_STATE);
+        let Some((_, evidence)) = witness(&idle, settings, expected, Timing::Restarted) else {
             return Rewritten::new();
         };
         let mut places =
@@ -71,7 +74,8 @@ pub(crate) fn values_of_process<'a>(
             !is_secret && expected.tolerance.mask(group, place).is_some()
         });
         places
-    })
+    };
+    settings.deadline.once(&expected.witnesses.restarted, restart).cloned().unwrap_or_default()
 }
 
 /// Removes the violation of a run whose end state differs for a good reason, or adds that reason to it.
@@ -92,6 +96,11 @@ pub(crate) fn apply(
     if symptoms.is_subset(&violation.symptoms) {
         checks::explain_end(violation, &differences, [end, nearest], &expected.tolerance);
     }
+    // The further runs of a certain finding belong to its confirmation.
+    let can_pass = is_alone
+        && (differences.iter().all(is_remark)
+            || controls::can_excuse(expected, &expected.tolerance, end));
+    let settings = &if can_pass { settings.clone() } else { settings.within(None) };
     let mut excuse = find_successor(&run.history, nearest, &differences).filter(|_| is_alone);
     if excuse.is_none()
         && let Some((steps, is_unseen)) = find_merged_steps(case, settings, expected, run, evidence)
@@ -204,12 +213,12 @@ pub(crate) fn merged_ends(
         let merged = merge(case, &range)?;
         let cell =
             expected.witnesses.merged.lock().entry((range.start, range.end)).or_default().clone();
-        let witness = cell.get_or_init(|| {
+        let witness = settings.deadline.once(&cell, || {
             let (run, evidence) = witness(&merged, settings, expected, Timing::Usual)?;
             let revised = revised(&run, &evidence, expected, Duration::ZERO);
             Some((evidence.last, revised))
         });
-        let (state, revised) = witness.as_ref()?;
+        let (state, revised) = witness?.as_ref()?;
         let mut traces = expected.revised.difference(revised).peekable();
         let is_unseen = match traces.peek() {
             Some(_) => traces.all(|place| !own.contains(place)),

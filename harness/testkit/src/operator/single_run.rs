@@ -279,7 +279,7 @@ fn verdict(
         if !has_rewrite || history.iter().all(is_own) {
             return Some(damage);
         }
-        find(&(&expected.rewritten | excuses::values_of_process(case, settings, expected)))
+        find(&(&expected.rewritten | &excuses::values_of_process(case, settings, expected)))
     });
     let others =
         [damage, leases::find_former_holder(history, is_excused).filter(|_| case.has(LEASES))];

@@ -240,7 +240,11 @@ impl Subject for Operator {
             && let Some((shorter, expected)) =
                 self.before_deletion().zip(expected.before_deletion.as_ref())
             && !shorter.has_passed_within(&run, &evidence, expected)
+            && (run.violation.is_some() || settings.deadline.allows_run())
         {
+            // A run that has failed is a finding, whatever the shorter one shows.
+            let settings =
+                &if run.violation.is_some() { settings.within(None) } else { settings.clone() };
             let other = shorter.run(settings, schedule, expected);
             match (run.violation.take(), &other.violation) {
                 (Some(own), Some(earlier)) if earlier.check != HOST => {

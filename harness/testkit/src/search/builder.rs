@@ -65,7 +65,7 @@ pub(crate) fn test<C: Subject>(case: C, faults: Vec<Fault>) -> Test<C> {
         keeps_going: false,
         accepts: false,
         max_time: None,
-        deadline: None,
+        deadline: super::Deadline::default(),
         cache: None,
         identity: Vec::new(),
         files: Vec::new(),
@@ -185,8 +185,8 @@ impl<C: Subject> Test<C> {
         self
     }
 
-    /// Begins no further schedule after this much real time. The result then depends on the machine. If the
-    /// runs without faults need all of that time, the test fails.
+    /// Begins no further run after this much real time, except to confirm a finding. The result then depends on the
+    /// machine. If no schedule is judged in that time, the test fails.
     pub fn max_time(mut self, time: Duration) -> Self {
         self.settings.max_time = Some(time);
         self

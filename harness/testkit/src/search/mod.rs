@@ -14,6 +14,7 @@ mod cache;
 mod comparison;
 mod confirmation;
 mod coverage;
+mod deadline;
 mod failure;
 mod findings;
 pub(crate) mod gateway;
@@ -34,7 +35,7 @@ mod violation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use harness_sim::{Digest, Report};
 use serde::Serialize;
@@ -47,6 +48,7 @@ pub(crate) use builder::test;
 pub use builder::{Outcome, Test};
 pub use confirmation::{Confirmation, ConfirmationResult};
 pub use coverage::{Coverage, Passed, Summary};
+pub(crate) use deadline::Deadline;
 pub(crate) use failure::FailedRun;
 pub use failure::Failure;
 pub use findings::Findings;
@@ -175,8 +177,8 @@ pub struct Settings {
     pub accepts: bool,
     /// The real time after which no further schedule begins.
     pub max_time: Option<Duration>,
-    /// The end of that time, while the runs without faults are executed.
-    pub deadline: Option<Instant>,
+    /// The end of that time, for the runs that have to keep it.
+    pub deadline: Deadline,
     /// The folder of the cache.
     pub cache: Option<PathBuf>,
     /// The texts that a cache depends on, besides [`Subject::identity`].
@@ -192,10 +194,14 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Returns the settings for runs that may begin only within `time`, or at any time.
+    pub(crate) fn within(&self, time: Option<Duration>) -> Settings {
+        Settings { deadline: Deadline::after(time), ..self.clone() }
+    }
+
     /// Fails if the time for the runs without faults is over. No schedule can be judged without all of them.
     pub(crate) fn check_time(&self) -> Result<(), Box<RunResult>> {
-        #[expect(clippy::disallowed_methods, reason = "limits the test, not a run")]
-        if self.deadline.is_none_or(|deadline| Instant::now() < deadline) {
+        if self.deadline.allows_run() {
             return Ok(());
         }
         let title = "the time was over during the runs without faults, so no fault was tested; allow more time, or \

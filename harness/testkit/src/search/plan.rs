@@ -63,9 +63,7 @@ impl<'a, C: Subject> Plan<'a, C> {
         let start = Instant::now();
         let accepted = AcceptedFindings::read(settings).map_err(Failure::of_host)?;
         // A worker gets its time with each round.
-        let time = settings.max_time.filter(|_| learned.is_none());
-        let timed =
-            Settings { deadline: time.and_then(|it| start.checked_add(it)), ..settings.clone() };
+        let timed = settings.within(settings.max_time.filter(|_| learned.is_none()));
         let Baseline { expected, mut good, cache, is_reused, notes } =
             Baseline::new(case, &timed, learned)?;
         let flaws = case.flaws(&expected);
@@ -169,8 +167,8 @@ impl<'a, C: Subject> Plan<'a, C> {
     /// If there is no such schedule.
     pub fn run(&self, index: usize) -> Result<Passed, Failure> {
         let task = Task { index, schedule: self.schedules[index].clone(), is_minimal: false };
-        let Tried { run, failure, .. } = self.try_task(task);
-        let Some(failure) = failure else { return Ok(run) };
+        let Tried { run, failure, .. } = self.try_task(task, None);
+        let Some(failure) = failure else { return Ok(run.expect("it had no time limit")) };
         let mut failure = self.confirm(Failure(failure));
         self.sign(&mut failure);
         Err(failure)
@@ -195,19 +193,25 @@ impl<'a, C: Subject> Plan<'a, C> {
         self.good.history.iter().all(|it| !it.is_at(&first.moment)).then(|| first.to_string())
     }
 
-    /// Executes a schedule, and looks for a smaller one if it fails.
+    /// Executes a schedule, and looks for a smaller one if it fails. The further runs that its verdict needs begin
+    /// only within `time_left`, unless that is over already: a test executes at least one schedule.
     #[doc(hidden)]
-    pub fn try_task(&self, task: Task) -> Tried {
-        let execute = |schedule: &Schedule| {
-            let run = self.case.run(self.settings, schedule, &self.expected);
+    pub fn try_task(&self, task: Task, time_left: Option<Duration>) -> Tried {
+        let execute = |settings: &Settings, schedule: &Schedule| {
+            let run = self.case.run(settings, schedule, &self.expected);
             let describe =
                 |_| Failure::new(&run, schedule, task.index + FIRST_RUN, Some(&self.good));
             (run.violation.as_ref().map(describe), run)
         };
-        let (mut failure, outcome) = execute(&task.schedule);
+        let timed = self.settings.within(time_left.filter(|it| !it.is_zero()));
+        let (mut failure, outcome) = execute(&timed, &task.schedule);
+        if timed.deadline.has_refused() {
+            return Tried { task, run: None, failure: None, is_last: false };
+        }
         let injections = &task.schedule.0;
         if injections.len() > 1 && !task.is_minimal {
-            let alone = injections.iter().filter_map(|it| execute(&Schedule(vec![it.clone()])).0);
+            let alone = injections.iter().map(|it| Schedule(vec![it.clone()]));
+            let alone = alone.filter_map(|it| execute(self.settings, &it).0);
             failure = failure.map(|pair| self.shrink(pair, alone));
         }
         let mut run = Passed::new(&outcome, injections.len());
@@ -218,7 +222,7 @@ impl<'a, C: Subject> Plan<'a, C> {
             let goes_on = self.settings.keeps_going && failure.check() != HOST;
             !goes_on && self.accepted.find(failure).is_none()
         });
-        Tried { task, run, failure: failure.map(|it| it.0), is_last }
+        Tried { task, run: Some(run), failure: failure.map(|it| it.0), is_last }
     }
 
     /// Returns the failure of one fault in place of that of a pair, unless accepting it would hide a difference.
@@ -250,6 +254,10 @@ impl<'a, C: Subject> Plan<'a, C> {
             names.insert(name.clone()).then_some((class, name, offers))
         });
         new.take(NEW_REQUESTS_MAX).collect()
+    }
+
+    pub(super) fn time_left(&self) -> Option<Duration> {
+        Some(self.settings.max_time?.saturating_sub(self.start.elapsed()))
     }
 
     pub(super) fn injects(&self, fault: Fault) -> bool {

@@ -43,7 +43,8 @@ pub struct Task {
 #[derive(Deserialize, Serialize)]
 pub struct Tried {
     pub(super) task: Task,
-    pub(super) run: Passed,
+    /// `None` if the time was over before its verdict.
+    pub(super) run: Option<Passed>,
     pub(super) failure: Option<Box<FailedRun>>,
     /// Whether the search ends with it.
     pub is_last: bool,
@@ -69,6 +70,8 @@ pub struct Rounds<'a, C: Subject> {
     found: Vec<(Option<usize>, Failure)>,
     /// The schedules whose results are read.
     finished: BTreeSet<String>,
+    /// The schedules whose verdict needs further runs, for which the time was over.
+    unjudged: Vec<Schedule>,
     coverage: Coverage,
     notes: Vec<String>,
     has_stopped: bool,
@@ -99,6 +102,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
             executed: 0,
             found: plan.flaws.iter().map(|it| (None, it.0.to_failure())).collect(),
             finished: BTreeSet::new(),
+            unjudged: Vec::new(),
             coverage,
             notes,
             has_stopped: false,
@@ -124,6 +128,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
         let (plan, mut coverage) = (self.plan, self.coverage.clone());
         let mut failures = Vec::from_iter(self.found.iter().map(|(_, it)| it.0.to_failure()));
         for Tried { run, failure, .. } in self.results.values() {
+            let Some(run) = run else { continue };
             coverage.add(run.clone());
             coverage.failed += usize::from(failure.is_some());
             let failure = failure.as_ref().map(|it| it.to_failure());
@@ -146,7 +151,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
 
     /// Returns the time after which no further run begins.
     pub fn time_left(&self) -> Option<Duration> {
-        Some(self.plan.settings.max_time?.saturating_sub(self.plan.start.elapsed()))
+        self.plan.time_left()
     }
 
     /// Reads the results of the last round, and returns the tasks of the next one that the cache does not have.
@@ -169,7 +174,8 @@ impl<'a, C: Subject> Rounds<'a, C> {
                     continue;
                 };
                 self.reused += 1;
-                self.results.insert(task.index, Tried { task, run, failure: None, is_last: false });
+                let tried = Tried { task, run: Some(run), failure: None, is_last: false };
+                self.results.insert(tried.task.index, tried);
             }
             if !tasks.is_empty() {
                 return Some(tasks);
@@ -213,8 +219,8 @@ impl<'a, C: Subject> Rounds<'a, C> {
 
     /// Adds the result of a task.
     pub fn add(&mut self, tried: Tried) {
-        if let (Some(cache), None) = (&self.plan.cache, &tried.failure) {
-            let added = cache.add(&tried.task.schedule.to_string(), &tried.run);
+        if let (Some(cache), Some(run), None) = (&self.plan.cache, &tried.run, &tried.failure) {
+            let added = cache.add(&tried.task.schedule.to_string(), run);
             self.error = self.error.take().or(added.err());
         }
         self.executed += 1;
@@ -228,8 +234,12 @@ impl<'a, C: Subject> Rounds<'a, C> {
             && let Some(first) =
                 self.results.first_entry().filter(|it| is_over || *it.key() == self.next)
         {
-            let Tried { task, mut run, failure, is_last } = first.remove();
+            let Tried { task, run, failure, is_last } = first.remove();
             self.next = task.index + 1;
+            let Some(mut run) = run else {
+                self.unjudged.push(task.schedule);
+                continue;
+            };
             self.finished.insert(task.schedule.to_string());
             for (class, name, offers) in std::mem::take(&mut run.new_requests) {
                 let names = self.seen.entry(class).or_default();
@@ -280,11 +290,12 @@ impl<'a, C: Subject> Rounds<'a, C> {
         while let Some(tasks) = self.next_round() {
             let (plan, first, last) = (self.plan, tasks[0].index, AtomicUsize::new(usize::MAX));
             let one = |task: Task| {
-                let is_late = plan.settings.max_time.is_some_and(|it| plan.start.elapsed() >= it);
+                let time_left = plan.time_left();
+                let is_late = time_left.is_some_and(|it| it.is_zero());
                 if task.index > last.load(Ordering::Relaxed) || (is_late && task.index > first) {
                     return None;
                 }
-                let tried = plan.try_task(task);
+                let tried = plan.try_task(task, time_left);
                 last.fetch_min(
                     if tried.is_last { tried.task.index } else { usize::MAX },
                     Ordering::Relaxed,
@@ -314,6 +325,10 @@ impl<'a, C: Subject> Rounds<'a, C> {
             return Failure::of_host(why).into();
         }
         let (plan, (done, all, _)) = (self.plan, self.progress());
+        if let Some(first) = self.unjudged.first().filter(|_| done == 0 && self.found.is_empty()) {
+            let why = "the time was over before the first verdict, so no fault was tested; allow more time";
+            return Failure::of_host(format!("{why}, or replay `{first}`")).into();
+        }
         if plan.is_reused {
             let (passed, limit) =
                 (counted(self.reused, "passed schedule"), cache::limit(plan.settings));
@@ -322,6 +337,11 @@ impl<'a, C: Subject> Rounds<'a, C> {
         if !self.has_stopped && done < all {
             self.notes.push(format!("the time was over after {}", counted(done, "schedule")));
         }
+        self.notes.extend(self.unjudged.iter().map(|it| {
+            format!(
+                "`{it}` is not counted: its verdict needs further runs, which its replay executes"
+            )
+        }));
         let failures = std::mem::take(&mut self.found).into_iter().map(|(_, failure)| failure);
         let is_tested = |entry: &Accepted| self.has_tested(entry);
         let Findings { new, accepted, gone, notes, .. } =

@@ -326,6 +326,56 @@ fn value_of_the_process_may_be_overwritten_unless_it_is_a_secret() {
     );
 }
 
+#[test]
+fn id_that_each_process_draws_for_an_object_of_the_user_is_found() {
+    let run = async |client: Client| {
+        while maps(client.clone()).get_opt("users").await?.is_none() {
+            pause(1).await;
+        }
+        let id = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 1);
+        let (meta, data) = (json!({ "name": "users-id" }), json!({ "id": format!("id{id}x") }));
+        let map =
+            json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": meta, "data": data });
+        maps(client).patch("users-id", &PatchParams::apply("operator"), &Patch::Apply(map)).await?;
+        std::future::pending::<kube::Result<()>>().await
+    };
+    let test = anatomy::operator(run).workload(|client| create_parent(client, "ids", json!({})));
+    let test = test.timeout(TIMEOUT).faults(["kill"]).schedules(3);
+    assert_eq!(assert_fails(test, &["users-id: .data.id changes"]).check(), "written-once");
+}
+
+#[test]
+fn schedule_whose_controls_come_after_the_time_is_named_and_not_counted() {
+    let run = async |client: Client| {
+        let start = tokio::time::Instant::now();
+        while create(&client, named("a")).await.is_err() {
+            pause(3).await;
+        }
+        let data = json!({ "took": format!("{} s", start.elapsed().as_secs()) });
+        while create(&client, json!({ "metadata": { "name": "b" }, "data": data })).await.is_err() {
+            pause(3).await;
+        }
+        std::future::pending::<kube::Result<()>>().await
+    };
+    let test = anatomy::operator(run).timeout(TIMEOUT).faults(["server-error"]).schedules(2);
+    let plan = test.plan().unwrap_or_else(|failure| panic!("{failure}"));
+    let search = |in_time: usize| {
+        let mut rounds = anatomy::Rounds::new(&plan);
+        for (number, task) in rounds.next_round().expect("a round").into_iter().enumerate() {
+            // The first schedule strikes `a`, and needs a control. Its own run takes longer than a nanosecond.
+            if number <= in_time {
+                rounds.add(plan.try_task(task, (number == 0).then_some(Duration::from_nanos(1))));
+            }
+        }
+        rounds.finish(1).to_string()
+    };
+    let text = search(0);
+    assert!(text.contains("the time was over before the first verdict"), "{text}");
+    let text = search(1);
+    assert!(text.contains("`server-error@POST configmaps/default/a` is not counted"), "{text}");
+    test.test();
+}
+
 /// Keeps one child, and gives each new one the next number.
 fn numbers_its_child(first: u64) -> OperatorTest {
     async fn reconcile(client: &Client, first: u64) -> kube::Result<()> {

@@ -73,8 +73,8 @@ pub struct TestArgs {
     /// The maximum number of schedules to try; a schedule is the faults of one run [default: 500]
     #[arg(long, env = "ANATOMY_SCHEDULES", value_name = "N", help_heading = TEST)]
     schedules: Option<usize>,
-    /// Begin no further schedule after this much real time. Without --schedules, this is the only
-    /// limit
+    /// Begin no further run after this much real time, except to confirm a finding. Without
+    /// --schedules, this is the only limit
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout, help_heading = TEST)]
     max_time: Option<Duration>,
     /// Inject only these kinds of faults, such as `kill,lost-answer` [default: all except

@@ -104,7 +104,9 @@ pub fn answer(own_build: &str) -> Result<u8, CliError> {
         test.plan_after(Some(&question.learned)).map_err(|it| differs(it.title().to_owned()))?;
     let mut results: Vec<Tried> = Vec::new();
     for task in question.tasks {
-        let is_late = question.time_left.is_some_and(|time| clock.seconds() >= time.as_secs_f64());
+        let spent = Duration::from_secs_f64(clock.seconds());
+        let time_left = question.time_left.map(|time| time.saturating_sub(spent));
+        let is_late = time_left.is_some_and(|time| time.is_zero());
         if results.last().is_some_and(|it| it.is_last || is_late) {
             break;
         }
@@ -113,7 +115,7 @@ pub fn answer(own_build: &str) -> Result<u8, CliError> {
         if let Some(fault) = plan.find_unknown(&task) {
             return Err(differs(format!("it lacks `{fault}`")));
         }
-        results.push(plan.try_task(task));
+        results.push(plan.try_task(task, time_left));
     }
     write(&serde_json::to_vec(&results).expect("all keys are strings")).map(|()| 0)
 }
