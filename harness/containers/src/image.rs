@@ -61,6 +61,7 @@ pub struct Image {
     pub(crate) volumes: Vec<PathBuf>,
     pub(crate) stop_signal: i32,
     pub(crate) busy_limit: Option<Duration>,
+    pub(crate) counts_readings: bool,
 }
 
 impl Image {
@@ -97,6 +98,13 @@ impl Image {
         Image { busy_limit, ..self }
     }
 
+    /// Gives its programs [`Launch::count_readings`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn count_readings(self) -> Self {
+        Image { counts_readings: true, ..self }
+    }
+
     /// Sets a variable, unless the pod does.
     #[must_use]
     pub fn variable(mut self, name: String, value: String) -> Self {
@@ -118,6 +126,7 @@ impl Image {
             volumes: Vec::new(),
             stop_signal: signal::TERMINATE,
             busy_limit: None,
+            counts_readings: false,
         }
     }
 

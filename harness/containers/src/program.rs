@@ -168,6 +168,9 @@ impl Program {
         self.variables.iter().for_each(|(name, value)| _ = launch.env(name, value));
         launch.env(ASSERTIONS.0, ASSERTIONS.1);
         self.image.busy_limit.inspect(|limit| _ = launch.busy_limit(*limit));
+        if self.image.counts_readings {
+            launch.count_readings();
+        }
         Ok((launch, path))
     }
 }

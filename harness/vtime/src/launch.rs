@@ -69,6 +69,7 @@ pub struct Launch {
     input: Input,
     keeps_output: bool,
     is_shuffled: bool,
+    counts_readings: bool,
     disk: Option<Disk>,
     points: Points,
 }
@@ -109,6 +110,7 @@ impl Launch {
             input: Input::Empty,
             keeps_output: false,
             is_shuffled: false,
+            counts_readings: false,
             disk: None,
             points: Points::default(),
         };
@@ -208,6 +210,14 @@ impl Launch {
     /// Lets the seed choose among the threads that can run. Otherwise the one that has waited longest runs.
     pub fn shuffle_threads(&mut self) -> &mut Self {
         self.is_shuffled = true;
+        self
+    }
+
+    /// Lets each reading of the wall clock by a Go program be a nanosecond later than the one before, although no time
+    /// passes. client-go names an Event by its nanosecond.
+    #[doc(hidden)]
+    pub fn count_readings(&mut self) -> &mut Self {
+        self.counts_readings = true;
         self
     }
 
@@ -385,6 +395,7 @@ impl Launch {
             is_guest,
             journal,
             is_shuffled: self.is_shuffled,
+            counts_readings: self.counts_readings,
             disk: self.disk,
             points: self.points,
         };

@@ -130,6 +130,11 @@ impl Process {
         Some(())
     }
 
+    /// Whether it runs a Go program.
+    pub fn is_go(&self) -> bool {
+        self.image.counter.is_some()
+    }
+
     /// Gives the functions of a Go program that the patterns select a point each, before any of them runs.
     pub fn add_points(&mut self, patterns: &[String]) -> Option<()> {
         self.image.counter?;

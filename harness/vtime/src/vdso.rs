@@ -12,7 +12,7 @@ use object::{LittleEndian, Object, ObjectSymbol};
 
 use crate::clock::{Clock, UPTIME};
 use crate::error::{Context, Error, Requirement};
-use crate::kernel::{STUB_ENTRIES, STUB_ENTRY_SIZE, stub};
+use crate::kernel::{STUB_ENTRIES, STUB_ENTRY_SIZE, TICK, stub};
 
 /// The size of the words with which the stub begins.
 const WORDS_SIZE: usize = 32;
@@ -52,10 +52,13 @@ impl Patch {
     }
 }
 
-/// Returns the first three words of the stub. If `is_traced`, each reading of the clock is a system call.
-pub(crate) fn words(clock: Clock, is_traced: bool) -> Vec<u8> {
-    let nanos = [UPTIME + clock.elapsed, clock.wall].map(|time| time.as_nanos() as u64);
-    nanos.into_iter().chain([is_traced.into()]).flat_map(u64::to_le_bytes).collect()
+/// Returns the first three words of the stub. If `is_traced`, each reading of the clock is a system call. With `ticks`,
+/// each reading of the wall clock is a nanosecond later than the one before, and this moment has had that many ticks.
+pub(crate) fn words(clock: Clock, is_traced: bool, ticks: Option<u32>) -> Vec<u8> {
+    let [elapsed, wall] = [UPTIME + clock.elapsed, clock.wall].map(|time| time.as_nanos() as u64);
+    let (counted, bits) = ticks.map_or((0, 0), |it| (u64::from(it) * u64::from(TICK), TICK - 1));
+    let settings = u64::from(is_traced) | u64::from(bits) << 32;
+    [elapsed, wall + counted, settings].into_iter().flat_map(u64::to_le_bytes).collect()
 }
 
 fn own_image() -> io::Result<Vec<u8>> {

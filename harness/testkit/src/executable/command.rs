@@ -119,7 +119,7 @@ impl Executable {
         }
         let directory = self.directory.clone().unwrap_or_default();
         let image = harness_containers::Image::new(&self.words, &directory, &self.environment)?;
-        Ok(image.busy_limit(self.busy_limit))
+        Ok(image.busy_limit(self.busy_limit).count_readings())
     }
 
     pub(super) fn isolation(&self) -> Result<Isolation, String> {
@@ -155,7 +155,7 @@ impl Executable {
         furnish: impl FnOnce(&mut Launch) -> Result<T, Error>,
     ) -> Result<(Launch, T), Error> {
         let mut launch = Launch::new(&self.words, isolation)?;
-        let result = furnish(&mut launch)?;
+        let result = furnish(launch.count_readings())?;
         for (name, value) in &self.environment {
             match value {
                 Some(value) => launch.env(name, value),

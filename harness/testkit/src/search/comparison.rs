@@ -223,11 +223,8 @@ impl Comparison {
     pub fn new(run: &RunResult, good: Option<&RunResult>) -> Self {
         let subjects = run.violation.as_ref().map_or(&[][..], |it| &it.subjects);
         let mut rows = good.map_or_else(Vec::new, |good| write_rows(good, run, subjects));
-        let has_failed = |entry: &Entry| {
-            // Go names an Event by the nanosecond, and the clock stands still while a program computes.
-            let is_twin = |status| status == 409 && entry.moment.object.starts_with("events/");
-            entry.request().is_some_and(|it| it.status.is_none_or(|it| it >= 400 && !is_twin(it)))
-        };
+        let has_failed =
+            |entry: &Entry| entry.request().is_some_and(|it| it.status.is_none_or(|it| it >= 400));
         let usual = good.iter().flat_map(|good| {
             let failed = good.history.iter().filter(|it| has_failed(it));
             let lines = good.log.iter().map(|(_, line)| LogLine::parse(line).kind());
@@ -370,13 +367,7 @@ mod tests {
             "",
             &[&noise[..], &[("b", 200, "1"), ("c", 200, "1"), ("wrong", 200, "new")]].concat(),
         );
-        let end = [
-            ("x", 500, ""),
-            ("c", 200, "1"),
-            ("b", 200, "1"),
-            ("wrong", 200, "old"),
-            ("events/d/a", 409, ""),
-        ];
+        let end = [("x", 500, ""), ("c", 200, "1"), ("b", 200, "1"), ("wrong", 200, "old")];
         let mut failing = run("server-error@PUT x", &[&noise[..], &end].concat());
         let violation = Violation::new("check", "title", Vec::new());
         failing.violation = Some(Violation { subjects: vec!["wrong".to_owned()], ..violation });

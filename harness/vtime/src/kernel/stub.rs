@@ -1,8 +1,9 @@
 //! The machine code that replaces the functions of a child's vDSO. It is data in this process.
 //!
-//! It begins with four words that the scheduler stores: the monotonic time and the wall time in nanoseconds, whether
-//! each reading has to be a system call, and the address of a counter of the readings. Entries follow, one jump for
-//! each function. It ends with the entries for functions of [libraries](crate::libraries).
+//! It begins with four words that the scheduler stores: the monotonic time and the wall time in nanoseconds, two
+//! settings, and the address of a counter of the readings. The settings say whether each reading has to be a system call,
+//! and which bits of that counter are added to the wall time. Entries follow, one jump for each function. It ends with
+//! the entries for functions of [libraries](crate::libraries).
 
 /// Each reading with this number is a call, so that the scheduler sees a loop that only reads the clock.
 pub(crate) const TICK: u32 = 1024;
@@ -32,7 +33,8 @@ std::arch::global_asm!(
     "harness_vtime_stub:",
     ".Lvtime_monotonic: .quad 0",
     ".Lvtime_wall: .quad 0",
-    ".Lvtime_is_traced: .quad 0",
+    ".Lvtime_is_traced: .long 0",
+    ".Lvtime_added_bits: .long 0",
     ".Lvtime_counter: .quad 0",
     "jmp .Lvtime_clock_gettime; .balign 8",
     "jmp .Lvtime_gettimeofday; .balign 8",
@@ -47,18 +49,19 @@ std::arch::global_asm!(
     "2: ret",
     //
     ".Lvtime_clock_gettime:",
-    "cmpq $0, .Lvtime_is_traced(%rip); jne 3f",
+    "cmpl $0, .Lvtime_is_traced(%rip); jne 3f",
     // Clocks 2 and 3 count CPU time, and those after 7 are rare.
     "cmp $7, %edi; ja 3f; cmp $2, %edi; je 3f; cmp $3, %edi; je 3f",
     "call .Lvtime_count",
-    "mov .Lvtime_wall(%rip), %rax; test %edi, %edi; je 2f; cmp $5, %edi; je 2f",
+    "mov .Lvtime_counter(%rip), %rax; mov (%rax), %eax; and .Lvtime_added_bits(%rip), %eax",
+    "add .Lvtime_wall(%rip), %rax; test %edi, %edi; je 2f; cmp $5, %edi; je 2f",
     "mov .Lvtime_monotonic(%rip), %rax",
     "2: xor %edx, %edx; mov $1000000000, %ecx; div %rcx",
     "mov %rax, (%rsi); mov %rdx, 8(%rsi); xor %eax, %eax; ret",
     "3: mov $228, %eax; syscall; ret",
     //
     ".Lvtime_gettimeofday:",
-    "cmpq $0, .Lvtime_is_traced(%rip); jne 3f; test %rsi, %rsi; jne 3f; test %rdi, %rdi; je 3f",
+    "cmpl $0, .Lvtime_is_traced(%rip); jne 3f; test %rsi, %rsi; jne 3f; test %rdi, %rdi; je 3f",
     "call .Lvtime_count",
     "mov .Lvtime_wall(%rip), %rax; xor %edx, %edx; mov $1000, %ecx; div %rcx",
     "xor %edx, %edx; mov $1000000, %ecx; div %rcx",
@@ -66,7 +69,7 @@ std::arch::global_asm!(
     "3: mov $96, %eax; syscall; ret",
     //
     ".Lvtime_time:",
-    "cmpq $0, .Lvtime_is_traced(%rip); jne 3f",
+    "cmpl $0, .Lvtime_is_traced(%rip); jne 3f",
     "call .Lvtime_count",
     "mov .Lvtime_wall(%rip), %rax; xor %edx, %edx; mov $1000000000, %ecx; div %rcx",
     "test %rdi, %rdi; je 2f; mov %rax, (%rdi)",

@@ -78,7 +78,10 @@ impl Scheduler {
                 self.reach_point(index, call);
                 return Ok(());
             }
-            Some(Call::tick) => Ok(Effect::Poll(READINGS, Reply::Return(0))),
+            Some(Call::tick) => {
+                self.count_tick();
+                Ok(Effect::Poll(READINGS, Reply::Return(0)))
+            }
             // A lone thread waits for no other.
             Some(Call::locks) if self.threads.len() == 1 => Ok(DONE),
             Some(Call::locks) => Ok(Effect::Poll(LOCKS, Reply::Return(0))),

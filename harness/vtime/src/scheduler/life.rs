@@ -165,7 +165,7 @@ impl Scheduler {
 
     /// Gives a new program its clock and its random bytes.
     fn begin_program(&mut self, index: usize) -> Result<(), Error> {
-        let (pid, words) = (self.threads[index].pid, self.words());
+        let (pid, words) = (self.threads[index].pid, self.words(index));
         // `exec` has ended the other threads. If one of them has called it, that now has the number of the first.
         self.is_disturbed |= self.threads.iter().filter(|it| it.pid == pid).count() > 1;
         (self.threads[index].is_leaving, self.threads[index].followed) = (false, None);

@@ -82,6 +82,8 @@ pub(crate) struct Settings {
     pub journal: Option<Journal>,
     /// Whether the seed chooses among the threads that can run. Otherwise the one that has waited longest runs.
     pub is_shuffled: bool,
+    /// See [`Launch::count_readings`](crate::Launch::count_readings).
+    pub counts_readings: bool,
     pub disk: Option<Disk>,
     pub points: Points,
 }
@@ -97,6 +99,8 @@ pub(crate) struct Scheduler {
     clock: Clock,
     /// Counts the changes of what a process reads as its clock.
     clock_number: u64,
+    /// The ticks of the readings at this moment.
+    ticks: u32,
     /// The last result of `rdtsc`.
     cycles: u64,
     processes: BTreeMap<i32, Process>,
@@ -160,6 +164,7 @@ impl Scheduler {
             current: pid,
             turns: 0,
             clock_number: 1,
+            ticks: 0,
             cycles: 0,
             is_traced: false,
             exit: None,
@@ -197,7 +202,7 @@ impl Scheduler {
             self.follow_jump(before);
         }
         if before != clock {
-            self.clock_number += 1;
+            (self.clock_number, self.ticks) = (self.clock_number + 1, 0);
         }
         if let Some(member) = &self.member {
             member.pump();
@@ -332,14 +337,23 @@ impl Scheduler {
         &self.processes[&self.threads[index].pid]
     }
 
-    fn words(&self) -> Vec<u8> {
-        vdso::words(self.clock, self.has_stopped_thread())
+    /// Returns the words of the clock for the process of a thread.
+    fn words(&self, index: usize) -> Vec<u8> {
+        let is_counted = self.settings.counts_readings && self.process(index).is_go();
+        vdso::words(self.clock, self.has_stopped_thread(), is_counted.then_some(self.ticks))
+    }
+
+    /// Notes that a process has read the clock another thousand times.
+    fn count_tick(&mut self) {
+        if self.settings.counts_readings {
+            (self.clock_number, self.ticks) = (self.clock_number + 1, self.ticks + 1);
+        }
     }
 
     /// Gives the process of a thread the present time, before that runs.
     fn show_clock(&mut self, index: usize) {
         if self.process(index).clock != self.clock_number {
-            let words = self.words();
+            let words = self.words(index);
             let process =
                 self.processes.get_mut(&self.threads[index].pid).expect("a thread has a process");
             process.set_clock(&words, self.clock.elapsed);

@@ -150,3 +150,12 @@ fn sleeps_monitors_executors_and_selectors_of_java_take_virtual_time() {
         assert_eq!(run(launch).unwrap(), expected);
     }
 }
+
+#[test]
+fn counted_readings_of_the_wall_clock_all_differ() {
+    let Some(program) = crate::driver::go() else { return };
+    let [usual, mut counted] = [(); 2].map(|()| crate::driver::launch(&[program, "readings"]));
+    counted.count_readings();
+    assert!(run(usual).unwrap()[0].ends_with(" 5998 stale"));
+    assert!(run(counted).unwrap()[0].ends_with(" 0 stale"));
+}

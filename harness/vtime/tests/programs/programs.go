@@ -145,9 +145,25 @@ func ticks() {
 	fmt.Println(cputicks() - before)
 }
 
+// readings counts the readings of the wall clock that are not later than the one before, around a sleep.
+func readings() {
+	var last, stale int64
+	for n := 0; n < 6000; n++ {
+		if n == 3000 {
+			time.Sleep(time.Millisecond)
+		}
+		now := time.Now().UnixNano()
+		if now <= last {
+			stale++
+		}
+		last = now
+	}
+	fmt.Println(stale, "stale")
+}
+
 func main() {
 	map[string]func(){
 		"names": names, "spin": spin, "endless": endless, "ticks": ticks,
-		"race": race, "frames": frames, "ticker": ticker,
+		"race": race, "frames": frames, "ticker": ticker, "readings": readings,
 	}[os.Args[1]]()
 }
