@@ -24,6 +24,8 @@ const PROGRAMS: [(&str, i32, &str); 5] = [
     ("python3 -c 'import ctypes; ctypes.CDLL(None).ptrace(0, 0, 0, 0)'", 2, "traces a process"),
 ];
 const POD: &str = "{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c, image: real}]}}";
+const DEPLOYMENT: &str = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: p}, spec: {selector: {matchLabels: {app: p}}, \
+    template: {metadata: {labels: {app: p}}, spec: {containers: [{name: c, image: real}]}}}}";
 const MACHINE: &str = r#"title = "A machine"
 world = "machines"
 time-zero = 2026-01-01T12:00:00Z
@@ -65,5 +67,12 @@ fn each_host_gives_a_program_the_same_output_and_exit_status() {
             shell(&format!("cd '{folder}' && install script program && {host}"))
                 .assert(status, &[text]);
         }
+    }
+    // For a test this is a finding about the operator. A scenario cannot begin.
+    shop.write("script", "#!/bin/sh\necho no settings >&2\nexit 3\n");
+    shop.write("shop.yaml", &format!("{MANIFEST}---\n{DEPLOYMENT}\n"));
+    for host in &hosts[..2] {
+        shell(&format!("cd '{}' && install script program && {host}", shop.folder.display()))
+            .assert(2, &["ends with exit status 3 at every start\n  no settings"]);
     }
 }

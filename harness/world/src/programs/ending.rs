@@ -14,7 +14,7 @@ use crate::base::unit::{Program, program, stop_requested};
 /// The name of the violation.
 const CRASH: &str = "crash";
 /// The lines of a program that an outcome shows, and those of them before the message of a crash.
-const LINES_SHOWN: usize = 16;
+pub(super) const LINES_SHOWN: usize = 16;
 const LINES_BEFORE: usize = 4;
 const MESSAGE_MAX: usize = 200;
 /// The same failure within this time belongs to one loop of restarts, which the timeline has once.
@@ -33,7 +33,7 @@ const CAUSES: [&str; 8] = [
     "stack smashing",
 ];
 /// The failures before the first act after which a program counts as unable to start.
-const FAILED_STARTS_MAX: u32 = 5;
+pub(super) const FAILED_STARTS_MAX: u32 = 5;
 /// The statuses with which `sh` ends if it cannot execute or find a program.
 const NOT_STARTED: [Exit; 2] = [Exit::Status(126), Exit::Status(127)];
 /// The statuses with which programs give up in order. Go ends with 2 after a panic.
@@ -77,6 +77,11 @@ impl Ended {
         let first = self.last_words().map_or(last, |at| at.saturating_sub(LINES_BEFORE).min(last));
         self.lines.iter().skip(first).take(LINES_SHOWN).cloned().collect()
     }
+}
+
+/// Returns the error for a program that never starts. Each of its last `lines` follows a line break.
+pub(super) fn fails_at_every_start(label: &str, exit: Exit, lines: &str) -> String {
+    format!("{label} ends with {exit} at every start{lines}")
 }
 
 /// Returns the message of a line, which can be a record in JSON.
@@ -165,7 +170,7 @@ impl Programs {
             if count == FAILED_STARTS_MAX {
                 let lines = ended.excerpt().into_iter().map(|(_, line)| format!("\n  {line}"));
                 let lines: String = lines.collect();
-                self.fail(format!("{label} ends with {} at every start{lines}", ended.exit)).await
+                self.fail(fails_at_every_start(&label, ended.exit, &lines)).await
             }
             return;
         }

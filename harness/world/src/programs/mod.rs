@@ -8,7 +8,7 @@
 //! * `process`: one run of a program; `ending`: what its end means
 //! * [`member`]: a real etcd as a member; [`kubernetes`]: the programs of the masters; `trap`: the fault of that name
 //! * `command`: the commands of steps and roles; `damage`: faults of files; `assertions`: those of the programs
-//! * `pods`: real programs for the images of manifests; `api_writes`: the log of their writes
+//! * `pods`: real programs for the images of manifests; `api_writes`: their writes; `failed_starts`: their crashes
 //! * `traffic`: their calls of simulated pods; `idle_parts`: the objects and keys that have no effect beside them
 
 mod api_writes;
@@ -16,6 +16,7 @@ mod assertions;
 mod command;
 mod damage;
 mod ending;
+pub(crate) mod failed_starts;
 pub(crate) mod idle_parts;
 pub(crate) mod kubernetes;
 mod machine;

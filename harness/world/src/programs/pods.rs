@@ -20,6 +20,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::Programs;
 use super::api_writes::tap;
+use super::failed_starts::FailedStarts;
 use super::traffic::Traffic;
 use crate::base::topology::{Topology, port};
 use crate::services::pods::model::service_of;
@@ -155,10 +156,17 @@ impl ImagePrograms {
 pub(crate) async fn follow(
     notices: &mut UnboundedReceiver<Notice>,
     programs: Option<&Programs>,
+    (failed, is_starting): (&mut FailedStarts, impl Fn() -> bool),
 ) -> String {
     let mut warnings = std::collections::BTreeSet::new();
     loop {
-        match notices.recv().await.expect("the runtime has a sender") {
+        let notice = notices.recv().await.expect("the runtime has a sender");
+        if is_starting() {
+            failed.take(&notice)
+        } else {
+            failed.clear()
+        }
+        match notice {
             Notice::Line(container, _, line) => {
                 tracing::info!(kind = "program.output", container = container.label, "{line}");
             }

@@ -27,6 +27,7 @@ use crate::cluster::leases::Leases;
 use crate::cluster::real_masters::RealMasters;
 use crate::cluster::{cloud, nodes};
 use crate::programs::Programs;
+use crate::programs::failed_starts::FailedStarts;
 use crate::programs::pods::{self, ImagePrograms, ProgramImages};
 use crate::record::causal_chain;
 use crate::record::leaders::Leaders;
@@ -54,13 +55,15 @@ pub(crate) async fn run(
     let (programs, mut notices) =
         ImagePrograms::start(world, &topology, &request.scenario, images, real.clone())
             .map_err(RunError::CannotRun)?;
+    let mut failed = FailedStarts::default();
+    let is_starting = || request.scenario.acts.first().is_some_and(|act| world.wall() < act.starts);
     let result = tokio::select! {
         biased;
-        why = pods::follow(&mut notices, real.as_ref()) => Err(RunError::CannotRun(why)),
+        why = pods::follow(&mut notices, real.as_ref(), (&mut failed, is_starting)) => Err(RunError::CannotRun(why)),
         result = run_cluster(world, request, (topology, external), Some(&programs), real.clone()) => result,
     };
     real.inspect(|real| real.add_assertions(programs.runtime.assertions()));
-    result
+    result.map_err(|error| failed.explain(error, &programs.runtime))
 }
 
 async fn run_cluster(
