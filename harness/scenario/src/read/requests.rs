@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use http::Uri;
 use toml::Spanned;
 
 use super::file::File;
@@ -44,21 +45,19 @@ fn split(url: &str) -> Result<Url, &'static str> {
         }
         _ => return Err(EXPECTED),
     };
-    // A client does not send the fragment.
-    let rest = rest.split('#').next().unwrap_or_default();
-    let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-    let (name, port) = host.split_once(':').map_or((host, None), |(name, port)| (name, Some(port)));
-    if name.is_empty() || !name.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it)) {
-        return Err(EXPECTED);
-    } else if !path.chars().all(|it| it.is_ascii_graphic() && !"\"<>`".contains(it)) {
-        return Err("the path of the URL has a character that needs the form %XX");
+    if !rest.chars().all(|it| it.is_ascii_graphic() && !"\"<>`".contains(it)) {
+        return Err("the URL has a character that needs the form %XX");
     }
-    let number = |port: &str| port.parse().ok().filter(|it| *it > 0);
-    Ok(Url {
-        host: host.to_owned(),
-        port: port.map(|it| number(it).ok_or("expected a port from 1 to 65535")).transpose()?,
-        path: format!("/{}", path.strip_prefix('/').unwrap_or(path)),
-    })
+    let uri: Uri = format!("http://{rest}").parse().map_err(|_| EXPECTED)?;
+    let host =
+        uri.authority().filter(|it| !it.host().is_empty() && !it.as_str().contains(['@', '[']));
+    let host = host.ok_or(EXPECTED)?;
+    let port = uri.port_u16().filter(|it| *it > 0);
+    if port.is_none() && host.as_str() != host.host() {
+        return Err("expected a port from 1 to 65535");
+    }
+    let query = uri.query().map(|it| format!("?{it}")).unwrap_or_default();
+    Ok(Url { host: host.to_string(), port, path: format!("{}{query}", uri.path()) })
 }
 
 #[cfg(test)]
