@@ -59,6 +59,10 @@ pub fn run(
         request.settings = search_luck::search(args, &request, tries, &engine(&args.workers))?;
     }
 
+    if let Some(tries) = args.search_seed {
+        request.seed = search_luck::search_seed(args, &request, tries, &engine(&args.workers))?;
+    }
+
     let view = LiveView::start(&mut request);
     let result = runner.execute(request.clone());
     drop(view);

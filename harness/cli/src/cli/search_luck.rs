@@ -1,11 +1,11 @@
-//! The option `--search-luck`.
+//! The options `--search-luck` and `--search-seed`.
 
 use super::analysis::{self, Bar, Clock};
 use super::args::RunArgs;
 use super::engine::Engine;
 use super::error::CliError;
 use super::{output, request};
-use harness_explore::runs::{RunCache, luck_search};
+use harness_explore::runs::{RunCache, luck_search, seed_search};
 use harness_scenario::{RareEvent, Request, Scenario, Settings, escape};
 
 /// Returns the rare event whose luck `--search-luck` searches.
@@ -32,11 +32,8 @@ pub fn search(
     engine: &Engine,
 ) -> Result<Settings, CliError> {
     let event = rare_event(&request.scenario)?;
-    let folder = args.cache.clone().unwrap_or_else(|| analysis::FOLDER.into());
-    let cache = RunCache::open(&folder, &request.scenario, &request::program_hash())
-        .map_err(|error| CliError::Usage(error.to_string()))?;
     let (progress, clock) = (Bar::default(), Clock::start());
-    let runs = engine.runs(cache, args.workers.jobs(), &progress);
+    let runs = engine.runs(open_cache(args, request)?, args.workers.jobs(), &progress);
     let found = luck_search::search(&runs, &[(&request.settings, request.seed)], tries_max);
     let Some(found) = found.map_err(CliError::Failed)?.remove(0) else {
         let message = format!("the rare event occurs in none of {tries_max} tries: {}", event.doc);
@@ -50,4 +47,31 @@ pub fn search(
     let tries = format!("the rare event occurs in try {}, with {luck}", found.tries);
     output::print_message(&analysis::rate(&tries, runs.stats().executed, clock.seconds()));
     Ok(found.settings)
+}
+
+/// Returns the first seed from that of the request on with the recorded phases, and prints it.
+pub fn search_seed(
+    args: &RunArgs,
+    request: &Request,
+    tries: usize,
+    engine: &Engine,
+) -> Result<u64, CliError> {
+    if request.scenario.phases.is_empty() {
+        let name = &request.scenario.name;
+        return Err(CliError::Usage(format!("--search-seed: `{name}` has no [[phase]]")));
+    }
+    let (progress, clock) = (Bar::default(), Clock::start());
+    let runs = engine.runs(open_cache(args, request)?, args.workers.jobs(), &progress);
+    let seeds = request.seed..request.seed.saturating_add(tries as u64);
+    let missing = format!("no seed of {seeds:?} has the recorded phases");
+    let seed = seed_search::search(&runs, &request.settings, seeds)?.ok_or(missing)?;
+    let text = format!("the seed {seed} has the recorded phases");
+    output::print_message(&analysis::rate(&text, runs.stats().executed, clock.seconds()));
+    Ok(seed)
+}
+
+fn open_cache(args: &RunArgs, request: &Request) -> Result<RunCache, CliError> {
+    let folder = args.cache.clone().unwrap_or_else(|| analysis::FOLDER.into());
+    RunCache::open(&folder, &request.scenario, &request::program_hash())
+        .map_err(|error| CliError::Usage(error.to_string()))
 }

@@ -284,3 +284,33 @@ fn odds_of_a_simulated_world_contain_its_exact_probability() {
     assert!(found["copies"].as_u64() > Some(0), "{found}");
     assert_rejected(&[&odds[..], &["--seeds", "0..19"]].concat(), &["at least 20"]);
 }
+
+#[test]
+fn search_finds_the_first_seed_with_the_recorded_phases() {
+    let folder = Folder::new("search-seed");
+    let (file, cache) = (folder.path("phases.toml"), folder.path("cache"));
+    // The seed decides on the leader, and so whether the two power losses hit different members.
+    let text = crate::small::SMALL.replace("on = \"member 1\"", "on = \"the leader\"")
+        + "[[step]]\nact = 'quiet'\nat = '+2m'\nactor = 'ops'\ndo = 'power-off'\non = 'member 1'\n";
+    let write = |time| {
+        let phase = format!("[[phase]]\nname = 'total'\nstarts = '{time}'\nsource = 'a report'\n");
+        std::fs::write(&file, format!("{text}{phase}")).expect("a file");
+    };
+    let run = ["run", &file, "--set", "members=3", "--set", "power-loss=on", "--json", "-"];
+    write("12:02:00");
+    let is_total = |seed: &u64| {
+        parse(&succeed(&[&run[..], &["--seed", &seed.to_string()]].concat()).0)["severity"]
+            == "total"
+    };
+    let start = (0..20).find(|seed| !is_total(seed)).expect("a seed without an outage");
+    let wanted = (start..start + 9).find(is_total).expect("a seed with one");
+    let start = start.to_string();
+    let search = [&run[..], &["--seed", &start, "--search-seed=9", "--cache", &cache]].concat();
+    let (outcome, messages) = succeed(&search);
+    assert_eq!(parse(&outcome)["seed"], wanted, "{messages}");
+    write("12:04:00");
+    let failed = crate::program::anatomy(&search);
+    assert_eq!(failed.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&failed.stderr).contains("has the recorded phases"));
+    assert_rejected(&["run", SCENARIO, "--search-seed"], &["has no [[phase]]"]);
+}

@@ -47,9 +47,12 @@ impl Seeds {
 
 /// Whether the rare event occurred in a run.
 pub fn occurred(event: &RareEvent, row: &RunSummary) -> bool {
-    event.lost_quota.iter().all(|resource| {
-        row.stuck_pools.iter().any(|pool| pool.act == event.act && pool.resource == *resource)
-    })
+    event.lost_quota.iter().all(|resource| has_lost(row, &event.act, resource))
+}
+
+/// Whether a client for a resource has no quota at the end of an act.
+pub(super) fn has_lost(row: &RunSummary, act: &str, resource: &str) -> bool {
+    row.stuck_pools.iter().any(|pool| pool.act == act && pool.resource == resource)
 }
 
 /// Returns those of `seeds` with which the rare event occurs.

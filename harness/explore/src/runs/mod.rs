@@ -15,6 +15,8 @@ pub mod luck_search;
 pub mod progress;
 pub mod query;
 pub mod run_cache;
+#[doc(hidden)]
+pub mod seed_search;
 pub mod summary;
 
 #[cfg(test)]

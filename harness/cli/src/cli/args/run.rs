@@ -13,7 +13,7 @@ The output ends with a verdict, which grades the run with a severity: ok, degrad
 total or data-loss. The exit status is 0 however severe the outage is, and 1 if the run violates \
 an invariant.
 
-See docs/verdict.md for the output, and docs/what-if.md for --then and --search-luck.";
+See docs/verdict.md for the output, and docs/what-if.md for --then and the searches.";
 
 #[derive(Args)]
 #[command(after_help = NOTES)]
@@ -53,11 +53,16 @@ pub struct RunArgs {
     /// The rare event is a chance event that the outage needs, such as a lost race. The search
     /// fails after TRIES tries [default: 100]
     #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
-          default_missing_value = "100", value_parser = value_parsers::tries)]
+          default_missing_value = "100", value_parser = value_parsers::tries, group = "search")]
     pub search_luck: Option<usize>,
-    /// The folder that stores the tries of --search-luck [default: .anatomy]
-    #[arg(long, value_name = "DIR", requires = "search_luck")]
+    /// Try one seed after the other until the run has the scenario's recorded phases, and show that
+    /// run. The search begins at --seed, and fails after TRIES seeds [default: 1000]
+    #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
+          default_missing_value = "1000", value_parser = value_parsers::tries, group = "search")]
+    pub search_seed: Option<usize>,
+    /// The folder that stores the tries of a search [default: .anatomy]
+    #[arg(long, value_name = "DIR", requires = "search")]
     pub cache: Option<PathBuf>,
-    #[command(flatten, next_help_heading = "Workers of --search-luck")]
+    #[command(flatten, next_help_heading = "Workers of a search")]
     pub workers: WorkerArgs,
 }
