@@ -155,6 +155,25 @@ fn dead_etcd_is_named_although_all_journeys_succeed() {
 }
 
 #[test]
+fn part_that_recovers_between_its_failures_is_down_with_breaks() {
+    let alone = "world = 'etcd'\ncluster = { zones = ['a'], etcd-members = 1 }\nworkload.patience = '1s'\n\
+                 workload.journey = [{ name = 'writes', entry = 'write', rate = 1.0, objective = 0.9 }]";
+    let of_etcd = |action, keys| small_scenarios::run(alone, 1, &[(10, action, keys)]);
+    let pauses = "on = 'apiservers', duration = '3s', every = '5s', times = 5";
+    for (run, why) in [
+        (of_etcd("kill", "on = 'etcd-1', every = '3s', times = 9"), "etcd has no quorum"),
+        (
+            of_etcd("pause", "on = 'etcd-1', duration = '4s', every = '6s', times = 5"),
+            "etcd has no quorum",
+        ),
+        (shop(1, &[(10, "pause", pauses)]), "no apiserver runs"),
+    ] {
+        let found = Vec::from_iter(run.outcome.downtimes.into_iter().map(|it| it.why));
+        assert_eq!(found, [format!("{why} with breaks")]);
+    }
+}
+
+#[test]
 fn apiservers_are_down_if_none_runs_is_reachable_or_reaches_etcd() {
     for (action, keys, why) in [
         ("pause", "on = 'all masters', duration = '1h'", "no apiserver runs"),

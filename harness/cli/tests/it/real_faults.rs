@@ -223,3 +223,46 @@ fn assertion_fails_a_test_of_a_pod_or_of_a_command() {
     command("report sometimes rare false")
         .assert(0, &["no run has met the assertion sometimes `rare`"]);
 }
+
+/// A server that answers `ok` while its file is whole, among harmless steps. `HARM` is the planted one.
+const PLANTED: &str = r#"title = "A planted step"
+world = "machines"
+time-zero = 2026-01-01T12:00:00Z
+act = [{ name = "day", starts = "12:00", ends = "+120s" }]
+workload = { patience = "2s", journey = [{ name = "reads", command = "bash -c 'exec 3<>/dev/tcp/store/7000; grep -q ok <&3'", rate = 0.3, objective = 0.9 }] }
+machine = [{ name = "store", command = "exec python3 serve.py" }, { name = "other", command = "exec sleep 10000" }]
+file = [{ path = "data", text = "0123456789" }, { path = "serve.py", text = """
+import socket
+server = socket.create_server(("", 7000))
+while True:
+    with server.accept()[0] as client:
+        client.sendall(b"ok" if open("data", "rb").read() == b"0123456789" else b"bad")
+""" }]
+step = [
+  { act = "day", at = "+10s", actor = "bystander", action = "command", on = "other", command = "true" },
+  { act = "day", at = "+19s", actor = "bystander", action = "flip-bit", on = "other", file = "data" },
+  { act = "day", at = "+20s", actor = "culprit", on = "store", HARM },
+  { act = "day", at = "+40s", actor = "bystander", action = "kill", on = "other" },
+  { act = "day", at = "+100s", actor = "repairer", action = "command", on = "store", command = "printf 0123456789 > data" },
+]
+"#;
+
+#[test]
+fn story_names_a_damaged_file_or_a_command_and_no_later_fault_of_another_machine() {
+    if !can_run() {
+        return;
+    }
+    let path = Folder::new("faults-planted");
+    let file = path.path("planted.toml");
+    for (harm, text) in [
+        ("action = 'flip-bit', file = 'data'", "a bit flips in byte"),
+        ("action = 'truncate-file', file = 'data'", "data on store is cut"),
+        ("action = 'command', command = 'echo >> data'", "store runs `echo >> data`"),
+    ] {
+        std::fs::write(&file, PLANTED.replace("HARM", harm)).expect("a file");
+        let chain = format!("not tested At 12:00:20 {text}");
+        let page = super::shop::prints(&["run", &file], &[&chain, "ends after store runs `printf"]);
+        let story = page.split("12:00:10").next().expect("a story");
+        assert!(!story.contains("other"), "{page}");
+    }
+}

@@ -10,6 +10,7 @@ mod draw_clients;
 mod draw_platform;
 mod draw_rules;
 mod draw_steps;
+mod plant;
 mod reasons;
 mod recovery;
 mod severity;

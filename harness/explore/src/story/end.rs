@@ -39,7 +39,8 @@ impl Part<'_> {
         let (run, mut recorded) =
             (self.run, self.account().map(|it| it.end.clone()).unwrap_or_default());
         let is_inferred =
-            self.account().is_some_and(|it| it.chains.iter().any(|chain| chain.is_inferred));
+            self.account().is_some_and(|it| it.chains.iter().any(|chain| chain.is_inferred))
+                || recorded.iter().any(|link| link.kind == Link::AVOIDED);
         let Some(own) = self.own else {
             return (if is_inferred { Basis::Untested } else { Basis::Observed }, recorded);
         };

@@ -47,6 +47,7 @@ pub fn clause(entry: &TimelineEntry) -> String {
     match entry.kind.as_str() {
         // Its actor is usually a crowd.
         "step.surge" => format!("a surge {}", entry.text),
+        "step.chaos" => format!("{} {}", entry.actor, entry.text),
         kinds::PROGRAM_WROTE | kinds::DRAIN_BLOCKED | kinds::RULE_ENDED => {
             format!("{} {}", entry.actor, phrase(entry))
         }

@@ -81,6 +81,10 @@ impl Chain {
 }
 
 impl Link {
+    /// The kind of the end of an outage in which calls go to other pods. It is concluded, and no state shows it.
+    #[doc(hidden)]
+    pub const AVOIDED: &str = "avoided";
+
     /// Whether it is the action of a step.
     pub fn is_action(&self) -> bool {
         self.step.is_some() && self.entry.is_some()

@@ -43,6 +43,9 @@ const PROBLEMS: [&str; 3] = [
     "no write of an apiserver reaches etcd",
 ];
 
+/// The end of the reason of a period with short recoveries.
+const BREAKS: &str = " with breaks";
+
 /// The apiservers of a cluster.
 pub(crate) struct Apiservers {
     pub units: Vec<Unit>,
@@ -61,11 +64,13 @@ struct Period {
     seen: Duration,
     /// The reason for which it was down after `seen`.
     then: Option<&'static str>,
+    /// The first look after each short recovery.
+    breaks: Vec<Duration>,
 }
 
 impl Period {
     fn new(part: ControlPlanePart, why: &'static str, from: Duration, now: Duration) -> Self {
-        Period { part, why, from, to: now, seen: now, then: None }
+        Period { part, why, from, to: now, seen: now, then: None, breaks: Vec::new() }
     }
 
     /// Returns each reason with the time in which it held.
@@ -141,6 +146,7 @@ impl Downtimes {
                 } else if last.then.is_none_or(|then| implies(then, why)) {
                     last.then = Some(why);
                 }
+                last.breaks.extend((from > last.to + POLL * 3 / 2).then_some(now));
                 last.to = now;
             }
             _ => periods.push(Period::new(part, why, from, now)),
@@ -153,12 +159,14 @@ impl Downtimes {
         for (n, (act, (_, ends))) in acts.iter().zip(ends).enumerate() {
             let time = |at: Duration| act.end - (ends.as_secs_f64() - at.as_secs_f64());
             let long = periods.iter().filter(|period| period.to - period.from >= SHORTEST);
-            let parts = long.flat_map(|one| one.parts().into_iter().map(|span| (one.part, span)));
-            for (part, (why, from, to)) in parts {
+            let parts = long.flat_map(|one| one.parts().into_iter().map(move |span| (one, span)));
+            for (Period { part, breaks, .. }, (why, from, to)) in parts {
                 let (start, end) = (time(from).max(act.start), time(to).min(act.end));
                 let lasts = n + 1 == acts.len() && to + POLL > *ends;
                 if start < end {
-                    let why = why.to_owned();
+                    let has_breaks = breaks.iter().any(|at| start < time(*at) && time(*at) <= end);
+                    let (part, why) =
+                        (*part, format!("{why}{}", if has_breaks { BREAKS } else { "" }));
                     found.push(Downtime { part, start, end: (!lasts).then_some(end), why });
                 }
             }

@@ -10,6 +10,8 @@ use crate::base::topology::API_BALANCER;
 
 /// The seconds by which the records of one instant can differ.
 pub(super) const INSTANT: f64 = 0.005;
+/// The seconds in which the programs of a machine start when it has power again.
+const BOOT_TIME: f64 = 2.0;
 /// The seconds without an event that end a series of them. A program reports most failures once a minute.
 const SERIES_PAUSE: f64 = 130.0;
 /// The seconds for which a connection can lag after a fault: TCP retransmits with a back-off.
@@ -125,7 +127,9 @@ impl<'r> Tracer<'r> {
     pub(super) fn ending(self, n: usize, at: f64) -> Link {
         let repairs =
             |it: &Action| matches!(it, Action::Fault(FaultAction::Heal | FaultAction::PowerOn(_)));
-        let repair = self.last_step(at, repairs).filter(|it| at - it.at < INSTANT);
+        let is_off = matches!(self.action(n), Some(Action::Fault(FaultAction::PowerOff(_))));
+        let lag = if is_off { BOOT_TIME } else { INSTANT };
+        let repair = self.last_step(at, repairs).filter(|it| at - it.at < lag);
         let rule = || {
             self.event(kinds::RULE_ENDED, (at - INSTANT, at + INSTANT), |_| true)
                 .map(|it| self.link(it))

@@ -15,6 +15,9 @@ const RECONNECT_MAX: f64 = 600.0;
 /// The seconds in which a killed program serves again.
 const RESTART_TIME: f64 = 5.0;
 
+/// The seconds in which etcd elects a leader. A second fault within them belongs to the cause of a lost quorum.
+const ELECTION_TIME: f64 = 3.0;
+
 /// Whether an action stops members of etcd or apiservers.
 fn is_maintenance(action: &Action) -> bool {
     use ChangeAction::{ConfigureControlPlane, EtcdDefrag, UpgradeMasters};
@@ -114,6 +117,25 @@ impl Tracer<'_> {
             .or_else(|| self.plane_load(self.onset))
     }
 
+    /// As [`Tracer::control_plane`], without Kubernetes. No record ties a request to a machine there, so a fault is only
+    /// a guess if such failures began before it. A command or a damaged file changes a program without a recorded state.
+    pub(super) fn standalone(self, period: (f64, f64)) -> Option<Finding> {
+        let (found, patience) = (self.control_plane(period), self.scenario.workload.patience);
+        if self.control_plane((self.own_onset - patience.as_secs_f64(), self.own_onset)).is_some() {
+            return found;
+        }
+        let is_command = |it: &Action| matches!(it, Action::Fault(FaultAction::Command(..)));
+        let is_damage = |it: &Action| {
+            matches!(it, Action::Fault(FaultAction::FlipBit(..) | FaultAction::TruncateFile(..)))
+        };
+        let last = self.last_step(self.own_onset, |it| is_command(it) || is_damage(it));
+        let changed = last.filter(|it| self.own_onset - it.at < LAG).map(|link| {
+            let later = self.later(link.at, is_command);
+            Finding::of(link).relieved_by(later)
+        });
+        changed.or(found).map(Finding::inferred)
+    }
+
     /// As [`Tracer::control_plane`], only if the control plane has a state that shows its failure.
     pub(super) fn control_plane_down(self, (from, to): (f64, f64)) -> Option<Finding> {
         let webhook = self.series(kinds::WEBHOOK_FAILED, to, |_| true).map(|link| {
@@ -153,7 +175,7 @@ impl Tracer<'_> {
         }
         let down = down.map(|down| {
             let cause = self
-                .plane_faults((down.start - LAG / 2.0, down.start + 1.0))
+                .plane_faults((down.start - LAG / 2.0, down.start + ELECTION_TIME))
                 .or_else(|| self.running(down.start + 1.0, LAG, is_maintenance));
             let at =
                 cause.iter().flat_map(|it| &it.links).map(|it| it.at).fold(down.start, f64::max);

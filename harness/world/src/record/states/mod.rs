@@ -5,7 +5,7 @@
 //!
 //! * `objects`: pods, workloads and Services, as etcd has stored them
 //! * `changes`: the steps, the faults and the writers of objects
-//! * `way`: from a caller to a pod, with or without the mesh
+//! * `way`: from a caller to a pod, and `mesh`: its proxies on that way
 //! * `pods`: why a service has no pod that serves
 //! * `load`: why its pods are slow, wrong or out of memory
 //! * `programs`: why a real proxy or name server fails
@@ -14,6 +14,7 @@
 mod changes;
 mod control_plane;
 mod load;
+mod mesh;
 pub mod objects;
 mod pods;
 mod programs;
@@ -174,7 +175,7 @@ pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], sce
         outcome.services = record.figures.services(&outcome.acts);
     }
     add_restarts(outcome, &objects);
-    way::correct_reasons(&mut record.figures.misses, &by_kind);
+    mesh::correct_reasons(&mut record.figures.misses, &by_kind);
     outcome.failures = record.figures.failures(&outcome.acts);
     let calls = Calls::of(scenario, &outcome.settings);
     let misses = &mut record.figures.misses;
