@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use harness_env::Lock;
+use mini_apiserver::rest_client::accessors::controller;
 use serde_json::Value;
 
 use super::api::text;
@@ -54,7 +55,7 @@ pub(crate) fn witness(
 }
 
 /// Returns the places that every new process writes even without a workload, as the lock of a leader or the fingerprint
-/// of a key in memory. A Secret is none of them: its readers keep the old value.
+/// of a key in memory. A child is none of them, and neither is a Secret: its readers keep the old value.
 pub(crate) fn values_of_process(
     case: &Operator,
     settings: &Settings,
@@ -67,8 +68,8 @@ pub(crate) fn values_of_process(
         let Some((_, evidence)) = witness(&idle, settings, expected, Timing::Restarted) else {
             return Rewritten::new();
         };
-        let mut places =
-            rewrites::collect(evidence.changes.iter(), &evidence.last, &expected.tolerance);
+        let own = evidence.changes.iter().filter(|it| controller(it.object().value()).is_none());
+        let mut places = rewrites::collect(own, &evidence.last, &expected.tolerance);
         places.retain(|(group, place)| {
             let is_secret = group.starts_with("secrets/") && place.starts_with("/data");
             !is_secret && expected.tolerance.mask(group, place).is_some()

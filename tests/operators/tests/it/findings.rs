@@ -333,15 +333,28 @@ fn id_that_each_process_draws_for_an_object_of_the_user_is_found() {
             pause(1).await;
         }
         let id = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 1);
-        let (meta, data) = (json!({ "name": "users-id" }), json!({ "id": format!("id{id}x") }));
+        let parent = maps(client.clone()).get("users").await?;
+        let owners = Vec::from_iter(parent.data.as_ref().and(parent.controller_owner_ref(&())));
+        let meta = json!({ "name": "users-id", "ownerReferences": owners });
+        let data = json!({ "id": format!("id{id}x") });
         let map =
             json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": meta, "data": data });
         maps(client).patch("users-id", &PatchParams::apply("operator"), &Patch::Apply(map)).await?;
         std::future::pending::<kube::Result<()>>().await
     };
-    let test = anatomy::operator(run).workload(|client| create_parent(client, "ids", json!({})));
-    let test = test.timeout(TIMEOUT).faults(["kill"]).schedules(3);
-    assert_eq!(assert_fails(test, &["users-id: .data.id changes"]).check(), "written-once");
+    let parent = |more: &str| {
+        let text =
+            format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: users}}, {more}}}");
+        Manifests::parse("parent", text.as_bytes()).expect("a manifest")
+    };
+    // Only a parent with data owns the id.
+    let tests = [
+        anatomy::operator(run).apply(parent("immutable: false")),
+        anatomy::operator(run).install_manifests(parent("data: {a: b}")),
+    ];
+    for test in tests.map(|it| it.timeout(TIMEOUT).faults(["kill"]).schedules(3)) {
+        assert_eq!(assert_fails(test, &["users-id: .data.id changes"]).check(), "written-once");
+    }
 }
 
 #[test]
