@@ -75,4 +75,15 @@ fn each_host_gives_a_program_the_same_output_and_exit_status() {
         shell(&format!("cd '{}' && install script program && {host}", shop.folder.display()))
             .assert(2, &["ends with exit status 3 at every start\n  no settings"]);
     }
+    // A later failure is a result of the run.
+    shop.write("script", "#!/bin/sh\nsleep 12\necho no database\nexit 3\n");
+    shop.write("shop.yaml", &format!("{MANIFEST}---\n{POD}\n"));
+    for (file, status, text) in [
+        ("machine.toml", 1, "; in all, it fails "),
+        ("shop.toml", 0, "exit status 3, after the line `no database`"),
+    ] {
+        let folder = shop.folder.display();
+        shell(&format!("cd '{folder}' && install script program && anatomy run {file} --json -"))
+            .assert(status, &[text]);
+    }
 }

@@ -85,13 +85,16 @@ pub(super) fn fails_at_every_start(label: &str, exit: Exit, lines: &str) -> Stri
 }
 
 /// Returns the message of a line, which can be a record in JSON.
-fn message(line: &str) -> String {
+pub(super) fn message(line: &str) -> String {
     let record = serde_json::from_str(line).unwrap_or(serde_json::Value::Null);
     let parts =
         Vec::from_iter(["msg", "message", "error"].iter().filter_map(|key| record[key].as_str()));
     let text = if parts.is_empty() { line.trim().to_owned() } else { parts.join(": ") };
     text.chars().take(MESSAGE_MAX).collect()
 }
+
+/// What follows the first failure of a program that has several.
+const IN_ALL: &str = "; in all, it fails ";
 
 impl Programs {
     /// Returns the program of a unit. One that ends with success stays so until it is killed, unless a command
@@ -160,13 +163,13 @@ impl Programs {
         let (world, scenario) = (self.0.world, &self.0.request.scenario);
         let label = format!("{} on {machine}", spec.name);
         self.check_started(&label, ended).await;
+        let count = {
+            let mut state = self.0.state.lock();
+            let count = state.failure_counts.entry(machine.to_owned()).or_default();
+            *count += 1;
+            *count
+        };
         if scenario.acts.first().is_some_and(|act| world.wall() < act.starts) {
-            let count = {
-                let mut state = self.0.state.lock();
-                let count = state.failed_starts.entry(machine.to_owned()).or_default();
-                *count += 1;
-                *count
-            };
             if count == FAILED_STARTS_MAX {
                 let lines = ended.excerpt().into_iter().map(|(_, line)| format!("\n  {line}"));
                 let lines: String = lines.collect();
@@ -188,6 +191,14 @@ impl Programs {
                 &label,
                 Some(ended),
             );
+            let (violations, own) =
+                (&mut self.0.state.lock().record.violations, format!(", {label} ends"));
+            let first =
+                violations.iter_mut().find(|it| it.checker == CRASH && it.text.contains(&own));
+            if let Some(first) = first.filter(|_| count > 1) {
+                let text = first.text.rsplit_once(IN_ALL).map_or(&*first.text, |it| it.0);
+                first.text = format!("{text}{IN_ALL}{count} times until {time}");
+            }
         }
     }
 

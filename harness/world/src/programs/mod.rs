@@ -74,9 +74,9 @@ struct State {
     machines: BTreeMap<String, machine::Machine>,
     /// The supervised program of each machine, for traps.
     supervised: BTreeMap<String, trap::Inbox>,
-    /// How often the supervised program of each machine has failed before the first act.
-    failed_starts: BTreeMap<String, u32>,
-    /// The time and the text of its last failure since then.
+    /// How often the supervised program of each machine has failed.
+    failure_counts: BTreeMap<String, u32>,
+    /// The time and the text of its last failure since the first act.
     failures: BTreeMap<String, (Duration, String)>,
     /// The end of the last kill, pause or power loss of any process. The simulator does not list those as faults.
     disturbed_until: Duration,

@@ -3,6 +3,7 @@
 //! Their pods reach the API as in a real cluster, at the address of its Service and over TLS. The load balancer of the
 //! apiservers ends the TLS, so the requests share the fate of all others.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -158,7 +159,7 @@ pub(crate) async fn follow(
     programs: Option<&Programs>,
     (failed, is_starting): (&mut FailedStarts, impl Fn() -> bool),
 ) -> String {
-    let mut warnings = std::collections::BTreeSet::new();
+    let (mut warnings, mut last_lines) = (BTreeSet::new(), BTreeMap::new());
     loop {
         let notice = notices.recv().await.expect("the runtime has a sender");
         if is_starting() {
@@ -169,11 +170,20 @@ pub(crate) async fn follow(
         match notice {
             Notice::Line(container, _, line) => {
                 tracing::info!(kind = "program.output", container = container.label, "{line}");
+                if !line.trim().is_empty() {
+                    last_lines.insert(container.name.clone(), line);
+                }
             }
             Notice::Exited(container, _, Exit::Status(0)) if container.is_task => {}
             Notice::Exited(container, _, exit) => {
                 let pod = accessors::key(&container.pod());
-                tracing::info!(kind = PROGRAM_EXITED, pod, "{} ends: {exit}", container.label);
+                let last = last_lines
+                    .remove(&container.name)
+                    .filter(|_| matches!(exit, Exit::Status(1..128)));
+                let last =
+                    last.map(|it| format!(", after the line `{}`", super::ending::message(&it)));
+                let (label, last) = (&container.label, last.unwrap_or_default());
+                tracing::info!(kind = PROGRAM_EXITED, pod, "{label} ends: {exit}{last}");
             }
             Notice::Warning(text) if warnings.insert(text.clone()) => {
                 tracing::info!(kind = PROGRAM_WARNING, "{text}");
