@@ -63,7 +63,8 @@ pub fn search_seed(
     let (progress, clock) = (Bar::default(), Clock::start());
     let runs = engine.runs(open_cache(args, request)?, args.workers.jobs(), &progress);
     let seeds = request.seed..request.seed.saturating_add(tries as u64);
-    let missing = format!("no seed of {seeds:?} has the recorded phases");
+    let missing =
+        format!("no seed from {} to {} has the recorded phases", seeds.start, seeds.end - 1);
     let seed = seed_search::search(&runs, &request.settings, seeds)?.ok_or(missing)?;
     let text = format!("the seed {seed} has the recorded phases");
     output::print_message(&analysis::rate(&text, runs.stats().executed, clock.seconds()));

@@ -292,12 +292,12 @@ fn search_finds_the_first_seed_with_the_recorded_phases() {
     // The seed decides on the leader, and so whether the two power losses hit different members.
     let text = crate::small::SMALL.replace("on = \"member 1\"", "on = \"the leader\"")
         + "[[step]]\nact = 'quiet'\nat = '+2m'\nactor = 'ops'\ndo = 'power-off'\non = 'member 1'\n";
-    let write = |time| {
-        let phase = format!("[[phase]]\nname = 'total'\nstarts = '{time}'\nsource = 'a report'\n");
+    let write = |name, time| {
+        let phase = format!("[[phase]]\nname = '{name}'\nstarts = '{time}'\nsource = 'a report'\n");
         std::fs::write(&file, format!("{text}{phase}")).expect("a file");
     };
     let run = ["run", &file, "--set", "members=3", "--set", "power-loss=on", "--json", "-"];
-    write("12:02:00");
+    write("total", "12:02:00");
     let is_total = |seed: &u64| {
         parse(&succeed(&[&run[..], &["--seed", &seed.to_string()]].concat()).0)["severity"]
             == "total"
@@ -308,9 +308,11 @@ fn search_finds_the_first_seed_with_the_recorded_phases() {
     let search = [&run[..], &["--seed", &start, "--search-seed=9", "--cache", &cache]].concat();
     let (outcome, messages) = succeed(&search);
     assert_eq!(parse(&outcome)["seed"], wanted, "{messages}");
-    write("12:04:00");
-    let failed = crate::program::anatomy(&search);
-    assert_eq!(failed.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&failed.stderr).contains("has the recorded phases"));
+    for (name, time) in [("total", "12:04:00"), ("partial", "12:02:00")] {
+        write(name, time);
+        let failed = crate::program::anatomy(&search);
+        assert_eq!(failed.status.code(), Some(1));
+        assert!(String::from_utf8_lossy(&failed.stderr).contains("error: no seed from"));
+    }
     assert_rejected(&["run", SCENARIO, "--search-seed"], &["has no [[phase]]"]);
 }

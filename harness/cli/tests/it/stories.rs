@@ -309,3 +309,67 @@ fn chain_has_the_state_of_most_failures_and_not_the_gap_of_its_rollout() {
     let shop = Shop::with("usual", &[CALLS, &recreate, &errors].concat());
     shop.prints("run", &[], &["then cart answers with errors"]);
 }
+
+/// Returns the story of the shop with these steps, after checking that the output has some texts.
+fn story_of(name: &str, steps: &[(&str, String)], expected: &[&str]) -> String {
+    let steps = String::from_iter(steps.iter().map(|(at, action)| step(at, action)));
+    let page = Shop::with(name, &format!("{CALLS}{steps}")).prints("run", &[], expected);
+    page.split("No run has tested").next().expect("a story").to_owned()
+}
+
+fn patch(object: &str, patch: &str) -> String {
+    format!("action = 'patch'\nobject = '{object}'\npatch = '{patch}'")
+}
+
+#[test]
+fn policy_of_another_service_is_neither_the_cause_nor_the_end() {
+    let apply = |name: &str, app: &str, spec: &str| {
+        format!(
+            "action = 'apply'\nmanifest = '{{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, \
+             metadata: {{name: {name}}}, spec: {{podSelector: {{matchLabels: {{app: {app}}}}}, {spec}}}}}'"
+        )
+    };
+    let delete = |name: &str| format!("action = 'delete'\nobject = 'networkpolicy/{name}'");
+    for (app, spec) in [("cart", "policyTypes: [Ingress]"), ("web", "policyTypes: [Egress]")] {
+        let steps = [
+            ("+5s", apply("typo", app, spec)),
+            ("+6s", apply("good", "web", "ingress: [{}]")),
+            ("+60s", delete("typo")),
+            ("+61s", delete("good")),
+        ];
+        let texts = [
+            "observed At 12:00:05 team applies networkpolicy/typo",
+            "team deletes networkpolicy/typo at",
+        ];
+        let story = story_of("policies", &steps, &texts);
+        assert!(!story.contains("networkpolicy/good"), "{story}");
+    }
+}
+
+#[test]
+fn pod_that_waits_is_helped_by_what_it_lacks_and_not_by_more_replicas() {
+    let broken = |spec: &str| {
+        let spec = format!(
+            "spec: {{strategy: {{type: Recreate, rollingUpdate: null}}, template: {{spec: {spec}}}}}"
+        );
+        patch("deployment/cart", &spec)
+    };
+    let map = "action = 'apply'\nmanifest = '{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}'";
+    for (spec, repair, end) in [
+        (
+            "{nodeSelector: {disk: ssd}}",
+            patch("node/node-2", "metadata: {labels: {disk: ssd}}"),
+            "team patches node/node-2",
+        ),
+        (
+            "{containers: [{name: cart, envFrom: [{configMapRef: {name: settings}}]}]}",
+            map.to_owned(),
+            "team applies configmap/settings",
+        ),
+    ] {
+        let scale = "action = 'scale'\nservice = 'cart'\nreplicas = 2".to_owned();
+        let story =
+            story_of("lacks", &[("+5s", broken(spec)), ("+20s", scale), ("+55s", repair)], &[]);
+        assert!(story.contains(end) && !story.contains("scales"), "{story}");
+    }
+}

@@ -16,12 +16,13 @@ const BATCH: usize = 8;
 
 /// Returns whether each recorded phase begins in a run at its time.
 fn has_recorded_phases(scenario: &Scenario, run: &RunSummary) -> bool {
+    let total = run.reached.iter().find(|it| it.severity == Severity::Total).and_then(|it| it.at);
     scenario.phases.iter().all(|phase| {
         let start = match &*phase.name {
-            "partial" => run.outage.map(|it| it.began),
-            "total" => {
-                run.reached.iter().find(|it| it.severity == Severity::Total).and_then(|it| it.at)
+            "partial" => {
+                run.outage.map(|it| it.began).filter(|at| total.is_none_or(|total| *at < total))
             }
+            "total" => total,
             _ => run.outage.and_then(|it| it.ended),
         };
         let recorded = scenario.calendar.offset_of(phase.starts);

@@ -43,9 +43,6 @@ const PROBLEMS: [&str; 3] = [
     "no write of an apiserver reaches etcd",
 ];
 
-/// The end of the reason of a period with short recoveries.
-const BREAKS: &str = " with breaks";
-
 /// The apiservers of a cluster.
 pub(crate) struct Apiservers {
     pub units: Vec<Unit>,
@@ -166,7 +163,7 @@ impl Downtimes {
                 if start < end {
                     let has_breaks = breaks.iter().any(|at| start < time(*at) && time(*at) <= end);
                     let (part, why) =
-                        (*part, format!("{why}{}", if has_breaks { BREAKS } else { "" }));
+                        (*part, format!("{why}{}", if has_breaks { Downtime::BREAKS } else { "" }));
                     found.push(Downtime { part, start, end: (!lasts).then_some(end), why });
                 }
             }

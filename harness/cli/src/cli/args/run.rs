@@ -55,7 +55,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
           default_missing_value = "100", value_parser = value_parsers::tries, group = "search")]
     pub search_luck: Option<usize>,
-    /// Try one seed after the other until the run has the scenario's recorded phases, and show that
+    /// Try further seeds until the run has the scenario's recorded phases, and show that
     /// run. The search begins at --seed, and fails after TRIES seeds [default: 1000]
     #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
           default_missing_value = "1000", value_parser = value_parsers::tries, group = "search")]

@@ -135,7 +135,10 @@ impl<'r> Tracer<'r> {
                 .map(|it| self.link(it))
         };
         repair.or_else(rule).unwrap_or_else(|| {
-            let text = format!("the {} is over", self.outcome.steps[n].keyword().replace('-', " "));
+            let text = match self.outcome.steps[n].keyword() {
+                "disk-full" => "the disk has room again".to_owned(),
+                fault => format!("the {} is over", fault.replace('-', " ")),
+            };
             Link { step: Some(n), ..state(at, "over", text) }
         })
     }

@@ -1,7 +1,7 @@
 //! Why etcd or the apiservers do not serve, and why a node is off or lost.
 
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{ComponentState, FailureReason, Link};
+use harness_scenario::outcome::{ComponentState, Downtime, FailureReason, Link};
 use harness_scenario::platform::Role;
 use harness_scenario::{Action, ChangeAction, FaultAction, Programs, SystemKind};
 
@@ -179,7 +179,8 @@ impl Tracer<'_> {
                 .or_else(|| self.running(down.start + 1.0, LAG, is_maintenance));
             let at =
                 cause.iter().flat_map(|it| &it.links).map(|it| it.at).fold(down.start, f64::max);
-            Finding::state(at, "downtime", down.why.clone()).until(recovery).after(cause)
+            let text = down.why.trim_end_matches(Downtime::BREAKS).to_owned();
+            Finding::state(at, "downtime", text).until(recovery).after(cause)
         });
         let abandoned = || {
             let last = self.event(kinds::CLIENT_WITHOUT_ENDPOINTS, (f64::MIN, to), |_| true)?;

@@ -168,7 +168,12 @@ impl Tracer<'_> {
         let began = |found: &Finding| found.links.first().map_or(f64::MIN, |it| it.at);
         let other = others.into_iter().max_by(|one, other| began(one).total_cmp(&began(other)));
         let other = other.filter(|it| {
-            own.as_ref().is_none_or(|own| began(it) > own.at + 2.0 * LAG || began(it) == own.at)
+            // A change of the settings takes time, but not if the service has coped until the other change.
+            let has_coped =
+                |own: &Link| self.onset - own.at > LAG && self.onset - began(it) < LAG / 2.0;
+            own.as_ref().is_none_or(|own| {
+                began(it) > own.at + 2.0 * LAG || began(it) == own.at || has_coped(own)
+            })
         });
         let found =
             Finding::default().after(other).after(own.map(Finding::of)).relieved_by(reliefs);

@@ -6,7 +6,7 @@
 //! * `objects`: pods, workloads and Services, as etcd has stored them
 //! * `changes`: the steps, the faults and the writers of objects
 //! * `way`: from a caller to a pod, and `mesh`: its proxies on that way
-//! * `pods`: why a service has no pod that serves
+//! * `pods`: why a service has no pod that serves, and `placement`: why no node takes one
 //! * `load`: why its pods are slow, wrong or out of memory
 //! * `programs`: why a real proxy or name server fails
 //! * `control_plane`: etcd, the apiservers and the state of nodes
@@ -16,6 +16,7 @@ mod control_plane;
 mod load;
 mod mesh;
 pub mod objects;
+mod placement;
 mod pods;
 mod programs;
 mod way;
@@ -310,7 +311,12 @@ impl Tracer<'_> {
         };
         // An outage ends with the last bucket in which half of the requests fail, and a request counts when it begins.
         let latest = (outage.end + WIDTH) as f64 + self.scenario.workload.patience.as_secs_f64();
-        let same = || findings.iter().rev().take_while(|(_, it)| it.root() == last.root());
+        // After the repair of one of its causes, a pod that is starting has only the others.
+        let root = last.root();
+        let is_same = |other: (Vec<usize>, String)| {
+            other == root || (!root.0.is_empty() && root.0.iter().all(|it| other.0.contains(it)))
+        };
+        let same = || findings.iter().rev().take_while(|(_, it)| is_same(it.root()));
         let began = same().last().map_or(miss.began, |(first, _)| first.began);
         let recovery = last.recovery.clone().filter(|it| it.at < latest);
         if recovery.is_none()
@@ -374,6 +380,18 @@ fn chains(findings: &[(&Miss, Finding)], samples: usize) -> Vec<Chain> {
         };
         if let Some(usual) = own.clone().find(is_usual).filter(|it| !it.kinds().is_subset(&told)) {
             *known = usual;
+        }
+        // One fault can hit several services, and the first of them can recover soon.
+        let own = Vec::from_iter(findings.iter().filter(|it| it.1.root() == root));
+        let at = |one: &Miss| {
+            Vec::from_iter(
+                own.iter().filter(|it| it.0.failure.service == one.failure.service).map(|it| &it.1),
+            )
+        };
+        let told = own.iter().find(|it| std::ptr::eq(&it.1, *known)).map_or(0, |it| at(it.0).len());
+        let most = own.iter().rev().map(|it| at(it.0)).max_by_key(Vec::len).unwrap_or_default();
+        if most.len() > 2 * told {
+            *known = most[most.len() / 2];
         }
     }
     let share = |n: usize| groups[n].1 as f64 / samples as f64;

@@ -10,12 +10,14 @@ use super::changes::{INSTANT, LAG, with_field};
 use super::objects::{Pod, PodState, Revision};
 use super::way::Call;
 use super::{Finding, Tracer, state};
-use crate::record::telemetry::Miss;
+use crate::record::telemetry::{Miss, Write};
 
 /// The most services that a chain of failing probes passes.
 const DEPTH_MAX: u8 = 3;
 /// The seconds that a new pod may need beyond its `start-time` to be ready.
 const START_MAX: f64 = 45.0;
+/// The reasons of a pod that is on its usual way to being ready.
+const STARTING: [&str; 2] = ["", "ContainerCreating"];
 
 impl<'r> Tracer<'r> {
     /// Returns the pods that run a service, in the order of their creation.
@@ -55,7 +57,7 @@ impl<'r> Tracer<'r> {
     }
 
     /// Returns the last of those changes up to a time.
-    fn last_change(
+    pub(super) fn last_change(
         self,
         service: &str,
         time: f64,
@@ -138,13 +140,30 @@ impl<'r> Tracer<'r> {
         let earlier = left
             .filter(|_| removal.is_none() && found.links.iter().all(|it| it.step.is_none()))
             .and_then(|(pod, at)| self.trouble(pod, at));
-        Some(
-            found
-                .after(removal)
-                .after(earlier)
-                .until(recovery)
-                .relieved_by(self.later_changes(service, since)),
-        )
+        Some(found.after(removal).after(earlier).until(recovery).relieved_by(
+            self.later_changes(service, since).filter(|it| self.brings_pod(it, service, time)),
+        ))
+    }
+
+    /// Returns whether a change of a workload can have brought the first pod that is ready after a time. If that pod has
+    /// long had the trouble itself, something else has ended it.
+    fn brings_pod(self, change: &Link, service: &str, time: f64) -> bool {
+        let all = self
+            .pods_of(service)
+            .filter_map(|pod| Some((pod, pod.first(time, PodState::is_endpoint)?)));
+        all.min_by(|one, other| one.1.total_cmp(&other.1)).is_none_or(|(pod, ready)| {
+            let is_stuck = |it: &&PodState| it.at < ready && !STARTING.contains(&&*it.reason);
+            let stuck = pod.states.iter().find(is_stuck).and_then(|first| {
+                Some(pod.first(pod.states.iter().rfind(is_stuck)?.at, |_| true)? - first.at)
+            });
+            change.at <= pod.created() + INSTANT && stuck.is_none_or(|it| it < LAG / 2.0)
+        })
+    }
+
+    /// Returns the steps and programs that make some writes.
+    pub(super) fn writers(self, is_wanted: impl Fn(&Write) -> bool) -> Vec<Link> {
+        let all = self.writes.iter().filter(|it| is_wanted(it));
+        all.filter_map(|it| self.writer(&it.resource, &it.key, (it.at, it.at))).collect()
     }
 
     fn is_scaled_to_zero(self, service: &str, time: f64) -> bool {
@@ -323,7 +342,11 @@ impl<'r> Tracer<'r> {
             return self.unplaced(pod, time);
         } else if let Some(found) = self.lost_node(&now.node, time) {
             let text = format!("the pod of {service} on {} is not ready", now.node);
-            return Some(Finding::state(found.latest(), "node-down", text).after([found]));
+            let evicted = pod.first(time, |it| it.is_deleted).and_then(|at| {
+                self.event(kinds::NODE_EVICTED, (at - 5.0, at + 5.0), with_field("node", &now.node))
+            });
+            let found = Finding::state(found.latest(), "node-down", text).after([found]);
+            return Some(found.relieved_by(evicted.map(|it| self.link(it))));
         } else if is_pull(now)
             || (pod.states.iter().any(|it| it.at <= time && is_pull(it))
                 && pod.left(time).is_none())
@@ -354,26 +377,22 @@ impl<'r> Tracer<'r> {
             return Some(found);
         } else if !now.exit.is_empty() && !now.reason.is_empty() {
             return self.exit(pod, time);
-        } else if !["", "ContainerCreating"].contains(&&*now.reason) {
+        } else if !STARTING.contains(&&*now.reason) {
             let text = format!(
                 "a container of {service} cannot start ({})",
                 [&*now.reason, &now.message].join(": ").trim_end_matches(": ")
             );
-            let is_deleted = |it: &&crate::record::telemetry::Write| {
-                it.is_deletion
-                    && it.at <= time
-                    && now
-                        .message
-                        .contains(&format!("\"{}\"", it.key.rsplit('/').next().unwrap_or_default()))
+            let is_named = |it: &Write| {
+                now.message
+                    .contains(&format!("\"{}\"", it.key.rsplit('/').next().unwrap_or_default()))
             };
-            let deletion = self
-                .writes
-                .iter()
-                .rfind(is_deleted)
-                .and_then(|it| self.writer(&it.resource, &it.key, (it.at, it.at)));
+            let deletion = self.writers(|it| it.is_deletion && it.at <= time && is_named(it)).pop();
             return Some(
                 Finding::state(since(&|it| it.reason == now.reason), "waiting", text)
-                    .after(deletion.map(Finding::of).or_else(template)),
+                    .after(deletion.map(Finding::of).or_else(template))
+                    .relieved_by(
+                        self.writers(|it| !it.is_deletion && it.at > time && is_named(it)),
+                    ),
             );
         }
         let profile = self.scenario.platform.profile(service);
@@ -475,89 +494,6 @@ impl<'r> Tracer<'r> {
         let end = expiry.into_iter().chain(heal).min_by(f64::total_cmp);
         end.is_none_or(|end| end + 1.0 > time)
             .then(|| Finding::of(step).relieved_by(end.map(|end| self.ending(n, end))))
-    }
-
-    /// Returns why a pod has no node.
-    fn unplaced(self, pod: &Pod, time: f64) -> Option<Finding> {
-        let Some(now) = pod.at(time).filter(|it| !it.reason.is_empty()) else {
-            return self.control_plane_down((pod.created(), time));
-        };
-        let why = now.message.split(". ").next().unwrap_or_default().trim_end_matches('.');
-        let owner = if self.scenario.services.iter().any(|it| it.name == pod.service) {
-            format!("of {} ", pod.service)
-        } else {
-            String::new()
-        };
-        let at = pod.first(f64::MIN, |it| !it.reason.is_empty()).unwrap_or(time);
-        let entry = self.series_of(kinds::POD_PENDING, &pod.service, at).and_then(|it| it.entry);
-        let found = Finding::of(Link {
-            entry,
-            ..state(at, kinds::POD_PENDING, format!("no node takes the new pods {owner}({why})"))
-        });
-        let cordons = |it: &Action| {
-            matches!(it, Action::Change(ChangeAction::Drain(_) | ChangeAction::UpgradeNodes(..)))
-        };
-        let cordon =
-            self.last_step(at, cordons).filter(|_| why.contains("unschedulable")).map(Finding::of);
-        let mut nodes = self.workers().filter(|_| why.contains("taint"));
-        let lost = nodes.find_map(|node| self.lost_node(node, at));
-        let placement = |spec: &Value| {
-            let spec = &spec["template"]["spec"];
-            let sizes =
-                items(spec, "/containers").iter().map(|it| it["resources"]["requests"].clone());
-            Vec::from_iter(
-                sizes.chain(
-                    ["nodeSelector", "affinity", "tolerations", "topologySpreadConstraints"]
-                        .map(|it| spec[it].clone()),
-                ),
-            )
-        };
-        let moved = self
-            .last_change(&pod.service, pod.created(), |old, new| placement(old) != placement(new));
-        let is_full = why.contains("Insufficient") || why.contains("Too many");
-        let crowding = self
-            .crowding(&pod.service, at)
-            .filter(|_| is_full && moved.is_none() && cordon.is_none() && lost.is_none());
-        let added = self.all(kinds::NODE_ADDED).iter().map(|it| self.link(*it));
-        let room = self.later(at, |it| matches!(it, Action::Change(ChangeAction::Uncordon(_))));
-        let freed = self.others(&pod.service).flat_map(|it| {
-            self.changes(it, |old, new| new["replicas"].as_u64() < old["replicas"].as_u64())
-        });
-        let reliefs = added.chain(room).chain(freed.filter(|_| is_full).map(|it| it.1));
-        Some(
-            found
-                .after(cordon)
-                .after(lost)
-                .after(crowding)
-                .after(moved.map(Finding::of))
-                .relieved_by(reliefs),
-        )
-    }
-
-    /// Returns the other services that have pods.
-    fn others(self, service: &str) -> impl Iterator<Item = &'r str> {
-        let all = std::collections::BTreeSet::from_iter(
-            self.objects.pods.iter().map(|pod| &*pod.service),
-        );
-        all.into_iter().filter(move |it| *it != service)
-    }
-
-    /// Returns the names of the workers.
-    pub(super) fn workers(self) -> impl Iterator<Item = &'r str> {
-        self.outcome.machines.iter().map(|it| &*it.name).filter(|it| it.starts_with("node-"))
-    }
-
-    /// Returns the last change that has asked for more room on the nodes.
-    fn crowding(self, service: &str, time: f64) -> Option<Finding> {
-        let grows = |old: &Value, new: &Value| {
-            let [old_pod, new_pod] = [old, new].map(|it| &it["template"]["spec"]);
-            new["replicas"].as_u64() > old["replicas"].as_u64()
-                || old_pod["priorityClassName"] != new_pod["priorityClassName"]
-                || old_pod["containers"][0]["resources"] != new_pod["containers"][0]["resources"]
-        };
-        let all =
-            self.others(service).flat_map(|it| self.changes(it, grows)).filter(|it| it.0 <= time);
-        Some(Finding::of(all.max_by(|one, other| one.0.total_cmp(&other.0))?.1).inferred())
     }
 
     /// Returns why the pod that a journey has asked the API for is not ready.

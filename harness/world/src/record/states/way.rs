@@ -1,10 +1,11 @@
 //! Follows a failed request along its way: the caller's routes, the network, and the pod at the other end.
 
+use apimachinery::selector::Selector;
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{FailurePlace, FailureReason, Link};
 use harness_scenario::platform::Role;
 use harness_scenario::{Action, Programs, SystemKind};
-use mini_apiserver::rest_client::accessors::{items, text};
+use mini_apiserver::rest_client::accessors::{items, split, text};
 
 use super::changes::{LAG, Party};
 use super::objects::{Pod, Revision};
@@ -355,14 +356,31 @@ impl<'r> Tracer<'r> {
         )
     }
 
-    /// Returns the last change of a NetworkPolicy.
+    /// Returns whether a version of the NetworkPolicy `key` selects the callee for ingress, or the caller for egress.
+    fn governs(self, key: &str, policy: &Revision, call: Call) -> bool {
+        let ends = [(call.service, "Ingress"), (call.caller.0, "Egress")];
+        ends.into_iter().any(|(service, direction)| {
+            let (_, own, versions) = self.workload(service);
+            let selector = Selector::of_labels(&policy.object["spec"]["podSelector"]);
+            let is_selected = |it: &Revision| {
+                selector.matches_labels(&it.object["spec"]["template"]["metadata"]["labels"])
+            };
+            items(&policy.object, "/spec/policyTypes").iter().any(|it| it == direction)
+                && split(&own).0 == split(key).0
+                && versions.iter().any(is_selected)
+        })
+    }
+
+    /// Returns the last change of a NetworkPolicy that concerns a call.
     pub(super) fn policy(self, call: Call) -> Option<Finding> {
         let policies =
             self.objects.changes.iter().filter(|((resource, _), _)| *resource == "networkpolicies");
-        let all =
-            Vec::from_iter(policies.flat_map(|((_, key), versions)| {
-                (0..versions.len()).map(move |n| (key, versions, n))
-            }));
+        let all = Vec::from_iter(policies.flat_map(|((_, key), versions)| {
+            let concerns = move |n: &usize| {
+                versions[n.saturating_sub(1)..=*n].iter().any(|it| self.governs(key, it, call))
+            };
+            (0..versions.len()).filter(concerns).map(move |n| (key, versions, n))
+        }));
         let writer = |(key, versions, n): &(&String, &Vec<Revision>, usize)| {
             self.change("networkpolicies", key, versions, *n)
         };
