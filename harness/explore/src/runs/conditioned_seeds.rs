@@ -91,8 +91,11 @@ pub fn select(
     let mut tried = 0;
     // Enough to keep every job busy, but few if the first seeds suffice.
     let batch = (runs.jobs() as u64 * 2).max(4);
-    // With a search of luck, each seed stands for several tries.
-    let give_up_after = GIVE_UP_AFTER.div_ceil(runs.tries_per_seed() as u64).max(GIVE_UP_AFTER_MIN);
+    // With a search of luck, each seed stands for several tries. A directed race needs no luck.
+    let give_up_after = match runs.scenario().directed_race(settings) {
+        Some(_) => GIVE_UP_AFTER_MIN,
+        None => GIVE_UP_AFTER.div_ceil(runs.tries_per_seed() as u64).max(GIVE_UP_AFTER_MIN),
+    };
     while found.len() < count && tried < SEEDS_MAX {
         if found.is_empty() && tried >= give_up_after {
             return Ok(Seeds { tried, ..Seeds::any(count) });

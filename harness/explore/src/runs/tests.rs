@@ -289,6 +289,8 @@ fn first_seeds_are_used_if_the_rare_event_never_occurs() {
         found,
         Seeds { seeds: vec![0, 1, 2], conditioned: false, tried: conditioned_seeds::GIVE_UP_AFTER }
     );
+    let directed = conditioned_seeds::select(&runs, &with(&["race=directed"]), 2, &[]);
+    assert_eq!(directed, Ok(Seeds { seeds: vec![0, 1], conditioned: false, tried: 3 }));
     std::fs::remove_dir_all(&folder).expect("the folder");
 }
 
