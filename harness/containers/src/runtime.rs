@@ -137,6 +137,12 @@ impl Runtime {
         self.registry.state.lock().requested.clone()
     }
 
+    /// Returns a selector that no container has met so far.
+    #[doc(hidden)]
+    pub fn find_unused(&self) -> Option<&Selector> {
+        self.selectors().find(|it| !self.requested_images().iter().any(|image| it.matches(image)))
+    }
+
     /// Returns whether a process with this name holds the address of a pod.
     pub fn is_pod(process: &str) -> bool {
         process.starts_with(Pod::PREFIX)

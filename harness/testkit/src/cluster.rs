@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_containers::control_plane::{Binary, SECURE_PORT, storage};
+use harness_containers::control_plane::{Binary, Role, SECURE_PORT, Server, storage};
 use harness_env::{Env, Lock, WallTime};
 use harness_sim::{Config, Exit, MachineSpec, Process, Report, World};
 use mini_apiserver::cluster::{Description, Program, pod_addresses};
@@ -215,7 +215,10 @@ impl Cluster {
         let Some((real, binary)) = self.real.clone().zip(self.real_apiserver.clone()) else {
             return start(self.world, machine, &self.program);
         };
-        let role = RealPlane::server(self.etcd(), APISERVER_PORT, machine == CONTROL_PLANE);
+        // Only the first one is an endpoint, so that a second changes no object.
+        let (etcd, is_advertised) = (vec![self.etcd()], machine == CONTROL_PLANE);
+        let server = Server { etcd, plain_port: APISERVER_PORT, stores_json: true, is_advertised };
+        let role = Role::Server(server);
         self.world.start(machine, self.program.name, move |env| real.run(env, binary, role))
     }
 
@@ -237,12 +240,12 @@ impl Cluster {
 
     /// Returns why one of its real programs cannot go on.
     pub(crate) fn failure(&self) -> Option<String> {
-        self.real.as_ref()?.failure()
+        self.real.as_ref()?.failure.get().cloned()
     }
 
     /// Returns why another run with these real programs can differ.
     pub(crate) fn doubt(&self) -> Option<String> {
-        self.real.as_ref()?.doubt()
+        self.real.as_ref()?.doubt.get().cloned()
     }
 
     /// Returns the simulation.
@@ -320,9 +323,10 @@ impl Cluster {
             let client = Client::new(&env, "readiness-probe", server, user);
             while let Err(error) = client.get(path).await {
                 if let Some(real) =
-                    real.as_ref().filter(|it| it.failure().is_some() || world.now() > deadline)
+                    real.as_ref().filter(|it| it.failure.get().is_some() || world.now() > deadline)
                 {
-                    real.fail(format!("the real control plane is not ready after 2 min: {error}"));
+                    let why = format!("the real control plane is not ready after 2 min: {error}");
+                    real.failure.get_or_init(|| why);
                     break;
                 }
                 sleep(READY_INTERVAL).await;

@@ -5,10 +5,10 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use harness_containers::control_plane::{Binary, Client, Plane, Role, SECURE_PORT, Server};
-use harness_env::{Env, Lock};
+use harness_containers::control_plane::{Binary, Client, Plane, Role, SECURE_PORT};
+use harness_env::Env;
 use harness_sim::World;
 use harness_vtime::{Child, Event, Host};
 use mini_apiserver::current::selection::{Controller, Controllers};
@@ -78,28 +78,15 @@ impl RealParts {
 pub(crate) struct RealPlane {
     plane: Arc<Plane>,
     /// The end of a program, which no fault of a test causes.
-    failure: Lock<Option<String>>,
+    pub failure: OnceLock<String>,
     /// Why another run with the same seed can differ.
-    doubt: Lock<Option<String>>,
+    pub doubt: OnceLock<String>,
 }
 
 impl RealPlane {
     pub fn new(world: World) -> Arc<Self> {
-        Arc::new(RealPlane {
-            plane: Plane::new(world),
-            failure: Lock::default(),
-            doubt: Lock::default(),
-        })
-    }
-
-    /// Returns the role of an apiserver. Only the first one is an endpoint, so that a second changes no object.
-    pub fn server(etcd: SocketAddr, plain_port: u16, is_first: bool) -> Role {
-        Role::Server(Server {
-            etcd: vec![etcd],
-            plain_port,
-            stores_json: true,
-            is_advertised: is_first,
-        })
+        let (failure, doubt) = Default::default();
+        Arc::new(RealPlane { plane: Plane::new(world), failure, doubt })
     }
 
     /// Returns the role of a client of the apiserver whose plain port is at `server`.
@@ -127,20 +114,8 @@ impl RealPlane {
             |exit| format!("ends with {exit}"),
         );
         let why = format!("the cluster's {name} {end}{}", String::from_iter(output.lines));
-        self.fail(why.clone());
+        self.failure.get_or_init(|| why.clone());
         Err(why)
-    }
-
-    pub fn fail(&self, why: String) {
-        self.failure.lock().get_or_insert(why);
-    }
-
-    pub fn failure(&self) -> Option<String> {
-        self.failure.lock().clone()
-    }
-
-    pub fn doubt(&self) -> Option<String> {
-        self.doubt.lock().clone()
     }
 }
 
@@ -160,7 +135,7 @@ impl Host for Output<'_> {
 
     fn doubt(&mut self, reason: &str) {
         let text = || format!("{} {reason}, and two runs can differ", self.name);
-        self.real.doubt.lock().get_or_insert_with(text);
+        self.real.doubt.get_or_init(text);
     }
 
     async fn give(&mut self, _: &mut Child) {

@@ -177,9 +177,8 @@ impl Host for Run {
     }
 
     fn find_unused(&self) -> Option<String> {
-        let (runtime, requested) = (&self.pods.runtime, self.pods.runtime.requested_images());
-        let name =
-            runtime.selectors().find(|it| !requested.iter().any(|image| it.matches(image)))?;
+        let runtime = &self.pods.runtime;
+        let (name, requested) = (runtime.find_unused()?, runtime.requested_images());
         if self.installed.iter().any(|image| name.matches(image)) {
             return Some(format!(
                 "no container with the image `{name}` has started in the run without faults"

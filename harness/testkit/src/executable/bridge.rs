@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use harness_env::{Env, Listener, Lock, Stream, Tasks};
@@ -26,7 +26,7 @@ pub(super) struct Shared {
     /// When a child wrote the latest bytes of each connection, by its simulated address.
     pub sent: Lock<BTreeMap<SocketAddr, Duration>>,
     /// Why another run with the same seed can differ.
-    pub doubt: Lock<Option<String>>,
+    pub doubt: OnceLock<String>,
     pub assertions: Lock<harness_containers::Assertions>,
     /// The reasons why a child cannot go on.
     pub failures: UnboundedSender<String>,
@@ -92,11 +92,7 @@ impl Host for Run {
     }
 
     fn doubt(&mut self, reason: &str) {
-        self.bridge
-            .shared
-            .doubt
-            .lock()
-            .get_or_insert_with(|| harness_containers::not_exact(reason));
+        self.bridge.shared.doubt.get_or_init(|| harness_containers::not_exact(reason));
     }
 
     async fn give(&mut self, child: &mut Child) {

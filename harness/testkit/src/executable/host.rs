@@ -63,17 +63,12 @@ impl Hosting for Children {
             Arc::new(Turn(self.turns.0.clone()))
         });
         let (failures, receiver) = unbounded_channel();
+        let (log, sent, doubt, assertions) = Default::default();
         Ok(Arc::new(Run {
             world: cluster.world(),
             executable: self.executable.clone(),
             isolation,
-            shared: Arc::new(Shared {
-                log: Lock::default(),
-                sent: Lock::default(),
-                doubt: Lock::default(),
-                assertions: Lock::default(),
-                failures,
-            }),
+            shared: Arc::new(Shared { log, sent, doubt, assertions, failures }),
             failures: receiver.into(),
             inboxes: Lock::default(),
             turn: Lock::new(turn),
@@ -93,21 +88,14 @@ struct Run {
     turn: Lock<Option<Arc<Turn>>>,
 }
 
-/// A start of a child.
-struct Start<'a> {
-    program: &'a Executable,
-    /// Its host name, and its name in the log.
-    name: &'a str,
-    incarnation: u64,
-    machine: &'a str,
-    served: Option<(u16, u16)>,
-}
-
 impl Run {
-    /// Starts a child, and the simulated process that owns it. A simulated process could not start it.
+    /// Starts a child, and the simulated process that owns it. A simulated process could not start it. `name` is
+    /// its host name, and its name in the log.
     fn spawn(
         &self,
-        Start { program, name, incarnation, machine, served }: Start<'_>,
+        (program, incarnation): (&Executable, u64),
+        (name, machine): (&str, &str),
+        served: Option<(u16, u16)>,
         furnish: impl FnOnce(&mut harness_vtime::Launch) -> Result<Routes, Error>,
     ) -> (Process, UnboundedSender<Input>) {
         let (world, shared, inbox) = (self.world, self.shared.clone(), unbounded_channel());
@@ -138,10 +126,9 @@ impl Host for Run {
     fn start(&self, replica: Launch) -> Process {
         let (program, machine) = (&*self.executable, replica.machine.as_str());
         let served = replica.webhooks.as_ref().map(|it| (it.port, program.webhook_port));
-        let start =
-            Start { program, name: machine, incarnation: replica.incarnation, machine, served };
+        let furnish = |it: &mut _| surroundings::furnish_operator(it, program, &replica);
         let (process, inbox) =
-            self.spawn(start, |launch| surroundings::furnish_operator(launch, program, &replica));
+            self.spawn((program, replica.incarnation), (machine, machine), served, furnish);
         self.inboxes.lock().insert(replica.replica, inbox);
         process
     }
@@ -149,11 +136,10 @@ impl Host for Run {
     fn start_outside(&self, name: &str, machine: &str, port: u16) -> Option<Process> {
         let stand_in = self.executable.stand_ins.iter().find(|it| it.name == name)?;
         let (program, served) = (&stand_in.program, Some((port, stand_in.port)));
-        let (process, _) =
-            self.spawn(Start { program, name, incarnation: 0, machine, served }, |it| {
-                it.env("PORT", stand_in.port.to_string());
-                Ok(Routes::new())
-            });
+        let (process, _) = self.spawn((program, 0), (name, machine), served, |it| {
+            it.env("PORT", stand_in.port.to_string());
+            Ok(Routes::new())
+        });
         Some(process)
     }
 
@@ -173,7 +159,7 @@ impl Host for Run {
     }
 
     fn warnings(&self) -> Vec<String> {
-        Vec::from_iter(self.shared.doubt.lock().clone())
+        Vec::from_iter(self.shared.doubt.get().cloned())
     }
 
     fn assertions(&self) -> harness_containers::Assertions {

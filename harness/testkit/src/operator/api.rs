@@ -4,6 +4,7 @@ use std::fmt;
 
 use http::request::Builder;
 use http::{HeaderMap, Method, Request, header};
+pub(crate) use mini_apiserver::rest_client::accessors::text;
 use serde_json::Value;
 
 use crate::service::HttpService;
@@ -84,11 +85,6 @@ impl Api {
         let message = message.unwrap_or_else(|| format!("{path}: status {}", response.status()));
         Err(Refusal { status: Some(response.status().as_u16()), message })
     }
-}
-
-/// Returns a text of an object by its JSON pointer; an empty one if there is none.
-pub(crate) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
-    object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// Returns the items of a list; none for any other value.

@@ -79,9 +79,13 @@ impl Ended {
     }
 }
 
-/// Returns the error for a program that never starts. Each of its last `lines` follows a line break.
-pub(super) fn fails_at_every_start(label: &str, exit: Exit, lines: &str) -> String {
-    format!("{label} ends with {exit} at every start{lines}")
+/// Returns the error for a program that never starts, with its last lines.
+pub(super) fn fails_at_every_start(
+    label: &str,
+    exit: Exit,
+    lines: impl Iterator<Item = String>,
+) -> String {
+    lines.fold(format!("{label} ends with {exit} at every start"), |text, it| text + "\n  " + &it)
 }
 
 /// Returns the message of a line, which can be a record in JSON.
@@ -93,8 +97,15 @@ pub(super) fn message(line: &str) -> String {
     text.chars().take(MESSAGE_MAX).collect()
 }
 
-/// What follows the first failure of a program that has several.
-const IN_ALL: &str = "; in all, it fails ";
+/// The failures of a supervised program.
+#[derive(Default)]
+pub(super) struct Failures {
+    count: u32,
+    /// The time and the text of the last one since the first act.
+    last: Option<(Duration, String)>,
+    /// The text of the first one that no fault explains, and the index of its violation.
+    crash: Option<(String, usize)>,
+}
 
 impl Programs {
     /// Returns the program of a unit. One that ends with success stays so until it is killed, unless a command
@@ -148,14 +159,20 @@ impl Programs {
         }
     }
 
-    /// Records a violation. The first one of its kind has the output of the program.
-    pub fn record_violation(&self, violation: Violation, label: &str, ended: Option<&Ended>) {
+    /// Records the first violation of a program with its output, and returns its index.
+    pub fn record_violation(
+        &self,
+        violation: Violation,
+        label: &str,
+        ended: Option<&Ended>,
+    ) -> Option<usize> {
         let record = &mut self.0.state.lock().record;
-        if record.programs.logs.iter().all(|log| log.of != label) {
+        record.programs.logs.iter().all(|log| log.of != label).then(|| {
             let lines = ended.map(Ended::excerpt).unwrap_or_default();
             record.programs.logs.push(ProgramLog { of: label.to_owned(), lines });
             record.violations.push(violation);
-        }
+            record.violations.len() - 1
+        })
     }
 
     /// Judges the failure of a supervised program.
@@ -163,43 +180,32 @@ impl Programs {
         let (world, scenario) = (self.0.world, &self.0.request.scenario);
         let label = format!("{} on {machine}", spec.name);
         self.check_started(&label, ended).await;
-        let count = {
-            let mut state = self.0.state.lock();
-            let count = state.failure_counts.entry(machine.to_owned()).or_default();
-            *count += 1;
-            *count
-        };
-        if scenario.acts.first().is_some_and(|act| world.wall() < act.starts) {
-            if count == FAILED_STARTS_MAX {
-                let lines = ended.excerpt().into_iter().map(|(_, line)| format!("\n  {line}"));
-                let lines: String = lines.collect();
-                self.fail(fails_at_every_start(&label, ended.exit, &lines)).await
+        let mut known = self.0.state.lock().failures.remove(&label).unwrap_or_default();
+        known.count += 1;
+        let is_early = scenario.acts.first().is_some_and(|act| world.wall() < act.starts);
+        if is_early && known.count == FAILED_STARTS_MAX {
+            let lines = ended.excerpt().into_iter().map(|(_, line)| line);
+            self.fail(fails_at_every_start(&label, ended.exit, lines)).await
+        } else if !is_early {
+            let (process, text) = (&spec.name, format!("{label} ends with {}", ended.describe()));
+            let last = known.last.replace((world.now(), text.clone()));
+            if last.is_none_or(|(at, before)| before != text || at + LOOP_PAUSE < world.now()) {
+                tracing::info!(kind = PROCESS_CRASHED, on = machine, process, "{text}");
             }
-            return;
-        }
-        let (process, text) = (&spec.name, format!("{label} ends with {}", ended.describe()));
-        let last =
-            self.0.state.lock().failures.insert(machine.to_owned(), (world.now(), text.clone()));
-        if last.is_none_or(|(at, before)| before != text || at + LOOP_PAUSE < world.now()) {
-            tracing::info!(kind = PROCESS_CRASHED, on = machine, process, "{text}");
-        }
-        if !self.is_excused(machine, spec, ended) {
-            let time = scenario.calendar.time(scenario.calendar.offset_of(world.wall()));
-            let text = format!("at {time}, {text}");
-            self.record_violation(
-                Violation { checker: CRASH.to_owned(), text, data_loss: false },
-                &label,
-                Some(ended),
-            );
-            let (violations, own) =
-                (&mut self.0.state.lock().record.violations, format!(", {label} ends"));
-            let first =
-                violations.iter_mut().find(|it| it.checker == CRASH && it.text.contains(&own));
-            if let Some(first) = first.filter(|_| count > 1) {
-                let text = first.text.rsplit_once(IN_ALL).map_or(&*first.text, |it| it.0);
-                first.text = format!("{text}{IN_ALL}{count} times until {time}");
+            if !self.is_excused(machine, spec, ended) {
+                let time = scenario.calendar.time(scenario.calendar.offset_of(world.wall()));
+                let (checker, text) = (CRASH.to_owned(), format!("at {time}, {text}"));
+                let crash = Violation { checker, text: text.clone(), data_loss: false };
+                if let Some(index) = self.record_violation(crash, &label, Some(ended)) {
+                    known.crash = Some((text, index));
+                }
+                if let (Some((first, index)), count @ 2..) = (&known.crash, known.count) {
+                    self.0.state.lock().record.violations[*index].text =
+                        format!("{first}; in all, it fails {count} times until {time}");
+                }
             }
         }
+        self.0.state.lock().failures.insert(label, known);
     }
 
     /// Records that a process is killed, or is paused for `time` from now on, or that a power loss ends.

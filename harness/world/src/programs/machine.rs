@@ -3,6 +3,7 @@
 //! The last two belong to one simulated process, which lives from a boot to the next power loss, as the kernel does. So the
 //! commands of a machine share their ports, and a sync ends also if its program is paused or killed.
 
+use std::collections::btree_map::Entry;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -36,6 +37,10 @@ pub(super) struct Machine {
 }
 
 impl Machine {
+    fn new(disk: Disk, is_replaced: bool) -> Self {
+        Machine { disk, is_replaced, damages: 0, boot: None }
+    }
+
     /// Returns whether its power was lost after its last boot.
     pub fn has_lost_power(&self, world: World, name: &str) -> bool {
         !world.has_power(name) || self.boot.as_ref().is_some_and(|it| it.0 != world.boot(name))
@@ -67,22 +72,17 @@ impl Programs {
     /// Gives a machine without power an empty disk.
     pub fn replace_disk(&self, name: &str) {
         let Ok(disk) = self.0.surroundings.disk() else { return };
-        let machine = Machine { disk, is_replaced: true, damages: 0, boot: None };
-        let old = self.0.state.lock().machines.insert(name.to_owned(), machine);
+        let old = self.0.state.lock().machines.insert(name.to_owned(), Machine::new(disk, true));
         drop(old);
     }
 
     fn begin_boot(&self, name: &str) -> io::Result<(Disk, watch::Receiver<Option<Interface>>)> {
         let (world, machines) = (self.0.world, &mut self.0.state.lock().machines);
-        if !machines.contains_key(name) {
-            let disk = self.0.surroundings.disk()?;
-            machines.insert(
-                name.to_owned(),
-                Machine { disk, is_replaced: false, damages: 0, boot: None },
-            );
-        }
-        let (machine, boot) =
-            (machines.get_mut(name).expect("it was just added"), world.boot(name));
+        let machine = match machines.entry(name.to_owned()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(Machine::new(self.0.surroundings.disk()?, false)),
+        };
+        let boot = world.boot(name);
         let loss = match &machine.boot {
             Some((known, interface)) if *known == boot => {
                 return Ok((machine.disk.clone(), interface.clone()));

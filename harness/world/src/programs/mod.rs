@@ -8,7 +8,7 @@
 //! * `process`: one run of a program; `ending`: what its end means
 //! * [`member`]: a real etcd as a member; [`kubernetes`]: the programs of the masters; `trap`: the fault of that name
 //! * `command`: the commands of steps and roles; `damage`: faults of files; `assertions`: those of the programs
-//! * `pods`: real programs for the images of manifests; `api_writes`: their writes; `failed_starts`: their crashes
+//! * `pods`: real programs for the images of manifests; `api_writes`: their writes; `notices`: their output and exits
 //! * `traffic`: their calls of simulated pods; `idle_parts`: the objects and keys that have no effect beside them
 
 mod api_writes;
@@ -16,11 +16,11 @@ mod assertions;
 mod command;
 mod damage;
 mod ending;
-pub(crate) mod failed_starts;
 pub(crate) mod idle_parts;
 pub(crate) mod kubernetes;
 mod machine;
 pub(crate) mod member;
+pub(crate) mod notices;
 pub mod pods;
 mod process;
 mod surroundings;
@@ -74,10 +74,8 @@ struct State {
     machines: BTreeMap<String, machine::Machine>,
     /// The supervised program of each machine, for traps.
     supervised: BTreeMap<String, trap::Inbox>,
-    /// How often the supervised program of each machine has failed.
-    failure_counts: BTreeMap<String, u32>,
-    /// The time and the text of its last failure since the first act.
-    failures: BTreeMap<String, (Duration, String)>,
+    /// By the label of a supervised program.
+    failures: BTreeMap<String, ending::Failures>,
     /// The end of the last kill, pause or power loss of any process. The simulator does not list those as faults.
     disturbed_until: Duration,
     /// The container of each supervised program.

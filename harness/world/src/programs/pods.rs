@@ -3,17 +3,14 @@
 //! Their pods reach the API as in a real cluster, at the address of its Service and over TLS. The load balancer of the
 //! apiservers ends the TLS, so the requests share the fate of all others.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use harness_containers::{Container, Image, Notice, Runtime, Selector, api_certificate};
 use harness_env::Env;
-use harness_scenario::outcome::event_kind::{PROGRAM_EXITED, PROGRAM_WARNING};
 use harness_scenario::{Action, ObjectAction, Scenario};
 use harness_sim::World;
-use harness_vtime::Exit;
 use mini_apiserver::rest_client::accessors;
 use mini_apiserver::tls::Acceptor;
 use serde_json::Value;
@@ -21,7 +18,6 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::Programs;
 use super::api_writes::tap;
-use super::failed_starts::FailedStarts;
 use super::traffic::Traffic;
 use crate::base::topology::{Topology, port};
 use crate::services::pods::model::service_of;
@@ -133,66 +129,6 @@ impl ImagePrograms {
             let names = [container.name.clone(), container.pod_process()];
             started.lock().extend(names.map(|name| (name, entry())));
         });
-    }
-
-    /// Checks that each program has had a container, unless a step can bring one later.
-    ///
-    /// # Errors
-    /// The image that no manifest has.
-    pub fn check_used(&self, scenario: &Scenario) -> Result<(), String> {
-        let requested = self.runtime.requested_images();
-        let has_later = scenario.steps().any(|step| matches!(step.action, Action::Object(_)));
-        let mut unused =
-            self.runtime.selectors().filter(|it| !requested.iter().any(|image| it.matches(image)));
-        match unused.next() {
-            Some(name) if !has_later => {
-                Err(format!("no container of the cluster has the image `{name}`"))
-            }
-            _ => Ok(()),
-        }
-    }
-}
-
-/// Logs what the programs do. Returns only with the reason why the run cannot go on.
-pub(crate) async fn follow(
-    notices: &mut UnboundedReceiver<Notice>,
-    programs: Option<&Programs>,
-    (failed, is_starting): (&mut FailedStarts, impl Fn() -> bool),
-) -> String {
-    let (mut warnings, mut last_lines) = (BTreeSet::new(), BTreeMap::new());
-    loop {
-        let notice = notices.recv().await.expect("the runtime has a sender");
-        if is_starting() {
-            failed.take(&notice)
-        } else {
-            failed.clear()
-        }
-        match notice {
-            Notice::Line(container, _, line) => {
-                tracing::info!(kind = "program.output", container = container.label, "{line}");
-                if !line.trim().is_empty() {
-                    last_lines.insert(container.name.clone(), line);
-                }
-            }
-            Notice::Exited(container, _, Exit::Status(0)) if container.is_task => {}
-            Notice::Exited(container, _, exit) => {
-                let pod = accessors::key(&container.pod());
-                let last = last_lines
-                    .remove(&container.name)
-                    .filter(|_| matches!(exit, Exit::Status(1..128)));
-                let last =
-                    last.map(|it| format!(", after the line `{}`", super::ending::message(&it)));
-                let (label, last) = (&container.label, last.unwrap_or_default());
-                tracing::info!(kind = PROGRAM_EXITED, pod, "{label} ends: {exit}{last}");
-            }
-            Notice::Warning(text) if warnings.insert(text.clone()) => {
-                tracing::info!(kind = PROGRAM_WARNING, "{text}");
-                // Most pods start before the timeline does.
-                programs.inspect(|it| it.note(text));
-            }
-            Notice::Warning(_) => {}
-            Notice::Failure(why) => return why,
-        }
     }
 }
 

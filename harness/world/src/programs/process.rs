@@ -122,7 +122,8 @@ where
                 self.stop = None;
                 child.terminate();
             }
-            order = self.traps.next() => self.traps.set(child, order),
+            Some(order) = self.traps.orders.recv() => self.traps.set(child, order),
+            else => std::future::pending().await,
         }
     }
 }
@@ -162,7 +163,7 @@ impl Programs {
             on_line,
             open_line: (spec.role == Role::Client).then(Vec::new),
             stop: Some(stop),
-            traps: Traps::new(spec.is_supervised().then(|| self.inbox(name))),
+            traps: self.traps_of(name, spec),
             lacks_points: spec.points.pauses > 0.0,
         };
         let result = child.drive(world, env, &mut machine).await;
@@ -179,12 +180,8 @@ impl Programs {
         loop {
             let container =
                 self.container(&env.identity().machine).filter(|_| spec.role == Role::Command);
-            match self
-                .prepare(env, spec, &disk, container.as_ref())
-                .await
-                .spawn_in(self.0.world)
-                .await
-            {
+            let launch = self.prepare(env, spec, &disk, container.as_ref()).await;
+            match launch.spawn_in(self.0.world).await {
                 Ok(mut child) => {
                     child.join(&interface);
                     return (child, container);

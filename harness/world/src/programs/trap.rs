@@ -10,7 +10,7 @@ use harness_vtime::{Child, Trap};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
-use super::Programs;
+use super::{Programs, Spec};
 use crate::base::wording::log_no_effect;
 
 /// How long a trap waits for its point.
@@ -24,25 +24,11 @@ pub(super) type Inbox = mpsc::UnboundedSender<(Trap, Answer)>;
 
 /// The traps of one program.
 pub(super) struct Traps {
-    orders: Option<mpsc::UnboundedReceiver<(Trap, Answer)>>,
+    pub orders: mpsc::UnboundedReceiver<(Trap, Answer)>,
     answer: Option<Answer>,
 }
 
 impl Traps {
-    pub fn new(orders: Option<mpsc::UnboundedReceiver<(Trap, Answer)>>) -> Self {
-        Traps { orders, answer: None }
-    }
-
-    /// Waits for a step with a trap.
-    pub async fn next(&mut self) -> (Trap, Answer) {
-        if let Some(orders) = &mut self.orders
-            && let Some(order) = orders.recv().await
-        {
-            return order;
-        }
-        std::future::pending().await
-    }
-
     pub fn set(&mut self, child: &mut Child, (trap, answer): (Trap, Answer)) {
         let obstacle = match () {
             () if self.answer.is_some() => "the program has a trap already",
@@ -71,11 +57,13 @@ impl Traps {
 }
 
 impl Programs {
-    /// Makes a new program the one that gets the traps of its machine.
-    pub(super) fn inbox(&self, machine: &str) -> mpsc::UnboundedReceiver<(Trap, Answer)> {
+    /// Returns the traps of a new program. Those of a machine go to its supervised one.
+    pub(super) fn traps_of(&self, machine: &str, spec: &Spec) -> Traps {
         let (inbox, orders) = mpsc::unbounded_channel();
-        self.0.state.lock().supervised.insert(machine.to_owned(), inbox);
-        orders
+        if spec.is_supervised() {
+            self.0.state.lock().supervised.insert(machine.to_owned(), inbox);
+        }
+        Traps { orders, answer: None }
     }
 
     /// Executes the step for the supervised program of a machine, which is `victim`.

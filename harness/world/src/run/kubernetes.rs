@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use harness_env::Lock;
 use harness_scenario::platform::{self, Schema};
-use harness_scenario::{Request, RunError, Scenario};
+use harness_scenario::{Action, Request, RunError, Scenario};
 use harness_sim::{Event, World};
 use mini_apiserver::Version;
 use mini_apiserver::cluster::Description;
@@ -24,11 +24,10 @@ use crate::cluster::downtimes::{Apiservers, Downtimes};
 use crate::cluster::etcd::Etcd;
 use crate::cluster::etcd_clients::{self, Certificates};
 use crate::cluster::leases::Leases;
-use crate::cluster::real_masters::RealMasters;
-use crate::cluster::{cloud, nodes};
+use crate::cluster::{cloud, nodes, real_masters};
 use crate::programs::Programs;
-use crate::programs::failed_starts::FailedStarts;
-use crate::programs::pods::{self, ImagePrograms, ProgramImages};
+use crate::programs::notices::Containers;
+use crate::programs::pods::{ImagePrograms, ProgramImages};
 use crate::record::causal_chain;
 use crate::record::leaders::Leaders;
 use crate::services::external_systems::ExternalSystems;
@@ -52,18 +51,17 @@ pub(crate) async fn run(
     if images.is_empty() {
         return run_cluster(world, request, (topology, external), None, real).await;
     }
-    let (programs, mut notices) =
+    let (programs, notices) =
         ImagePrograms::start(world, &topology, &request.scenario, images, real.clone())
             .map_err(RunError::CannotRun)?;
-    let mut failed = FailedStarts::default();
-    let is_starting = || request.scenario.acts.first().is_some_and(|act| world.wall() < act.starts);
+    let mut containers = Containers::default();
     let result = tokio::select! {
         biased;
-        why = pods::follow(&mut notices, real.as_ref(), (&mut failed, is_starting)) => Err(RunError::CannotRun(why)),
+        why = containers.follow(notices, real.as_ref()) => Err(RunError::CannotRun(why)),
         result = run_cluster(world, request, (topology, external), Some(&programs), real.clone()) => result,
     };
     real.inspect(|real| real.add_assertions(programs.runtime.assertions()));
-    result.map_err(|error| failed.explain(error, &programs.runtime))
+    result.map_err(|error| containers.explain(error, &programs.runtime))
 }
 
 async fn run_cluster(
@@ -115,14 +113,10 @@ async fn run_cluster(
         burst: settings.number("controller-burst") as u32,
     };
     let root = programs.map_or("", |programs| &programs.root_certificate);
-    let binaries = real.as_ref().and_then(Programs::of_masters);
-    let has_real_masters = binaries.is_some();
-    let control_plane = match real.as_ref().zip(binaries) {
-        Some((programs, binaries)) => {
-            let etcd = config.apiserver.etcd.clone();
-            RealMasters { programs, binaries, etcd, limit, root_certificate: root }
-                .start(world, &topology, keys)
-        }
+    let masters = real.as_ref().and_then(|it| Some((it, it.of_masters()?)));
+    let has_real_masters = masters.is_some();
+    let control_plane = match masters {
+        Some(it) => real_masters::start(world, &topology, it, &config, limit, keys, root),
         None => ControlPlane::start_with(world, &topology, &config, limit, keys, root),
     };
     let applications = Arc::new(generated_objects::applications_with(scenario, settings));
@@ -176,9 +170,12 @@ async fn run_cluster(
     };
     start_warm_up_rules(request, &runner, &staff);
     context.deploy_bank(&mesh).await?;
-    programs
-        .map_or(Ok(()), |programs| programs.check_used(scenario))
-        .map_err(RunError::CannotRun)?;
+    // A step can bring its container later.
+    let has_later = scenario.steps().any(|step| matches!(step.action, Action::Object(_)));
+    if let Some(name) = runtime.and_then(|it| it.find_unused()).filter(|_| !has_later) {
+        let why = format!("no container of the cluster has the image `{name}`");
+        return Err(RunError::CannotRun(why));
+    }
     cloud::start_pod_autoscaler(world, &topology, &context.workers, scenario);
     external.start(world, &topology, &applications);
     if let Some(nodes) = &topology.nodes {
