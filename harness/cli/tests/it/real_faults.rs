@@ -266,3 +266,30 @@ fn story_names_a_damaged_file_or_a_command_and_no_later_fault_of_another_machine
         assert!(!story.contains("other"), "{page}");
     }
 }
+
+#[test]
+fn story_names_a_trap_and_no_later_fault_of_another_machine_as_observed() {
+    if !can_run() || !test_support::requires("etcd") {
+        return;
+    }
+    // The store is a Go program that needs half a minute to start again.
+    let store = "command = 'test -e ran && sleep 30; touch ran; exec etcd --listen-client-urls http://0.0.0.0:7000 \
+                 --advertise-client-urls http://store:7000', points = ['etcdserver']";
+    let text = PLANTED.replace("command = \"exec python3 serve.py\"", store);
+    let text = text.replace("; grep -q ok <&3", "");
+    let path = Folder::new("faults-planted-trap");
+    let file = path.path("planted.toml");
+    for (harm, later, cause) in [
+        ("'trap', point = 1", "'kill'", "a thread on store stops"),
+        ("'kill'", "'pause', duration = '20s'", "etcd on store is killed"),
+        ("'kill'", "'kill'", "etcd on store is killed"),
+    ] {
+        let text = text.replace("\"kill\"", later).replace("HARM", &format!("action = {harm}"));
+        std::fs::write(&file, text).expect("a file");
+        let page =
+            super::shop::prints(&["run", &file], &[&format!("observed At 12:00:20 {cause}")]);
+        let story = page.split("12:00:10").next().expect("a story");
+        let story = story.replace("not tested At 12:00:40 sleep on other is paused", "");
+        assert!(!story.contains("other") && !story.contains("printf"), "{page}");
+    }
+}

@@ -121,8 +121,19 @@ impl Tracer<'_> {
     /// a guess if such failures began before it. A command or a damaged file changes a program without a recorded state.
     pub(super) fn standalone(self, period: (f64, f64)) -> Option<Finding> {
         let (found, patience) = (self.control_plane(period), self.scenario.workload.patience);
-        if self.control_plane((self.own_onset - patience.as_secs_f64(), self.own_onset)).is_some() {
-            return found;
+        let onset = (self.own_onset - patience.as_secs_f64(), self.own_onset);
+        if let Some(first) = self.control_plane(onset) {
+            let (found, known) = (found?, first.root().0);
+            let steps = found.root().0;
+            if self.scenario.has_etcd() || steps.iter().any(|it| known.contains(it)) {
+                return Some(found);
+            }
+            // A kill leaves no state that could prolong them.
+            let is_kill = |n: &usize| {
+                use FaultAction::{Kill, Trap};
+                matches!(self.action(*n), Some(Action::Fault(Kill(..) | Trap(..))))
+            };
+            return (!steps.iter().all(is_kill)).then(|| found.inferred());
         }
         let is_command = |it: &Action| matches!(it, Action::Fault(FaultAction::Command(..)));
         let is_damage = |it: &Action| {
