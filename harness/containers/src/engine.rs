@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -42,6 +43,8 @@ pub(crate) struct State {
     pub runs: BTreeMap<(String, String), Vec<Arc<Container>>>,
     /// The time before which a container does not start again, by [`Container::name`].
     pub holds: BTreeMap<String, Duration>,
+    /// The folders, versions and files of the volumes that are written when the runtime opens.
+    pub unwritten: Vec<(PathBuf, u64, Files)>,
     /// The images that the kubelets have asked for.
     pub requested: BTreeSet<String>,
 }
@@ -130,10 +133,11 @@ impl Engine for NodeEngine {
     }
 
     fn write_volume(&self, pod: &str, volume: &str, files: &Files) {
-        let (store, folder) = (&self.shared.store, volumes::of_pod(pod, volume));
-        if let Err(error) = volumes::replace(store, &folder, self.shared.next_number(), files) {
-            self.refuse(format!("cannot write the volume {volume}: {error}"));
+        let (folder, version) = (volumes::of_pod(pod, volume), self.shared.next_number());
+        if *self.registry.opens_at.borrow() == Duration::MAX {
+            return self.registry.state.lock().unwritten.push((folder, version, files.clone()));
         }
+        self.shared.write_volume(&folder, version, files);
         // A program can wait for the change.
         self.containers(pod).iter().for_each(|container| container.wake());
     }

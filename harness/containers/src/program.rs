@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use harness_vtime::{ASSERTIONS, Error, Groups, Isolation, Launch, Root};
+use harness_vtime::{ASSERTIONS, Error, Groups, Isolation, Launch, Root, Store};
 use mini_apiserver::kubelet::engine::ContainerConfig;
 use mini_apiserver::rest_client::accessors::{items, key};
 use serde_json::Value;
@@ -47,7 +47,7 @@ impl Program {
     ) -> Result<Self, String> {
         let number = shared.next_number();
         let message = volumes::pod_folder(pod.uid()).join(format!("message-{number}"));
-        let mut root = create_root(shared, &image, number)?;
+        let mut root = create_root(shared.store.clone(), &image, number)?;
         let ids = users::find_ids(&root, &image, config)?;
         let groups = users::find_groups(&root, config, ids);
         grant_privileges(shared, pod, config, ids[0] == 0, &mut root)?;
@@ -194,7 +194,8 @@ pub(crate) fn find_obstacle(
         "failed to generate spec: no command specified".to_owned()
     } else {
         image.user.as_ref()?;
-        let root = create_root(shared, &image, shared.next_number()).ok()?;
+        // The store of the run stays unused until a container starts.
+        let root = create_root(Arc::new(Store::new().ok()?), &image, shared.next_number()).ok()?;
         format!(
             "failed to create containerd container: {}",
             users::find_ids(&root, &image, config).err()?
@@ -203,8 +204,8 @@ pub(crate) fn find_obstacle(
     Some(("CreateContainerError", why))
 }
 
-fn create_root(shared: &Shared, image: &Image, number: u64) -> Result<Root, String> {
-    let root = Root::new(shared.store.clone(), format!("containers/{number}"), &image.base);
+fn create_root(store: Arc<Store>, image: &Image, number: u64) -> Result<Root, String> {
+    let root = Root::new(store, format!("containers/{number}"), &image.base);
     root.map_err(|error| format!("cannot create its file system: {error}"))
 }
 

@@ -91,8 +91,11 @@ impl Runtime {
         self.registry.on_start.get_or_init(|| Box::new(handler));
     }
 
-    /// Lets no container start before `time`.
+    /// Lets no container start before `time`. While that is `Duration::MAX`, the runtime has no files, so its run can fork.
     pub fn open_at(&self, time: Duration) {
+        for (folder, version, files) in std::mem::take(&mut self.registry.state.lock().unwritten) {
+            self.shared.write_volume(&folder, version, &files);
+        }
         self.registry.opens_at.send_replace(time);
     }
 

@@ -1,14 +1,17 @@
 //! What all pods and containers of a run use: its files, its network, its images, and a way to report problems.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use harness_env::Lock;
 use harness_sim::World;
 use harness_vtime::{Network, Store};
+use mini_apiserver::kubelet::engine::Files;
 
 use crate::assertions::Assertions;
 use crate::image::{Image, Selector};
+use crate::volumes;
 
 /// Takes a sentence for the user.
 pub(crate) type Report = Arc<dyn Fn(String) + Send + Sync>;
@@ -47,6 +50,13 @@ impl Shared {
     pub async fn fail<T>(&self, why: impl ToString) -> T {
         (self.on_failure)(why.to_string());
         std::future::pending().await
+    }
+
+    pub fn write_volume(&self, folder: &Path, version: u64, files: &Files) {
+        if let Err(error) = volumes::replace(&self.store, folder, version, files) {
+            let volume = folder.file_name().unwrap_or_default().display();
+            (self.on_failure)(format!("cannot write the volume {volume}: {error}"));
+        }
     }
 
     pub fn next_number(&self) -> u64 {

@@ -4,14 +4,29 @@
 //! original would. Only the calling thread exists in the copy: a lock that another thread holds
 //! would never be released. The copy has no thread to return to, and ends with [`exit`].
 //!
-//! The original waits for the copy. One process of a family therefore computes at a time.
+//! The original waits for the copy. One process of a family therefore computes at a time. A process with several
+//! jobs gives each of them a `Server`, which forks in its place.
 
 use std::io::{self, PipeWriter, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use harness_env::Lock;
 use harness_env::real::HANGUP_THREAD;
 
 /// The thread of the run, and the one that waits for its end.
 const THREADS_MAX: usize = 2;
+/// How often [`Server::start`] looks for a thread that was joined, but that the kernel still lists.
+const LOOKS_MAX: usize = 100;
+
+/// The name of a thread that does not prevent a fork, because it works only while it holds [`AWAKE`].
+#[doc(hidden)]
+pub const BYSTANDER: &str = "bystander";
+/// See [`BYSTANDER`].
+#[doc(hidden)]
+pub static AWAKE: Lock<()> = Lock::new(());
+static IS_COPY: AtomicBool = AtomicBool::new(false);
 
 /// The two sides of [`fork`].
 #[derive(Debug)]
@@ -42,32 +57,85 @@ impl Parent {
 /// # Errors
 /// The process has further threads, or the operating system refuses.
 pub fn fork() -> io::Result<Fork> {
-    let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm"));
-    let names = std::fs::read_dir("/proc/self/task")?.map(|task| name(task?));
-    let threads =
-        names.filter(|it| !it.as_ref().is_ok_and(|it| it.trim() == HANGUP_THREAD)).count();
-    if threads > THREADS_MAX {
-        return Err(io::Error::other(format!("the process has {threads} threads")));
-    }
     let (mut reader, writer) = io::pipe()?;
-    let parent = std::process::id();
-    // SAFETY: the other threads wait for this one or for a hangup, so they hold no lock and change no memory.
-    let child = unsafe { libc::fork() };
-    if child < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    if child == 0 {
-        // SAFETY: the call takes no pointer.
-        unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
-        if std::os::unix::process::parent_id() != parent {
-            exit(1);
-        }
-        return Ok(Fork::Child(Parent(writer)));
-    }
+    let Some(child) = copy(THREADS_MAX)? else { return Ok(Fork::Child(Parent(writer))) };
     drop(writer);
     let mut message = Vec::new();
     let is_complete = reader.read_to_end(&mut message).is_ok();
     Ok(if has_succeeded(child) && is_complete { Fork::Finished(message) } else { Fork::Lost })
+}
+
+/// A copy of this process that answers over a connection. It is killed when this is dropped.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Server {
+    process: libc::pid_t,
+    /// The connection to it.
+    pub stream: UnixStream,
+}
+
+impl Server {
+    /// Copies this process outside of a run. The copy calls `serve`, and ends at the latest with the calling thread.
+    ///
+    /// # Errors
+    /// The process has another thread, or the operating system refuses.
+    #[expect(clippy::disallowed_methods, reason = "no run is under way")]
+    pub fn start(serve: impl FnOnce(UnixStream)) -> io::Result<Server> {
+        for _ in (0..LOOKS_MAX).take_while(|_| count_threads().is_ok_and(|it| it > 1)) {
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
+        let (stream, other) = UnixStream::pair()?;
+        let Some(process) = copy(1)? else {
+            drop(stream);
+            exit(catch_unwind(AssertUnwindSafe(|| serve(other))).is_err().into())
+        };
+        Ok(Server { process, stream })
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        // SAFETY: the call takes no pointer, and the number is that of our child until we have waited for it.
+        unsafe { libc::kill(self.process, libc::SIGKILL) };
+        has_succeeded(self.process);
+    }
+}
+
+/// Returns whether this process is a copy. What it learns is then lost at its end.
+#[doc(hidden)]
+pub fn is_copy() -> bool {
+    IS_COPY.load(Ordering::Relaxed)
+}
+
+/// Counts the threads that can hold a lock.
+fn count_threads() -> io::Result<usize> {
+    let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm"));
+    let names = std::fs::read_dir("/proc/self/task")?.map(|task| name(task?));
+    let is_idle = |name: &String| [HANGUP_THREAD, BYSTANDER].contains(&name.trim());
+    Ok(names.filter(|it| !it.as_ref().is_ok_and(is_idle)).count())
+}
+
+/// Returns the number of the copy in the original, and `None` in the copy.
+fn copy(threads_max: usize) -> io::Result<Option<libc::pid_t>> {
+    let threads = count_threads()?;
+    if threads > threads_max {
+        return Err(io::Error::other(format!("the process has {threads} threads")));
+    }
+    let (parent, _awake) = (std::process::id(), AWAKE.lock());
+    // SAFETY: the other threads wait for this one, for a hangup or for `AWAKE`, so they hold no lock and change no memory.
+    match unsafe { libc::fork() } {
+        ..0 => Err(io::Error::last_os_error()),
+        0 => {
+            // SAFETY: the call takes no pointer.
+            unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
+            if std::os::unix::process::parent_id() != parent {
+                exit(1);
+            }
+            IS_COPY.store(true, Ordering::Relaxed);
+            Ok(None)
+        }
+        child => Ok(Some(child)),
+    }
 }
 
 /// Waits for the end of a child.

@@ -84,15 +84,14 @@ where
 ///
 /// # Panics
 /// As [`run`], or if `then` panics.
-#[expect(clippy::disallowed_methods, reason = "a run has a thread of its own")]
 pub fn run_then<T, F, R>(
     config: Config,
     director: impl FnOnce(World) -> F + Send + 'static,
-    then: impl FnOnce(Report<T>) -> R + Send + 'static,
+    then: impl FnOnce(Report<T>) -> R + Send,
 ) -> R
 where
     F: Future<Output = T>,
-    R: Send + 'static,
+    R: Send,
 {
     install_panic_hook();
     let run = move || {
@@ -101,7 +100,7 @@ where
             run_here(config, Box::pin(async { result = Some(director(World::new()).await) }));
         then(report(ended, result.expect("the director has returned")))
     };
-    match std::thread::spawn(run).join() {
+    match std::thread::scope(|scope| scope.spawn(run).join()) {
         Ok(result) => result,
         Err(panic) => resume_unwind(panic),
     }

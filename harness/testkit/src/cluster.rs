@@ -119,6 +119,16 @@ impl ClusterConfig {
         T: Send + 'static,
         F: Future<Output = T>,
     {
+        self.run_then(seed, director, |report| report)
+    }
+
+    /// See [`harness_sim::run_then`].
+    pub(crate) fn run_then<T, F: Future<Output = T>, R: Send>(
+        &self,
+        seed: u64,
+        director: impl FnOnce(Cluster) -> F + Send + 'static,
+        then: impl FnOnce(Report<T>) -> R + Send,
+    ) -> R {
         seeds::replace_process_seeds();
         let (nodes, settings) = (self.nodes, self.clone());
         let node = |number| {
@@ -130,11 +140,11 @@ impl ClusterConfig {
         let config = self.date.into_iter().fold(Config::new(seed), Config::epoch);
         let config = machines.fold(config, Config::machine);
         let config = if self.allows_signals { config.allow_signals() } else { config };
-        harness_sim::run(config, move |world| async move {
+        let director = move |world| async move {
             seeds::seed_thread(seed);
-            let cluster = Cluster::start(world, &settings).await;
-            director(cluster).await
-        })
+            director(Cluster::start(world, &settings).await).await
+        };
+        harness_sim::run_then(config, director, then)
     }
 }
 

@@ -3,12 +3,14 @@
 use std::ffi::OsStr;
 use std::fs;
 use std::io;
+use std::iter::repeat_with;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use crate::error::{Context, Error, Requirement};
 use crate::scheduler::Dates;
@@ -23,7 +25,8 @@ static STORES: AtomicU64 = AtomicU64::new(0);
 #[derive(Debug)]
 pub struct Store {
     file_system: &'static [OwnedFd; 4],
-    name: String,
+    /// It is chosen at the first use, so that each fork of a run that has no files yet gets a folder of its own.
+    name: OnceLock<String>,
     pub(crate) dates: Dates,
 }
 
@@ -40,20 +43,27 @@ impl Store {
                 FILE_SYSTEM.get_or_init(|| created)
             }
         };
-        // A program can read the name in its list of mounts, whose length is thus the same in every run.
-        let store = Store {
-            file_system,
-            name: format!("{:012}", STORES.fetch_add(1, Ordering::Relaxed)),
-            dates: Dates::default(),
-        };
-        fs::create_dir(store.path("")).to("create a folder in memory")?;
-        Ok(store)
+        Ok(Store { file_system, name: OnceLock::new(), dates: Dates::default() })
+    }
+
+    /// Returns the name of its folder, and creates that. Forks of this process count on from the same number.
+    fn name(&self) -> &str {
+        self.name.get_or_init(|| {
+            // A program can read the name in its list of mounts, whose length is thus the same in every run.
+            let mut names = repeat_with(|| format!("{:012}", STORES.fetch_add(1, Relaxed)));
+            let is_taken = |error: io::Error| error.kind() == io::ErrorKind::AlreadyExists;
+            let name = names.find(|it| !fs::create_dir(self.top().join(it)).is_err_and(is_taken));
+            name.expect("the numbers are endless")
+        })
+    }
+
+    fn top(&self) -> PathBuf {
+        format!("/proc/self/fd/{}", self.file_system[2].as_raw_fd()).into()
     }
 
     /// Returns the path at which this process reaches a file of the store.
     pub fn path(&self, name: impl AsRef<Path>) -> PathBuf {
-        let root = self.file_system[2].as_raw_fd();
-        Path::new(&format!("/proc/self/fd/{root}/{}", self.name)).join(name)
+        self.top().join(self.name()).join(name)
     }
 
     /// Creates a folder unless it exists. Its missing parents get the mode 755, whatever the umask of this process.
@@ -90,13 +100,13 @@ impl Store {
 
     /// Returns the path of a file for a container that is being started.
     pub(crate) fn inner_path(&self, name: impl AsRef<Path>) -> PathBuf {
-        Path::new(OsStr::from_bytes(kernel::STORE.to_bytes())).join(&self.name).join(name)
+        Path::new(OsStr::from_bytes(kernel::STORE.to_bytes())).join(self.name()).join(name)
     }
 
     /// Returns the name of a file in the store's folder on a second file system. A database takes a disk for
     /// persistent memory if it has the device of `/dev/shm`.
     pub(crate) fn on_disks(&self, name: impl AsRef<Path>) -> PathBuf {
-        Path::new("../disks").join(&self.name).join(name)
+        Path::new("../disks").join(self.name()).join(name)
     }
 
     /// Returns the namespaces in which that path is valid.
@@ -111,8 +121,10 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        self.remove(self.on_disks(""));
-        self.remove("");
+        if self.name.get().is_some() {
+            self.remove(self.on_disks(""));
+            self.remove("");
+        }
     }
 }
 

@@ -24,7 +24,7 @@ use super::{
     writes,
 };
 use crate::cluster::ClusterConfig;
-use crate::search::{Entry, HOST, RunResult, Schedule, Settings, Violation};
+use crate::search::{Chooser, Entry, HOST, RunResult, Schedule, Settings, Violation};
 
 /// Why a run is executed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -71,23 +71,48 @@ pub(crate) fn run(
     expected: &Arc<Expected>,
     purpose: Purpose,
 ) -> (RunResult, Evidence) {
+    let own = schedule.clone();
+    let played = play(case, settings, Box::new(|| own), expected, purpose, |played| played);
+    judge(case, settings, schedule, expected, purpose, played)
+}
+
+/// Simulates a run, and calls `then` on its thread.
+pub(crate) fn play<R: Send>(
+    case: &Operator,
+    settings: &Settings,
+    choose: Chooser,
+    expected: &Arc<Expected>,
+    purpose: Purpose,
+    then: impl FnOnce((RunResult, Evidence)) -> R + Send,
+) -> R {
     let mut config =
         settings.cluster.clone().nodes(case.nodes).allow_signals(expected.waits_for_signals);
     config.images = match case.hosting.images(case, settings) {
         Ok(images) => images,
-        Err(why) => return failure(Violation::new(HOST, why, Vec::new())),
+        Err(why) => return then(failure(Violation::new(HOST, why, Vec::new()))),
     };
     let config = stage::machines(case).fold(config, ClusterConfig::machine);
     let stored = expected.definitions.get(&case.installed.objects, &settings.cluster);
-    let own = (Arc::new(case.clone()), settings.clone(), schedule.clone(), expected.clone());
-    let report = config.run(settings.seed, move |cluster| async move {
-        let (case, settings, schedule, expected) = own;
-        match Stage::new(case, cluster, &schedule, &stored).await {
-            Ok(stage) => direct(&stage, &settings, &expected, purpose, &schedule).await,
+    let own = (Arc::new(case.clone()), settings.clone(), expected.clone());
+    let director = move |cluster| async move {
+        let (case, settings, expected) = own;
+        match Stage::new(case, cluster, choose, &stored).await {
+            Ok(stage) => direct(&stage, &settings, &expected, purpose).await,
             Err(violation) => failure(violation),
         }
-    });
-    let (mut run, evidence) = RunResult::complete(report);
+    };
+    config.run_then(settings.seed, director, |report| then(RunResult::complete(report)))
+}
+
+/// Judges a simulated run. That can take further ones.
+pub(crate) fn judge(
+    case: &Operator,
+    settings: &Settings,
+    schedule: &Schedule,
+    expected: &Arc<Expected>,
+    purpose: Purpose,
+    (mut run, evidence): (RunResult, Evidence),
+) -> (RunResult, Evidence) {
     let annotate = |run: &mut RunResult| {
         let tolerance = expected.tolerance_of_writes();
         writes::annotate(&mut run.history, &evidence.changes, &evidence.last, &tolerance);
@@ -115,7 +140,6 @@ async fn direct(
     settings: &Settings,
     expected: &Expected,
     purpose: Purpose,
-    schedule: &Schedule,
 ) -> (RunResult, Evidence) {
     let rest = Rest::new(settings.quiet_time, expected.tolerance.clone());
     let (start, steps) = (Duration::ZERO, Vec::new());
@@ -140,7 +164,7 @@ async fn direct(
     };
     let is_first = purpose == Purpose::First;
     // After a fault, the run goes on to its end: the violation may be accepted, and must hide no other.
-    let goes_on = !schedule.0.is_empty();
+    let goes_on = !stage.history.lock().pending().is_empty();
     let certain = || certain_violation(stage, expected, is_first);
     let find_end = || find_breakdown(stage).or_else(|| if goes_on { None } else { certain() });
     let result = tokio::select! {

@@ -28,8 +28,8 @@ use crate::cluster::{CONTROL_PLANE, Cluster};
 use crate::deployed::{APISERVER_PORT, Pods};
 use crate::search::gateway::{self, Client, Route};
 use crate::search::{
-    Fault, GATEWAY, HOST, History, Http, Injector, Protocol, Replicas, SECOND_CONTROL_PLANE,
-    Schedule, Violation, run_to_end,
+    Chooser, Fault, GATEWAY, HOST, History, Http, Injector, Protocol, Replicas,
+    SECOND_CONTROL_PLANE, Violation, run_to_end,
 };
 use crate::service::{ClientSettings, HttpService, Stamp};
 
@@ -74,10 +74,11 @@ fn replica_machines(case: &Operator) -> Vec<String> {
 }
 
 impl Stage {
+    /// Installs the manifests, and only then asks for the schedule.
     pub async fn new(
         case: Arc<Operator>,
         cluster: Cluster,
-        schedule: &Schedule,
+        choose: Chooser,
         stored: &definitions::Stored,
     ) -> Result<Self, Violation> {
         let world = cluster.world();
@@ -117,6 +118,7 @@ impl Stage {
             installer::install(&api(cluster.apiserver()), &objects, pods.is_some()).await;
         warnings.extend(installed.map_err(failed(INSTALL))?);
         objects.extend(shared.into_iter().map(definitions::outline));
+        let schedule = &choose();
 
         let (users, relay) = (Arc::<Lock<Users>>::default(), Arc::<Relay>::default());
         let desk = api(SocketAddr::new(world.ip(GATEWAY), USER_PORT));

@@ -15,8 +15,8 @@ use super::{
     rewrites, variation, workloads,
 };
 use crate::search::{
-    Coverage, Entry, FailedRun, Failure, Fault, HOST, RunResult, Schedule, Settings, Subject,
-    Violation,
+    Chooser, Completion, Coverage, Entry, FailedRun, Failure, Fault, HOST, RunResult, Schedule,
+    Settings, Subject, Violation,
 };
 
 impl Expected {
@@ -104,6 +104,42 @@ impl Operator {
             .is_none()
             && single_run::find_damage(self, expected, history, changes, state, &expected.rewritten)
                 .is_none()
+    }
+
+    /// Adds to a judged run what the test without its last deletion shows.
+    fn complete(
+        &self,
+        settings: &Settings,
+        schedule: &Schedule,
+        expected: &Arc<Expected>,
+        (mut run, evidence): (RunResult, Evidence),
+    ) -> RunResult {
+        run.used_permissions = permissions::used(&expected.permissions, &run.history);
+        let deletion = self.last_deletion().and_then(|step| evidence.steps.get(step));
+        let is_early = |entry: &Entry| entry.fault.is_some() && Some(&entry.at) < deletion;
+        if run.violation.as_ref().is_none_or(|it| it.check != HOST)
+            && run.history.iter().any(is_early)
+            && let Some((shorter, expected)) =
+                self.before_deletion().zip(expected.before_deletion.as_ref())
+            && !shorter.has_passed_within(&run, &evidence, expected)
+            && (run.violation.is_some() || settings.deadline.allows_run())
+        {
+            // A run that has failed is a finding, whatever the shorter one shows.
+            let settings =
+                &if run.violation.is_some() { settings.within(None) } else { settings.clone() };
+            let other = shorter.run(settings, schedule, expected);
+            match (run.violation.take(), &other.violation) {
+                (Some(own), Some(earlier)) if earlier.check != HOST => {
+                    run.violation = Some(shorter.add_earlier(own, earlier.clone()));
+                }
+                (_, Some(_)) => return shorter.name_end(other),
+                (own, None) => run.violation = own,
+            }
+            run.simulated += other.simulated;
+            run.tolerated = run.tolerated.or(other.tolerated);
+            run.used_permissions.extend(other.used_permissions);
+        }
+        run
     }
 
     fn run_without_faults(
@@ -230,34 +266,28 @@ impl Subject for Operator {
     }
 
     fn run(&self, settings: &Settings, schedule: &Schedule, expected: &Arc<Expected>) -> RunResult {
-        let (mut run, evidence) =
-            single_run::run(self, settings, schedule, expected, Purpose::Test);
-        run.used_permissions = permissions::used(&expected.permissions, &run.history);
-        let deletion = self.last_deletion().and_then(|step| evidence.steps.get(step));
-        let is_early = |entry: &Entry| entry.fault.is_some() && Some(&entry.at) < deletion;
-        if run.violation.as_ref().is_none_or(|it| it.check != HOST)
-            && run.history.iter().any(is_early)
-            && let Some((shorter, expected)) =
-                self.before_deletion().zip(expected.before_deletion.as_ref())
-            && !shorter.has_passed_within(&run, &evidence, expected)
-            && (run.violation.is_some() || settings.deadline.allows_run())
-        {
-            // A run that has failed is a finding, whatever the shorter one shows.
-            let settings =
-                &if run.violation.is_some() { settings.within(None) } else { settings.clone() };
-            let other = shorter.run(settings, schedule, expected);
-            match (run.violation.take(), &other.violation) {
-                (Some(own), Some(earlier)) if earlier.check != HOST => {
-                    run.violation = Some(shorter.add_earlier(own, earlier.clone()));
-                }
-                (_, Some(_)) => return shorter.name_end(other),
-                (own, None) => run.violation = own,
-            }
-            run.simulated += other.simulated;
-            run.tolerated = run.tolerated.or(other.tolerated);
-            run.used_permissions.extend(other.used_permissions);
+        let judged = single_run::run(self, settings, schedule, expected, Purpose::Test);
+        self.complete(settings, schedule, expected, judged)
+    }
+
+    fn install(
+        &self,
+        settings: &Settings,
+        expected: &Arc<Expected>,
+        choose: Chooser,
+        then: &(dyn Fn(Completion<'_>) + Sync),
+    ) {
+        // A copy would share the real programs of the cluster, or the descriptors of tokio's driver.
+        if settings.cluster.real.has_programs() || expected.waits_for_signals {
+            return;
         }
-        run
+        single_run::play(self, settings, choose, expected, Purpose::Test, |played| {
+            then(Box::new(|settings, schedule| {
+                let judged =
+                    single_run::judge(self, settings, schedule, expected, Purpose::Test, played);
+                self.complete(settings, schedule, expected, judged)
+            }));
+        });
     }
 
     fn allows(&self, fault: Fault) -> bool {

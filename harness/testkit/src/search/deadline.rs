@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use harness_sim::fork;
+
 /// The end of the time for the runs without faults, or for the runs of one schedule. The default never comes.
 #[derive(Clone, Default)]
 pub struct Deadline {
@@ -30,11 +32,15 @@ impl Deadline {
     }
 
     /// Returns the result of a run that a test executes only once, unless it is too late to begin that.
+    /// A fork could not keep the result, so it ends, and leaves its schedule to the process of the test.
     pub(crate) fn once<'a, T>(
         &self,
         cell: &'a OnceLock<T>,
         run: impl FnOnce() -> T,
     ) -> Option<&'a T> {
+        if cell.get().is_none() && fork::is_copy() {
+            fork::exit(1);
+        }
         cell.get().or_else(|| self.allows_run().then(|| cell.get_or_init(run)))
     }
 }

@@ -17,6 +17,7 @@ mod coverage;
 mod deadline;
 mod failure;
 mod findings;
+mod forks;
 pub(crate) mod gateway;
 mod history;
 mod injection;
@@ -52,6 +53,7 @@ pub(crate) use deadline::Deadline;
 pub(crate) use failure::FailedRun;
 pub use failure::Failure;
 pub use findings::Findings;
+pub(crate) use forks::{Chooser, Completion};
 pub use history::Entry;
 pub(crate) use history::{ApiRequest, Changes, Effect, History, Kind, Request, Sender};
 pub use injection::{Fault, Injection, Moment, Schedule};
@@ -88,6 +90,18 @@ pub trait Subject: Sync {
         schedule: &Schedule,
         expected: &Arc<Self::Expected>,
     ) -> RunResult;
+
+    /// Begins a run, and calls the chooser where the process can fork. `then` is called on the thread of the run. A
+    /// test that cannot fork calls neither.
+    #[doc(hidden)]
+    fn install(
+        &self,
+        _: &Settings,
+        _: &Arc<Self::Expected>,
+        _: Chooser,
+        _then: &(dyn Fn(Completion<'_>) + Sync),
+    ) {
+    }
 
     /// Returns whether a fault is possible.
     #[doc(hidden)]

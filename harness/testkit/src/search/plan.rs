@@ -12,8 +12,8 @@ use super::cache::Cache;
 use super::coverage::{Coverage, NewRequest, Passed, Summary};
 use super::rounds::{Rounds, Task, Tried};
 use super::{
-    Entry, FailedRun, Failure, Fault, HOST, Injection, RunResult, Schedule, Settings, Subject,
-    Violation, order,
+    Completion, Entry, FailedRun, Failure, Fault, HOST, Injection, RunResult, Schedule, Settings,
+    Subject, Violation, order,
 };
 
 /// The name of the check that a fault has had an effect.
@@ -26,9 +26,9 @@ pub(super) const FIRST_RUN: usize = 3;
 /// The schedules of a test. [`Test::plan`](super::Test::plan) makes the same plan in every process, so several
 /// processes can share its runs.
 pub struct Plan<'a, C: Subject> {
-    case: &'a C,
+    pub(super) case: &'a C,
     pub(super) settings: &'a Settings,
-    expected: Arc<C::Expected>,
+    pub(super) expected: Arc<C::Expected>,
     /// The run without faults, and the names of its requests.
     pub(super) good: RunResult,
     names: BTreeSet<String>,
@@ -197,21 +197,32 @@ impl<'a, C: Subject> Plan<'a, C> {
     /// only within `time_left`, unless that is over already: a test executes at least one schedule.
     #[doc(hidden)]
     pub fn try_task(&self, task: Task, time_left: Option<Duration>) -> Tried {
-        let execute = |settings: &Settings, schedule: &Schedule| {
-            let run = self.case.run(settings, schedule, &self.expected);
-            let describe =
-                |_| Failure::new(&run, schedule, task.index + FIRST_RUN, Some(&self.good));
-            (run.violation.as_ref().map(describe), run)
+        let run = |settings: &_, schedule: &_| self.case.run(settings, schedule, &self.expected);
+        self.try_with(task, time_left.filter(|it| !it.is_zero()), Box::new(run))
+    }
+
+    /// As [`Plan::try_task`], for a run that may have begun.
+    pub(super) fn try_with(
+        &self,
+        task: Task,
+        time: Option<Duration>,
+        run: Completion<'_>,
+    ) -> Tried {
+        let describe = |run: &RunResult, schedule: &Schedule| {
+            let number = task.index + FIRST_RUN;
+            run.violation.as_ref().map(|_| Failure::new(run, schedule, number, Some(&self.good)))
         };
-        let timed = self.settings.within(time_left.filter(|it| !it.is_zero()));
-        let (mut failure, outcome) = execute(&timed, &task.schedule);
+        let timed = self.settings.within(time);
+        let outcome = run(&timed, &task.schedule);
+        let mut failure = describe(&outcome, &task.schedule);
         if timed.deadline.has_refused() {
             return Tried { task, run: None, failure: None, is_last: false };
         }
         let injections = &task.schedule.0;
         if injections.len() > 1 && !task.is_minimal {
             let alone = injections.iter().map(|it| Schedule(vec![it.clone()]));
-            let alone = alone.filter_map(|it| execute(self.settings, &it).0);
+            let alone = alone
+                .filter_map(|it| describe(&self.case.run(self.settings, &it, &self.expected), &it));
             failure = failure.map(|pair| self.shrink(pair, alone));
         }
         let mut run = Passed::new(&outcome, injections.len());

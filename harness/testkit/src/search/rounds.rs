@@ -286,8 +286,18 @@ impl<'a, C: Subject> Rounds<'a, C> {
     }
 
     /// Executes all rounds on `jobs` threads. `progress` is called after each run.
-    pub fn run(&mut self, jobs: usize, mut progress: impl FnMut(&Self)) {
+    pub fn run(&mut self, jobs: usize, progress: impl FnMut(&Self)) {
+        self.run_with(jobs, 0, progress);
+    }
+
+    /// As [`Rounds::run`], but [with forks](Plan::with_forks).
+    pub fn run_with_forks(&mut self, jobs: usize, progress: impl FnMut(&Self)) {
+        self.run_with(jobs, jobs, progress);
+    }
+
+    fn run_with(&mut self, jobs: usize, servers: usize, mut progress: impl FnMut(&Self)) {
         while let Some(tasks) = self.next_round() {
+            let try_task = self.plan.with_forks(if tasks.len() > servers { servers } else { 0 });
             let (plan, first, last) = (self.plan, tasks[0].index, AtomicUsize::new(usize::MAX));
             let one = |task: Task| {
                 let time_left = plan.time_left();
@@ -295,7 +305,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
                 if task.index > last.load(Ordering::Relaxed) || (is_late && task.index > first) {
                     return None;
                 }
-                let tried = plan.try_task(task, time_left);
+                let tried = try_task(task, time_left);
                 last.fetch_min(
                     if tried.is_last { tried.task.index } else { usize::MAX },
                     Ordering::Relaxed,

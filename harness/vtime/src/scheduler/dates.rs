@@ -41,8 +41,16 @@ type Key = ([u64; 2], Kind);
 type Date = (Option<Duration>, Duration);
 
 /// The times of the files of a run. Clones share them.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Dates(Arc<Lock<BTreeMap<Key, Date>>>);
+
+impl Default for Dates {
+    fn default() -> Self {
+        // A later fork of this process would find its own age.
+        LazyLock::force(&BEGINNING);
+        Dates(Arc::default())
+    }
+}
 
 impl Dates {
     /// Hides that we have changed a file, as a fault of its medium changes no time.

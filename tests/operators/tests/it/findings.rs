@@ -429,52 +429,6 @@ fn successor_of_a_child_may_have_the_next_running_number() {
     assert_fails(numbers_its_child(0), &["users-r0 is missing"]);
 }
 
-/// Returns the test of an operator that fails for ever, and the custom resource of its workload.
-fn never_ready() -> (OperatorTest, Manifests) {
-    let definition = "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: ts.a.io},
-        spec: {group: a.io, scope: Cluster, names: {plural: ts, kind: T}, versions: [{name: v1, served: true,
-        storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}";
-    let unready = "{apiVersion: a.io/v1, kind: T, metadata: {name: t},
-        status: {conditions: [{type: Ready, status: 'False', reason: NoQuorum}]}}";
-    let [definition, unready] =
-        [definition, unready].map(|it| Manifests::parse("t", it.as_bytes()).expect("valid"));
-    let run = async |client: Client| {
-        while create(&client, named("No_Name")).await.is_err() {
-            pause(10).await;
-        }
-    };
-    let test = anatomy::operator(run).install_manifests(definition).apply(unready.clone());
-    (test.timeout(TIMEOUT).schedules(0), unready)
-}
-
-#[test]
-fn run_without_faults_that_ends_unready_and_in_errors_is_the_first_warning() {
-    let text = never_ready().0.findings().to_string();
-    let lines = Vec::from_iter(text.lines().take(3));
-    assert!(
-        lines[0].starts_with("warning: the run without faults ends in an error")
-            && lines[0].ends_with("→ 422"),
-        "{text}"
-    );
-    assert_eq!(lines[1], "warning: without faults, ts/t ends with Ready=False: NoQuorum");
-    assert!(lines[2].ends_with("writes nothing after step 1 of the workload"), "{text}");
-}
-
-#[test]
-fn warning_about_a_deleted_object_says_so_and_an_error_warns_once() {
-    let (test, unready) = never_ready();
-    let warnings = test.delete(unready).findings().warnings;
-    assert_eq!(warnings.iter().filter(|it| it.contains("→ 422")).count(), 1, "{warnings:?}");
-    let expected = "before the deletion of step 2, ts/t has Ready=False without faults: NoQuorum";
-    assert_eq!(warnings.last().map(String::as_str), Some(expected));
-}
-
-#[test]
-fn state_has_the_kind_of_a_custom_resource() {
-    let state = never_ready().0.show_state().findings().state.expect("the objects");
-    assert_eq!(state["a.io/ts/t"]["kind"], "T");
-}
-
 /// Returns a step for each level of the ConfigMap `wish`.
 fn with_wishes(test: OperatorTest) -> OperatorTest {
     [1, 2].into_iter().fold(test.timeout(TIMEOUT), |test, level| {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anatomy::Findings;
 use harness_env::Lock;
+use harness_sim::fork;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::analysis::Clock;
@@ -45,7 +46,7 @@ pub fn watch(
                 _ = terminate.recv() => break (kinds[1], "SIGTERM"),
                 () = tokio::time::sleep(SILENCE) => {}
             }
-            let mut progress = shared.lock();
+            let (_awake, mut progress) = (fork::AWAKE.lock(), shared.lock());
             let is_silent = !std::mem::take(&mut progress.has_printed) && !progress.has_ended;
             if let Some(activity) = progress.activity.as_ref().filter(|_| is_silent) {
                 let time = harness_report::terminal::duration(clock.seconds());
@@ -53,12 +54,14 @@ pub fn watch(
             }
         };
         // The lock keeps the test from writing its results too.
-        let mut progress = shared.lock();
+        let (_awake, mut progress) = (fork::AWAKE.lock(), shared.lock());
         if !progress.has_ended {
             report(std::mem::take(&mut progress.findings), name);
             std::process::exit(128 + kind.as_raw_value());
         }
     };
-    std::thread::Builder::new().name("watcher".into()).spawn(move || runtime.block_on(wait))?;
+    std::thread::Builder::new()
+        .name(fork::BYSTANDER.into())
+        .spawn(move || runtime.block_on(wait))?;
     Ok(progress)
 }

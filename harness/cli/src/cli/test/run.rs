@@ -283,7 +283,9 @@ impl Search<'_> {
             findings
         };
         let Some(launcher) = &settings.through else {
-            rounds.run(jobs, progress);
+            // Its thread would prevent the forks, and each run draws the bar.
+            bar.disable_steady_tick();
+            rounds.run_with_forks(jobs, progress);
             return Ok(finish(rounds, jobs));
         };
         let workers = Workers {

@@ -102,7 +102,7 @@ pub fn answer(own_build: &str) -> Result<u8, CliError> {
     };
     let plan =
         test.plan_after(Some(&question.learned)).map_err(|it| differs(it.title().to_owned()))?;
-    let mut results: Vec<Tried> = Vec::new();
+    let (mut results, try_task) = (Vec::<Tried>::new(), plan.with_forks(1));
     for task in question.tasks {
         let spent = Duration::from_secs_f64(clock.seconds());
         let time_left = question.time_left.map(|time| time.saturating_sub(spent));
@@ -115,7 +115,7 @@ pub fn answer(own_build: &str) -> Result<u8, CliError> {
         if let Some(fault) = plan.find_unknown(&task) {
             return Err(differs(format!("it lacks `{fault}`")));
         }
-        results.push(plan.try_task(task, time_left));
+        results.push(try_task(task, time_left));
     }
     write(&serde_json::to_vec(&results).expect("all keys are strings")).map(|()| 0)
 }
