@@ -75,6 +75,7 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
         paths: [args.json.clone(), args.junit.clone(), args.html.clone()],
         name: settings.title() + &args.shard.map(|it| format!(", shard {it}")).unwrap_or_default(),
         is_report_replaced,
+        has_cache: settings.cache.is_some(),
         clock: Arc::new(Clock::start()),
     };
     let (own, is_verbose) = ((outputs.clone(), invocation.clone()), args.verbose);
@@ -121,6 +122,7 @@ struct Outputs {
     paths: [Option<PathBuf>; 3],
     name: String,
     is_report_replaced: bool,
+    has_cache: bool,
     clock: Arc<Clock>,
 }
 
@@ -144,7 +146,9 @@ impl Outputs {
             let (rate, took) =
                 (runs as f64 / seconds * 60.0, harness_report::terminal::duration(seconds));
             let noun = if runs == 1 { "schedule" } else { "schedules" };
-            output::print_message(&format!("{runs} {noun} in {took}: {rate:.0} a minute\n"));
+            // The schedules of a cache take no time.
+            let rate = if self.has_cache { String::new() } else { format!(": {rate:.0} a minute") };
+            output::print_message(&format!("{runs} {noun} in {took}{rate}\n"));
         }
         let texts: [(_, &dyn Fn() -> String); 3] = [
             ("--json", &|| verdict.json()),
