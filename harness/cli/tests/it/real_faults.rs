@@ -268,7 +268,7 @@ fn story_names_a_damaged_file_or_a_command_and_no_later_fault_of_another_machine
 }
 
 #[test]
-fn story_names_a_trap_and_no_later_fault_of_another_machine_as_observed() {
+fn story_names_a_trap_and_no_fault_of_a_machine_without_contact() {
     if !can_run() || !test_support::requires("etcd") {
         return;
     }
@@ -279,17 +279,19 @@ fn story_names_a_trap_and_no_later_fault_of_another_machine_as_observed() {
     let text = text.replace("; grep -q ok <&3", "");
     let path = Folder::new("faults-planted-trap");
     let file = path.path("planted.toml");
-    for (harm, later, cause) in [
-        ("'trap', point = 1", "'kill'", "a thread on store stops"),
-        ("'kill'", "'pause', duration = '20s'", "etcd on store is killed"),
-        ("'kill'", "'kill'", "etcd on store is killed"),
+    for (harm, harmless, cause) in [
+        ("'trap', point = 1", "'+40s', action = 'kill'", "a thread on store stops"),
+        ("'kill'", "'+15s', action = 'pause', duration = '40s'", "etcd on store is killed"),
+        ("'pause', duration = '30s'", "'+19s', action = 'power-off'", "etcd on store is paused"),
     ] {
-        let text = text.replace("\"kill\"", later).replace("HARM", &format!("action = {harm}"));
-        std::fs::write(&file, text).expect("a file");
+        let text = text.replace(
+            "\"+40s\", actor = \"bystander\", action = \"kill\"",
+            &format!("{harmless}, actor = 'bystander'"),
+        );
+        std::fs::write(&file, text.replace("HARM", &format!("action = {harm}"))).expect("a file");
         let page =
             super::shop::prints(&["run", &file], &[&format!("observed At 12:00:20 {cause}")]);
         let story = page.split("12:00:10").next().expect("a story");
-        let story = story.replace("not tested At 12:00:40 sleep on other is paused", "");
-        assert!(!story.contains("other") && !story.contains("printf"), "{page}");
+        assert!(["other", "printf", "12:00:55"].iter().all(|it| !story.contains(it)), "{page}");
     }
 }

@@ -114,7 +114,8 @@ fn program_name(command: &str) -> Option<&str> {
     let word = command[start..].split_whitespace().find(|it| *it != "exec" && !it.contains('='))?;
     let name = word.rsplit('/').next()?;
     let is_plain = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
-    (is_plain && !["", "done", "fi", "esac", "wait"].contains(&name)).then_some(name)
+    (is_plain && !["", "done", "fi", "esac", "wait", "exit", "true", "false"].contains(&name))
+        .then_some(name)
 }
 
 /// Opens a file of the simulated disk, which then has the latency and the faults for the real one.
@@ -171,6 +172,7 @@ fn program_is_named_after_the_last_command() {
         ),
         ("cp a b && ./serve.py", Some("serve.py")),
         ("while true; do serve; done", None),
+        ("serve; exit 3", None),
     ] {
         assert_eq!(program_name(command), expected);
     }

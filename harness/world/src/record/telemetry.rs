@@ -27,7 +27,7 @@ use tokio::time::Instant;
 pub use figures::{Live, journey, service};
 pub(crate) use figures::{Load, Miss, PodRecord, Visit, containers, request_ended, unanswered};
 pub(super) use figures::{bucket, is_during};
-pub(crate) use programs::{Connection, Fate, RealServices, connects};
+pub(crate) use programs::{Connection, Fate, RealServices, connects, contacts};
 pub(crate) use rollouts::{rollout_began, scaling_began};
 pub(crate) use trace::{Located, POD_START, POLICY_DROPS, Trace};
 

@@ -59,20 +59,25 @@ impl<'r> Tracer<'r> {
         let limits = workload.journeys.iter().filter_map(|it| it.latency);
         let least = limits.fold(workload.patience, Ord::min).as_secs_f64() * DELAY_SHARE_MIN;
         let all = self.outcome.faults.iter();
-        let harmful = all.filter(move |it| it.effects > 0 && self.delay(it) >= least);
+        let harmful = all.filter(move |it| {
+            it.effects > 0 && self.delay(it) >= least && self.has_part(&it.targets)
+        });
         harmful.filter(move |it| it.start <= to && it.end.is_none_or(|end| end >= from))
+    }
+
+    /// Returns whether a change of these machines can reach a request.
+    pub(super) fn has_part(self, machines: &[String]) -> bool {
+        self.tied
+            .is_none_or(|all| machines.is_empty() || machines.iter().any(|it| all.contains(it)))
     }
 
     /// Returns the steps that ran, with their actions.
     pub(super) fn steps(
         self,
     ) -> impl DoubleEndedIterator<Item = (usize, &'r StepOutcome, &'r Action)> {
-        let all = self
-            .outcome
-            .steps
-            .iter()
-            .enumerate()
-            .filter(|(_, step)| step.taken && step.result.may_matter());
+        let all = self.outcome.steps.iter().enumerate().filter(move |(_, it)| {
+            it.taken && it.result.may_matter() && self.has_part(&it.machines)
+        });
         all.filter_map(move |(n, step)| Some((n, step, self.action(n)?)))
     }
 

@@ -123,17 +123,10 @@ impl Tracer<'_> {
         let (found, patience) = (self.control_plane(period), self.scenario.workload.patience);
         let onset = (self.own_onset - patience.as_secs_f64(), self.own_onset);
         if let Some(first) = self.control_plane(onset) {
-            let (found, known) = (found?, first.root().0);
-            let steps = found.root().0;
-            if self.scenario.has_etcd() || steps.iter().any(|it| known.contains(it)) {
-                return Some(found);
-            }
-            // A kill leaves no state that could prolong them.
-            let is_kill = |n: &usize| {
-                use FaultAction::{Kill, Trap};
-                matches!(self.action(*n), Some(Action::Fault(Kill(..) | Trap(..))))
-            };
-            return (!steps.iter().all(is_kill)).then(|| found.inferred());
+            let known = first.root().0;
+            let is_new = |it: &Finding| it.root().0.iter().all(|it| !known.contains(it));
+            return found
+                .map(|it| if self.tied.is_some() && is_new(&it) { it.inferred() } else { it });
         }
         let is_command = |it: &Action| matches!(it, Action::Fault(FaultAction::Command(..)));
         let is_damage = |it: &Action| {
@@ -219,6 +212,7 @@ impl Tracer<'_> {
             self.outcome.state_changes.iter().filter(|it| it.at <= to && is_part(&it.machine))
         {
             let lasts = match change.state {
+                _ if !self.has_part(std::slice::from_ref(&change.machine)) => false,
                 ComponentState::Failed => change.at >= from - RESTART_TIME,
                 ComponentState::Paused | ComponentState::PoweredOff => {
                     self.entered((&change.machine, &change.process), change.state, (from, to))

@@ -27,7 +27,7 @@ use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
     Account, Chain, Link, OutagePeriod, ServiceFigures, ServiceOutcome,
 };
-use harness_scenario::{Calls, Outcome, Scenario};
+use harness_scenario::{Calls, Outcome, Scenario, SystemKind};
 use harness_sim::Event;
 
 use super::telemetry::{Miss, RealServices, Record, Write, bucket, is_during};
@@ -138,6 +138,8 @@ struct Tracer<'r> {
     objects: &'r Objects,
     writes: &'r [Write],
     real: &'r RealServices,
+    /// In a system of real programs alone, the machines that can have a part in a request.
+    tied: Option<&'r BTreeSet<String>>,
     /// The events by kind, with their times.
     events: &'r BTreeMap<&'r str, Vec<(f64, &'r Event)>>,
     /// The time of the first of these failures, and the end of their outage.
@@ -186,6 +188,10 @@ pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], sce
     if outages.is_empty() {
         outages.extend(outcome.degradation(scenario));
     }
+    let clients = scenario.commands.clients.iter().map(|it| &it.command);
+    let senders = scenario.commands.journeys.values().chain(clients).map(|it| it.machine.clone());
+    let tied = (scenario.world == SystemKind::STANDALONE && !scenario.has_etcd())
+        .then(|| record.real.tied_to(senders.collect()));
     let tracer = Tracer {
         scenario,
         outcome,
@@ -193,6 +199,7 @@ pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], sce
         objects: &objects,
         writes: &record.writes,
         real: &record.real,
+        tied: tied.as_ref(),
         events: &by_kind,
         onset: 0.0,
         end: 0.0,
