@@ -280,18 +280,46 @@ fn story_names_a_trap_and_no_fault_of_a_machine_without_contact() {
     let path = Folder::new("faults-planted-trap");
     let file = path.path("planted.toml");
     for (harm, harmless, cause) in [
-        ("'trap', point = 1", "'+40s', action = 'kill'", "a thread on store stops"),
-        ("'kill'", "'+15s', action = 'pause', duration = '40s'", "etcd on store is killed"),
-        ("'pause', duration = '30s'", "'+19s', action = 'power-off'", "etcd on store is paused"),
+        ("'trap', point = 1", "'kill'", "a thread on store stops"),
+        ("'kill'", "'pause', duration = '36s'", "etcd on store is killed"),
+        ("'kill'", "'power-off'", "etcd on store is killed"),
     ] {
-        let text = text.replace(
-            "\"+40s\", actor = \"bystander\", action = \"kill\"",
-            &format!("{harmless}, actor = 'bystander'"),
-        );
+        let flip = r#""flip-bit", on = "other", file = "data""#;
+        let text = text.replace(flip, &format!("{harmless}, on = 'other'"));
         std::fs::write(&file, text.replace("HARM", &format!("action = {harm}"))).expect("a file");
         let page =
             super::shop::prints(&["run", &file], &[&format!("observed At 12:00:20 {cause}")]);
         let story = page.split("12:00:10").next().expect("a story");
         assert!(["other", "printf", "12:00:55"].iter().all(|it| !story.contains(it)), "{page}");
     }
+}
+
+#[test]
+fn explanation_keeps_neither_a_harmless_fault_nor_its_end() {
+    if !can_run() {
+        return;
+    }
+    // The other machine has a tie to the store, so one run cannot tell which of the two faults matters.
+    let text = r#"title = "Two faults"
+world = "machines"
+time-zero = 2026-01-01T12:00:00Z
+act = [{ name = "day", starts = "12:00", ends = "+60s" }]
+workload = { patience = "1s", journey = [{ name = "reads", command = "bash -c 'exec 3<>/dev/tcp/store/80'", rate = 0.5, objective = 0.95, critical = true }] }
+machine = [
+  { name = "store", command = "test -e ran && sleep 14; touch ran; exec python3 -S serve.py" },
+  { name = "other", command = "bash -c 'exec 3<>/dev/tcp/store/80'; exec sleep 10000" },
+]
+file = [{ path = "serve.py", text = "import socket\nserver = socket.create_server(('', 80))\nwhile True: server.accept()" }]
+step = [
+  { act = "day", at = "+10s", actor = "bystander", action = "pause", on = "other", duration = "30s" },
+  { act = "day", at = "+20s", actor = "culprit", action = "kill", on = "store" },
+]
+"#;
+    let path = Folder::new("faults-tied");
+    let (file, cache) = (path.path("tied.toml"), path.path("cache"));
+    std::fs::write(&file, text).expect("a file");
+    super::shop::prints(&["run", &file], &["not tested At 12:00:10 sleep on other is paused"]);
+    let told = "tested At 12:00:20 python3 on store is killed.";
+    let page = super::shop::prints(&["explain", &file, "--cache", &cache], &[told]);
+    assert!(!page.contains("pause is over"), "{page}");
 }

@@ -41,6 +41,12 @@ impl Part<'_> {
         let is_inferred =
             self.account().is_some_and(|it| it.chains.iter().any(|chain| chain.is_inferred))
                 || recorded.iter().any(|link| link.kind == Link::AVOIDED);
+        if is_inferred && self.causes.is_some() {
+            // The end of a guessed fault leaves the story with that fault.
+            let chains = self.chains(&[]);
+            let is_told = |n| chains.iter().flat_map(|it| &it.1).any(|link| link.step == Some(n));
+            recorded.retain(|link| link.is_action() || link.step.is_none_or(is_told));
+        }
         let Some(own) = self.own else {
             return (if is_inferred { Basis::Untested } else { Basis::Observed }, recorded);
         };
