@@ -22,8 +22,9 @@ fn main() {
         measure("Go, with leader election", programs::go(&[]).schedules(schedules), jobs);
     }
     if test_support::requires("kopf") {
-        // kopf itself does not start while an API group fails, and gives up if its resource does.
-        let kopf = programs::kopf("fixed.py").without_faults(["broken-group", "resource-outage"]);
+        // kopf itself does not start while an API group fails, and gives up if its resource or its group does.
+        let bugs = ["broken-group", "resource-outage", "group-outage"];
+        let kopf = programs::kopf("fixed.py").without_faults(bugs);
         measure("kopf", kopf.schedules(schedules.div_ceil(4)), jobs);
     }
     measure("kube-rs", programs::rust(&[]).schedules(schedules), jobs);
