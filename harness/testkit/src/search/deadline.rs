@@ -38,9 +38,7 @@ impl Deadline {
         cell: &'a OnceLock<T>,
         run: impl FnOnce() -> T,
     ) -> Option<&'a T> {
-        if cell.get().is_none() && fork::is_copy() {
-            fork::exit(1);
-        }
+        let run = || if fork::is_copy() { fork::exit(1) } else { run() };
         cell.get().or_else(|| self.allows_run().then(|| cell.get_or_init(run)))
     }
 }

@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use anatomy::{Executable, Image, Manifests, OperatorTest, Rounds};
 use kube::Client;
@@ -58,8 +59,8 @@ fn findings_come_from_forks() {
     }
 }
 
-#[test]
-fn schedule_that_needs_a_new_witness_is_left_to_the_process_of_the_test() {
+/// Returns a test whose first schedule needs a control.
+fn counts_its_attempts() -> OperatorTest {
     let run = async |client: Client| {
         let mut attempts = 1;
         while create(&client, named("a")).await.is_err() {
@@ -72,10 +73,28 @@ fn schedule_that_needs_a_new_witness_is_left_to_the_process_of_the_test() {
         }
         std::future::pending::<()>().await;
     };
+    anatomy::operator(run).timeout(TIMEOUT).faults(["server-error", "unavailable"]).schedules(4)
+}
+
+#[test]
+fn schedule_that_needs_a_new_witness_is_left_to_the_process_of_the_test() {
     if is_alone() {
-        let test = anatomy::operator(run).timeout(TIMEOUT).faults(["server-error", "unavailable"]);
-        let [plain, forked] = runs_of(test.schedules(4));
+        let [plain, forked] = runs_of(counts_its_attempts());
         assert!(0 < forked && forked < plain, "{forked} of {plain} runs");
+    }
+}
+
+#[test]
+fn schedule_is_not_repeated_after_the_time_is_over() {
+    if is_alone() {
+        let test = counts_its_attempts().workload(async |_| _ = RUNS.fetch_add(1, Relaxed));
+        let plan = test.plan().unwrap_or_else(|failure| panic!("{failure}"));
+        let (mut rounds, runs) = (Rounds::new(&plan), RUNS.load(Relaxed));
+        let task = rounds.next_round().expect("a round").remove(0);
+        rounds.add(plan.with_forks(1)(task, Some(Duration::from_nanos(1))));
+        assert_eq!(RUNS.load(Relaxed), runs);
+        let text = rounds.finish(1).to_string();
+        assert!(text.contains("the time was over before the first verdict"), "{text}");
     }
 }
 
