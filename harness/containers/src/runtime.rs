@@ -91,7 +91,8 @@ impl Runtime {
         self.registry.on_start.get_or_init(|| Box::new(handler));
     }
 
-    /// Lets no container start before `time`. While that is `Duration::MAX`, the runtime has no files, so its run can fork.
+    /// Lets no container start before `time`. After `Duration::MAX`, it writes no volume until the next call, so that a
+    /// run without containers can fork.
     pub fn open_at(&self, time: Duration) {
         for (folder, version, files) in std::mem::take(&mut self.registry.state.lock().unwritten) {
             self.shared.write_volume(&folder, version, &files);

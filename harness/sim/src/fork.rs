@@ -81,6 +81,7 @@ impl Server {
     /// The process has another thread, or the operating system refuses.
     #[expect(clippy::disallowed_methods, reason = "no run is under way")]
     pub fn start(serve: impl FnOnce(UnixStream)) -> io::Result<Server> {
+        // No call waits for the kernel to forget a thread. This time decides only whether runs fork, and no result.
         for _ in (0..LOOKS_MAX).take_while(|_| count_threads().is_ok_and(|it| it > 1)) {
             std::thread::sleep(std::time::Duration::from_millis(1));
         }

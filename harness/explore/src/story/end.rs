@@ -42,7 +42,7 @@ impl Part<'_> {
             self.account().is_some_and(|it| it.chains.iter().any(|chain| chain.is_inferred))
                 || recorded.iter().any(|link| link.kind == Link::AVOIDED);
         if is_inferred && self.causes.is_some() {
-            // The end of a guessed fault leaves the story with that fault.
+            // If the runs have taken a guessed fault out of the chains, its end is not told either.
             let chains = self.chains(&[]);
             let is_told = |n| chains.iter().flat_map(|it| &it.1).any(|link| link.step == Some(n));
             recorded.retain(|link| link.is_action() || link.step.is_none_or(is_told));
