@@ -373,3 +373,53 @@ fn pod_that_waits_is_helped_by_what_it_lacks_and_not_by_more_replicas() {
         assert!(story.contains(end) && !story.contains("scales"), "{story}");
     }
 }
+
+#[test]
+fn small_packet_loss_on_the_path_gives_way_to_a_worse_fault() {
+    let path = "from = 'service web'\nto = 'service cart'";
+    let loss = |amount| format!("action = 'packet-loss'\n{path}\namount = '{amount}'");
+    let slow = format!("action = 'slow-link'\n{path}\namount = '4s'\nduration = '50s'");
+    let cut = format!("action = 'partition'\n{path}\nduration = '50s'");
+    for (culprit, amount, told) in [(&slow, "5%", "more latency"), (&cut, "0.1%", "a partition")] {
+        let story = story_of("loss", &[("+5s", culprit.clone()), ("+6s", loss(amount))], &[]);
+        assert!(story.contains(told) && !story.contains("are lost"), "{story}");
+    }
+}
+
+/// Returns the story of three members of etcd with these steps.
+fn etcd_story(name: &str, seed: u64, steps: &[(&str, &str)]) -> String {
+    let folder = Folder::new(name);
+    let steps = String::from_iter(steps.iter().map(|(at, action)| step(at, action)));
+    let text = format!(
+        "title = 'Three members'\nworld = 'etcd'\ntime-zero = 2026-01-05T12:00:00Z\nseed = {seed}\n\
+         cluster = {{ zones = ['a', 'b', 'c'], etcd-members = 3 }}\nworkload.patience = '3s'\n\
+         workload.journey = [{{ name = 'writes', entry = 'write', rate = 3, objective = 0.99, critical = true }}]\n\
+         act = [{{ name = 'day', starts = '12:00', ends = '+130s' }}]\n{steps}"
+    );
+    std::fs::write(folder.path("three.toml"), text).expect("a file");
+    let page = prints(&["run", &folder.path("three.toml")], &["No run has tested"]);
+    page.split("No run has tested").next().expect("a story").to_owned()
+}
+
+#[test]
+fn small_fault_beside_random_ones_is_not_the_cause() {
+    let path = "from = 'etcd-1'\nto = 'etcd-3'";
+    for (seed, small, told) in [
+        (500, format!("action = 'packet-loss'\n{path}\namount = '0.1%'"), "are lost"),
+        (501, format!("action = 'slow-link'\n{path}\namount = '40ms'"), "40 ms"),
+    ] {
+        let steps = [("+5s", &*small), ("+20s", "action = 'chaos'\nwithin = '70s'")];
+        let story = etcd_story("chaos", seed, &steps);
+        assert!(story.contains("random faults") && !story.contains(told), "{story}");
+    }
+}
+
+#[test]
+fn heavy_delay_is_named_beside_a_harmless_stop_or_maintenance() {
+    let slow = "action = 'slow-disk'\non = 'etcd-1, etcd-2'\namount = '4s'\nduration = '70s'";
+    for other in ["action = 'power-off'\non = 'etcd-1'", "action = 'etcd-rolling-restart'"] {
+        let story = etcd_story("heavy", 1, &[("+19s", other), ("+20s", slow)]);
+        let (_, chain) = story.split_once("not tested").expect(&story);
+        assert!(chain.contains("each disk access"), "{story}");
+    }
+}

@@ -72,7 +72,7 @@ const HARMS: &[Harm] = &[
     (Cluster::Etcd, &["action = 'power-off', on = 'etcd-3'", "action = 'remove-silent-members'", "action = 'pause', on = 'etcd-2', duration = '70s'"], "", &["paused"]),
 ];
 
-const HARMLESS: [&str; 10] = [
+const HARMLESS: [&str; 11] = [
     "action = 'report', symptom = 'apiservers-silent'",
     "action = 'deploy', service = 'other', version = 'v2'",
     "action = 'scale', service = 'other', replicas = 2",
@@ -83,6 +83,7 @@ const HARMLESS: [&str; 10] = [
     "action = 'clock-skew', on = 'node-3', amount = '1s', duration = '60s'",
     "action = 'kill', on = 'node-3'",
     "action = 'pull-error', image = '*unused*', duration = '100s'",
+    "action = 'packet-loss', from = 'node-1', to = 'node-2, node-3', amount = '0.1%', duration = '90s'",
 ];
 
 const HARMLESS_FOR_ETCD: [&str; 7] = [

@@ -19,6 +19,10 @@ pub(super) const LAG: f64 = 30.0;
 
 /// The share of the time of a request below which a delay does not explain its failure.
 const DELAY_SHARE_MIN: f64 = 0.01;
+/// The seconds until TCP first retransmits a packet.
+const RETRANSMISSION_TIME: f64 = 0.2;
+/// The number of packets on one path that a request needs at most.
+const PACKETS_MAX: f64 = 50.0;
 
 /// One end of a path.
 #[derive(Clone, Copy)]
@@ -43,21 +47,31 @@ impl<'r> Tracer<'r> {
         self.action(fault.step_index?)
     }
 
-    /// Returns the seconds by which a fault delays each packet or disk access; infinite if it does more than that.
+    /// Returns the seconds by which a fault delays a packet or disk access; infinite if it does more than that.
     pub(super) fn delay(self, fault: &FaultRecord) -> f64 {
         match self.action_of(fault) {
             Some(Action::Fault(
                 FaultAction::SlowLink(.., by, _) | FaultAction::SlowDisk(_, by, _),
             )) => by.as_secs_f64(),
+            Some(Action::Fault(FaultAction::PacketLoss(.., rate, _))) => {
+                // Only a series of losses that is as frequent as the failures can explain them.
+                let losses = (self.failed_share / PACKETS_MAX).log(rate.probability()).floor();
+                RETRANSMISSION_TIME * (losses.exp2() - 1.0)
+            }
             _ => f64::INFINITY,
         }
     }
 
-    /// Returns the faults that are active within a period, and large enough to fail a request.
-    pub(super) fn faults(self, (from, to): (f64, f64)) -> impl Iterator<Item = &'r FaultRecord> {
+    /// Returns the shortest time in seconds after which a request fails.
+    pub(super) fn time_limit(self) -> f64 {
         let workload = &self.scenario.workload;
         let limits = workload.journeys.iter().filter_map(|it| it.latency);
-        let least = limits.fold(workload.patience, Ord::min).as_secs_f64() * DELAY_SHARE_MIN;
+        limits.fold(workload.patience, Ord::min).as_secs_f64()
+    }
+
+    /// Returns the faults that are active within a period, and large enough to fail a request.
+    pub(super) fn faults(self, (from, to): (f64, f64)) -> impl Iterator<Item = &'r FaultRecord> {
+        let least = self.time_limit() * DELAY_SHARE_MIN;
         let all = self.outcome.faults.iter();
         let harmful = all.filter(move |it| {
             it.effects > 0 && self.delay(it) >= least && self.has_part(&it.targets)
@@ -201,7 +215,7 @@ impl<'r> Tracer<'r> {
         None
     }
 
-    /// Returns the last fault of the path between two parties within a period.
+    /// Returns the worst fault of the path between two parties within a period.
     pub(super) fn path_fault(
         self,
         one: Party,
@@ -223,9 +237,20 @@ impl<'r> Tracer<'r> {
             };
             fits(one, other) || fits(other, one)
         };
-        // A delay beside a partition is not the reason, and a later delay replaces an earlier one.
-        let all = self.faults(period).filter(lies_between);
-        self.fault(all.max_by_key(|it| self.delay(it).is_infinite())?)
+        let (slow, others): (Vec<_>, Vec<_>) =
+            self.faults(period).filter(lies_between).partition(|it| {
+                matches!(self.action_of(it), Some(Action::Fault(FaultAction::SlowLink(..))))
+            });
+        // A later latency replaces an earlier one.
+        self.fault(self.worst(others.into_iter().chain(slow.last().copied()))?)
+    }
+
+    /// Returns the last of the faults with the longest delay.
+    pub(super) fn worst(
+        self,
+        faults: impl IntoIterator<Item = &'r FaultRecord>,
+    ) -> Option<&'r FaultRecord> {
+        faults.into_iter().max_by(|one, other| self.delay(one).total_cmp(&self.delay(other)))
     }
 
     /// Returns why a program of a machine does not reach the API within a period: it is paused, or its path fails.

@@ -18,6 +18,9 @@ const RESTART_TIME: f64 = 5.0;
 /// The seconds in which etcd elects a leader. A second fault within them belongs to the cause of a lost quorum.
 const ELECTION_TIME: f64 = 3.0;
 
+/// The share of the time of a request from which a delay can be the reason beside a machine that has stopped.
+const HEAVY_DELAY_SHARE: f64 = 0.1;
+
 /// Whether an action stops members of etcd or apiservers.
 fn is_maintenance(action: &Action) -> bool {
     use ChangeAction::{ConfigureControlPlane, EtcdDefrag, UpgradeMasters};
@@ -203,7 +206,8 @@ impl Tracer<'_> {
         down.or(webhook).or_else(abandoned)
     }
 
-    /// Returns the faults of the control plane within a period: all that stop a machine, or else the worst that slows one.
+    /// Returns the faults of the control plane within a period: all that stop a machine, and the worst that slows one
+    /// if that is heavy or alone.
     fn plane_faults(self, (from, to): (f64, f64)) -> Option<Finding> {
         let is_standalone = self.scenario.world != SystemKind::KUBERNETES;
         let is_part = |machine: &String| is_standalone || !machine.starts_with("node-");
@@ -225,7 +229,11 @@ impl Tracer<'_> {
         let faults = self.faults((from, to));
         for fault in faults.filter(|it| !it.targets.is_empty() && it.targets.iter().all(is_part)) {
             match self.action_of(fault) {
-                Some(Action::Fault(FaultAction::ClockSkew(..) | FaultAction::Chaos(_))) => {}
+                _ if fault.kind == "clock skew" => {}
+                // The end of one of its faults is not that of the step.
+                Some(chaos @ Action::Fault(FaultAction::Chaos(_))) => {
+                    stops.extend(self.running(to, to - from, |it| std::ptr::eq(it, chaos)));
+                }
                 Some(Action::Fault(
                     FaultAction::SlowDisk(..)
                     | FaultAction::SlowLink(..)
@@ -234,15 +242,20 @@ impl Tracer<'_> {
                 _ => stops.extend(self.fault(fault)),
             }
         }
-        let worst =
-            delays.into_iter().max_by(|one, other| self.delay(one).total_cmp(&self.delay(other)));
-        let all = if stops.is_empty() {
-            Vec::from_iter(worst.and_then(|it| self.fault(it)))
-        } else {
-            stops
-        };
-        let found = Finding::default().after(all);
-        let is_inferred = found.root().0.len() > 1;
+        let mut is_inferred = false;
+        if let Some(worst) = self.worst(delays) {
+            // Maintenance stops programs too, but leaves no fault in the record.
+            let maintenance = self.running(to, to - from, is_maintenance);
+            if stops.is_empty() && maintenance.is_some() {
+                is_inferred = true;
+                stops.extend(maintenance);
+            }
+            if stops.is_empty() || self.delay(worst) >= self.time_limit() * HEAVY_DELAY_SHARE {
+                stops.extend(self.fault(worst));
+            }
+        }
+        let found = Finding::default().after(stops);
+        is_inferred |= found.root().0.len() > 1;
         (!found.links.is_empty()).then_some(Finding { is_inferred, ..found })
     }
 

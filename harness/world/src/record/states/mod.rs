@@ -147,6 +147,8 @@ struct Tracer<'r> {
     end: f64,
     /// The time of the first one with the place and the reason of this one. It can have a later cause than the others.
     own_onset: f64,
+    /// The share of the requests that fail in their outage.
+    failed_share: f64,
     /// The number of services through which the question has come. Their probes can call each other.
     depth: u8,
 }
@@ -204,6 +206,7 @@ pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], sce
         onset: 0.0,
         end: 0.0,
         own_onset: 0.0,
+        failed_share: 1.0,
         depth: 0,
     };
     let accounts = outages.iter().map(|outage| tracer.account(outage, misses)).collect();
@@ -277,8 +280,13 @@ impl Tracer<'_> {
         let sample = |k: usize| {
             let n = k * (misses.len() - 1) / (count - 1).max(1);
             let own_onset = onset(n, &|it| it.failure == misses[n].failure);
-            let tracer =
-                Tracer { onset: onset(n, &|_| true), own_onset, end: outage.end as f64, ..self };
+            let tracer = Tracer {
+                onset: onset(n, &|_| true),
+                own_onset,
+                end: outage.end as f64,
+                failed_share: outage.failed.max(1) as f64 / outage.requests.max(1) as f64,
+                ..self
+            };
             let found = tracer.follow(misses[n])?;
             (!found.links.is_empty()).then_some((misses[n], found))
         };
