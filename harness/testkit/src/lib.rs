@@ -18,6 +18,7 @@ mod executable;
 mod kube_client;
 mod kubernetes;
 mod operator;
+mod or_panic;
 mod program;
 mod real_plane;
 mod search;

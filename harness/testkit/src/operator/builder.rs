@@ -16,6 +16,7 @@ use super::mirror::ObjectCheck;
 use super::outside::Outside;
 use super::{Manifests, Objects, OperatorTest};
 use crate::StandIn;
+use crate::or_panic::OrPanic;
 use crate::search::Outcome;
 use crate::service::ClientSettings;
 
@@ -72,8 +73,9 @@ impl OperatorTest {
     ///
     /// # Panics
     /// If the manifests cannot be read.
+    #[track_caller]
     pub fn install(self, path: impl AsRef<Path>) -> Self {
-        self.install_manifests(Manifests::read(path).unwrap_or_else(|error| panic!("{error}")))
+        self.install_manifests(Manifests::read(path).or_panic())
     }
 
     /// As [`OperatorTest::install`], for manifests that are read already.
@@ -212,8 +214,9 @@ impl OperatorTest {
     ///
     /// # Panics
     /// If the text is no pattern.
+    #[track_caller]
     pub fn ignore(self, pattern: &str) -> Self {
-        self.try_ignore(pattern).unwrap_or_else(|error| panic!("{error}"))
+        self.try_ignore(pattern).or_panic()
     }
 
     /// As [`OperatorTest::ignore`], for a pattern that a user has typed.
@@ -231,8 +234,9 @@ impl OperatorTest {
     ///
     /// # Panics
     /// If there is no such check.
+    #[track_caller]
     pub fn skip_check(self, name: &str) -> Self {
-        self.try_skip_check(name).unwrap_or_else(|error| panic!("{error}"))
+        self.try_skip_check(name).or_panic()
     }
 
     /// As [`OperatorTest::skip_check`], for a name that a user has typed.
@@ -253,11 +257,9 @@ impl OperatorTest {
     ///
     /// # Panics
     /// If the text is no rule.
+    #[track_caller]
     pub fn containers(mut self, rule: &str) -> Self {
-        self.settings
-            .cluster
-            .container_rules
-            .push(rule.parse().unwrap_or_else(|error| panic!("{error}")));
+        self.settings.cluster.container_rules.push(rule.parse().or_panic());
         self
     }
 

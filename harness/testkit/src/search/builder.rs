@@ -10,6 +10,7 @@ use super::findings::variable;
 use super::injection::{Fault, Schedule};
 use super::{Coverage, Failure, Findings, Plan, Rounds, Settings, Subject, Summary, baseline};
 use crate::ClusterConfig;
+use crate::or_panic::OrPanic;
 
 /// The environment variable that replays a schedule.
 const SCHEDULE: &str = "ANATOMY_SCHEDULE";
@@ -92,8 +93,9 @@ impl<C: Subject> Test<C> {
     ///
     /// # Panics
     /// If there is no such fault. The message has the names of all.
+    #[track_caller]
     pub fn faults<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
-        self.try_faults(names).unwrap_or_else(|error| panic!("{error}"))
+        self.try_faults(names).or_panic()
     }
 
     /// As [`Test::faults`], for names that a user has typed.
@@ -113,8 +115,9 @@ impl<C: Subject> Test<C> {
     ///
     /// # Panics
     /// As [`Test::faults`].
+    #[track_caller]
     pub fn with_faults<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
-        self.try_with_faults(names).unwrap_or_else(|error| panic!("{error}"))
+        self.try_with_faults(names).or_panic()
     }
 
     /// As [`Test::with_faults`], for names that a user has typed.
@@ -134,8 +137,9 @@ impl<C: Subject> Test<C> {
     ///
     /// # Panics
     /// If there is no such fault.
+    #[track_caller]
     pub fn without_faults<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
-        self.try_without_faults(names).unwrap_or_else(|error| panic!("{error}"))
+        self.try_without_faults(names).or_panic()
     }
 
     /// As [`Test::without_faults`], for names that a user has typed.
@@ -247,7 +251,7 @@ impl<C: Subject> Test<C> {
         let findings = match std::env::var(SCHEDULE) {
             Ok(text) => {
                 let findings =
-                    self.replayed(&text).unwrap_or_else(|error| panic!("{SCHEDULE}: {error}"));
+                    self.replayed(&text).map_err(|error| format!("{SCHEDULE}: {error}")).or_panic();
                 findings.new.iter().for_each(|failure| println!("{}", failure.timeline(false)));
                 findings
             }
@@ -283,7 +287,7 @@ impl<C: Subject> Test<C> {
     /// If the run violates a check, or if `schedule` is not valid.
     #[track_caller]
     pub fn replay(self, schedule: &str) {
-        let result = self.try_replay(schedule).unwrap_or_else(|error| panic!("{error}"));
+        let result = self.try_replay(schedule).or_panic();
         let timeline = match result {
             Ok(timeline) => timeline,
             Err(failure) => panic!("{failure}"),

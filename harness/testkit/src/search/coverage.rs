@@ -174,7 +174,7 @@ impl Coverage {
         let places = counted(hidden.len(), "place");
         [
             (
-                format!("no fault reached {} of {} requests", unreached.len(), requests.len()),
+                format!("{} of {} requests never had a fault", unreached.len(), requests.len()),
                 unreached,
             ),
             (format!("not compared, because they vary without faults too: {places}"), hidden),
