@@ -39,7 +39,7 @@ pub fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 /// Creates a progress bar with `len` steps, their rate and the time left. If standard
 /// error is not a terminal, it prints a line every minute.
 pub fn bar(len: usize, message: &str) -> ProgressBar {
-    let bar = styled_bar(len, message, "{msg} {wide_bar} {pos}/{len} · {per_sec} · {eta} left");
+    let bar = styled_bar(len, message, "{msg} {wide_bar} {pos}/{len} · {per_sec:1} · {eta} left");
     if !std::io::stderr().is_terminal() {
         let interval = Duration::from_secs_f64(super::analysis::LINE_INTERVAL);
         follow(&bar, format!("{message}: "), len, interval, |line| print_message(&line));

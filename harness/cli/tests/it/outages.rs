@@ -57,7 +57,10 @@ fn operator_can_refrain_until_the_action() {
 #[test]
 fn verdict_says_how_and_where_requests_failed() {
     let page = words(&succeed(&["run", &scenario("late-answers")]).0);
-    assert_has(&page, &["132 of j were late, with most of their time spent at back, after 1.01 s"]);
+    assert_has(
+        &page,
+        &["132 requests of j were late, with most of their time spent at back, after 1.01 s"],
+    );
 }
 
 #[test]

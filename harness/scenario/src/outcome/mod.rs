@@ -207,6 +207,7 @@ impl Outcome {
         let table = buckets::Table::of(&scenario.workload.journeys, &record.samples);
         let severities = severity::severity_by_bucket(&table, &scenario.workload.journeys);
         let lost = record.violations.iter().any(|violation| violation.data_loss);
+        let lost = lost.then(|| if scenario.has_database() { "write or payment" } else { "write" });
         let (journeys, every) = (&scenario.workload.journeys, scenario.every_journey());
         let (severity, mut reasons) =
             severity::judge(&table, journeys, &severities, lost, &every, &scenario.calendar);
@@ -225,7 +226,7 @@ impl Outcome {
             until: request.until.clone(),
             stopped_at: request.goal.filter(|_| record.stopped),
             severity,
-            reached: severity::first_reached(&table, journeys, &severities, lost),
+            reached: severity::first_reached(&table, journeys, &severities, lost.is_some()),
             reasons,
             causal_chain: Vec::new(),
             digest: format!("{:032x}", record.digest),

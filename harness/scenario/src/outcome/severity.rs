@@ -189,20 +189,20 @@ impl Scenario {
     }
 }
 
-/// Returns the severity of a run and its reasons.
+/// Returns the severity of a run and its reasons. `lost` names what a checker has missed, such as `write`.
 pub(super) fn judge(
     table: &Table,
     journeys: &[Journey],
     severities: &[BucketSeverity],
-    lost: bool,
+    lost: Option<&str>,
     every_journey: &str,
     calendar: &Calendar,
 ) -> (Severity, Vec<String>) {
     let mut reasons = Vec::new();
     let mut severity = Severity::Ok;
-    if lost {
+    if let Some(what) = lost {
         severity = Severity::DataLoss;
-        reasons.push("an acknowledged write or payment was lost or executed twice".to_owned());
+        reasons.push(format!("an acknowledged {what} was lost or executed twice"));
     }
     severity = severities.iter().map(|(_, severity)| *severity).fold(severity, Severity::max);
     let Failures { total, recurring, critical } = Failures::of(table, journeys);
@@ -248,6 +248,7 @@ mod tests {
         let table = Table::of(&journeys, samples);
         let severities = severity_by_bucket(&table, &journeys);
         let calendar = Calendar::new("2017-10-27T14:10:00+01:00").expect("a calendar");
+        let lost = lost.then_some("write");
         judge(&table, &journeys, &severities, lost, "every journey through the mesh", &calendar)
     }
 
