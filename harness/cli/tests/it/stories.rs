@@ -423,3 +423,40 @@ fn heavy_delay_is_named_beside_a_harmless_stop_or_maintenance() {
         assert!(chain.contains("each disk access"), "{story}");
     }
 }
+
+#[test]
+fn fault_of_the_path_is_not_the_reason_of_a_request_that_never_took_it_or_has_arrived() {
+    let path = "from = 'service web'\nto = 'service cart'";
+    let loss = format!("action = 'packet-loss'\n{path}\namount = '3%'");
+    let slow = |amount| format!("action = 'slow-link'\n{path}\namount = '{amount}'");
+    let selector = patch("service/cart", "spec: {selector: {app: none}}");
+    let busy = "action = 'configure'\nservice = 'cart'\nset = { cpu-per-request = '4s' }";
+    for (harmless, culprit, told) in [
+        (loss.clone(), selector.clone(), "selects no ready pod"),
+        (loss, "action = 'delete'\nobject = 'service/cart'".to_owned(), "cart has no Service"),
+        (slow("800ms"), selector, "selects no ready pod"),
+        (slow("50ms"), busy.to_owned(), "lacks CPU"),
+    ] {
+        let story = story_of("arrived", &[("+5s", harmless), ("+20s", culprit)], &[]);
+        assert!(story.contains(told) && !story.contains("between the pods"), "{story}");
+    }
+}
+
+#[test]
+fn request_that_a_pod_has_got_did_not_go_to_its_predecessor() {
+    let folder = Folder::new("predecessor");
+    let deploy = step("+5s", "action = 'deploy'\nservice = 'api'\nversion = 'v2'");
+    let busy =
+        step("+50s", "action = 'configure'\nservice = 'api'\nset = { cpu-per-request = '4s' }");
+    let text = format!(
+        "title = 'A mesh'\ntime-zero = 2026-01-05T12:00:00Z\nworkload.patience = '3s'\n\
+         cluster = {{ zones = ['a'], namespace = 'shop', etcd-members = 1, apiservers = 1 }}\n\
+         number = [{{ name = 'workers', default = 2, min = 2, max = 2 }}, {{ name = 'services', default = 2, min = 2, max = 2 }}]\n\
+         service = [{{ name = 'web' }}, {{ name = 'api', replicas = 2 }}]\n\
+         workload.journey = [{{ name = 'buy', entry = 'app', path = ['web', 'api'], rate = 3, objective = 0.99, critical = true }}]\n\
+         act = [{{ name = 'day', starts = '12:00', ends = '+130s' }}]\n{deploy}{busy}"
+    );
+    std::fs::write(folder.path("mesh.toml"), text).expect("a file");
+    let page = prints(&["run", &folder.path("mesh.toml")], &["At 12:00:50 team rolls out"]);
+    assert!(!page.contains("that have stopped"), "{page}");
+}

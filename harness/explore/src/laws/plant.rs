@@ -72,7 +72,7 @@ const HARMS: &[Harm] = &[
     (Cluster::Etcd, &["action = 'power-off', on = 'etcd-3'", "action = 'remove-silent-members'", "action = 'pause', on = 'etcd-2', duration = '70s'"], "", &["paused"]),
 ];
 
-const HARMLESS: [&str; 11] = [
+const HARMLESS: [&str; 13] = [
     "action = 'report', symptom = 'apiservers-silent'",
     "action = 'deploy', service = 'other', version = 'v2'",
     "action = 'scale', service = 'other', replicas = 2",
@@ -84,9 +84,11 @@ const HARMLESS: [&str; 11] = [
     "action = 'kill', on = 'node-3'",
     "action = 'pull-error', image = '*unused*', duration = '100s'",
     "action = 'packet-loss', from = 'node-1', to = 'node-2, node-3', amount = '0.1%', duration = '90s'",
+    "action = 'packet-loss', from = 'all nodes', to = 'all nodes', amount = '3%', duration = '90s'",
+    "action = 'slow-link', from = 'node-1', to = 'node-2, node-3', amount = '50ms', duration = '90s'",
 ];
 
-const HARMLESS_FOR_ETCD: [&str; 7] = [
+const HARMLESS_FOR_ETCD: [&str; 9] = [
     "action = 'put', member = 'etcd-2'",
     "action = 'slow-disk', on = 'etcd-2', amount = '2ms', duration = '90s'",
     "action = 'get', member = 'etcd-1'",
@@ -94,6 +96,8 @@ const HARMLESS_FOR_ETCD: [&str; 7] = [
     "action = 'audit'",
     "action = 'clock-skew', on = 'etcd-2', amount = '1s', duration = '60s'",
     "action = 'packet-loss', from = 'etcd-1', to = 'etcd-3', amount = '0.1%', duration = '60s'",
+    "action = 'packet-loss', from = 'etcd-2', to = 'etcd-3', amount = '3%', duration = '90s'",
+    "action = 'slow-disk', on = 'etcd-3', amount = '50ms', duration = '90s'",
 ];
 
 pub(super) fn harm(number: u64) -> &'static Harm {

@@ -242,7 +242,8 @@ impl<'r> Tracer<'r> {
                 matches!(self.action_of(it), Some(Action::Fault(FaultAction::SlowLink(..))))
             });
         // A later latency replaces an earlier one.
-        self.fault(self.worst(others.into_iter().chain(slow.last().copied()))?)
+        let worst = self.worst(others.into_iter().chain(slow.last().copied()));
+        self.fault(worst.filter(|it| self.delay(it) >= self.least_delay)?)
     }
 
     /// Returns the last of the faults with the longest delay.

@@ -18,9 +18,6 @@ const RESTART_TIME: f64 = 5.0;
 /// The seconds in which etcd elects a leader. A second fault within them belongs to the cause of a lost quorum.
 const ELECTION_TIME: f64 = 3.0;
 
-/// The share of the time of a request from which a delay can be the reason beside a machine that has stopped.
-const HEAVY_DELAY_SHARE: f64 = 0.1;
-
 /// Whether an action stops members of etcd or apiservers.
 fn is_maintenance(action: &Action) -> bool {
     use ChangeAction::{ConfigureControlPlane, EtcdDefrag, UpgradeMasters};
@@ -206,8 +203,7 @@ impl Tracer<'_> {
         down.or(webhook).or_else(abandoned)
     }
 
-    /// Returns the faults of the control plane within a period: all that stop a machine, and the worst that slows one
-    /// if that is heavy or alone.
+    /// Returns the faults of the control plane within a period: all that stop a machine, and the worst that slows one.
     fn plane_faults(self, (from, to): (f64, f64)) -> Option<Finding> {
         let is_standalone = self.scenario.world != SystemKind::KUBERNETES;
         let is_part = |machine: &String| is_standalone || !machine.starts_with("node-");
@@ -250,7 +246,7 @@ impl Tracer<'_> {
                 is_inferred = true;
                 stops.extend(maintenance);
             }
-            if stops.is_empty() || self.delay(worst) >= self.time_limit() * HEAVY_DELAY_SHARE {
+            if self.delay(worst) >= self.least_delay {
                 stops.extend(self.fault(worst));
             }
         }

@@ -149,6 +149,8 @@ struct Tracer<'r> {
     own_onset: f64,
     /// The share of the requests that fail in their outage.
     failed_share: f64,
+    /// The seconds from which a delay counts as a reason.
+    least_delay: f64,
     /// The number of services through which the question has come. Their probes can call each other.
     depth: u8,
 }
@@ -207,6 +209,7 @@ pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], sce
         end: 0.0,
         own_onset: 0.0,
         failed_share: 1.0,
+        least_delay: 0.0,
         depth: 0,
     };
     let accounts = outages.iter().map(|outage| tracer.account(outage, misses)).collect();

@@ -430,7 +430,9 @@ impl<'r> Tracer<'r> {
             ..self
         })?;
         let (caller, period) = ((&*pod.service, &*pod.at(time)?.node), (time - 2.0, time));
-        let callee = |service: &String| deeper.call(Call { service, caller, target: None, period });
+        let callee = |service: &String| {
+            deeper.call(Call { service, caller, target: None, period, reason: None })
+        };
         let look_up = || {
             self.series_of(kinds::DNS_FAILED, caller.0, time)
                 .filter(|_| !calls.is_empty())

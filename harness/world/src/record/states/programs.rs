@@ -47,6 +47,7 @@ impl<'r> Tracer<'r> {
             service: two[1],
             caller: (two[0], if n == 0 { &miss.machine } else { "" }),
             target: None,
+            reason: None,
             ..call
         });
         let is_of_backend = status.is_none_or(|it| (502..=504).contains(&it));
@@ -99,7 +100,8 @@ impl<'r> Tracer<'r> {
     fn connection(self, it: &Connection, period: (f64, f64)) -> Option<Finding> {
         let target = it.target.to_string();
         let caller = (&*it.caller, &*it.machine);
-        let call = Call { service: &it.callee, caller, target: Some(&target), period };
+        let call =
+            Call { service: &it.callee, caller, target: Some(&target), period, reason: None };
         match it.fate {
             Fate::Dropped => self.dropped(it, call),
             Fate::Closed => self.wiring(call.service, it.at),

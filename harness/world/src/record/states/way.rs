@@ -2,7 +2,7 @@
 
 use apimachinery::selector::Selector;
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{FailurePlace, FailureReason, Link};
+use harness_scenario::outcome::{ComponentState, FailurePlace, FailureReason, Link};
 use harness_scenario::platform::Role;
 use harness_scenario::{Action, Programs, SystemKind};
 use mini_apiserver::rest_client::accessors::{items, split, text};
@@ -11,6 +11,10 @@ use super::changes::{LAG, Party};
 use super::objects::{Pod, Revision};
 use super::{Finding, Tracer, state};
 use crate::record::telemetry::{Miss, POD_START, POLICY_DROPS};
+
+/// The share of the time of a call from which a delay explains its failure: a connection and a request cross a path
+/// four times.
+const HEAVY_DELAY_SHARE: f64 = 0.25;
 
 /// A call of a service.
 #[derive(Clone, Copy)]
@@ -21,11 +25,28 @@ pub(super) struct Call<'c> {
     /// The address that kube-proxy has chosen.
     pub target: Option<&'c str>,
     pub period: (f64, f64),
+    /// How it has failed, if a trace shows that.
+    pub reason: Option<FailureReason>,
 }
 
 impl<'r> Tracer<'r> {
-    /// Returns why a request has failed.
+    /// Returns why a request has failed. A small delay is only a guess, for a failure that leads to no other step.
     pub(super) fn follow(self, miss: &Miss) -> Option<Finding> {
+        let waited = match miss.failure.reason {
+            FailureReason::Late | FailureReason::TimedOut => {
+                miss.ended - miss.hop.as_ref().map_or(miss.began, |hop| hop.at)
+            }
+            _ => self.time_limit(),
+        };
+        let has_step = |it: &Finding| it.links.iter().any(|link| link.step.is_some());
+        let found = Tracer { least_delay: waited * HEAVY_DELAY_SHARE, ..self }.trace(miss);
+        if found.as_ref().is_some_and(has_step) {
+            return found;
+        }
+        self.trace(miss).filter(has_step).map(Finding::inferred).or(found)
+    }
+
+    fn trace(self, miss: &Miss) -> Option<Finding> {
         let (failure, hop) = (&miss.failure, miss.hop.as_ref());
         let target = hop.and_then(|hop| hop.target).map(|ip| ip.to_string());
         let call = Call {
@@ -33,6 +54,7 @@ impl<'r> Tracer<'r> {
             caller: hop.map_or(("", ""), |hop| (&*hop.caller, &*hop.machine)),
             target: target.as_deref(),
             period: (hop.map_or(miss.began, |hop| hop.at), miss.ended),
+            reason: Some(failure.reason),
         };
         let is_service = self.scenario.world == SystemKind::KUBERNETES
             && self.scenario.services.iter().any(|it| it.name == failure.service);
@@ -55,9 +77,17 @@ impl<'r> Tracer<'r> {
             }
             (_, FailurePlace::Service) if self.is_real(call.service) => self.at_program(miss, call),
             (_, FailurePlace::Service) => {
-                let pods = self
-                    .pods_of(call.service)
-                    .filter(|pod| pod.at(call.period.0).is_some_and(|it| it.node == miss.machine));
+                // The request has arrived, so it has not gone to a pod that was gone.
+                let (place, began) = (&*miss.machine, (call.period.0, call.period.0));
+                let runs = |pod: &Pod| {
+                    [ComponentState::Running, ComponentState::Paused]
+                        .into_iter()
+                        .any(|state| self.entered((place, pod.name()), state, began).is_some())
+                };
+                let pods = self.pods_of(call.service).filter(|pod| {
+                    pod.at(began.0)
+                        .is_some_and(|it| it.node == place && (!it.is_deleted || runs(pod)))
+                });
                 let mut pods = pods.filter(|pod| {
                     call.target.is_none_or(|ip| pod.states.iter().any(|it| it.ip == ip))
                 });
@@ -93,7 +123,7 @@ impl<'r> Tracer<'r> {
     /// Returns why a look-up of a caller has failed.
     pub(super) fn look_up(self, caller: (&str, &str), period: (f64, f64)) -> Option<Finding> {
         let service = self.scenario.platform.with_role(Role::Dns).next()?;
-        let call = Call { service, caller, target: None, period };
+        let call = Call { service, caller, target: None, period, reason: None };
         let cause = self
             .call(call)
             .or_else(|| self.policy(call))
@@ -152,6 +182,7 @@ impl<'r> Tracer<'r> {
     pub(super) fn callee(self, call: Call) -> Option<Finding> {
         let (from, to) = call.period;
         if let Some(ip) = call.target {
+            // A pod that has just been replaced can share its address with an earlier one.
             let pod = self
                 .pods_of(call.service)
                 .filter(|pod| pod.states.iter().any(|it| it.ip == ip && it.at <= to))
@@ -166,8 +197,10 @@ impl<'r> Tracer<'r> {
         };
         let pods = Vec::from_iter(self.pods_of(call.service).filter(is_listed));
         let find = |call| pods.iter().rev().find_map(|pod| self.unreachable(pod, call));
-        // A pod that has just been replaced can share its address with an earlier one.
-        let found = find(call).or_else(|| self.unavailable(call.service, from));
+        // A call without a route has gone to no pod.
+        let found = find(call)
+            .filter(|_| call.reason != Some(FailureReason::NoRoute) || !listed.is_empty());
+        let found = found.or_else(|| self.unavailable(call.service, from));
         let found = found.or_else(|| {
             self.wiring(call.service, from).filter(|_| {
                 listed.is_empty() || !self.scenario.has_mesh() && self.is_local(call.service, from)
@@ -217,7 +250,11 @@ impl<'r> Tracer<'r> {
             true => self.stale(pod, call).after([found]),
             false => found,
         });
-        let found = down.or_else(|| self.path_fault(caller, callee, call.period))?;
+        // A path that loses or delays packets refuses none.
+        let is_refused =
+            matches!(call.reason, Some(FailureReason::Refused | FailureReason::NoRoute));
+        let path = || self.path_fault(caller, callee, call.period).filter(|_| !is_refused);
+        let found = down.or_else(path)?;
         // The outage is over while that pod is listed and silent, so the others have got its requests.
         let later = self.end + LAG / 3.0;
         let is_silent = || {
