@@ -460,3 +460,53 @@ fn request_that_a_pod_has_got_did_not_go_to_its_predecessor() {
     let page = prints(&["run", &folder.path("mesh.toml")], &["At 12:00:50 team rolls out"]);
     assert!(!page.contains("that have stopped"), "{page}");
 }
+
+#[test]
+fn short_loss_of_the_quorum_before_an_outage_is_not_its_cause() {
+    let steps = [
+        ("+39s", "action = 'pause'\non = 'etcd-1, etcd-2'\nduration = '4s'"),
+        ("+50s", "action = 'partition'\nfrom = 'all'\nto = 'all'\nduration = '60s'"),
+    ];
+    let story = etcd_story("blip", 1, &steps);
+    assert!(story.contains("At 12:00:50 a partition"), "{story}");
+}
+
+#[test]
+fn small_delay_that_ends_while_the_clients_return_is_not_the_end() {
+    let steps = [
+        ("+5s", "action = 'slow-disk'\non = 'all'\namount = '60ms'\nduration = '78s'"),
+        ("+10s", "action = 'power-off'\non = 'all'"),
+        ("+80s", "action = 'power-on'\non = 'all'"),
+    ];
+    let story = etcd_story("return", 1, &steps);
+    assert!(story.contains("without power") && !story.contains("disk"), "{story}");
+}
+
+#[test]
+fn dead_connections_are_not_blamed_on_an_earlier_small_fault() {
+    let path = "from = 'service web'\nto = 'service cart'";
+    let drop = format!("action = 'drop-connections'\n{path}");
+    for (small, told) in [
+        ("action = 'pause'\non = 'service cart'\nduration = '1s'".to_owned(), "paused"),
+        (format!("action = 'packet-loss'\n{path}\namount = '4%'"), "are lost"),
+    ] {
+        let story = story_of("dead", &[("+5s", small), ("+12s", drop.clone())], &[]);
+        assert!(story.contains("lose all packets") && !story.contains(told), "{story}");
+    }
+}
+
+#[test]
+fn harmless_peak_before_a_change_does_not_begin_its_chain() {
+    let services = "service = [{ name = 'web', calls = ['cart'] }, { name = 'cart', cpu-per-request = '300ms' }]\n";
+    let surge = |at, rate, duration| {
+        step(
+            at,
+            &format!(
+                "action = 'surge'\njourney = 'visits'\nrate = {rate}\nduration = '{duration}'"
+            ),
+        )
+    };
+    let steps = [services, &surge("+2s", 4, "2s"), &surge("+15s", 12, "70s")].concat();
+    let page = Shop::with("peak", &steps).prints("run", &[], &["not tested At 12:00:15"]);
+    assert!(page.contains("signs 12:00:05: a pod of cart lacks CPU"), "{page}");
+}

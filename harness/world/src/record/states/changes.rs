@@ -19,6 +19,8 @@ pub(super) const LAG: f64 = 30.0;
 
 /// The share of the time of a request below which a delay does not explain its failure.
 const DELAY_SHARE_MIN: f64 = 0.01;
+/// The number of times that a connection and a request cross a path.
+pub(super) const CROSSINGS: f64 = 4.0;
 /// The seconds until TCP first retransmits a packet.
 const RETRANSMISSION_TIME: f64 = 0.2;
 /// The number of packets on one path that a request needs at most.
@@ -54,9 +56,9 @@ impl<'r> Tracer<'r> {
                 FaultAction::SlowLink(.., by, _) | FaultAction::SlowDisk(_, by, _),
             )) => by.as_secs_f64(),
             Some(Action::Fault(FaultAction::PacketLoss(.., rate, _))) => {
-                // Only a series of losses that is as frequent as the failures can explain them.
+                // Only a series of losses that is as frequent as the failures can explain them. It hits one crossing.
                 let losses = (self.failed_share / PACKETS_MAX).log(rate.probability()).floor();
-                RETRANSMISSION_TIME * (losses.exp2() - 1.0)
+                RETRANSMISSION_TIME * (losses.exp2() - 1.0) / CROSSINGS
             }
             _ => f64::INFINITY,
         }
@@ -282,6 +284,10 @@ impl<'r> Tracer<'r> {
         // The target of a rule is known only by the machines of its fault.
         target.text().contains("$(")
             || selects(&target.select(&self.outcome.settings, &self.scenario.cluster.zones), party)
+    }
+
+    pub(super) fn time_of(self, event: &Event) -> f64 {
+        self.scenario.calendar.offset_of(harness_env::WallTime(event.wall))
     }
 
     /// Returns the events of a kind.

@@ -109,7 +109,7 @@ impl Tracer<'_> {
         let found = self
             .control_plane_down(period)
             .or_else(|| self.plane_faults(period))
-            .or_else(|| self.running(period.1, LAG / 2.0, is_maintenance));
+            .or_else(|| self.running(period.1, LAG / 2.0, is_maintenance).map(Finding::inferred));
         let found =
             found.or_else(|| self.control_plane_down(lately)).or_else(|| self.plane_faults(lately));
         found
@@ -178,9 +178,18 @@ impl Tracer<'_> {
             return Some(Finding::of(link).after(cause));
         }
         let down = down.map(|down| {
-            let cause = self
-                .plane_faults((down.start - LAG / 2.0, down.start + ELECTION_TIME))
+            let since =
+                |lead: f64| self.plane_faults((down.start - lead, down.start + ELECTION_TIME));
+            let cause = since(ELECTION_TIME)
+                .or_else(|| since(LAG / 2.0))
                 .or_else(|| self.running(down.start + 1.0, LAG, is_maintenance));
+            // A short downtime before the failures is recorded as one with theirs.
+            let is_over = |now: &Finding| {
+                let (steps, first) = (now.root().0, cause.as_ref().map(|it| it.root().0));
+                now.latest() <= self.onset
+                    && first.is_some_and(|it| it.iter().all(|n| !steps.contains(n)))
+            };
+            let cause = self.plane_faults((from, to)).filter(is_over).or(cause);
             let at =
                 cause.iter().flat_map(|it| &it.links).map(|it| it.at).fold(down.start, f64::max);
             let text = down.why.trim_end_matches(Downtime::BREAKS).to_owned();

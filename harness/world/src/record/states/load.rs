@@ -52,12 +52,19 @@ impl Tracer<'_> {
                 .relieved_by(later),
             );
         }
-        let overload = self.series_of(kinds::POD_OVERLOADED, service, time);
+        let cause = self.load(service);
+        // A report before the change is that of an earlier, harmless peak.
+        let is_later = |it: &harness_sim::Event| self.time_of(it) >= cause.latest();
+        let overload = self
+            .series(kinds::POD_OVERLOADED, time, |it| is_later(it) && self.is_about(it, service));
         let retries = self.series(kinds::CALL_RETRIED, time, |it| {
-            it.fields.get("service").is_some_and(|it| self.callers(service).contains(&it.as_str()))
+            is_later(it)
+                && it
+                    .fields
+                    .get("service")
+                    .is_some_and(|it| self.callers(service).contains(&it.as_str()))
         });
-        let found = Finding::of_all(overload.into_iter().chain(retries).collect());
-        Some(found.after([self.load(service)]))
+        Some(Finding::of_all(overload.into_iter().chain(retries).collect()).after([cause]))
     }
 
     /// Returns the kills of a service for memory, if they are going on.

@@ -39,6 +39,8 @@ const SAMPLES: usize = 48;
 /// The share of the failed requests from which a chain is told, and that of the earliest chain.
 const SHARE_MIN: f64 = 0.15;
 const FIRST_SHARE_MIN: f64 = 0.04;
+/// The number of sampled failures at the end of an outage that can be a coincidence.
+const STRAYS_MAX: usize = 2;
 /// The seconds without a failure after which the next one is a new onset.
 const PAUSE: f64 = 30.0;
 
@@ -104,6 +106,10 @@ impl Finding {
 
     fn inferred(self) -> Self {
         Finding { is_inferred: true, ..self }
+    }
+
+    fn has_step(&self) -> bool {
+        self.links.iter().any(|link| link.step.is_some())
     }
 
     /// Returns the time of its latest link.
@@ -280,7 +286,7 @@ impl Tracer<'_> {
             first.ended
         };
         let count = misses.len().min(SAMPLES);
-        let sample = |k: usize| {
+        let sample = |k: usize, may_guess: bool| {
             let n = k * (misses.len() - 1) / (count - 1).max(1);
             let own_onset = onset(n, &|it| it.failure == misses[n].failure);
             let tracer = Tracer {
@@ -290,10 +296,22 @@ impl Tracer<'_> {
                 failed_share: outage.failed.max(1) as f64 / outage.requests.max(1) as f64,
                 ..self
             };
-            let found = tracer.follow(misses[n])?;
+            let mut found = tracer.follow_strictly(misses[n]);
+            if may_guess && !found.as_ref().is_some_and(Finding::has_step) {
+                found = tracer
+                    .follow(misses[n])
+                    .filter(Finding::has_step)
+                    .map(Finding::inferred)
+                    .or(found);
+            }
+            let found = found?;
             (!found.links.is_empty()).then_some((misses[n], found))
         };
-        let findings = Vec::from_iter((0..count).filter_map(sample));
+        let mut findings = Vec::from_iter((0..count).filter_map(|k| sample(k, false)));
+        // A small delay is only a guess, for an outage whose failures lead to no other step.
+        if 2 * findings.iter().filter(|it| it.1.has_step()).count() < count {
+            findings = Vec::from_iter((0..count).filter_map(|k| sample(k, true)));
+        }
         // The clock jumps to the first act.
         let warm_up = self.events.values().flatten().map(|it| it.0).filter(|at| *at < first_act);
         let warm_up = warm_up
@@ -309,19 +327,35 @@ impl Tracer<'_> {
             journey: outage.journeys.first().map(|it| it.name.clone()).unwrap_or_default(),
             is_from_warm_up: outage.start as f64 <= first_act && all.iter().any(before),
             single_pod: findings.first().and_then(|(miss, found)| self.single_pod(miss, found)),
-            end: if outage.has_ended { self.end_of(outage, &findings) } else { Vec::new() },
+            end: if outage.has_ended {
+                self.end_of(outage, &findings, &chains)
+            } else {
+                Vec::new()
+            },
             chains,
         }
     }
 
     /// Returns what has ended the state behind the last failures.
-    fn end_of(self, outage: &OutagePeriod, findings: &[(&Miss, Finding)]) -> Vec<Link> {
+    fn end_of(
+        self,
+        outage: &OutagePeriod,
+        findings: &[(&Miss, Finding)],
+        told: &[Chain],
+    ) -> Vec<Link> {
         // A repair that restarts a program also fails the requests that are waiting for it.
         let is_earlier = |(miss, found): &(&Miss, Finding)| {
             found.links.iter().all(|it| !it.is_action() || it.at <= miss.began)
         };
         let findings =
             &findings[..findings.iter().rposition(is_earlier).map_or(findings.len(), |n| n + 1)];
+        // A last failure or two with a cause of their own do not decide the end.
+        let is_told =
+            |n: &usize| told.iter().flat_map(|it| &it.links).any(|it| it.step == Some(*n));
+        let is_stray =
+            |(_, it): &&(&Miss, Finding)| it.has_step() && !it.root().0.iter().any(is_told);
+        let strays = findings.iter().rev().take_while(is_stray).count();
+        let findings = &findings[..findings.len() - if strays <= STRAYS_MAX { strays } else { 0 }];
         let Some((miss, last)) =
             findings.last().filter(|(miss, _)| miss.began > outage.end as f64 - 2.0 * PAUSE)
         else {
@@ -348,7 +382,9 @@ impl Tracer<'_> {
                 && it.step.is_some()
                 && last.links.iter().any(|link| link.step == it.step)
         };
+        // One cause can hit several services, and what helps the others does not end the outage.
         let reliefs = same()
+            .filter(|(other, _)| other.failure.service == miss.failure.service)
             .flat_map(|(_, it)| &it.reliefs)
             .filter(|it| it.at > began && it.at < latest && !is_cause(it));
         let relief = reliefs.max_by(|one, other| one.at.total_cmp(&other.at));

@@ -7,14 +7,10 @@ use harness_scenario::platform::Role;
 use harness_scenario::{Action, Programs, SystemKind};
 use mini_apiserver::rest_client::accessors::{items, split, text};
 
-use super::changes::{LAG, Party};
+use super::changes::{CROSSINGS, LAG, Party};
 use super::objects::{Pod, Revision};
 use super::{Finding, Tracer, state};
 use crate::record::telemetry::{Miss, POD_START, POLICY_DROPS};
-
-/// The share of the time of a call from which a delay explains its failure: a connection and a request cross a path
-/// four times.
-const HEAVY_DELAY_SHARE: f64 = 0.25;
 
 /// A call of a service.
 #[derive(Clone, Copy)]
@@ -30,23 +26,19 @@ pub(super) struct Call<'c> {
 }
 
 impl<'r> Tracer<'r> {
-    /// Returns why a request has failed. A small delay is only a guess, for a failure that leads to no other step.
-    pub(super) fn follow(self, miss: &Miss) -> Option<Finding> {
+    /// As [`Tracer::follow`], without the delays that are too small to explain the time that the request has waited.
+    pub(super) fn follow_strictly(self, miss: &Miss) -> Option<Finding> {
         let waited = match miss.failure.reason {
             FailureReason::Late | FailureReason::TimedOut => {
                 miss.ended - miss.hop.as_ref().map_or(miss.began, |hop| hop.at)
             }
             _ => self.time_limit(),
         };
-        let has_step = |it: &Finding| it.links.iter().any(|link| link.step.is_some());
-        let found = Tracer { least_delay: waited * HEAVY_DELAY_SHARE, ..self }.trace(miss);
-        if found.as_ref().is_some_and(has_step) {
-            return found;
-        }
-        self.trace(miss).filter(has_step).map(Finding::inferred).or(found)
+        Tracer { least_delay: waited / CROSSINGS, ..self }.follow(miss)
     }
 
-    fn trace(self, miss: &Miss) -> Option<Finding> {
+    /// Returns why a request has failed.
+    pub(super) fn follow(self, miss: &Miss) -> Option<Finding> {
         let (failure, hop) = (&miss.failure, miss.hop.as_ref());
         let target = hop.and_then(|hop| hop.target).map(|ip| ip.to_string());
         let call = Call {
@@ -109,14 +101,16 @@ impl<'r> Tracer<'r> {
         let drops = |it: &Action| {
             matches!(it, Action::Fault(harness_scenario::FaultAction::DropConnections(..)))
         };
-        let dropped = || {
-            self.last_step(self.onset, drops)
-                .filter(|it| failure.reason == FailureReason::TimedOut && self.onset - it.at < LAG)
+        let dropped = self
+            .last_step(self.onset, drops)
+            .filter(|it| failure.reason == FailureReason::TimedOut && self.onset - it.at < LAG);
+        let is_outdated = |it: &Finding| {
+            it.is_inferred && dropped.as_ref().is_some_and(|step| step.at > it.latest())
         };
-        found.filter(|it| !it.links.is_empty()).or_else(|| {
+        found.filter(|it| !it.links.is_empty() && !is_outdated(it)).or_else(|| {
             let text = "the last request on a dead connection times out".to_owned();
             let end = state(miss.ended, "given-up", text);
-            Some(Finding::of(dropped()?).relieved_by([end]).inferred())
+            Some(Finding::of(dropped?).relieved_by([end]).inferred())
         })
     }
 
@@ -181,6 +175,8 @@ impl<'r> Tracer<'r> {
 
     pub(super) fn callee(self, call: Call) -> Option<Finding> {
         let (from, to) = call.period;
+        // No state shows that a connection still lags after a fault.
+        let lately = Call { period: (from - LAG, to), ..call };
         if let Some(ip) = call.target {
             // A pod that has just been replaced can share its address with an earlier one.
             let pod = self
@@ -189,7 +185,7 @@ impl<'r> Tracer<'r> {
                 .last()?;
             return self
                 .unreachable(pod, call)
-                .or_else(|| self.unreachable(pod, Call { period: (from - LAG, to), ..call }));
+                .or_else(|| self.unreachable(pod, lately).map(Finding::inferred));
         }
         let listed = self.listed(call.service, from);
         let is_listed = |pod: &&Pod| {
@@ -208,7 +204,7 @@ impl<'r> Tracer<'r> {
         });
         found
             .or_else(|| self.stale_routes(call))
-            .or_else(|| find(Call { period: (from - LAG, to), ..call }))
+            .or_else(|| find(lately).map(Finding::inferred))
             .or_else(|| self.unavailable(call.service, from - 2.0))
     }
 
