@@ -95,8 +95,12 @@ impl RunCost {
     /// Describes the duration and its cause.
     pub fn describe(&self) -> String {
         let (takes, simulated) = (duration(self.seconds.max(1.0)), duration(self.simulated));
-        let requests = thousands(self.requests.round() as u64);
-        format!("about {takes} for {requests} requests in {simulated} of simulated time")
+        // The requests of a client that is a real program are not known before the run.
+        let requests = match self.requests.round() as u64 {
+            0 => String::new(),
+            count => format!("{} requests in ", thousands(count)),
+        };
+        format!("about {takes} for {requests}{simulated} of simulated time")
     }
 }
 
@@ -126,5 +130,11 @@ mod tests {
         let monzo = request("monzo-2017");
         let first = Request { until: Some("reconfiguration".to_owned()), ..monzo.clone() };
         assert!(RunCost::of(&first).seconds < RunCost::of(&monzo).seconds / 2.0);
+    }
+
+    #[test]
+    fn scenario_without_journeys_has_no_count_of_requests() {
+        let cost = RunCost { seconds: 3.0, requests: 0.0, simulated: 40.0 };
+        assert_eq!(cost.describe(), "about 3 s for 40 s of simulated time");
     }
 }
