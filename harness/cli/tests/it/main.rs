@@ -2,6 +2,7 @@
 
 mod analyses;
 mod branches;
+mod bystanders;
 mod claims;
 mod cli;
 mod editors;

@@ -109,7 +109,7 @@ impl Tracer<'_> {
         let found = self
             .control_plane_down(period)
             .or_else(|| self.plane_faults(period))
-            .or_else(|| self.running(period.1, LAG / 2.0, is_maintenance).map(Finding::inferred));
+            .or_else(|| self.maintenance(period.1, LAG / 2.0).map(Finding::inferred));
         let found =
             found.or_else(|| self.control_plane_down(lately)).or_else(|| self.plane_faults(lately));
         found
@@ -181,8 +181,9 @@ impl Tracer<'_> {
             let since =
                 |lead: f64| self.plane_faults((down.start - lead, down.start + ELECTION_TIME));
             let cause = since(ELECTION_TIME)
+                .or_else(|| self.maintenance(down.start + 1.0, ELECTION_TIME))
                 .or_else(|| since(LAG / 2.0))
-                .or_else(|| self.running(down.start + 1.0, LAG, is_maintenance));
+                .or_else(|| self.maintenance(down.start + 1.0, LAG));
             // A short downtime before the failures is recorded as one with theirs.
             let is_over = |now: &Finding| {
                 let (steps, first) = (now.root().0, cause.as_ref().map(|it| it.root().0));
@@ -200,9 +201,8 @@ impl Tracer<'_> {
             let is_restarted = self
                 .event(kinds::APISERVER_STARTED, (last.0, from), |it| it.machine == last.1.machine)
                 .is_some();
-            let cause = self
-                .plane_faults((last.0 - LAG, last.0))
-                .or_else(|| self.running(last.0, LAG, is_maintenance));
+            let cause =
+                self.plane_faults((last.0 - LAG, last.0)).or_else(|| self.maintenance(last.0, LAG));
             let found = Finding {
                 reliefs: self.later(last.0, |it| *it == Action::RestartApiservers),
                 ..Finding::of(self.link(last)).after(cause)
@@ -210,6 +210,14 @@ impl Tracer<'_> {
             (!is_restarted).then_some(found)
         };
         down.or(webhook).or_else(abandoned)
+    }
+
+    /// Returns the steps of maintenance that run at a time, or did `lag` seconds before.
+    fn maintenance(self, time: f64, lag: f64) -> Option<Finding> {
+        let steps = self.steps().filter(|(.., action)| is_maintenance(action));
+        let all = steps.filter_map(|(.., own)| self.running(time, lag, |it| std::ptr::eq(it, own)));
+        let found = Finding::default().after(all);
+        found.has_step().then(|| Finding { is_inferred: found.root().0.len() > 1, ..found })
     }
 
     /// Returns the faults of the control plane within a period: all that stop a machine, and the worst that slows one.
@@ -247,18 +255,15 @@ impl Tracer<'_> {
                 _ => stops.extend(self.fault(fault)),
             }
         }
-        let mut is_inferred = false;
-        if let Some(worst) = self.worst(delays) {
-            // Maintenance stops programs too, but leaves no fault in the record.
-            let maintenance = self.running(to, to - from, is_maintenance);
-            if stops.is_empty() && maintenance.is_some() {
-                is_inferred = true;
-                stops.extend(maintenance);
-            }
-            if self.delay(worst) >= self.least_delay {
-                stops.extend(self.fault(worst));
-            }
-        }
+        let worst = self.worst(delays);
+        // Maintenance stops programs too, but leaves no fault in the record.
+        let maintenance =
+            self.maintenance(to, to - from).filter(|_| !stops.is_empty() || worst.is_some());
+        let mut is_inferred = stops.is_empty() && maintenance.is_some();
+        stops.extend(maintenance);
+        stops.extend(
+            worst.filter(|it| self.delay(it) >= self.least_delay).and_then(|it| self.fault(it)),
+        );
         let found = Finding::default().after(stops);
         is_inferred |= found.root().0.len() > 1;
         (!found.links.is_empty()).then_some(Finding { is_inferred, ..found })

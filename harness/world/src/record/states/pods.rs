@@ -181,15 +181,15 @@ impl<'r> Tracer<'r> {
             return Some(Finding::of(self.link(event)).after(self.crowding(&pod.service, at)));
         }
         let node = &pod.at(at)?.node;
-        if own("pod.evicted").is_some() || self.power_loss(node, (at, at)).is_some() {
-            return self.lost_node(node, at);
-        }
         let ends_pods = |old: &Value, new: &Value| {
             old["template"] != new["template"]
                 || new["replicas"].as_u64() < old["replicas"].as_u64()
         };
         let changes = self.changes(&pod.service, ends_pods).into_iter();
         let change = changes.rev().find(|(time, _)| (pod.created()..=at).contains(time));
+        // A change of the workload also deletes the pods of a node without power.
+        let is_lost = own("pod.evicted").is_some() || self.power_loss(node, (at, at)).is_some();
+        let change = change.filter(|(time, _)| !is_lost || at - time < 1.0);
         change.map(|it| Finding::of(it.1)).or_else(|| self.lost_node(node, at))
     }
 

@@ -69,7 +69,9 @@ impl<'r> Tracer<'r> {
             }
             (_, FailurePlace::Service) if self.is_real(call.service) => self.at_program(miss, call),
             (_, FailurePlace::Service) => {
-                // The request has arrived, so it has not gone to a pod that was gone.
+                // A request that has waited at the service has not gone to a pod that was gone.
+                let has_waited =
+                    matches!(failure.reason, FailureReason::Late | FailureReason::TimedOut);
                 let (place, began) = (&*miss.machine, (call.period.0, call.period.0));
                 let runs = |pod: &Pod| {
                     [ComponentState::Running, ComponentState::Paused]
@@ -77,8 +79,9 @@ impl<'r> Tracer<'r> {
                         .any(|state| self.entered((place, pod.name()), state, began).is_some())
                 };
                 let pods = self.pods_of(call.service).filter(|pod| {
-                    pod.at(began.0)
-                        .is_some_and(|it| it.node == place && (!it.is_deleted || runs(pod)))
+                    pod.at(began.0).is_some_and(|it| {
+                        it.node == place && (!has_waited || !it.is_deleted || runs(pod))
+                    })
                 });
                 let mut pods = pods.filter(|pod| {
                     call.target.is_none_or(|ip| pod.states.iter().any(|it| it.ip == ip))
