@@ -177,3 +177,23 @@ fn scale_down_deletes_the_pod_of_a_node_without_power_too() {
     let story = story_of("scale-lost", &steps, &[]);
     assert!(story.contains("team scales cart to 0; then cart has no pod"), "{story}");
 }
+
+#[test]
+fn tested_end_keeps_the_fault_for_which_the_repair_has_waited() {
+    let scale =
+        |at, count| step(at, &format!("action = 'scale'\nservice = 'cart'\nreplicas = {count}"));
+    let steps = [
+        CALLS,
+        &step("+2s", "action = 'pull-error'\nduration = '50s'"),
+        &scale("+5s", 0),
+        &step("+8s", "action = 'deploy'\nservice = 'cart'\nversion = '2'"),
+        &scale("+20s", 1),
+    ];
+    let shop = Shop::with("waited", &steps.concat());
+    let text = std::fs::read_to_string(&shop.file).expect("the scenario");
+    shop.write("shop.toml", &text.replace("+90s", "+150s"));
+    let cache = shop.folder.join("cache").to_string_lossy().into_owned();
+    let end =
+        "ends after team scales cart to 1 at 12:00:20, and the pull error is over at 12:00:52";
+    shop.prints("explain", &["--cache", &cache], &[end]);
+}

@@ -62,7 +62,11 @@ impl Part<'_> {
             .filter(|n| (self.outage.start as f64..latest).contains(&run.timeline[*n].at))
             .max();
         if let Some(entry) = tested {
-            return (Basis::Tested, vec![chain::link_of(run, entry)]);
+            // The step is needed, but can have waited long for the end of a fault or for a pod.
+            let step = chain::link_of(run, entry);
+            recorded.retain(|link| !is_inferred && !link.is_action() && link.at > step.at);
+            recorded.insert(0, step);
+            return (Basis::Tested, recorded);
         }
         // Without such a step the outage has ended just as well.
         recorded.retain(|link| !link.is_action());
