@@ -197,3 +197,20 @@ fn tested_end_keeps_the_fault_for_which_the_repair_has_waited() {
         "ends after team scales cart to 1 at 12:00:20, and the pull error is over at 12:00:52";
     shop.prints("explain", &["--cache", &cache], &[end]);
 }
+
+#[test]
+fn change_just_after_the_repair_is_not_the_observed_end() {
+    let policy = |name: &str, rules: &str| {
+        format!(
+            "action = 'apply'\nmanifest = '{{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, \
+             metadata: {{name: {name}}}, spec: {{podSelector: {{matchLabels: {{app: cart}}}}, ingress: {rules}}}}}'"
+        )
+    };
+    let steps = [
+        ("+5s", policy("deny", "[]")),
+        ("+60s", policy("allow", "[{}]")),
+        ("+62s", "action = 'delete'\nobject = 'networkpolicy/deny'".to_owned()),
+    ];
+    let story = story_of("rivals", &steps, &["not tested The outage ends"]);
+    assert!(story.contains("team applies networkpolicy/allow at 12:01:00, and"), "{story}");
+}

@@ -48,10 +48,15 @@ impl Part<'_> {
             recorded.retain(|link| link.is_action() || link.step.is_none_or(is_told));
         }
         let Some(own) = self.own else {
-            return (if is_inferred { Basis::Untested } else { Basis::Observed }, recorded);
+            let has_rivals = recorded.iter().filter(|link| link.is_action()).count() > 1;
+            return (
+                if is_inferred || has_rivals { Basis::Untested } else { Basis::Observed },
+                recorded,
+            );
         };
         let ends = |n: usize| self.is_named(&run.steps[n], own.ended_by.iter());
         if recorded.iter().any(|link| link.is_action() && link.step.is_some_and(ends)) {
+            recorded.retain(|link| !link.is_action() || link.step.is_some_and(ends));
             return (Basis::Tested, recorded);
         }
         let latest =

@@ -387,7 +387,7 @@ impl Tracer<'_> {
             .filter(|(other, _)| other.failure.service == miss.failure.service)
             .flat_map(|(_, it)| &it.reliefs)
             .filter(|it| it.at > began && it.at < latest && !is_cause(it));
-        let relief = reliefs.max_by(|one, other| one.at.total_cmp(&other.at));
+        let relief = reliefs.clone().max_by(|one, other| one.at.total_cmp(&other.at));
         // Without the end of a state, only a recent change can be the reason.
         let relief =
             relief.filter(|it| recovery.is_some() || it.at > outage.end as f64 - 4.0 * PAUSE);
@@ -404,8 +404,16 @@ impl Tracer<'_> {
                 Some(Link { text: "the rollout is finished".to_owned(), ..self.ending(n, end) })
             })
         };
+        // No state shows which of two changes in quick succession has helped.
+        let rival = relief.filter(|it| it.is_action()).and_then(|last| {
+            reliefs
+                .filter(|it| {
+                    it.is_action() && it.step != last.step && last.at - it.at < PAUSE / 3.0
+                })
+                .max_by(|one, other| one.at.total_cmp(&other.at))
+        });
         let relief = relief.cloned().or_else(|| rollout().filter(|_| recovery.is_none()));
-        relief.into_iter().chain(recovery).collect()
+        rival.cloned().into_iter().chain(relief).chain(recovery).collect()
     }
 }
 
@@ -432,7 +440,9 @@ fn chains(findings: &[(&Miss, Finding)], samples: usize) -> Vec<Chain> {
         let is_usual = |one: &&Finding| {
             2 * own.clone().filter(|it| it.kinds() == one.kinds()).count() > *count
         };
-        if let Some(usual) = own.clone().find(is_usual).filter(|it| !it.kinds().is_subset(&told)) {
+        let differs =
+            |it: &&Finding| !it.kinds().is_subset(&told) || it.is_inferred && !first.is_inferred;
+        if let Some(usual) = own.clone().find(is_usual).filter(differs) {
             *known = usual;
         }
         // One fault can hit several services, and the first of them can recover soon.
