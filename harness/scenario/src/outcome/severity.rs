@@ -189,7 +189,7 @@ impl Scenario {
     }
 }
 
-/// Returns the severity of a run and its reasons. `lost` names what a checker has missed, such as `write`.
+/// Returns the severity of a run and its reasons. `lost` names the kind of lost data, such as `write`.
 pub(super) fn judge(
     table: &Table,
     journeys: &[Journey],

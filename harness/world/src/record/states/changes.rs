@@ -23,7 +23,7 @@ const DELAY_SHARE_MIN: f64 = 0.01;
 pub(super) const CROSSINGS: f64 = 4.0;
 /// The seconds until TCP first retransmits a packet.
 const RETRANSMISSION_TIME: f64 = 0.2;
-/// The number of packets on one path that a request needs at most.
+/// A generous estimate of the number of packets that one request sends over a path.
 const PACKETS_MAX: f64 = 50.0;
 
 /// One end of a path.
@@ -56,7 +56,8 @@ impl<'r> Tracer<'r> {
                 FaultAction::SlowLink(.., by, _) | FaultAction::SlowDisk(_, by, _),
             )) => by.as_secs_f64(),
             Some(Action::Fault(FaultAction::PacketLoss(.., rate, _))) => {
-                // Only a series of losses that is as frequent as the failures can explain them. It hits one crossing.
+                // Take the longest series of losses that is frequent enough to explain the failures. A request meets
+                // it once, but meets a latency at each crossing.
                 let losses = (self.failed_share / PACKETS_MAX).log(rate.probability()).floor();
                 RETRANSMISSION_TIME * (losses.exp2() - 1.0) / CROSSINGS
             }

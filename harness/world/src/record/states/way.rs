@@ -69,7 +69,7 @@ impl<'r> Tracer<'r> {
             }
             (_, FailurePlace::Service) if self.is_real(call.service) => self.at_program(miss, call),
             (_, FailurePlace::Service) => {
-                // A request that has waited at the service has not gone to a pod that was gone.
+                // A request can wait at a service only in a pod whose program still runs.
                 let has_waited =
                     matches!(failure.reason, FailureReason::Late | FailureReason::TimedOut);
                 let (place, began) = (&*miss.machine, (call.period.0, call.period.0));
