@@ -62,8 +62,9 @@ impl Scheduler {
                 self.note_end(self.threads[index].is_leaving);
                 return Ok(true);
             } else if status.is_exiting {
-                // The first process of a namespace waits here for the end of all others.
-                if status.state == 'S' && pid == self.first {
+                // The first process of a namespace waits here for the end of all others. Its state is `S` or `I`,
+                // depending on the version of Linux.
+                if status.state != 'R' && pid == self.first {
                     self.reap_guests();
                 }
             } else if status.state == 'S'
