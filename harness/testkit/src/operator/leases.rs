@@ -37,7 +37,7 @@ pub(crate) fn is_harmless(write: &Entry, run: &RunResult, changes: &[Change]) ->
     let is_end =
         |(at, text): &(Duration, String)| text.starts_with(&own) && at.abs_diff(write.at) <= NOTICE;
     let write_alone = std::slice::from_ref(write);
-    write.api().is_some()
+    write.api().is_some_and(|api| !api.is_release)
         && run.history.iter().any(is_pause)
         && run.exits.iter().any(is_end)
         && !changes.iter().any(|change| change.is_by_program(write_alone))

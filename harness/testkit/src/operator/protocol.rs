@@ -242,6 +242,13 @@ fn read_write(api: &mut ApiRequest, method: &Method, resource: &str, body: &Valu
         api.is_child =
             items(&body["metadata"]["ownerReferences"]).any(|it| it["controller"] == true);
     }
+    // Such a write removes the object, so its answer has no new version.
+    let (metadata, has_none) = (&body["metadata"], |list| items(list).next().is_none());
+    api.is_release = method != Method::DELETE
+        && metadata["deletionTimestamp"].is_string()
+        && metadata["deletionGracePeriodSeconds"].as_i64().unwrap_or(0) == 0
+        && has_none(&metadata["finalizers"])
+        && has_none(&body["spec"]["finalizers"]);
 }
 
 /// Returns the resource of a request as messages name it, for example `deployments.apps`; empty for discovery.
@@ -297,4 +304,23 @@ fn answers_of_leases_and_deletions_are_recorded() {
         assert_eq!(api.holder.as_deref(), holder, "{method} {resource}");
         assert_eq!(api.deleted, deleted, "{method} {resource}");
     }
+}
+
+#[test]
+fn write_releases_a_deleted_object_if_nothing_else_holds_it() {
+    let released = |method, body: Value| {
+        let mut api = ApiRequest::default();
+        read_write(&mut api, &method, "pods", &body);
+        api.is_release
+    };
+    let deleted = |key: &str, value: Value| json!({ "metadata": { "deletionTimestamp": "2026-01-01T00:00:00Z", key: value } });
+    assert!(released(Method::PATCH, deleted("finalizers", json!([]))));
+    assert!(released(Method::PUT, deleted("deletionGracePeriodSeconds", json!(0))));
+    assert!(!released(Method::DELETE, deleted("finalizers", json!([]))));
+    assert!(!released(Method::PATCH, deleted("finalizers", json!(["other"]))));
+    assert!(!released(Method::PATCH, deleted("deletionGracePeriodSeconds", json!(30))));
+    assert!(!released(Method::PATCH, json!({ "metadata": { "finalizers": [] } })));
+    let mut namespace = deleted("finalizers", json!([]));
+    namespace["spec"] = json!({ "finalizers": ["kubernetes"] });
+    assert!(!released(Method::PATCH, namespace));
 }

@@ -63,6 +63,9 @@ pub(crate) fn annotate(
         let places = changed(&before, &after).filter(|it| !IDENTITY.contains(&it.as_str()));
         entry.changes = Some(places.map(|it| (dotted(it), value(it))).collect());
     }
+    for entry in history.iter_mut().filter(|it| it.is_release() && !it.is_lock) {
+        entry.changes = Some([(dotted("/metadata/finalizers"), describe(&[]))].into());
+    }
 }
 
 /// Returns the objects that a run has written, as manifests.

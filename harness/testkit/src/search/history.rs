@@ -113,6 +113,8 @@ pub(crate) struct ApiRequest {
     pub holder: Option<String>,
     /// The uids of the objects that were deleted, or marked for deletion.
     pub deleted: Vec<String>,
+    /// See [`Entry::is_release`].
+    pub is_release: bool,
     /// The warnings of the answer.
     pub warnings: Vec<String>,
     /// The message of an answer that denies a permission.
@@ -188,6 +190,11 @@ impl Entry {
     /// Whether this is a write that has changed an object, or one to a server whose state is unknown.
     pub(crate) fn is_change(&self) -> bool {
         self.changes.is_some() || (self.api().is_none() && self.is_accepted_write())
+    }
+
+    /// Whether this is a write that has removed the last finalizer of a deleted object, and with it the object.
+    pub(crate) fn is_release(&self) -> bool {
+        self.api().is_some_and(|api| api.is_release)
     }
 
     /// Whether this is a write that took effect.

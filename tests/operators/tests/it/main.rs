@@ -6,6 +6,7 @@ mod cases;
 mod credentials;
 mod deployments;
 mod doubts;
+mod finalizers;
 mod findings;
 mod forks;
 mod pages;
