@@ -132,7 +132,7 @@ pub(crate) fn largest_loss(scenario: &Scenario, run: &RunSummary) -> Option<Stri
         .map(|it| format!(" The scenario gives {it} only one pod."));
     let waits = account.is_some_and(|it| it.end.last().is_some_and(|link| link.kind == "ready"));
     let waits = if waits {
-        " It lasts until a new pod is ready, so its start and its readiness probe decide how long."
+        " It lasts until a pod is ready, so its start and its readiness probe decide how long."
     } else {
         ""
     };

@@ -304,15 +304,17 @@ impl<'r> Tracer<'r> {
         }
         self.pause(pod, period).or_else(|| self.crash(pod, period)).or_else(|| {
             let start_time = self.scenario.platform.profile(service).start_time.as_secs_f64();
-            let mut starts = self
+            let starts = self
                 .outcome
                 .state_changes
                 .iter()
                 .filter(|it| it.process == pod.name() && it.state == ComponentState::Running);
-            let started = starts.find(|it| (it.at..it.at + start_time).contains(&period.0))?.at;
-            let text = format!("a new pod of {service} gets requests before it serves");
-            let serves =
-                state(started + start_time, "ready", format!("the new pod of {service} serves"));
+            let mut starts = starts.map(|it| it.at);
+            let started = starts.clone().find(|at| (*at..at + start_time).contains(&period.0))?;
+            let is_again = starts.any(|at| (pod.created()..started).contains(&at));
+            let which = format!("{} pod of {service}", if is_again { "restarted" } else { "new" });
+            let text = format!("a {which} gets requests before it serves");
+            let serves = state(started + start_time, "ready", format!("the {which} serves"));
             let replaced = self
                 .pods_of(service)
                 .filter(|it| {
@@ -352,7 +354,11 @@ impl<'r> Tracer<'r> {
                 && pod.left(time).is_none())
         {
             let at = since(&is_pull);
-            let text = format!("new pods of {service} cannot pull their image (ImagePullBackOff)");
+            let pods = match pod.left(time).is_some() || now.restarts > 0 {
+                true => "restarting containers",
+                false => "new pods",
+            };
+            let text = format!("{pods} of {service} cannot pull their image (ImagePullBackOff)");
             let entry = self.series_of(kinds::POD_PULL_FAILED, service, at).and_then(|it| it.entry);
             return Some(
                 Finding::of(Link { entry, ..state(at, kinds::POD_PULL_FAILED, text) })
