@@ -1,7 +1,7 @@
 //! The story, the verdict and the graph of causes say only what a run shows.
 
 use super::claims::scenario;
-use super::shop::{Shop, prints, step};
+use super::shop::{MANIFEST, Shop, prints, step};
 use super::small::Folder;
 
 /// Returns the report of a scenario without its data, with a single space between words.
@@ -372,4 +372,39 @@ fn pod_that_waits_is_helped_by_what_it_lacks_and_not_by_more_replicas() {
             story_of("lacks", &[("+5s", broken(spec)), ("+20s", scale), ("+55s", repair)], &[]);
         assert!(story.contains(end) && !story.contains("scales"), "{story}");
     }
+}
+
+#[test]
+fn container_that_restarts_in_its_pod_is_no_new_pod() {
+    let refuse = step("+5s", "action = 'pull-error'\nimage = 'cart:*'\nduration = '60s'");
+    let power = |at, action| step(at, &format!("action = '{action}'\non = 'node-1, node-2'"));
+    let reboot = power("+10s", "power-off") + &power("+15s", "power-on");
+    let kill = step("+10s", "action = 'kill'\non = 'service cart'");
+    let rollout = step("+10s", &patch("deployment/cart", "spec: {replicas: 0}"))
+        + &step("+15s", &patch("deployment/cart", "spec: {replicas: 1}"));
+    for (steps, told) in [
+        (&kill, "restarting containers of cart cannot pull"),
+        (&reboot, "restarting containers of cart cannot pull"),
+        (&rollout, "new pods of cart cannot pull"),
+    ] {
+        let shop = Shop::with("pulls-again", &format!("{CALLS}{refuse}{steps}"));
+        let always = r#""cart:1", imagePullPolicy: Always"#;
+        shop.write("shop.yaml", &MANIFEST.replace(r#""cart:1""#, always));
+        shop.prints("run", &[], &[told]);
+    }
+}
+
+#[test]
+fn step_that_loses_its_effect_is_not_the_first_difference() {
+    let refuse = step("+5s", "action = 'pull-error'\nimage = 'cart:*'\nduration = '80s'");
+    let factor =
+        "[[factor]]\nname = 'policy'\nkind = 'environment'\nlevels = ['Always', 'IfNotPresent']\n";
+    let kill = step("+10s", "action = 'kill'\non = 'service cart'");
+    let shop = Shop::with("idle-fault", &format!("{CALLS}{refuse}{kill}{factor}"));
+    let policy = r#""cart:1", imagePullPolicy: "{policy}""#;
+    shop.write("shop.yaml", &MANIFEST.replace(r#""cart:1""#, policy));
+    let cache = shop.folder.join("cache").to_string_lossy().into_owned();
+    let first = "no longer: a pod of cart cannot pull its image";
+    let page = shop.prints("explain", &["--cache", &cache], &[first]);
+    assert!(!page.contains("12:00:05 no longer"), "{page}");
 }

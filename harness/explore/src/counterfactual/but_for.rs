@@ -13,7 +13,7 @@ use super::{opposite_level, pinned_steps, removal};
 use crate::runs::summary::Difference;
 use crate::runs::{Extent, RunQuery, RunSummary, Runs, conditioned_seeds};
 use crate::story::phrase;
-use harness_scenario::outcome::event_kind::Tone;
+use harness_scenario::outcome::event_kind::{STEP_NO_EFFECT, Tone};
 use harness_scenario::outcome::{EventKind, Severity, StepOutcome, TimelineEntry};
 use harness_scenario::{Factor, Kind, Scenario};
 
@@ -227,8 +227,13 @@ fn first_on_the_timeline(first: &Difference, base: &RunSummary, other: &RunSumma
     let only_in = |one: &RunSummary, other: &RunSummary| {
         let is_shared = |entry: &TimelineEntry| {
             other.timeline.iter().any(|same| {
-                (&same.kind, same.service()) == (&entry.kind, entry.service())
-                    && (same.at - entry.at).abs() <= SHIFT
+                // A step that runs in both has another entry where it has no effect.
+                let is_same_step = [&same.kind, &entry.kind].iter().any(|it| *it == STEP_NO_EFFECT)
+                    && same.actor == entry.actor
+                    && (same.at - entry.at).abs() < 1.0;
+                is_same_step
+                    || (&same.kind, same.service()) == (&entry.kind, entry.service())
+                        && (same.at - entry.at).abs() <= SHIFT
             })
         };
         one.timeline.iter().find(|entry| entry.at >= start && !is_shared(entry)).cloned()
