@@ -100,10 +100,11 @@ impl Content {
     ) -> io::Result<()> {
         match random.u8(..10) {
             0 => {}
-            1..5 => {
-                self.tear(file, random)?;
-                loss.torn.push(self.path);
-            }
+            1..5 => match self.tear(file, random)? {
+                Lost::Nothing => {}
+                Lost::Part => loss.torn.push(self.path),
+                Lost::All => loss.lost.push(self.path),
+            },
             _ => {
                 self.undo(file)?;
                 loss.lost.push(self.path);
@@ -123,21 +124,42 @@ impl Content {
         Ok(())
     }
 
-    fn tear(&self, file: &File, random: &mut fastrand::Rng) -> io::Result<()> {
+    /// Undoes random sectors, and cuts the end. Chance can choose none of the changes, or all.
+    fn tear(&self, file: &File, random: &mut fastrand::Rng) -> io::Result<Lost> {
         let now = file.metadata()?.len();
         let shortest = self.generations.iter().map(|it| it.shortest).fold(now, u64::min);
         let length = random.u64(shortest..=now + SECTOR) / SECTOR * SECTOR;
         let length = length.clamp(shortest, now);
+        let durable = self.generations.front().map_or(now, |it| it.length);
+        let (mut has_lost, mut has_kept) = (length < now, (length, shortest) != (durable, durable));
         // The oldest content of a sector wins.
         let sectors = self.generations.iter().rev().flat_map(|it| &it.sectors);
-        for (offset, sector) in BTreeMap::from_iter(sectors) {
-            if *offset < shortest && random.bool() {
-                let size = sector.len().min((shortest - offset) as usize);
-                file.write_all_at(&sector[..size], *offset)?;
+        for (offset, sector) in BTreeMap::from_iter(sectors.filter(|it| *it.0 < shortest)) {
+            let old = &sector[..sector.len().min((shortest - offset) as usize)];
+            let mut new = vec![0; old.len()];
+            file.read_exact_at(&mut new, *offset)?;
+            if random.bool() {
+                file.write_all_at(old, *offset)?;
+                has_lost |= old != new;
+            } else {
+                has_kept |= old != new;
             }
         }
-        file.set_len(length)
+        file.set_len(length)?;
+        Ok(match (has_lost, has_kept) {
+            (false, _) => Lost::Nothing,
+            (true, true) => Lost::Part,
+            (true, false) => Lost::All,
+        })
     }
+}
+
+/// How many of its changes a torn file has lost.
+#[derive(Debug, PartialEq, Eq)]
+enum Lost {
+    Nothing,
+    Part,
+    All,
 }
 
 #[cfg(test)]
@@ -206,6 +228,23 @@ mod tests {
             mixed += usize::from(torn != old && torn != new);
         }
         assert!(mixed > 100, "{mixed}");
+        Ok(())
+    }
+
+    #[test]
+    fn torn_file_reports_what_it_has_really_lost() -> io::Result<()> {
+        let mut counts = [0; 3];
+        for seed in 0..1000 {
+            let random = &mut fastrand::Rng::with_seed(seed);
+            let (file, content, old) = changed(random)?;
+            let new = read(&file)?;
+            let lost = content.tear(&file, random)?;
+            let torn = read(&file)?;
+            assert_eq!(lost == Lost::Nothing, torn == new, "seed {seed}");
+            assert!(lost != Lost::All || torn == old, "seed {seed}");
+            counts[lost as usize] += 1;
+        }
+        assert!(counts.iter().all(|it| *it > 0), "{counts:?}");
         Ok(())
     }
 }
