@@ -117,7 +117,7 @@ impl Printed {
         if !unknown.is_empty() {
             let names = BTreeSet::from_iter(unknown.into_values().map(|it| format!("`{it}`")));
             let names = Vec::from_iter(names).join(", ");
-            notes.push(format!("not checked: the keys of the operations {names}; a [[check]] can read them in $HISTORY"));
+            notes.push(format!("not checked: the keys of the operations {names}, unless a [[check]] reads them in $HISTORY"));
         }
         let operations = &mut self.history.data().operations;
         if !registers.is_empty() && registers.iter().all(|it| it.answer().is_none()) {
