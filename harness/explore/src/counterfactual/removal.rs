@@ -30,7 +30,10 @@ pub fn describe_action(action: &Action) -> String {
     if let Action::Object(action) = action {
         return format!("{text} {}", action.describe_effect());
     }
-    for (key, value) in action.to_table().iter().filter(|(key, _)| *key != "action") {
+    // The default number of pods says nothing about a service that exists.
+    let has_default = matches!(action, Action::Deploy { replicas: 2, .. });
+    let is_shown = |key: &str| key != "action" && !(has_default && key == "replicas");
+    for (key, value) in action.to_table().iter().filter(|(key, _)| is_shown(key)) {
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         text += &format!(" {key}={value}");
     }
