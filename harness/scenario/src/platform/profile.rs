@@ -60,7 +60,7 @@ schema! {
         "memory-limit" memory_limit: Option<u64> = "none", optional(size_within(1 << 20, 4 << 40));
         /// The value of the pods' PriorityClass. Needs `[nodes]`.
         "priority" priority: Option<u32> = "none", optional(count(0, 1_000_000_000));
-        /// The time until a new container serves requests and is ready.
+        /// The time until a new container serves requests. In a manifest, it is ready earlier unless it has a probe.
         "start-time" start_time: Duration = "0s", time(ZERO, HOUR);
         /// The CPU time of a request.
         "cpu-per-request" cpu_per_request: Duration = "1ms", time(ZERO, MINUTE);
