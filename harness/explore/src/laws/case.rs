@@ -31,7 +31,7 @@ impl Case {
         all.filter_map(Value::as_table)
     }
 
-    /// Returns the case with its extra step, and the act and the index in the act of that step.
+    /// Returns the case with its extra step, the act of that step, and the number of `[[step]]`s before it there.
     pub(super) fn with_extra(&self) -> Option<(Case, String, usize)> {
         let (position, step) = self.extra.clone()?;
         let act = step["act"].clone();

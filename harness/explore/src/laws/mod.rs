@@ -159,10 +159,10 @@ impl Checker<'_> {
                 Law::Recovers => recovery::recovers(&request.scenario, &outcome),
                 Law::IdleStep => match case.with_extra() {
                     None => Ok(false),
-                    Some((case, act, index)) => {
-                        let other = self::request(&case, path).and_then(|it| (self.execute)(&it));
-                        other.and_then(|other| steps::idle_step(&outcome, &other, &act, index))
-                    }
+                    Some((case, act, number)) => self::request(&case, path).and_then(|other| {
+                        let index = steps::index_among_rules(&other.scenario, &act, number);
+                        steps::idle_step(&outcome, &(self.execute)(&other)?, &act, index)
+                    }),
                 },
                 // The replay is the second run. A third one tells which of the two laws its failure breaks.
                 Law::OneDigest => replay().or_else(|_| self.same_digest(&request, &outcome)),

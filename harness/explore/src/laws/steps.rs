@@ -47,6 +47,13 @@ pub(super) fn are_accounted(scenario: &Scenario, outcome: &Outcome) -> Finding {
     Ok(true)
 }
 
+/// Returns the index in its act of a `[[step]]` that follows `number` others. The act also has the rules.
+pub(super) fn index_among_rules(scenario: &Scenario, act: &str, number: usize) -> usize {
+    let steps = scenario.acts.iter().filter(|it| it.name == act).flat_map(|it| &it.steps);
+    let mut written = steps.enumerate().filter(|(_, step)| step.rule.is_none());
+    written.nth(number).expect("the case has this step").0
+}
+
 /// Compares a run with one that has a further step, the `index`th of `act`.
 pub(super) fn idle_step(without: &Outcome, with: &Outcome, act: &str, index: usize) -> Finding {
     let added = with.steps.iter().find(|step| step.act == act && step.index == index);

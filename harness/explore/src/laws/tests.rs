@@ -6,7 +6,7 @@ use std::path::Path;
 use harness_scenario::outcome::{Severity, fixtures};
 use harness_scenario::{Action, ActionKind, Request, SystemKind};
 
-use super::{Case, Checker, Law, request, severity};
+use super::{Case, Checker, Law, request, severity, steps};
 
 const PATH: &str = "case.toml";
 
@@ -92,4 +92,23 @@ fn second_computation_refutes_a_wrong_severity() {
     assert_eq!(severity::check(&request.scenario, &outcome), Ok(true));
     outcome.severity = Severity::Degraded;
     assert!(severity::check(&request.scenario, &outcome).is_err());
+}
+
+#[test]
+fn added_step_is_found_behind_the_rules_of_its_act() {
+    let mut shifted = 0;
+    for case in (0..200).map(Case::draw) {
+        let Some((whole, act, number)) = case.with_extra() else { continue };
+        let actions = |case: &Case| {
+            let scenario = request(case, Path::new(PATH)).expect("a valid case").scenario;
+            let own = scenario.acts.iter().find(|it| it.name == act).expect("the act");
+            (Vec::from_iter(own.steps.iter().map(|it| it.action.clone())), scenario.clone())
+        };
+        let (mut with, scenario) = actions(&whole);
+        let index = steps::index_among_rules(&scenario, &act, number);
+        with.remove(index);
+        assert_eq!(with, actions(&case).0, "{}", whole.text());
+        shifted += usize::from(index != number);
+    }
+    assert!(shifted > 10, "{shifted}");
 }
