@@ -30,7 +30,7 @@ pub fn describe_action(action: &Action) -> String {
     if let Action::Object(action) = action {
         return format!("{text} {}", action.describe_effect());
     }
-    // The default number of pods says nothing about a service that exists.
+    // A deploy without `replicas` has this default. Printed, it would read as if the step scaled the service.
     let has_default = matches!(action, Action::Deploy { replicas: 2, .. });
     let is_shown = |key: &str| key != "action" && !(has_default && key == "replicas");
     for (key, value) in action.to_table().iter().filter(|(key, _)| is_shown(key)) {

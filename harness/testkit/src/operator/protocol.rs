@@ -242,7 +242,7 @@ fn read_write(api: &mut ApiRequest, method: &Method, resource: &str, body: &Valu
         api.is_child =
             items(&body["metadata"]["ownerReferences"]).any(|it| it["controller"] == true);
     }
-    // Such a write removes the object, so its answer has no new version.
+    // The removal of the last finalizer also removes the object, so no new version shows that write.
     let (metadata, has_none) = (&body["metadata"], |list| items(list).next().is_none());
     api.is_release = method != Method::DELETE
         && metadata["deletionTimestamp"].is_string()
