@@ -1,5 +1,10 @@
 name: ci
-on: [push, pull_request]
+on:
+  push:
+  pull_request:
+  schedule:
+    - cron: "23 2 * * 0"
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -7,12 +12,46 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-latest
+    # The scripts install Debian packages, and the tests need user namespaces and ptrace.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
+      - uses: ./.github/actions/setup
       - uses: Swatinem/rust-cache@v2
-      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
+
+  list-release-checks:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || startsWith(github.ref, 'refs/tags/v')
+    runs-on: ubuntu-latest
+    outputs:
+      checks: ${{ steps.list.outputs.checks }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: echo "checks=$(.ci/release --list | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  # One job per check, so that each has its own disk and time limit.
+  release-check:
+    needs: list-release-checks
+    strategy:
+      fail-fast: false
+      matrix:
+        check: ${{ fromJSON(needs.list-release-checks.outputs.checks) }}
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # `api` reads the last release, and `install` clones the checkout.
+          fetch-depth: 0
+      - uses: ./.github/actions/setup
+      - run: .ci/release ${{ matrix.check }}
 
   # A tag such as v0.2.0 gets the four programs for each processor.
   programs:
@@ -38,7 +77,7 @@ jobs:
           path: anatomy-*.tar.gz
 
   release:
-    needs: [run, programs]
+    needs: [run, release-check, programs]
     runs-on: ubuntu-latest
     permissions:
       contents: write

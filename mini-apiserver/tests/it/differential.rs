@@ -20,8 +20,7 @@ use crate::upstream::{Client, Options, Upstream};
 use cases::{Case, Example, Write};
 use verdict::Verdict;
 
-const COMMAND: &str =
-    "ANATOMY_UPDATE_ANSWERS=1 cargo test -p mini-apiserver --test it differential";
+const COMMAND: &str = "ANATOMY_UPDATE_ANSWERS=1 cargo test -p mini-apiserver --test it differential -- --include-ignored";
 /// The features that are on by default since 1.35 and change what the apiserver accepts.
 pub const FLAGS: [&str; 2] = [
     "--feature-gates=ClearingNominatedNodeNameAfterBinding=true,ContainerRestartRules=true,\

@@ -20,8 +20,7 @@ use crate::program::Program;
 use crate::upstream::{Client, Options, Upstream};
 use script::{Line, Request};
 
-const COMMAND: &str =
-    "ANATOMY_UPDATE_ANSWERS=1 cargo test -p mini-apiserver --test it requests::kubernetes";
+const COMMAND: &str = "ANATOMY_UPDATE_ANSWERS=1 cargo test -p mini-apiserver --test it requests::kubernetes -- --include-ignored";
 /// How often a run repeats requests at most, in all.
 const POLLS_MAX: usize = 6000;
 

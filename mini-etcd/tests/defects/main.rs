@@ -1,6 +1,6 @@
 //! Tests that each planted defect has its effect, and that members without it behave correctly.
 //!
-//! `cargo test --workspace --features mini-etcd/defects --test defects`
+//! `cargo test --workspace --features mini-etcd/defects --test defects -- --include-ignored`
 
 #[path = "../it/server/channel.rs"]
 mod channel;

@@ -132,7 +132,9 @@ fn the_four_programs_have_the_same_features() {
 }
 
 fn pages() -> Vec<PathBuf> {
-    let top = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"].map(|page| root().join(page));
+    let top =
+        ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", ".ci/README.md", "tests/README.md"]
+            .map(|page| root().join(page));
     top.into_iter().chain(files(&root().join("docs"), ".md")).collect()
 }
 

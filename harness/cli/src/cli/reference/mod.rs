@@ -90,7 +90,7 @@ fn tables_of_the_manual_equal_their_definitions() {
     assert!(missing.is_empty(), "no `{BEGIN}… -->` in docs/ has these: {missing:?}");
     assert!(
         stale.is_empty(),
-        "{stale:?} are stale; run `{UPDATE}=1 cargo test -p anatomy-lab --lib reference`"
+        "{stale:?} are stale; run `{UPDATE}=1 cargo test -p anatomy-lab --lib reference -- --include-ignored`"
     );
 }
 

@@ -1,7 +1,7 @@
 //! Generates the tables in `data/` from the source of a Kubernetes release:
 //!
 //! ```text
-//! ANATOMY_UPDATE_TABLES=/path/to/kubernetes cargo test -p apimachinery --test it generated
+//! ANATOMY_UPDATE_TABLES=/path/to/kubernetes cargo test -p apimachinery --test it generated -- --include-ignored
 //! ```
 //!
 //! It reads the Go types in `staging/src/k8s.io` and the stable versions in `api/discovery`. Without
