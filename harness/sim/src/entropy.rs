@@ -14,8 +14,11 @@ use std::time::Duration;
 thread_local! {
     static SOURCE: Cell<Option<Source>> = const { Cell::new(None) };
     static MONOTONIC: Cell<Option<libc::timespec>> = const { Cell::new(None) };
-    /// Nanoseconds since the Unix epoch, plus one for each read at this instant.
+    /// Nanoseconds since the Unix epoch.
     static WALL: Cell<Option<i64>> = const { Cell::new(None) };
+    /// The number of wall clock reads, each of which adds a nanosecond. The count is never reset
+    /// during a run: otherwise a sleep would end before its wall clock deadline.
+    static WALL_READS: Cell<i64> = const { Cell::new(0) };
 }
 
 /// The random numbers of a process, and the error of its wall clock.
@@ -34,6 +37,7 @@ const MONOTONIC_BASE: i64 = 1_000_000;
 /// Starts the overrides on this thread. [`set_clock`] advances the clocks.
 pub fn arm(seed: u64, wall_nanos: i64) {
     SOURCE.set(Some(Source { random: seed, skew: 0 }));
+    WALL_READS.set(0);
     set_clock(Duration::ZERO, wall_nanos);
 }
 
@@ -77,7 +81,10 @@ pub fn self_check() -> Result<(), String> {
     let Some(wall) = WALL.get() else { return Err("the thread is not armed".into()) };
     let wall =
         std::time::SystemTime::UNIX_EPOCH + Duration::from_nanos(u64::try_from(wall).unwrap_or(0));
-    if std::time::SystemTime::now() != wall {
+    let reads = WALL_READS.replace(0);
+    let now = std::time::SystemTime::now();
+    WALL_READS.set(reads);
+    if now != wall {
         return Err("clock_gettime is not overridden".into());
     }
     let before = SOURCE.get();

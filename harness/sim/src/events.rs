@@ -2,18 +2,21 @@
 //!
 //! Events from DEBUG up enter the digest, but only those of this project's crates (targets
 //! `mini_*`, `harness_*`, `anatomy*`): events of libraries can change with every release.
+//! [`crate::logs`] handles the user's events.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
 use tracing::field::{Field, Visit};
+use tracing::level_filters::LevelFilter;
 use tracing::subscriber::Interest;
-use tracing::{Level, Metadata, Subscriber};
+use tracing::{Level, Metadata, Subscriber, span};
 use tracing_subscriber::layer::{Context, Layer};
+use tracing_subscriber::registry::LookupSpan;
 
-use crate::current;
 use crate::record::{Event, StepDescription, StepTime};
 use crate::state::with_state;
+use crate::{current, logs};
 
 pub(crate) struct Recorder;
 
@@ -24,23 +27,56 @@ fn is_ours(metadata: &Metadata<'_>) -> bool {
         && ["mini_", "harness_", "anatomy"].iter().any(|prefix| target.starts_with(prefix))
 }
 
-impl<S: Subscriber> Layer<S> for Recorder {
+impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Recorder {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        if is_ours(metadata) { Interest::always() } else { Interest::never() }
+        if is_ours(metadata) || logs::wants(metadata) {
+            Interest::always()
+        } else {
+            Interest::never()
+        }
     }
 
     fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
-        is_ours(metadata)
+        is_ours(metadata) || logs::wants(metadata)
     }
 
-    fn max_level_hint(&self) -> Option<tracing::level_filters::LevelFilter> {
-        Some(tracing::level_filters::LevelFilter::DEBUG)
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        Some(LevelFilter::DEBUG.max(logs::printed_level()))
     }
 
-    fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
-        let mut fields = Fields::default();
-        event.record(&mut fields);
-        record(event.metadata().level(), fields);
+    fn on_new_span(
+        &self,
+        attributes: &span::Attributes<'_>,
+        id: &span::Id,
+        context: Context<'_, S>,
+    ) {
+        self.on_record(id, &span::Record::new(attributes.values()), context);
+    }
+
+    fn on_record(&self, id: &span::Id, values: &span::Record<'_>, context: Context<'_, S>) {
+        let Some(span) = context.span(id) else { return };
+        let mut fields: Fields = span.extensions_mut().remove().unwrap_or_default();
+        values.record(&mut fields);
+        span.extensions_mut().replace(fields);
+    }
+
+    fn on_event(&self, event: &tracing::Event<'_>, context: Context<'_, S>) {
+        let metadata = event.metadata();
+        if logs::wants(metadata) {
+            let mut fields = Fields::default();
+            for span in context.event_scope(event).into_iter().flat_map(|it| it.from_root()) {
+                fields.others.extend(
+                    span.extensions().get::<Fields>().into_iter().flat_map(|it| it.others.clone()),
+                );
+            }
+            event.record(&mut fields);
+            logs::record(metadata, fields);
+        }
+        if is_ours(metadata) {
+            let mut fields = Fields::default();
+            event.record(&mut fields);
+            record(metadata.level(), fields);
+        }
     }
 }
 
@@ -113,10 +149,10 @@ fn record(level: &Level, fields: Fields) {
 }
 
 #[derive(Default)]
-struct Fields {
-    kind: String,
-    message: String,
-    others: BTreeMap<String, String>,
+pub(crate) struct Fields {
+    pub kind: String,
+    pub message: String,
+    pub others: BTreeMap<String, String>,
 }
 
 impl Fields {

@@ -12,18 +12,19 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::mem::ManuallyDrop;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::{Id, coop};
 
-use crate::current;
 use crate::process_state::{ProcessId, RunState};
 use crate::process_task::{self, Turn};
 use crate::state::{State, with_state};
+use crate::{busy_loop, current, panics};
 
 thread_local! {
     static TASKS: RefCell<BTreeMap<Id, ForeignTask>> = const { RefCell::new(BTreeMap::new()) };
@@ -31,10 +32,14 @@ thread_local! {
     static POLLED: Cell<Option<(Id, Turn)>> = const { Cell::new(None) };
     /// Whether the simulator itself is starting a task.
     static IS_OWN: Cell<bool> = const { Cell::new(false) };
-    /// The process of the task that is being polled, if it is paused.
-    static PAUSED: Cell<Option<ProcessId>> = const { Cell::new(None) };
+    /// The process of the task that is being polled, if the task must not make progress.
+    static POSTPONED: Cell<Option<ProcessId>> = const { Cell::new(None) };
     /// The number of polls of everything else than tasks of paused processes.
     static ACTIVE_POLLS: Cell<u64> = const { Cell::new(0) };
+    /// [`ACTIVE_POLLS`] and the run queue's length when the queue last contained only held tasks.
+    static IDLE_AT: Cell<Option<(u64, usize)>> = const { Cell::new(None) };
+    /// Dropping this sets the current task's budget to one unit.
+    static LAST_UNIT: Cell<Option<ManuallyDrop<coop::RestoreOnPending>>> = const { Cell::new(None) };
 }
 
 /// The resolution of tokio's timers.
@@ -101,6 +106,9 @@ fn before_poll(id: Id) {
         Some(RunState::Running) => {
             begin_active_poll();
             process_task::count_poll();
+            if with_state(|state| state.processes[task.process].should_yield()) == Some(true) {
+                postpone(task.process);
+            }
         }
         Some(RunState::Paused) => hold(id, task),
         Some(RunState::Dead) | None => {
@@ -115,41 +123,58 @@ fn before_poll(id: Id) {
 fn begin_active_poll() {
     ACTIVE_POLLS.set(ACTIVE_POLLS.get() + 1);
     with_state(State::sync_clocks_after_park);
+    if ACTIVE_POLLS.get().is_multiple_of(busy_loop::CHECK_INTERVAL) {
+        busy_loop::check();
+    }
 }
 
-/// Prevents the next poll from making progress, because the process of the task is paused.
-fn hold(id: Id, task: ForeignTask) {
-    let mut context = Context::from_waker(Waker::noop());
+/// Prevents the next poll from making progress, by using up its budget.
+fn postpone(process: ProcessId) {
+    // An unused unit restores the budget that it was taken from. Keeping the last one shortens
+    // this loop from 128 rounds to one, which was most of the cost of a pause.
+    drop(LAST_UNIT.take().map(ManuallyDrop::into_inner));
     while coop::has_budget_remaining() {
-        if let Poll::Ready(unit) = coop::poll_proceed(&mut context) {
-            unit.made_progress();
+        if let Poll::Ready(unit) = coop::poll_proceed(&mut Context::from_waker(Waker::noop())) {
+            LAST_UNIT.set(Some(ManuallyDrop::new(unit)));
         }
     }
-    if task.held_at == Some(ACTIVE_POLLS.get()) {
-        // Everything else waits for a timer. The first poll of this future advances the clock.
+    POSTPONED.set(Some(process));
+}
+
+/// Postpones a task of a paused process, and advances the clock if nothing else can run.
+fn hold(id: Id, task: ForeignTask) {
+    postpone(task.process);
+    let (polls, queued) =
+        (ACTIVE_POLLS.get(), Handle::current().metrics().worker_local_queue_depth(0));
+    // Either a whole round had only held tasks, or the last step of the clock woke no task.
+    if task.held_at == Some(polls) || IDLE_AT.take() == Some((polls, queued)) {
+        // The first poll of this future advances the clock.
+        let mut context = Context::from_waker(Waker::noop());
         let _ = pin!(tokio::time::advance(TIMER_RESOLUTION)).poll(&mut context);
         with_state(|state| state.sync_clocks());
-        ACTIVE_POLLS.set(ACTIVE_POLLS.get() + 1);
+        ACTIVE_POLLS.set(polls + 1);
+        IDLE_AT.set(Some((polls + 1, queued)));
     }
     TASKS.with_borrow_mut(|tasks| {
         if let Some(task) = tasks.get_mut(&id) {
             task.held_at = Some(ACTIVE_POLLS.get());
         }
     });
-    PAUSED.set(Some(task.process));
 }
 
-/// Lets a task of a paused process wait until the process resumes. Sockets call this first.
+/// Makes a postponed task yield, or wait until its process resumes. Sockets call this first.
 #[inline(always)]
 pub(crate) fn poll_paused(context: &Context<'_>) -> Poll<()> {
-    let Some(process) = PAUSED.get() else { return Poll::Ready(()) };
-    with_state(|state| state.process_mut(process).map(|it| it.may_run(context.waker())));
+    let Some(process) = POSTPONED.get() else { return Poll::Ready(()) };
+    if with_state(|state| state.processes[process].may_run(context.waker())) == Some(true) {
+        context.waker().wake_by_ref();
+    }
     Poll::Pending
 }
 
 fn after_poll() {
-    PAUSED.set(None);
-    let Some((id, turn)) = POLLED.take() else { return };
+    POSTPONED.set(None);
+    let Some((id, turn)) = POLLED.take() else { return panics::deliver() };
     process_task::report_panic();
     let cause = turn.end();
     TASKS.with_borrow_mut(|tasks| {
@@ -164,7 +189,9 @@ pub(crate) fn block_on<F: Future>(runtime: &Runtime, future: F) -> F::Output {
     let mut future = pin!(future);
     let mut counted = std::future::poll_fn(|context| {
         begin_active_poll();
-        future.as_mut().poll(context)
+        let polled = future.as_mut().poll(context);
+        panics::deliver();
+        polled
     });
     loop {
         match catch_unwind(AssertUnwindSafe(|| runtime.block_on(&mut counted))) {

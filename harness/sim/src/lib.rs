@@ -6,6 +6,7 @@
 //! ([`run()`]).
 
 mod active_faults;
+mod busy_loop;
 mod config;
 mod cpu;
 mod current;
@@ -20,13 +21,17 @@ mod foreign_task;
 pub mod fork;
 mod host;
 mod instant;
+mod library_seeds;
 pub mod link;
+mod logs;
 mod luck;
 mod machine;
+mod names;
 mod net;
 mod network_driver;
 mod own_task;
 mod packet_digest;
+mod panics;
 mod process;
 mod process_state;
 mod process_task;
@@ -37,6 +42,7 @@ mod retransmission;
 pub mod run;
 mod scope;
 mod state;
+mod task_order;
 mod tcp;
 mod topology;
 mod udp;

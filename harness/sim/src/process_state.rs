@@ -77,6 +77,8 @@ pub(crate) struct ProcessState {
     pub source: entropy::Source,
     /// The explanation of a [`refused_call`](crate::refused_call), which ends the process.
     pub refused_call: Option<String>,
+    /// Decides which tasks yield, if the process [shuffles them](crate::task_order).
+    pub task_order: Option<harness_env::Rng>,
     pub exit: watch::Sender<Option<Exit>>,
 }
 

@@ -15,7 +15,7 @@ use harness_env::host::BoxFuture;
 use crate::process::end_process;
 use crate::process_state::{Exit, ProcessId};
 use crate::state::with_state;
-use crate::{current, entropy, refused_call};
+use crate::{current, entropy, panics, refused_call};
 
 thread_local! {
     static POLLS: Cell<u64> = const { Cell::new(0) };
@@ -36,12 +36,13 @@ pub(crate) fn count_poll() {
 
 /// Stores the message of a panic, with its source location.
 pub(crate) fn record_panic(info: &PanicHookInfo<'_>) {
+    refused_call::refuse_panic(payload_text(info.payload()));
+    PANIC.set(Some(describe_panic(info)));
+}
+
+pub(crate) fn describe_panic(info: &PanicHookInfo<'_>) -> String {
     let text = payload_text(info.payload());
-    refused_call::refuse_panic(text);
-    PANIC.set(Some(match info.location() {
-        Some(location) => format!("{text} ({location})"),
-        None => text.to_owned(),
-    }));
+    info.location().map_or_else(|| text.to_owned(), |location| format!("{text} ({location})"))
 }
 
 /// Emits an event if a task that tokio owns has panicked. The process continues, as on a real machine.
@@ -90,6 +91,7 @@ impl Turn {
             end_process(self.process, Exit::Killed);
         }
         let (_, cause) = current::replace(self.outer_process, self.outer_cause);
+        panics::deliver();
         cause
     }
 }
@@ -116,9 +118,13 @@ impl Future for ProcessTask {
         let id = self.process;
         let source = with_state(|state| {
             let process = state.process_mut(id)?;
-            process.may_run(cx.waker()).then_some(process.source)
+            process.may_run(cx.waker()).then(|| (process.source, process.should_yield()))
         });
-        let Some(source) = source.flatten() else { return Poll::Pending };
+        let Some((source, should_yield)) = source.flatten() else { return Poll::Pending };
+        if should_yield {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         let turn = Turn::with_source(id, self.cause, source);
         let inner = self.inner.as_mut().expect("the task has not completed");
         let polled = match catch_unwind(AssertUnwindSafe(|| inner.as_mut().poll(cx))) {

@@ -80,6 +80,22 @@ pub struct Event {
     pub process_id: Option<usize>,
 }
 
+impl fmt::Display for Event {
+    /// Writes a log line with the virtual time, the level and the machine.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let machine = if self.machine.is_empty() { "test" } else { &self.machine };
+        write!(f, "{:9.3}s {:5} {machine}", self.at.as_secs_f64(), self.level)?;
+        if self.process != self.machine {
+            write!(f, "/{}", self.process)?;
+        }
+        write!(f, ": {}", self.message)?;
+        if !self.kind.is_empty() {
+            write!(f, " kind={}", self.kind)?;
+        }
+        self.fields.iter().try_for_each(|(name, value)| write!(f, " {name}={value}"))
+    }
+}
+
 /// A change in the state of a machine or of a process. These changes are not part of the digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateChange {

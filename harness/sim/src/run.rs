@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
-use std::sync::{LazyLock, Once};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use tracing_subscriber::layer::SubscriberExt;
@@ -18,7 +18,7 @@ use crate::network_driver::Driver;
 use crate::record::{Digest, Event, StateChange, Step};
 use crate::state::State;
 use crate::world::World;
-use crate::{current, entropy, foreign_task, instant, net, own_task, process_task, state};
+use crate::{entropy, foreign_task, instant, library_seeds, logs, net, own_task, panics, state};
 
 /// The longest run in virtual time. If no timer is due, time jumps here at once: a director that
 /// waits for an event that never occurs gets a panic instead of a hang.
@@ -86,14 +86,23 @@ where
 /// As [`run`], or if `then` panics.
 pub fn run_then<T, F, R>(
     config: Config,
-    director: impl FnOnce(World) -> F + Send + 'static,
+    director: impl FnOnce(World) -> F + Send,
     then: impl FnOnce(Report<T>) -> R + Send,
 ) -> R
 where
     F: Future<Output = T>,
     R: Send,
 {
-    install_panic_hook();
+    panics::install_hook();
+    library_seeds::replace_process_seeds();
+    run_on_new_thread(config, director, then)
+}
+
+pub(crate) fn run_on_new_thread<T, F: Future<Output = T>, R: Send>(
+    config: Config,
+    director: impl FnOnce(World) -> F + Send,
+    then: impl FnOnce(Report<T>) -> R + Send,
+) -> R {
     let run = move || {
         let mut result = None;
         let ended =
@@ -118,6 +127,7 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     if let Err(why) = entropy::self_check() {
         panic!("this thread is not deterministic: {why}");
     }
+    library_seeds::seed_thread(config.seed);
     LazyLock::force(&SECOND_SUBSCRIBER);
     let _recording =
         tracing::subscriber::set_default(tracing_subscriber::registry().with(Recorder));
@@ -160,6 +170,8 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
         let ended = state::tear_down();
         net::stop();
         instant::drop_calls();
+        logs::drop_listeners();
+        panics::drop_listeners();
         own_task::drop_queue();
         ended
     };
@@ -169,7 +181,10 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     entropy::disarm();
     match result {
         Ok(()) => ended,
-        Err(panic) => resume_unwind(panic),
+        Err(panic) => {
+            logs::print_recent();
+            resume_unwind(panic)
+        }
     }
 }
 
@@ -188,19 +203,4 @@ fn report<T>((state, simulated): (State, Duration), result: T) -> Report<T> {
         diverged: state.record.diverged,
         faults: state.faults.into_values().map(|active| active.report).collect(),
     }
-}
-
-/// Records a panic in a process for [`crate::Exit::Crashed`] instead of printing it.
-fn install_panic_hook() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let default = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |info| {
-            if entropy::is_armed() && current::process().is_some() {
-                process_task::record_panic(info);
-            } else {
-                default(info);
-            }
-        }));
-    });
 }

@@ -55,7 +55,7 @@ pub(crate) struct State {
     pub jumped: i64,
     pub preemption: f64,
     pub machines: Vec<Machine>,
-    by_name: BTreeMap<String, usize>,
+    pub by_name: BTreeMap<String, usize>,
     pub by_ip: BTreeMap<IpAddr, usize>,
     /// The process of each pod address that is in use.
     pub holders: FxHashMap<IpAddr, ProcessId>,

@@ -216,6 +216,7 @@ impl World {
                 parked: Vec::new(),
                 source: Source { random: rng::derive(key, "entropy"), skew: machine.skew },
                 refused_call: None,
+                task_order: None,
                 exit,
             });
             (id, SimHost { process: id, machine: index, identity, key }, is_powered, has_own_ip)

@@ -4,7 +4,7 @@
 use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
 use std::sync::atomic::{AtomicPtr, Ordering};
 
-use super::{MONOTONIC, SOURCE, WALL, fill};
+use super::{MONOTONIC, SOURCE, WALL, WALL_READS, fill};
 
 /// Returns the address of the C library's function with this name, and stores it in `cache`.
 ///
@@ -115,8 +115,8 @@ unsafe fn read_other_clock(id: libc::clockid_t, out: *mut libc::timespec) -> c_i
         libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => {
             WALL.get().map(|wall| {
                 // Libraries build names from the time, and no real clock stands still.
-                WALL.set(Some(wall + 1));
-                let nanos = wall + SOURCE.get().map_or(0, |source| source.skew);
+                let reads = WALL_READS.replace(WALL_READS.get() + 1);
+                let nanos = wall + reads + SOURCE.get().map_or(0, |source| source.skew);
                 libc::timespec {
                     tv_sec: nanos.div_euclid(1_000_000_000),
                     tv_nsec: nanos.rem_euclid(1_000_000_000),

@@ -92,13 +92,19 @@ fn machine_of(process: ProcessId) -> io::Result<(HostId, IpAddr)> {
 pub(crate) async fn listen(process: ProcessId, addr: SocketAddr) -> io::Result<Box<dyn Listener>> {
     let (kernel, machine) = machine_of(process)?;
     remove_closed_sockets();
-    let mut listener = match bind(kernel, addr).await {
-        Err(e) if e.kind() == ErrorKind::AddrInUse => {
-            release_port(machine, addr).await;
-            bind(kernel, addr).await?
-        }
-        bound => bound?,
-    };
+    let is_in_use =
+        |bound: &io::Result<_>| matches!(bound, Err(e) if e.kind() == ErrorKind::AddrInUse);
+    let mut bound = bind(kernel, addr).await;
+    if is_in_use(&bound) {
+        release_port(machine, addr).await;
+        bound = bind(kernel, addr).await;
+    }
+    if is_in_use(&bound) && AcceptQueue::at(host_of(machine, addr), addr, |_| ()).is_none() {
+        // A connection that ended at this instant keeps the port until packets are next collected.
+        release_port(machine, addr).await;
+        bound = bind(kernel, addr).await;
+    }
+    let mut listener = bound?;
     let address = listener.get().local_addr()?;
     let host = host_of(machine, address);
     let queue = AcceptQueue { host, address, listener, taken: VecDeque::new() };

@@ -16,8 +16,7 @@ const NAP: Duration = Duration::from_secs(7);
 async fn measure_sleep() -> [u128; 2] {
     let (monotonic, wall) = (Instant::now(), SystemTime::now());
     sleep(NAP).await;
-    // Each read of the wall clock at one instant adds a nanosecond.
-    let wall = wall.elapsed().expect("a later time") + Duration::from_micros(1);
+    let wall = wall.elapsed().expect("a later time");
     [monotonic.elapsed().as_millis(), wall.as_millis()]
 }
 
@@ -70,4 +69,20 @@ fn wall_clock_jumps_forward_and_back_without_the_monotonic_clock() {
         (walls, start.elapsed())
     });
     assert_eq!(report.result, ([2_000_000_000, 1_000], NAP));
+}
+
+#[test]
+fn every_clock_is_past_the_deadline_after_a_sleep() {
+    run(machines(1, &["a"]), |world| async move {
+        let check = |_| async {
+            for (reads, nanos) in [(0, 1), (5, 1_000_000_000), (3000, 999_999), (1, 1_000_001)] {
+                (0..reads).for_each(|_| _ = SystemTime::now());
+                let nap = Duration::from_nanos(nanos);
+                let (monotonic, wall) = (Instant::now() + nap, SystemTime::now() + nap);
+                sleep(nap).await;
+                assert!(Instant::now() >= monotonic && SystemTime::now() > wall, "{nap:?}");
+            }
+        };
+        on(world, "a", check).await;
+    });
 }

@@ -7,6 +7,7 @@ mod foreign_task;
 mod hold;
 mod leftover;
 mod linux;
+mod logs;
 mod luck;
 mod network;
 mod own_task;

@@ -176,3 +176,28 @@ fn late_reader_receives_all_data_of_a_closed_connection() {
         });
     }
 }
+
+#[test]
+fn port_can_be_rebound_at_every_stage_of_a_connection() {
+    for (millis, client_waits) in (0..9).flat_map(|millis| [(millis, false), (millis, true)]) {
+        run(machines(1, &["a", "b"]), move |world| async move {
+            one_millisecond(world);
+            let server = world.start("b", "hang-up", |env| async move {
+                let listener = env.listen_port(PORT).await.map_err(|e| e.to_string())?;
+                while listener.accept().await.is_ok() {}
+                Ok(())
+            });
+            if client_waits {
+                start_client(world);
+            } else {
+                world
+                    .spawn(async move { _ = connect_error(world, "a", address(world, "b")).await });
+            }
+            sleep(Duration::from_millis(millis)).await;
+            world.kill(&server);
+            let again = world.start("b", "echo", echo);
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!(again.exit(), None, "after {millis} ms, {client_waits}");
+        });
+    }
+}

@@ -174,3 +174,13 @@ fn event_that_another_thread_reaches_first_is_recorded() {
     });
     assert!(report.events.iter().any(|event| event.kind == "shared.event"));
 }
+
+#[test]
+fn fastrand_and_ahash_repeat() {
+    let draw = |seed| {
+        let draw = |_| async { (fastrand::u64(..), ahash::RandomState::new().hash_one(1)) };
+        run(machines(seed, &["a"]), move |world| on(world, "a", draw)).result
+    };
+    assert_eq!(draw(1), draw(1));
+    assert_ne!(draw(1).0, draw(2).0);
+}

@@ -1,0 +1,78 @@
+//! Reports panics to the director.
+//!
+//! The panic hook only queues them, because the panicking code may hold a lock or borrow the run's
+//! state. Listeners are called after the poll.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Once;
+
+use crate::logs::{Listener, event_in};
+use crate::process_state::ProcessId;
+use crate::record::Event;
+use crate::world::World;
+use crate::{current, entropy, process_task};
+
+thread_local! {
+    /// Checked after every poll, so it is cheaper to read than the queue.
+    static HAS_QUEUED: Cell<bool> = const { Cell::new(false) };
+    static QUEUE: RefCell<Vec<(Option<ProcessId>, String)>> = const { RefCell::new(Vec::new()) };
+    static LISTENERS: RefCell<Vec<Listener>> = const { RefCell::new(Vec::new()) };
+}
+
+impl World {
+    /// Calls `listener` for each panic in a process, including its `tokio::spawn` tasks.
+    #[doc(hidden)]
+    pub fn on_panic(&self, listener: impl Fn(&Event) + 'static) {
+        self.on_any_panic(move |panic| {
+            if panic.process_id.is_some() {
+                listener(panic);
+            }
+        });
+    }
+
+    /// Like [`World::on_panic`], but also reports caught panics of the director and its tasks.
+    #[doc(hidden)]
+    pub fn on_any_panic(&self, listener: impl Fn(&Event) + 'static) {
+        LISTENERS.with_borrow_mut(|listeners| listeners.push(Rc::new(listener)));
+    }
+}
+
+/// Installs a hook that records a panic in a process instead of printing it.
+pub(crate) fn install_hook() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let default = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |info| {
+            if !entropy::is_armed() {
+                return default(info);
+            }
+            let process = current::process();
+            QUEUE
+                .with_borrow_mut(|queue| queue.push((process, process_task::describe_panic(info))));
+            HAS_QUEUED.set(true);
+            if process.is_some() { process_task::record_panic(info) } else { default(info) }
+        }));
+    });
+}
+
+/// Passes the queued panics to the listeners.
+#[inline(always)]
+pub(crate) fn deliver() {
+    if HAS_QUEUED.get() {
+        deliver_queued();
+    }
+}
+
+#[cold]
+fn deliver_queued() {
+    HAS_QUEUED.set(false);
+    for (process, message) in QUEUE.take() {
+        let Some(panic) = event_in(process, "ERROR", message) else { return };
+        LISTENERS.with_borrow(Vec::clone).iter().for_each(|listener| listener(&panic));
+    }
+}
+
+pub(crate) fn drop_listeners() {
+    drop(LISTENERS.take());
+}
