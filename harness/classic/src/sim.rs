@@ -115,21 +115,8 @@ impl Sim {
             incarnation: 0,
             ip,
         };
-        // The same keys as in harness-sim, so that a program draws the same numbers on both.
-        let key = rng::derive(rng::derive(self.settings.seed, "process"), machine);
-        let key = rng::derive(key, process);
-        let (epoch, incarnations) = (self.settings.epoch, Cell::new(0));
-        self.inner.host(machine, move || {
-            let incarnation = incarnations.replace(incarnations.get() + 1);
-            let host = ClassicHost::new(
-                Identity { incarnation, ..identity.clone() },
-                rng::derive_n(key, incarnation),
-                epoch,
-                store.clone(),
-            );
-            let ended = program(Env::new(Arc::new(host)));
-            async move { ended.await.map_err(Into::into) }
-        });
+        let Settings { seed, epoch, .. } = self.settings;
+        start_host(&mut self.inner, identity, seed, epoch, store, program);
     }
 
     /// Returns the virtual time since the start.
@@ -229,4 +216,53 @@ impl Sim {
     pub fn bounce(&mut self, machine: &str) {
         self.inner.bounce(machine);
     }
+}
+
+/// Adds a host to the caller's own simulation. Each restart loses the data that was not synced.
+#[doc(hidden)]
+pub fn add_host<F>(sim: &mut turmoil::Sim<'_>, name: &str, program: impl Fn(Env) -> F + 'static)
+where
+    F: Future<Output = Result<(), String>> + 'static,
+{
+    let identity = Identity {
+        machine: name.to_owned(),
+        zone: String::new(),
+        process: name.to_owned(),
+        incarnation: 0,
+        ip: sim.lookup(name),
+    };
+    let epoch = WallTime(0).plus(sim.since_epoch() - sim.elapsed());
+    let store = Arc::new(Store::default());
+    // turmoil does not expose its seed. It still varies the run, through the network's latency.
+    start_host(sim, identity, 0, epoch, store.clone(), move |env| {
+        store.crash();
+        program(env)
+    });
+}
+
+fn start_host<F>(
+    sim: &mut turmoil::Sim<'_>,
+    identity: Identity,
+    seed: u64,
+    epoch: WallTime,
+    store: Arc<Store>,
+    program: impl Fn(Env) -> F + 'static,
+) where
+    F: Future<Output = Result<(), String>> + 'static,
+{
+    // The same keys as in harness-sim, so that a program draws the same numbers on both.
+    let key = rng::derive(rng::derive(seed, "process"), &identity.machine);
+    let key = rng::derive(key, &identity.process);
+    let incarnations = Cell::new(0);
+    sim.host(identity.machine.clone(), move || {
+        let incarnation = incarnations.replace(incarnations.get() + 1);
+        let host = ClassicHost::new(
+            Identity { incarnation, ..identity.clone() },
+            rng::derive_n(key, incarnation),
+            epoch,
+            store.clone(),
+        );
+        let ended = program(Env::new(Arc::new(host)));
+        async move { ended.await.map_err(Into::into) }
+    });
 }

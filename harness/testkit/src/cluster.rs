@@ -4,26 +4,22 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anatomy_cluster::Etcd;
+pub(crate) use anatomy_cluster::internal::CONTROL_PLANE;
+use anatomy_cluster::internal::{self as layout, APISERVER_PORT, node_name, start};
 use harness_containers::control_plane::{Binary, Role, SECURE_PORT, Server, storage};
 use harness_env::{Env, Lock, WallTime};
-use harness_sim::{Config, Exit, MachineSpec, Process, Report, World};
+use harness_sim::{Config, MachineSpec, Process, Report, World};
 use mini_apiserver::cluster::{Description, Program, pod_addresses};
 use mini_apiserver::kubelet::Rule;
-use mini_apiserver::rest_client::{Client, Identity};
+use mini_apiserver::rest_client::Error;
 use mini_etcd::client as etcd;
 use tokio::time::sleep;
 
 use crate::deployed::{Images, Pods};
 use crate::real_plane::{RealParts, RealPlane};
 use crate::search::GATEWAY;
-use crate::seeds;
 
-/// The machine of etcd, apiserver, controllers and scheduler.
-pub(crate) const CONTROL_PLANE: &str = "control-plane";
-const ETCD_PORT: u16 = 2379;
-const APISERVER_PORT: u16 = 6443;
-/// The interval at which a client asks whether the cluster is ready.
-const READY_INTERVAL: Duration = Duration::from_millis(100);
 /// The time in which real programs have to become ready.
 const READY_MAX: Duration = Duration::from_secs(120);
 
@@ -58,6 +54,8 @@ pub struct ClusterConfig {
     /// What the kubelets start as programs.
     pub(crate) images: Option<Images>,
     pub(crate) real: RealParts,
+    /// Members on their own machines, instead of one on the control plane.
+    pub(crate) etcd: Option<Etcd>,
 }
 
 impl ClusterConfig {
@@ -119,6 +117,10 @@ impl ClusterConfig {
         T: Send + 'static,
         F: Future<Output = T>,
     {
+        let director = |cluster: Cluster| {
+            print_panics(cluster.world);
+            director(cluster)
+        };
         self.run_then(seed, director, |report| report)
     }
 
@@ -129,7 +131,6 @@ impl ClusterConfig {
         director: impl FnOnce(Cluster) -> F + Send + 'static,
         then: impl FnOnce(Report<T>) -> R + Send,
     ) -> R {
-        seeds::replace_process_seeds();
         let (nodes, settings) = (self.nodes, self.clone());
         let node = |number| {
             let addresses = self.images.iter().flat_map(|_| pod_addresses(number));
@@ -137,13 +138,12 @@ impl ClusterConfig {
         };
         let machines = [MachineSpec::new(CONTROL_PLANE)].into_iter().chain((1..=nodes).map(node));
         let machines = machines.chain(self.machines.iter().map(MachineSpec::new));
+        let machines = machines.chain(self.etcd.iter().flat_map(Etcd::machines));
         let config = self.date.into_iter().fold(Config::new(seed), Config::epoch);
         let config = machines.fold(config, Config::machine);
         let config = if self.allows_signals { config.allow_signals() } else { config };
-        let director = move |world| async move {
-            seeds::seed_thread(seed);
-            director(Cluster::start(world, &settings).await).await
-        };
+        let director =
+            move |world| async move { director(Cluster::start(world, &settings).await).await };
         harness_sim::run_then(config, director, then)
     }
 }
@@ -169,11 +169,13 @@ impl std::panic::RefUnwindSafe for Cluster {}
 
 impl Cluster {
     async fn start(world: World, config: &ClusterConfig) -> Self {
-        let address = SocketAddr::new(world.ip(CONTROL_PLANE), APISERVER_PORT);
-        let mut description = Description::new(address).nodes(config.nodes);
+        if let Some(etcd) = &config.etcd {
+            (0..etcd.hosts().len()).for_each(|index| _ = etcd.start_member(world, index));
+        }
+        let mut description = layout::describe(world, config.nodes, config.etcd.as_ref());
+        let address = description.address;
         let parts = &config.real;
-        description.has_scheduler =
-            config.nodes > 0 && parts.scheduler.is_none() && !parts.tests_scheduler;
+        description.has_scheduler &= parts.scheduler.is_none() && !parts.tests_scheduler;
         description.container_rules.clone_from(&config.container_rules);
         description.has_controllers = !config.lacks_controllers;
         if config.is_bare {
@@ -226,7 +228,7 @@ impl Cluster {
             return start(self.world, machine, &self.program);
         };
         // Only the first one is an endpoint, so that a second changes no object.
-        let (etcd, is_advertised) = (vec![self.etcd()], machine == CONTROL_PLANE);
+        let (etcd, is_advertised) = (self.etcd_endpoints(), machine == CONTROL_PLANE);
         let server = Server { etcd, plain_port: APISERVER_PORT, stores_json: true, is_advertised };
         let role = Role::Server(server);
         self.world.start(machine, self.program.name, move |env| real.run(env, binary, role))
@@ -265,7 +267,7 @@ impl Cluster {
 
     /// Returns the address of the apiserver. It speaks plain HTTP.
     pub fn apiserver(&self) -> SocketAddr {
-        SocketAddr::new(self.world.ip(CONTROL_PLANE), APISERVER_PORT)
+        self.description.address
     }
 
     /// Returns its containers, if it has images. An error is the reason why the cluster cannot run.
@@ -280,13 +282,20 @@ impl Cluster {
 
     /// Returns the address of etcd.
     pub fn etcd(&self) -> SocketAddr {
-        SocketAddr::new(self.world.ip(CONTROL_PLANE), ETCD_PORT)
+        self.description.apiserver.etcd[0]
+    }
+
+    /// Returns the address of each etcd member.
+    pub(crate) fn etcd_endpoints(&self) -> Vec<SocketAddr> {
+        self.description.apiserver.etcd.clone()
     }
 
     /// Returns a client of etcd for the test's own use.
     pub(crate) fn etcd_client(&self, env: &Env, name: &str) -> etcd::Client {
-        let config =
-            etcd::Config { endpoints: vec![self.etcd()], generation: etcd::Generation::Grpc105 };
+        let config = etcd::Config {
+            endpoints: self.etcd_endpoints(),
+            generation: etcd::Generation::Grpc105,
+        };
         etcd::Client::new(env, name, config)
     }
 
@@ -324,31 +333,19 @@ impl Cluster {
     async fn wait_until_ready(&self, server: SocketAddr, needs_account: bool) {
         let (world, real) = (self.world, self.real.clone());
         let deadline = world.now() + READY_MAX;
-        let path = match needs_account {
-            true => "/api/v1/namespaces/default/serviceaccounts/default",
-            false => "/api/v1/namespaces/default",
-        };
-        let probe = self.world.start(CONTROL_PLANE, "readiness-probe", move |env| async move {
-            let user = Identity::User("system:readiness-probe".to_owned());
-            let client = Client::new(&env, "readiness-probe", server, user);
-            while let Err(error) = client.get(path).await {
-                if let Some(real) =
-                    real.as_ref().filter(|it| it.failure.get().is_some() || world.now() > deadline)
-                {
-                    let why = format!("the real control plane is not ready after 2 min: {error}");
-                    real.failure.get_or_init(|| why);
-                    break;
-                }
-                sleep(READY_INTERVAL).await;
+        let gives_up = move |error: &Error| {
+            let Some(real) = &real else { return false };
+            if world.now() > deadline {
+                real.failure.get_or_init(|| {
+                    format!("the real control plane is not ready after 2 min: {error}")
+                });
             }
-            Ok(())
-        });
-        assert_eq!(probe.exited().await, Exit::Returned(Ok(())), "the cluster starts");
+            real.failure.get().is_some()
+        };
+        let path =
+            if needs_account { layout::DEFAULT_ACCOUNT } else { "/api/v1/namespaces/default" };
+        layout::wait_until_ready(world, server, path, gives_up).await;
     }
-}
-
-fn node_name(number: u8) -> String {
-    format!("node-{number}")
 }
 
 fn kubelet(
@@ -364,7 +361,26 @@ fn kubelet(
     }
 }
 
-fn start(world: World, machine: &str, program: &Program) -> Process {
-    let program = program.clone();
-    world.start(machine, program.name, move |env| program.run(env))
+/// Simulates machines without a cluster, until `director` returns.
+///
+/// A panic in a process is printed and crashes only that process. Use [`sim()`](crate::sim()) if it
+/// should fail the test.
+///
+/// # Panics
+/// If the director or a task of [`World::spawn`] panics.
+pub fn run<T, F>(config: Config, director: impl FnOnce(World) -> F + Send + 'static) -> Report<T>
+where
+    T: Send + 'static,
+    F: Future<Output = T>,
+{
+    harness_sim::run(config, |world| {
+        print_panics(world);
+        director(world)
+    })
+}
+
+fn print_panics(world: World) {
+    world.on_panic(|it| {
+        eprintln!("{} on {} panicked at {:?}: {}", it.process, it.machine, it.at, it.message)
+    });
 }

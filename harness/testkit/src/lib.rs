@@ -1,4 +1,23 @@
-//! Tests Kubernetes operators under fault schedules, in `cargo test` and without a cluster.
+//! Tests Rust services and Kubernetes operators under faults, in `cargo test` and without a cluster.
+//!
+//! # Inject faults yourself
+//!
+//! [`sim()`] starts etcd, Kubernetes and a service mesh beside your code, in virtual time:
+//!
+//! ```
+//! use anatomy::{Etcd, sim};
+//!
+//! let run = sim().etcd(Etcd::members(3)).run(async |sim| {
+//!     sim.kill(sim.etcd().leader().await?);
+//!     sim.note("write", sim.etcd().put("key", "value").await);
+//!     Ok(())
+//! });
+//! assert_eq!(run.to_string(), "kill the etcd leader\nwrite: Ok(())\n");
+//! ```
+//!
+//! If that is all you need, depend on the smaller crate `anatomy-cluster` instead.
+//!
+//! # Search for a failing fault schedule
 //!
 //! The operator runs against a simulated cluster with real watches, a network and virtual time. After one
 //! run without faults, each further run injects a fault at one moment: the operator is killed after its
@@ -7,11 +26,9 @@
 //! `operator` needs the feature `kube`; [`operator_with`] works with any release of `kube`. [`executable()`] tests an
 //! unchanged program in any language, and [`deployed()`] runs it in the pods of its own manifests. [`programs`] does the same for clients of etcd and for services.
 //!
-//! To choose the faults yourself, start a cluster with [`ClusterConfig`] and use its [`World`]. [`Connector`]
-//! connects clients that use hyper or tonic. [`run()`] simulates machines without a cluster.
+//! [`ClusterConfig`], [`run()`] and [`World`] are the lower-level interface to the simulator.
 
 mod cluster;
-mod connector;
 mod deployed;
 mod executable;
 #[cfg(feature = "kube")]
@@ -21,15 +38,20 @@ mod operator;
 mod or_panic;
 mod program;
 mod real_plane;
+#[cfg(feature = "scenarios")]
+mod scenario;
 mod search;
-mod seeds;
 mod service;
 mod text;
 
 /// The messages and clients of etcd's gRPC API.
 pub use anatomy_proto as proto;
-pub use cluster::{Cluster, ClusterConfig};
-pub use connector::{Connector, Socket};
+pub use cluster::{Cluster, ClusterConfig, run};
+pub use anatomy_cluster::{Connector, Etcd, Socket, connect, listen, sim, zone};
+#[cfg(feature = "tonic")]
+pub use anatomy_cluster::channel;
+/// Everything that belongs to [`sim()`]: a re-export of the crate `anatomy-cluster`.
+pub use anatomy_cluster as sim;
 pub use deployed::{Image, deployed};
 pub use executable::{Executable, StandIn, executable};
 pub use harness_env::tasks::Executor;
@@ -39,7 +61,7 @@ pub use harness_env::{
 pub use harness_sim::{
     ComponentState, Config, Digest, Event, EventSink, Exit, Fault, FaultId, FaultReport,
     LeftoverSocket, Link, MachineSpec, Process, ProgressSink, Report, Side, StateChange, Step,
-    StepDescription, World, run,
+    StepDescription, World,
 };
 /// The requests and answers of stand-ins and webhooks.
 pub use http;
@@ -53,6 +75,8 @@ pub use kubernetes::Kubernetes;
 pub use operator::operator;
 pub use operator::{Connections, Manifests, Objects, Operator, OperatorTest, operator_with};
 pub use program::{ProgramTest, Programs, Servers, programs};
+#[cfg(feature = "scenarios")]
+pub use scenario::{ScenarioOutcome, ScenarioTest, Severity, scenario};
 #[doc(hidden)]
 pub use search::{Confirmation, ConfirmationResult, Rounds, Task as RoundTask, Tried};
 pub use search::{

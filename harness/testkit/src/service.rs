@@ -1,68 +1,29 @@
 //! A `tower::Service` over the simulated network, from which any release of `kube` builds its client.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+#[doc(inline)]
+pub use anatomy_cluster::internal::ClientSettings;
+pub(crate) use anatomy_cluster::internal::Stamp;
+use anatomy_cluster::internal::{BACKOFF, BACKOFF_MAX, HttpClient, client};
 use bytes::Bytes;
 use harness_env::Env;
 use harness_env::host::BoxFuture;
-use http::{HeaderMap, Request, Response, StatusCode, Uri, header, request};
+use http::{Request, Response, StatusCode, Uri, header, request};
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body, Incoming};
-use hyper_timeout::TimeoutConnector;
-use hyper_util::client::legacy;
-use hyper_util::rt::TokioTimer;
 use tokio::time::sleep;
 
-use crate::Connector;
-
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
-
-/// Changes the headers of every request when it is sent.
-pub(crate) type Stamp = Arc<dyn Fn(&mut HeaderMap) + Send + Sync>;
-
-/// The first pause before a retry, which doubles each time (kube 4: `RetryPolicy::server_retry`).
-pub(crate) const BACKOFF: Duration = Duration::from_millis(5);
-pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(1000);
-
-/// The retries and time limits of an [`HttpService`]. The default has neither.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ClientSettings {
-    /// How often a request is repeated after status 429, 503 or 504.
-    pub retries: u32,
-    /// The time limit for opening a connection.
-    pub connect_timeout: Option<Duration>,
-    /// The longest wait for the next bytes of an answer.
-    pub read_timeout: Option<Duration>,
-    /// The longest wait until the next bytes of a request can be sent.
-    pub write_timeout: Option<Duration>,
-}
-
-impl ClientSettings {
-    /// Returns the defaults of `kube::Client::try_default` in a major release of `kube`; 0 stands for 0.89 to 0.99.
-    ///
-    /// Up to release 3, the client waits 295 s for an answer and repeats nothing. Later releases wait without a limit
-    /// and repeat a request up to 15 times.
-    pub fn kube(major: u32) -> Self {
-        let limit = Some(Duration::from_secs(295));
-        ClientSettings {
-            retries: if major >= 4 { 15 } else { 0 },
-            connect_timeout: Some(Duration::from_secs(30)),
-            read_timeout: limit.filter(|_| major < 4),
-            write_timeout: limit,
-        }
-    }
-}
 
 /// Sends HTTP requests to one server of a test, whatever the scheme and the host of their URIs are.
 ///
 /// It is a `tower::Service` for requests of `http` 1 with any body, as `kube::Client::new` needs it since release 0.89.
 #[derive(Clone)]
 pub struct HttpService {
-    client: legacy::Client<TimeoutConnector<Connector>, Full<Bytes>>,
+    client: HttpClient<Full<Bytes>>,
     server: SocketAddr,
     retries: u32,
     stamp: Option<Stamp>,
@@ -151,24 +112,4 @@ where
             service.exchange(head, body).await
         })
     }
-}
-
-/// Returns a client with the time limits of `settings`.
-pub(crate) fn client<B>(
-    env: &Env,
-    settings: &ClientSettings,
-) -> legacy::Client<TimeoutConnector<Connector>, B>
-where
-    B: Body<Data: Send> + Send,
-{
-    let mut connector = TimeoutConnector::new(Connector::new(env));
-    connector.set_connect_timeout(settings.connect_timeout);
-    connector.set_read_timeout(settings.read_timeout);
-    connector.set_write_timeout(settings.write_timeout);
-    let tasks = env.tasks();
-    let client =
-        legacy::Builder::new(tasks.executor()).pool_timer(TokioTimer::new()).build(connector);
-    // The connections end with the process. A client can be dropped while a watch is still open.
-    std::mem::forget(tasks);
-    client
 }

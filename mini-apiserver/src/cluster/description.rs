@@ -236,6 +236,17 @@ impl Description {
         self.kubelet(number, node_with_engine(number, self.address, engine))
     }
 
+    /// Like [`Description::kubelet_program`], with a container runtime that wraps the default one.
+    #[doc(hidden)]
+    pub fn kubelet_with_runtime(
+        &self,
+        number: u8,
+        wrap: impl FnOnce(Arc<dyn kubelet::Runtime>) -> Arc<dyn kubelet::Runtime>,
+    ) -> Program {
+        let config = node_of_release(number, self.address, self.apiserver.version);
+        self.kubelet(number, kubelet::Config { runtime: wrap(config.runtime), ..config })
+    }
+
     fn kubelet(&self, number: u8, config: kubelet::Config) -> Program {
         let (release, rules) = (self.apiserver.version, self.container_rules.clone());
         let program = Program::new("kubelet", move |env| {

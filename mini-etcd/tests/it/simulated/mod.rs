@@ -14,4 +14,3 @@ mod sessions;
 mod stop;
 mod stuck_client;
 mod suspended;
-mod zones;

@@ -1,0 +1,95 @@
+//! The test's own etcd client.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+
+use super::members::{Member, STATUS_TIMEOUT, connect};
+use super::proto::{PutRequest, RangeRequest};
+use super::{Client, Etcd};
+use crate::{Result, Sim, Target};
+
+/// Longer than a member's own timeout of 7 s, so that the member's error is reported.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// No attempt starts after this time.
+const RETRY_PERIOD: Duration = Duration::from_secs(15);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+const STATUS_TIMEOUT_MAX: Duration = Duration::from_secs(5);
+
+/// A simple etcd client that tells whether the cluster works. See [`Sim::etcd`].
+///
+/// It finds a responsive member and retries for 15 s, so a leader election does not cause an error.
+pub struct Etcdctl {
+    pub(super) sim: Sim,
+    pub(super) etcd: Etcd,
+}
+
+impl Etcdctl {
+    /// Writes a key.
+    ///
+    /// # Errors
+    /// The last attempt's error. As in etcd, a write that timed out can still take effect.
+    pub async fn put(&self, key: &str, value: &str) -> Result {
+        let (key, value) = (key.to_owned().into(), value.to_owned().into());
+        let request = &PutRequest { key, value, ..Default::default() };
+        self.retry(|member| async move {
+            Ok(self.connect(&member).put(request.clone()).await.map(drop)?)
+        })
+        .await
+    }
+
+    /// Reads a key, linearizably.
+    ///
+    /// # Errors
+    /// The last attempt's error, or the value is not UTF-8.
+    pub async fn get(&self, key: &str) -> Result<Option<String>> {
+        let request = &RangeRequest { key: key.to_owned().into(), ..Default::default() };
+        let response = self
+            .retry(|member| async move { Ok(self.connect(&member).range(request.clone()).await?) })
+            .await?;
+        Ok(response.kvs.first().map(|pair| String::from_utf8(pair.value.to_vec())).transpose()?)
+    }
+
+    /// Returns the current leader's host as a fault target.
+    ///
+    /// The log calls it `the etcd leader`, so that snapshots do not depend on who won the election.
+    /// [`Sim::hosts`] returns its name.
+    ///
+    /// # Errors
+    /// No leader responds.
+    pub async fn leader(&self) -> Result<Target> {
+        let index = self.retry(|member| async move {
+            if member.is_leader {
+                Ok(member.index)
+            } else {
+                Err("etcd has no reachable leader".into())
+            }
+        });
+        Ok(Target::from(&self.etcd.hosts()[index.await?].0).labelled("the etcd leader"))
+    }
+
+    fn connect(&self, member: &Member) -> Client {
+        connect(&self.sim.env(), vec![self.etcd.endpoints(self.sim.world)[member.index]])
+    }
+
+    async fn retry<T, F: Future<Output = Result<T>>>(
+        &self,
+        attempt: impl Fn(Member) -> F,
+    ) -> Result<T> {
+        let (env, deadline) = (self.sim.env(), Instant::now() + RETRY_PERIOD);
+        let mut limit = STATUS_TIMEOUT;
+        loop {
+            let result =
+                match self.etcd.responsive(&env, self.sim.world, limit).await.into_iter().next() {
+                    Some(member) => timeout(REQUEST_TIMEOUT, attempt(member)).await.ok(),
+                    None => None,
+                };
+            let result = result.unwrap_or_else(|| Err("no response from etcd".into()));
+            if result.is_ok() || Instant::now() >= deadline {
+                return result;
+            }
+            limit = STATUS_TIMEOUT_MAX.min(limit * 2);
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Kills, pauses and power losses.
+
+use harness_sim::Exit;
+
+use crate::hosts::{TEST_HOST, Unit};
+use crate::report::Effect;
+use crate::{Sim, Target};
+
+/// # Process and power faults
+impl Sim {
+    /// Kills programs, like `SIGKILL`. Their connections are closed, and unsynced writes survive.
+    ///
+    /// They stay down until [`restart`](Self::restart), except pods, which their kubelet restarts.
+    #[track_caller]
+    pub fn kill(self, target: impl Into<Target>) {
+        self.for_units("kill", &self.checked(target), Sim::kill_unit);
+    }
+
+    /// Kills programs if they are running, and starts them again.
+    #[track_caller]
+    pub fn restart(self, target: impl Into<Target>) {
+        self.for_units("restart", &self.checked(target), |sim, unit| {
+            sim.kill_unit(unit) | sim.relaunch(unit)
+        });
+    }
+
+    /// Freezes programs, like `SIGSTOP` or a long garbage collection. Their connections stay open.
+    #[track_caller]
+    pub fn pause(self, target: impl Into<Target>) {
+        self.for_units("pause", &self.checked(target), |sim, unit| {
+            let process = unit.process();
+            let was_running = process.is_alive() && !sim.world.is_paused(&process);
+            sim.world.pause(&process);
+            was_running
+        });
+    }
+
+    /// Resumes paused programs.
+    #[track_caller]
+    pub fn resume(self, target: impl Into<Target>) {
+        self.for_units("resume", &self.checked(target), Sim::resume_unit);
+    }
+
+    /// Cuts the power of hosts. Peers are not notified, and unsynced writes are lost or torn.
+    ///
+    /// # Panics
+    /// If the target includes the host `test`.
+    #[track_caller]
+    pub fn power_off(self, target: impl Into<Target>) {
+        let target = self.checked(target);
+        let mut hosts = self.hosts_of(&target);
+        assert!(hosts.iter().all(|it| it != TEST_HOST), "the test's own host cannot lose power");
+        hosts.retain(|host| self.world.has_power(host));
+        hosts.iter().for_each(|host| self.world.power_off(host));
+        self.log(format!("power off {target}"), Effect::Known(!hosts.is_empty()));
+    }
+
+    /// Restores the power of hosts, and starts their programs.
+    #[track_caller]
+    pub fn power_on(self, target: impl Into<Target>) {
+        let target = self.checked(target);
+        let booted = self.hosts_of(&target).iter().filter(|host| self.boot(host)).count();
+        self.log(format!("power on {target}"), Effect::Known(booted > 0));
+    }
+
+    /// Like [`Sim::restart`], but leaves running programs alone.
+    pub(super) fn start_killed(self, target: &Target) {
+        self.for_units("start", target, Sim::relaunch);
+    }
+
+    /// Undoes all of the faults above. Returns whether there were any.
+    pub(super) fn recover_processes(self) -> bool {
+        let hosts = self.state().hosts.borrow().clone();
+        let mut has_effect = hosts.iter().filter(|host| self.boot(host)).count() > 0;
+        for unit in self.units_of(&hosts.into()) {
+            let has_finished = unit.process().exit() == Some(Exit::Returned(Ok(())));
+            has_effect |= self.resume_unit(&unit) || (!has_finished && self.relaunch(&unit));
+        }
+        has_effect
+    }
+
+    /// `action` returns whether it changed the unit.
+    fn for_units(self, verb: &str, target: &Target, action: fn(Sim, &Unit) -> bool) {
+        let changed = self.units_of(target).iter().filter(|unit| action(self, unit)).count();
+        self.log(format!("{verb} {target}"), Effect::Known(changed > 0));
+    }
+
+    fn kill_unit(self, unit: &Unit) -> bool {
+        let was_alive = unit.process().is_alive();
+        self.world.kill(&unit.process());
+        was_alive
+    }
+
+    fn resume_unit(self, unit: &Unit) -> bool {
+        let was_paused = self.world.is_paused(&unit.process());
+        self.world.resume(&unit.process());
+        was_paused
+    }
+
+    fn boot(self, host: &str) -> bool {
+        let was_off = !self.world.has_power(host);
+        if was_off {
+            self.world.power_on(host);
+            self.units_of(&host.into()).iter().for_each(|unit| _ = self.relaunch(unit));
+        }
+        was_off
+    }
+}

@@ -1,0 +1,129 @@
+//! The test's own Kubernetes client.
+
+use std::time::Duration;
+
+use apimachinery::manifest;
+use mini_apiserver::rest_client::{Client, Identity, accessors};
+use serde_json::Value;
+use tokio::time::sleep;
+
+use super::dns;
+use super::layout::{POLL_INTERVAL, apiserver};
+use crate::report::Effect;
+use crate::{Result, Sim};
+
+/// Longer than the apiserver's own timeout of one minute.
+const TIMEOUT: Duration = Duration::from_secs(70);
+/// The kind of a new CustomResourceDefinition takes a moment to appear in discovery.
+const DISCOVERY_ATTEMPTS: u32 = 20;
+
+/// A simple Kubernetes client that works with every modelled release. See [`Sim::kubectl`].
+pub struct Kubectl {
+    sim: Sim,
+    client: Client,
+}
+
+impl Sim {
+    /// Returns a Kubernetes client on the test's host.
+    ///
+    /// # Panics
+    /// If the simulation has no Kubernetes.
+    #[track_caller]
+    pub fn kubectl(self) -> Kubectl {
+        self.kubernetes_config();
+        let user = Identity::User("admin".to_owned());
+        let client = Client::new(&self.env(), "kubectl", apiserver(self.world), user);
+        Kubectl { sim: self, client: client.with_timeout(TIMEOUT) }
+    }
+}
+
+impl Kubectl {
+    /// Creates the objects of a YAML or JSON manifest, in order. An existing object gets a JSON
+    /// merge patch.
+    ///
+    /// # Errors
+    /// The manifest is invalid or empty, or a request fails.
+    pub async fn apply(&self, manifest: &str) -> Result {
+        let objects = manifest::objects(&manifest::normalize(manifest))
+            .map_err(|it| format!("manifest line {}: {}", it.line, it.message))?;
+        if objects.is_empty() {
+            return Err("the manifest has no objects".into());
+        }
+        for (line, object) in objects {
+            let label =
+                format!("{} {}", accessors::text(&object, "/kind"), accessors::name(&object));
+            let applied = self.apply_object(&object).await;
+            applied.map_err(|error| format!("manifest line {line}: {label}: {error:?}"))?;
+            self.sim.log(format!("apply {label}"), Effect::Known(true));
+        }
+        Ok(())
+    }
+
+    /// Reads an object or a list. A relative path, such as `"pods"` or `"services/shop"`, starts
+    /// at `/api/v1/namespaces/default/`.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn get(&self, path: &str) -> Result<Value> {
+        Ok(self.client.get(&absolute(path)).await?)
+    }
+
+    /// Deletes an object. The path works as in [`get`](Self::get).
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn delete(&self, path: &str) -> Result {
+        self.client.delete(&absolute(path)).await?;
+        self.sim.log(format!("delete {path}"), Effect::Known(true));
+        Ok(())
+    }
+
+    pub(super) async fn apply_object(&self, object: &Value) -> Result {
+        let collection = self.collection(object).await?;
+        match self.client.create(&collection, object).await {
+            Err(error) if error.is_already_exists() => {
+                self.client
+                    .patch_merge(&format!("{collection}/{}", accessors::name(object)), object)
+                    .await?
+            }
+            created => created?,
+        };
+        if object["kind"] == "Service" {
+            // The name is valid even before the Service has Endpoints.
+            self.sim.state().names.borrow_mut().entry(dns::name(object)).or_default();
+        }
+        Ok(())
+    }
+
+    /// Finds the path of an object's collection through discovery.
+    async fn collection(&self, object: &Value) -> Result<String> {
+        let version = accessors::text(object, "/apiVersion");
+        let group = format!("/{}/{version}", if version.contains('/') { "apis" } else { "api" });
+        let namespace = object["metadata"]["namespace"].as_str().unwrap_or("default");
+        for _ in 0..DISCOVERY_ATTEMPTS {
+            let list = match self.client.get(&group).await {
+                Err(error) if error.is_not_found() => Value::Null,
+                list => list?,
+            };
+            for resource in accessors::items(&list, "/resources") {
+                let plural = accessors::text(resource, "/name");
+                if resource["kind"] == object["kind"] && !plural.contains('/') {
+                    return Ok(match resource["namespaced"].as_bool() {
+                        Some(true) => format!("{group}/namespaces/{namespace}/{plural}"),
+                        _ => format!("{group}/{plural}"),
+                    });
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Err(format!("the apiserver has no kind {} in {version}", object["kind"]).into())
+    }
+}
+
+fn absolute(path: &str) -> String {
+    if path.starts_with('/') {
+        path.to_owned()
+    } else {
+        format!("/api/v1/namespaces/default/{path}")
+    }
+}

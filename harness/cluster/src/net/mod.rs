@@ -1,0 +1,61 @@
+//! Listeners and connections on the simulated network, in the forms that stock crates accept.
+
+mod connector;
+mod listener;
+pub(crate) mod names;
+
+pub use connector::{Connector, Socket, connect};
+use http_body_util::BodyExt;
+use hyper_util::rt::TokioIo;
+pub use listener::{Listener, listen};
+
+use crate::{Env, Result, Sim};
+
+/// Returns a tonic channel to `address`, such as `"etcd:2379"`. It connects on first use, and
+/// reconnects after an error.
+///
+/// To set timeouts or keepalives, pass a [`Connector`] to `Endpoint::connect_with_connector_lazy`.
+///
+/// # Panics
+/// If the address is not valid in a URI.
+#[cfg(feature = "tonic")]
+#[track_caller]
+pub fn channel(env: &Env, address: impl std::fmt::Display) -> tonic::transport::Channel {
+    let address = address.to_string();
+    let scheme = if address.contains("://") { "" } else { "http://" };
+    match tonic::transport::Endpoint::try_from(format!("{scheme}{address}")) {
+        Ok(endpoint) => endpoint.connect_with_connector_lazy(Connector::new(env)),
+        Err(_) => panic!("invalid address {address:?}; expected HOST:PORT"),
+    }
+}
+
+impl Sim {
+    /// Sends an HTTP GET request from the test's host, such as `sim.get("http://web/health")`.
+    ///
+    /// # Errors
+    /// The URL is invalid, or the connection fails. An HTTP error status is not an error.
+    pub async fn get(self, url: &str) -> Result<http::Response<String>> {
+        let uri = url.parse::<http::Uri>().ok().filter(|it| it.scheme_str() == Some("http"));
+        let uri = uri.ok_or_else(|| format!("invalid URL {url:?}; expected http://HOST/PATH"))?;
+        let host = uri.authority().map_or("", |it| it.as_str());
+        let path = uri.path_and_query().map_or("/", |it| it.as_str());
+        get(&self.env(), &connector::address(&uri), host, path).await
+    }
+}
+
+/// Sends a GET request on a new connection.
+pub(crate) async fn get(
+    env: &Env,
+    address: &str,
+    host: &str,
+    path: &str,
+) -> Result<http::Response<String>> {
+    let request = http::Request::get(path).header(http::header::HOST, host).body(String::new())?;
+    let socket = TokioIo::new(connect(env, address).await?);
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(socket).await?;
+    let tasks = env.tasks();
+    tasks.spawn(async { _ = connection.await });
+    let (head, body) = sender.send_request(request).await?.into_parts();
+    let body = String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned();
+    Ok(http::Response::from_parts(head, body))
+}

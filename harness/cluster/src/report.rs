@@ -1,0 +1,145 @@
+//! The result of a run: a short log for snapshots, or a failure report.
+
+use std::fmt;
+use std::time::Duration;
+
+use harness_sim::{Digest, FaultId, FaultReport};
+
+use crate::Sim;
+
+/// The number of faults and notes in a failure report.
+const REPORTED_ENTRIES: usize = 40;
+
+/// A run that passed.
+///
+/// `Display` prints its faults and [notes](Sim::note), one per line and without times, for use
+/// with `insta::assert_snapshot!`. A fault that changed nothing is marked `(no effect)`.
+#[non_exhaustive]
+pub struct Run<T = ()> {
+    /// The seed.
+    pub seed: u64,
+    /// A hash of all packets and server events. It is only comparable within one build.
+    pub digest: Digest,
+    /// What the test returned.
+    pub value: T,
+    pub(crate) transcript: Transcript,
+}
+
+impl<T> fmt::Display for Run<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.transcript.snapshot)
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for Run<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut run = f.debug_struct("Run");
+        run.field("seed", &self.seed).field("value", &self.value).finish_non_exhaustive()
+    }
+}
+
+/// A run that failed, because:
+///
+/// - the test, a host or a pod returned an error;
+/// - any task panicked, even if the panic was caught;
+/// - a fault or a connection used an unknown name;
+/// - a host made a call that cannot be simulated, such as starting a thread; or
+/// - the [time limit](crate::Builder::time_limit) passed, or a busy loop stopped virtual time.
+///
+/// `Display` prints the reason, the faults, the last log lines and the replay command.
+#[non_exhaustive]
+pub struct Failure {
+    /// The seed.
+    pub seed: u64,
+    /// The reason.
+    pub message: String,
+    details: String,
+}
+
+impl Failure {
+    pub(crate) fn new(seed: u64, message: String, transcript: &Transcript) -> Self {
+        Failure { seed, message, details: transcript.details.clone() }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}\n\n{}", self.message, self.details)
+    }
+}
+
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl std::error::Error for Failure {}
+
+/// A fault or a note.
+pub(crate) struct Entry {
+    pub at: Duration,
+    pub text: String,
+    pub effect: Effect,
+    /// Chaos differs for each seed, so its faults are left out of snapshots.
+    pub is_random: bool,
+}
+
+/// Whether a fault changed anything.
+pub(crate) enum Effect {
+    Known(bool),
+    /// The simulator counts the packets or disk operations that these faults affect.
+    Counted(Vec<FaultId>),
+}
+
+impl Entry {
+    fn line(&self, faults: &[FaultReport]) -> String {
+        let has_effect = match &self.effect {
+            Effect::Known(has_effect) => *has_effect,
+            Effect::Counted(ids) => faults.iter().any(|it| it.effects > 0 && ids.contains(&it.id)),
+        };
+        format!("{}{}\n", self.text, if has_effect { "" } else { " (no effect)" })
+    }
+}
+
+/// The texts that remain of a run.
+pub(crate) struct Transcript {
+    snapshot: String,
+    details: String,
+    /// An assertion after the run, such as a snapshot, also needs the logs and the seed.
+    pub prints_on_panic: bool,
+}
+
+impl Transcript {
+    pub fn new(sim: Sim, replay: String) -> Self {
+        let (state, world) = (sim.state(), sim.world);
+        let (entries, faults) = (state.entries.borrow(), world.faults());
+        let snapshot =
+            entries.iter().filter(|it| !it.is_random).map(|it| it.line(&faults)).collect();
+
+        let omitted = entries.len().saturating_sub(REPORTED_ENTRIES);
+        let mut details = match omitted {
+            0 => "faults and notes:\n".to_owned(),
+            _ => format!("faults and notes ({omitted} earlier ones omitted):\n"),
+        };
+        for entry in &entries[omitted..] {
+            details += &format!("{:9.3}s {}", entry.at.as_secs_f64(), entry.line(&faults));
+        }
+        details += &format!("{:9.3}s end of the run\n", world.now().as_secs_f64());
+        let logs = world.recent_logs();
+        if !logs.is_empty() {
+            details += "\nlast log lines (set RUST_LOG for more):\n";
+            details.extend(logs.iter().map(|event| format!("{event}\n")));
+        }
+        details += &format!("\nreplay with: {replay}");
+        Transcript { snapshot, details, prints_on_panic: false }
+    }
+}
+
+impl Drop for Transcript {
+    fn drop(&mut self) {
+        if self.prints_on_panic && std::thread::panicking() {
+            eprintln!("\n{}", self.details);
+        }
+    }
+}

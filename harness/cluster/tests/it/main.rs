@@ -1,0 +1,33 @@
+//! Tests of `sim()`, written the way a user would.
+#![expect(clippy::disallowed_methods, reason = "users call tokio::spawn and read the clock")]
+
+mod adapters;
+mod etcd;
+mod faults;
+mod kubernetes;
+mod seeds;
+mod strictness;
+mod tutorial;
+
+use std::time::Duration;
+
+use anatomy_cluster::{Env, Result, connect, listen};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+/// Tells each client how often this server has been restarted.
+async fn server(env: Env) -> Result {
+    let listener = listen(&env, 7).await?;
+    loop {
+        _ = listener.accept().await?.0.write_u64(env.identity().incarnation).await;
+    }
+}
+
+async fn ping(env: &Env, host: &str) -> Result<u64> {
+    Ok(timeout(secs(5), async { connect(env, format!("{host}:7")).await?.read_u64().await })
+        .await??)
+}
