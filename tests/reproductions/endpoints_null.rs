@@ -41,7 +41,17 @@ async fn restart_mesh_beside_an_empty_service(sim: Sim) -> Result<StatusCode> {
 fn linkerd_0_9_1_loses_all_routes() {
     let run =
         sim().kubernetes("1.7").nodes(1).mesh("0.9.1").run(restart_mesh_beside_an_empty_service);
-    insta::assert_snapshot!(run, @"");
+    insta::assert_snapshot!(run, @r#"
+    deploy ledger:v1, replicas=2
+    ledger: 200
+    deploy savings:v1, replicas=0
+    ledger: 200
+    restart mesh
+    ledger: 502
+    linkerd error: Some("k8s failed to list endpoints of default, attempt 1: java.lang.NullPointerException: subsets of endpoints savings")
+    delete services/savings
+    ledger: 200
+    "#);
 }
 
 #[test]
