@@ -12,6 +12,9 @@ macro_rules! built_in {
 /// The built-in scenarios with their texts.
 pub const BUILT_IN: &[(&str, &str)] = built_in![
     "monzo-2017",
+    "monzo-2017-short",
+    "grpc-quota",
+    "endpoints-null",
     "turnitin-2018",
     "gce-2016",
     "grafana-2020",
@@ -36,6 +39,7 @@ pub const BUILT_IN: &[(&str, &str)] = built_in![
 pub const POLICIES: &[(&str, &str)] = &[
     ("monzo-2017", include_str!("../builtin/policies/monzo-2017.toml")),
     ("zone-loss-9", include_str!("../builtin/policies/zone-loss-9.toml")),
+    ("monzo-2017-short", include_str!("../builtin/policies/monzo-2017-short.toml")),
 ];
 
 /// The acts of built-in scenarios that have another name now: scenario, former name, name.

@@ -47,7 +47,10 @@ fn findings() -> Analyses {
 }
 
 fn write_report() -> Incident {
-    let (scenario, (outcome, events)) = (short_incident(), default_run_with_events());
+    let (mut scenario, (outcome, events)) = (short_incident(), default_run_with_events());
+    // The page has all its sections only if the scenario has a recorded incident.
+    let full = harness_scenario::find("monzo-2017").expect("a built-in scenario");
+    (scenario.phases, scenario.references) = (full.phases, full.references);
     let findings = findings();
     let report = Report { scenario: &scenario, outcome, events, analyses: &findings, build: "" };
     let page = Path::new(env!("CARGO_TARGET_TMPDIR")).join("report.html");

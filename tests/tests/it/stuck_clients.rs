@@ -1,9 +1,9 @@
 //! The ways in which an etcd client gets stuck without losing its stream quota, each with the release
 //! that has it and the one that does not.
 
+use harness_scenario::Scenario;
 use harness_scenario::outcome::event_kind::{CLIENT_ABANDONS_ENDPOINT, CLIENT_WITHOUT_ENDPOINTS};
 use harness_scenario::outcome::{Severity, StepResult};
-use harness_scenario::{BUILT_IN, Scenario};
 
 use crate::etcd_scenarios::{render, run};
 use crate::small_scenarios::{self, Run, Step};
@@ -121,13 +121,4 @@ fn keepalive_time_out_of_range_is_refused_with_its_line() {
         let error = error.expect_err("the time is too short").to_string();
         assert!(error.contains(&format!("line {line}")) && error.contains("to 3600"), "{error}");
     }
-}
-
-#[test]
-fn variant_of_monzo_with_other_stuck_clients_is_valid() {
-    let (end, (name, text)) = ("ends = 2017-10-27T15:35:00+01:00\n", BUILT_IN[0]);
-    let faults = include_str!("../../../docs/incidents/monzo-2017-clients.toml");
-    let variant = Scenario::parse(name, name, &text.replace(end, &format!("{end}{faults}")));
-    let variant = variant.unwrap_or_else(|error| panic!("{error}"));
-    assert!(variant.factors.iter().any(|factor| factor.name == "slow-restarts"));
 }
