@@ -23,6 +23,7 @@ mod etcdctl_action;
 mod factor;
 mod fault_action;
 mod format;
+mod former_causes;
 mod former_names;
 #[doc(hidden)]
 pub mod given_programs;

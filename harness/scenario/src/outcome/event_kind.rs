@@ -15,7 +15,11 @@ pub struct EventKind {
     pub lane: Lane,
     /// The sign with which reports draw it.
     pub tone: Tone,
-    /// Always empty: a run records which event has led to which.
+    /// The event kinds that this kind can cause. The values are frozen, and anatomy no longer uses them.
+    #[deprecated(
+        since = "0.4.0",
+        note = "a run records its causes and effects under `accounts` in its JSON"
+    )]
     pub causes: &'static [&'static str],
     /// The symptom that operators recognize by it.
     pub symptom: Option<Symptom>,
@@ -68,13 +72,14 @@ pub enum Tone {
 }
 
 impl EventKind {
+    #[expect(deprecated, reason = "fills the deprecated field")]
     const fn new(name: &'static str, repetition: Repetition, lane: Lane, tone: Tone) -> Self {
         EventKind {
             name,
             repetition,
             lane,
             tone,
-            causes: &[],
+            causes: crate::former_causes::of(name),
             symptom: None,
             is_link: false,
             is_lasting: false,
