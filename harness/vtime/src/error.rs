@@ -133,6 +133,11 @@ impl Requirement {
         remedy: "in Docker, add `--cap-add SYS_PTRACE`; elsewhere, run `sysctl \
                  kernel.yama.ptrace_scope=1`",
     };
+    pub const CLOSE_RANGE: Self = Self {
+        feature: "the system call close_range or unshare",
+        remedy: "allow one of them in the seccomp profile; in Docker, use the current default profile \
+                 with `--cap-add SYS_PTRACE`",
+    };
     pub const THREADS: Self =
         Self { feature: "the file `syscall` in /proc/PID/task", remedy: "mount /proc" };
     pub const PTRACE: Self = Self {

@@ -359,6 +359,7 @@ impl Launch {
                 Stage::Namespaces => Err(error).needs(Requirement::NAMESPACES),
                 Stage::Mount(index) => mount_failure(&mounted.unwrap_or_default()[index], error),
                 Stage::Filter => Err(error).needs(Requirement::SECCOMP),
+                Stage::Descriptors => Err(error).needs(Requirement::CLOSE_RANGE),
                 Stage::Process => Err(error).to("create a process"),
                 Stage::Directory => Err(error).to("change to the directory of the program"),
                 Stage::Program if error.kind() == io::ErrorKind::NotFound => {

@@ -31,7 +31,15 @@ impl Copies {
         // SAFETY: by the caller's promise, only the helper's own copy of the table changes.
         unsafe {
             let set = |(target, fd): (_, BorrowedFd<'_>)| libc::dup2(fd.as_raw_fd(), target) >= 0;
-            if libc::unshare(libc::CLONE_FILES) < 0 || !(0..).zip(streams).all(set) {
+            // Docker's default seccomp profile refuses `unshare`. Closing an unused range also copies the table.
+            let is_private = libc::unshare(libc::CLONE_FILES) == 0
+                || libc::syscall(
+                    libc::SYS_close_range,
+                    u32::MAX,
+                    u32::MAX,
+                    libc::CLOSE_RANGE_UNSHARE,
+                ) == 0;
+            if !is_private || !(0..).zip(streams).all(set) {
                 return Err(last_error());
             }
             // Where a sandbox refuses this call, `execve` closes them a little later.

@@ -115,6 +115,7 @@ pub(crate) enum Stage {
     /// The step of [`NewContainer::mounts`] with this index.
     Mount(usize),
     Filter,
+    Descriptors,
     Directory,
     Program,
 }
@@ -157,7 +158,7 @@ pub(crate) fn spawn(plan: &Plan<'_>) -> Result<Spawned, (Stage, io::Error)> {
         listener = Some(install(&plan.filter).map_err(|error| (Stage::Filter, error))?);
         // SAFETY: this is the helper, which next executes the program or ends.
         unsafe {
-            copies.keep_only(streams).map_err(|error| (Stage::Process, error))?;
+            copies.keep_only(streams).map_err(|error| (Stage::Descriptors, error))?;
             reset_signals();
         }
         // SAFETY: the arrays end with a null pointer, and `plan` has their strings.
