@@ -3,12 +3,14 @@
 //! The current thread runs until a call parks it. The next one is then chosen from a queue, and only after every
 //! other thread is known to wait (`census`). No other thread runs its own code meanwhile: a read or a write that would
 //! block parks its thread (`transfers`), a thread that does block in the kernel stops when it wakes (`followed`), and so
-//! does a new one (`life`). A thread that polls lets time pass after a count (`spins`, `loops`).
+//! does a new one (`life`). A thread that polls lets time pass after a count (`spins`, `loops`), and a busy thread
+//! cannot starve the others (`fairness`).
 
 mod census;
 mod dates;
 mod descriptors;
 mod dispatch;
+mod fairness;
 mod files;
 mod followed;
 mod futex;
@@ -50,6 +52,7 @@ use crate::process::Process;
 use crate::sockets::Member;
 use crate::vdso::{self, Patch};
 pub(crate) use dates::Dates;
+use fairness::Fairness;
 pub(crate) use journal::{Journal, VARIABLE as JOURNAL_VARIABLE};
 pub use owners::Groups;
 use points::Preemption;
@@ -109,6 +112,7 @@ pub(crate) struct Scheduler {
     /// The thread that got the last reply.
     current: i32,
     turns: u64,
+    fairness: Fairness,
     /// Whether the first process has made its first call, at which we begin to trace it.
     is_traced: bool,
     /// The end of the first process, and the fault for which we have killed it.
@@ -163,6 +167,7 @@ impl Scheduler {
             threads: Vec::new(),
             current: pid,
             turns: 0,
+            fairness: Fairness::default(),
             clock_number: 1,
             ticks: 0,
             cycles: 0,
@@ -203,6 +208,7 @@ impl Scheduler {
         }
         if before != clock {
             (self.clock_number, self.ticks) = (self.clock_number + 1, 0);
+            self.fairness = Fairness::default();
         }
         if let Some(member) = &self.member {
             member.pump();
@@ -271,7 +277,9 @@ impl Scheduler {
             let is_calling =
                 |it: &Thread| matches!(it.state, State::Calling(_) | State::Entering(_));
             if let Some(index) = self.threads.iter().position(is_calling) {
-                self.dispatch(index)?;
+                if self.admit_call(index) {
+                    self.dispatch(index)?;
+                }
             } else if let Some(signal) = self.signals.pop_front() {
                 let _ = pidfd_send_signal(&self.root, signal);
                 self.note_signal();
@@ -279,13 +287,17 @@ impl Scheduler {
                 continue;
             } else if let Some((index, cause)) = self.choose() {
                 self.end_wait(index, cause)?;
-            } else if !(self.member.as_ref().is_some_and(Member::pump)
-                || self.fill_devices()
-                || self.expire_blocked_call())
-            {
+            } else if !self.deliver_pending() {
                 return Ok(());
             }
         }
+    }
+
+    /// Delivers socket data, random bytes or a socket timeout. Returns whether that can have woken a thread.
+    fn deliver_pending(&mut self) -> bool {
+        self.member.as_ref().is_some_and(Member::pump)
+            || self.fill_devices()
+            || self.expire_blocked_call()
     }
 
     /// Waits for the first call of the program, and tries on it all that needs a permission.

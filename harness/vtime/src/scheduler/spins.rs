@@ -57,6 +57,11 @@ impl Strain {
         self.writes > WRITES_MAX
     }
 
+    /// Returns whether the thread's last forced sleep ends at `end`.
+    pub fn sleeps_until(&self, end: Duration) -> bool {
+        self.sleeps > 0 && self.until == end + LATENESS
+    }
+
     fn renew(&mut self, now: Duration) {
         if now > self.until {
             *self = Strain { until: now, ..Strain::default() };

@@ -101,8 +101,10 @@ impl Parked {
 pub(super) enum Wait {
     /// The wait is over.
     Over(Reply),
-    /// The wait is over when no other thread can run.
+    /// The wait is over when no other thread can run, or at the end of a [quantum](super::fairness).
     Yield(Reply),
+    /// The thread yields, or sleeps until the deadline, before this call executes.
+    Preempted(Notification),
     /// A thread that polls lets time pass. Its call ends in this way, also after a signal.
     Pause(Reply),
     /// A sleep that a signal ends writes the time that is left to this address. One until a given time has none.
@@ -200,7 +202,9 @@ impl Thread {
     /// Changes the state without a reply.
     pub fn interrupt(&mut self, state: State) {
         (self.is_signalled, self.slice) = (false, None);
-        if let State::Parked(parked) = std::mem::replace(&mut self.state, state) {
+        if let State::Parked(parked) = std::mem::replace(&mut self.state, state)
+            && !matches!(parked.wait, Wait::Preempted(_))
+        {
             self.withdrawn = parked.call.map(|call| (call, parked.deadline));
         }
     }

@@ -50,43 +50,46 @@ impl Scheduler {
     }
 
     /// Returns the thread that runs next.
-    pub(super) fn choose(&self) -> Option<(usize, Cause)> {
-        let first = |cause: &dyn Fn(usize, &Parked) -> Option<Cause>| {
-            let ready = self.parked().filter_map(|(index, parked)| {
-                cause(index, parked).map(|cause| (parked.turn, index, cause))
-            });
-            ready
-                .min_by_key(|(turn, ..)| self.place_in_queue(*turn))
-                .map(|(_, index, cause)| (index, cause))
-        };
+    pub(super) fn choose(&mut self) -> Option<(usize, Cause)> {
         // Any thread that goes on could take a signal that the kernel has meant for another.
-        let signalled = first(&|index, parked| match &parked.wait {
+        let signalled = self.first_in_queue(|index, parked| match &parked.wait {
             _ if !self.threads[index].is_signalled => None,
             Wait::Over(_) => Some(Cause::Ready),
             // Descriptors that are ready come before a signal.
             Wait::Descriptors(_) if self.ready_descriptors().contains(&index) => Some(Cause::Ready),
             _ => self.signal_cause(index, parked),
         });
-        let woken = || {
-            first(&|_, parked| match parked.wait {
-                Wait::Over(_) => Some(Cause::Ready),
-                Wait::Disk(ref synced) => synced.get().map(|_| Cause::Ready),
-                _ => None,
+        signalled
+            .or_else(|| self.take_overdue())
+            .or_else(|| self.first_in_queue(|_, parked| woken(parked)))
+            .or_else(|| {
+                let ready = self.ready_descriptors();
+                self.first_in_queue(|index, parked| self.outside_cause(index, parked, &ready))
             })
-        };
-        let outside = || {
-            let ready = self.ready_descriptors();
-            first(&|index, parked| {
-                let is_due = parked.deadline.is_some_and(|it| it <= self.clock.elapsed);
-                let ready = ready.contains(&index).then_some(Cause::Ready);
-                ready
-                    .or_else(|| self.signal_cause(index, parked))
-                    .or(is_due.then_some(Cause::Timeout))
-            })
-        };
-        let yielded =
-            || first(&|_, parked| matches!(parked.wait, Wait::Yield(_)).then_some(Cause::Ready));
-        signalled.or_else(woken).or_else(outside).or_else(yielded)
+            .or_else(|| self.first_in_queue(|_, parked| yielded(parked)))
+    }
+
+    /// Returns why a parked thread is runnable, if it is. `ready` lists the threads with a ready descriptor.
+    pub(super) fn cause(&self, index: usize, parked: &Parked, ready: &[usize]) -> Option<Cause> {
+        woken(parked).or_else(|| self.outside_cause(index, parked, ready)).or(yielded(parked))
+    }
+
+    fn outside_cause(&self, index: usize, parked: &Parked, ready: &[usize]) -> Option<Cause> {
+        let is_due = parked.deadline.is_some_and(|it| it <= self.clock.elapsed);
+        let ready = ready.contains(&index).then_some(Cause::Ready);
+        ready.or_else(|| self.signal_cause(index, parked)).or(is_due.then_some(Cause::Timeout))
+    }
+
+    fn first_in_queue(
+        &self,
+        cause: impl Fn(usize, &Parked) -> Option<Cause>,
+    ) -> Option<(usize, Cause)> {
+        let ready = self.parked().filter_map(|(index, parked)| {
+            cause(index, parked).map(|cause| (parked.turn, index, cause))
+        });
+        ready
+            .min_by_key(|(turn, ..)| self.place_in_queue(*turn))
+            .map(|(_, index, cause)| (index, cause))
     }
 
     fn place_in_queue(&self, turn: u64) -> u64 {
@@ -98,10 +101,14 @@ impl Scheduler {
 
     /// Ends the wait of a parked thread.
     pub(super) fn end_wait(&mut self, index: usize, cause: Cause) -> Result<(), Error> {
-        let Some(&Parked { call, deadline, .. }) = self.threads[index].parked() else {
+        let Some(&Parked { call, deadline, ref wait, .. }) = self.threads[index].parked() else {
             return Ok(());
         };
         let Some(call) = call else {
+            if let Wait::Preempted(call) = *wait {
+                self.begin_call(index, call);
+                return Ok(());
+            }
             self.current = self.threads[index].task.tid;
             self.resume(index, 0);
             return Ok(());
@@ -111,6 +118,7 @@ impl Scheduler {
         let left = deadline.map(|deadline| deadline.saturating_sub(self.clock.elapsed));
         let reply = match (wait, cause) {
             (Wait::Over(reply) | Wait::Yield(reply) | Wait::Pause(reply), _) => Ok(reply),
+            (Wait::Preempted(_), _) => return self.dispatch(index),
             (_, Cause::Ignored) => {
                 self.threads[index].withdrawn = Some((call, deadline));
                 Err(RESTART_WITHOUT_HANDLER)
@@ -172,4 +180,17 @@ impl Scheduler {
             _ => ordinary,
         }
     }
+}
+
+fn woken(parked: &Parked) -> Option<Cause> {
+    match &parked.wait {
+        Wait::Over(_) => Some(Cause::Ready),
+        Wait::Disk(synced) => synced.get().map(|_| Cause::Ready),
+        _ => None,
+    }
+}
+
+fn yielded(parked: &Parked) -> Option<Cause> {
+    let has_yielded = matches!(parked.wait, Wait::Yield(_) | Wait::Preempted(_));
+    (has_yielded && parked.deadline.is_none()).then_some(Cause::Ready)
 }
