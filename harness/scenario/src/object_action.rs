@@ -6,6 +6,7 @@ use serde_json::Value;
 use crate::action_kind::ActionKind as Kind;
 use crate::lists::shorten;
 use crate::notation::{Parts, text};
+use crate::placeholder;
 
 /// The objects that a sentence names before it counts the others.
 const NAMED_MAX: usize = 3;
@@ -87,6 +88,7 @@ impl ObjectAction {
         let mut changes = Vec::new();
         for (_, document) in manifest::documents(patch).unwrap_or_default() {
             match &document {
+                Value::Array(all) if all.is_empty() => changes.push("change nothing".to_owned()),
                 Value::Array(all) => changes.extend(all.iter().map(describe_operation)),
                 Value::Object(_) => describe_fields("", &document, &mut changes),
                 _ => {}
@@ -97,6 +99,22 @@ impl ObjectAction {
             true => self.describe(),
             false => format!("{} to {}", selection.describe(), changes.join(" and ")),
         }
+    }
+
+    /// Whether a key or value of the parsed manifest or patch contains `word`. Values count because a JSON patch
+    /// path or a `$(…)` expression can name a field.
+    #[doc(hidden)]
+    pub fn may_write(&self, word: &str) -> bool {
+        // An expression need not be valid YAML.
+        let mut words = |it: &str| Ok(it.replace(|c: char| !c.is_alphanumeric() && c != '-', "_"));
+        let parsed = match self {
+            Self::Apply(text) => manifest::documents(text),
+            Self::Patch(_, text) => manifest::documents(text).or_else(|_| {
+                manifest::documents(&placeholder::fill(text, &mut words).unwrap_or_default())
+            }),
+            Self::Delete(_) | Self::Withdraw(_) => return false,
+        };
+        parsed.into_iter().flatten().any(|(_, document)| document.to_string().contains(word))
     }
 
     pub(super) fn parts(&self) -> Parts {
@@ -172,9 +190,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn patch_may_write_what_it_names_outside_comments() {
+        for (patch, expected) in [
+            ("spec: {paused: true}", true),
+            (r#"{"spec": {"p\u0061used": true}}"#, true),
+            ("[{op: add, path: /spec/paused, value: true}]", true),
+            ("spec: $(it.on ? {'paused': true} : {})", true),
+            ("spec: {replicas: 1} # paused", false),
+            ("spec: {replicas: $(it.on ? [1][0] : 2)} # paused", false),
+        ] {
+            let selection = Selection { object: "x/y".into(), namespace: None, selector: None };
+            let action = ObjectAction::Patch(selection, patch.to_owned());
+            assert_eq!(action.may_write("paused"), expected, "{patch}");
+        }
+    }
+
+    #[test]
     fn patch_is_described_by_the_fields_that_it_changes() {
         for (patch, expected) in [
             ("spec: {selector: {app: b}}", "set spec.selector.app = b"),
+            ("[] # later", "change nothing"),
             ("metadata: {labels: {a: null}}", "remove metadata.labels.a"),
             ("containers: [{name: a, image: b}]", "set containers[a].image = b"),
             ("[{op: replace, path: /ports/0/port, value: 9}]", "set ports.0.port = 9"),

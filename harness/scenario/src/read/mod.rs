@@ -8,6 +8,7 @@
 mod action;
 mod acts;
 mod arguments;
+mod cel_comments;
 mod client;
 mod commands;
 mod constraint;

@@ -102,6 +102,10 @@ impl Attachments {
                     *text = self.fill(text, parameters, &mut used);
                 }
             }
+            for text in [&mut step.when, &mut step.until, &mut step.for_each].into_iter().flatten()
+            {
+                *text.get_mut() = super::cel_comments::strip(text.get_ref());
+            }
         }
         written.file_warnings = std::mem::take(&mut self.warnings);
         self.levels.retain(|name, _| used.contains(name));

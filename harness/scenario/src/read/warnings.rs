@@ -173,10 +173,9 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
 
 /// Whether a service can have one of these probes, and its program answers it. The kernel answers one by TCP.
 fn has_probe(scenario: &Scenario, service: &str, probes: &[&str]) -> bool {
-    let is_added = scenario.steps().any(|step| {
-        matches!(step.action, Action::Object(_))
-            && step.action.to_table().to_string().contains("Probe")
-    });
+    let is_added = scenario
+        .steps()
+        .any(|step| matches!(step.action, Action::Object(ref it) if it.may_write("Probe")));
     let is_answered = |probe: &serde_json::Value| probe.is_object() && probe["tcpSocket"].is_null();
     let container = scenario.manifests.container(service);
     is_added || container.is_none_or(|it| probes.iter().any(|name| is_answered(&it[name])))

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::{Env, Task};
+use harness_scenario::describe_duration;
 use harness_scenario::manifests::server_containers;
 use harness_scenario::outcome::event_kind::{NODE_ADDED, NODE_RECREATED};
 use harness_scenario::platform::Nodes;
-use harness_scenario::{Action, ObjectAction, Scenario, describe_duration};
 use harness_sim::World;
 use mini_apiserver::common::controller::pod_status;
 use mini_apiserver::current::autoscaler;
@@ -45,28 +45,14 @@ pub(crate) fn start(world: World, topology: &Topology, workers: &Arc<Workers>, n
     });
 }
 
-/// Starts the horizontal pod autoscaler, if a manifest of the scenario needs it.
-pub(crate) fn start_pod_autoscaler(
-    world: World,
-    topology: &Topology,
-    workers: &Arc<Workers>,
-    scenario: &Scenario,
-) {
-    const KIND: &str = "HorizontalPodAutoscaler";
-    let mut actions = scenario.steps().map(|step| &step.action);
-    if scenario.manifests.objects.iter().any(|object| object["kind"] == KIND)
-        || actions.any(
-            |it| matches!(it, Action::Object(ObjectAction::Apply(text)) if text.contains(KIND)),
-        )
-    {
-        let (server, workers) = (topology.api(), workers.clone());
-        world.start(&topology.office.name, "autoscaler", move |env| async move {
-            let user = Identity::User("system:kube-controller-manager".to_owned());
-            let api =
-                Client::new(&env, "horizontal-pod-autoscaler", server, user).with_timeout(SCAN);
-            match autoscaler::run(env, api, |pod| workers.usage(pod)).await {}
-        });
-    }
+/// Starts the horizontal pod autoscaler.
+pub(crate) fn start_pod_autoscaler(world: World, topology: &Topology, workers: &Arc<Workers>) {
+    let (server, workers) = (topology.api(), workers.clone());
+    world.start(&topology.office.name, "autoscaler", move |env| async move {
+        let user = Identity::User("system:kube-controller-manager".to_owned());
+        let api = Client::new(&env, "horizontal-pod-autoscaler", server, user).with_timeout(SCAN);
+        match autoscaler::run(env, api, |pod| workers.usage(pod)).await {}
+    });
 }
 
 /// Returns the time of a node's last report, if it is ready.

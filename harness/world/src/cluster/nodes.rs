@@ -89,8 +89,6 @@ impl Workers {
             versions: Vec::new(),
             joined: Lock::default(),
         };
-        // A scenario that never mentions it has the same runs as before workers had any.
-        let has_storage = images.scenario.source.contains("ephemeral-storage");
         for worker in &topology.workers {
             let installed = Arc::new(Lock::new(version));
             workers.versions.push(installed.clone());
@@ -121,7 +119,7 @@ impl Workers {
                 status: topology
                     .nodes
                     .as_ref()
-                    .map(|it| capacity(it, has_storage))
+                    .map(|it| capacity(it, images.mechanisms.ephemeral_storage))
                     .or(has_real_scheduler.then(ample_capacity))
                     .unwrap_or_default(),
                 has_token_secrets: version < Version::V1_35,

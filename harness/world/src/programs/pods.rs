@@ -66,7 +66,7 @@ pub fn unused_images(scenario: &Scenario) -> Vec<&str> {
                 Action::Object(ObjectAction::Apply(text)) => {
                     mentions(&manifests.objects_of(text).into(), &image)
                 }
-                Action::Object(ObjectAction::Patch(_, patch)) => patch.contains("image"),
+                Action::Object(patch) => patch.may_write("image"),
                 _ => false,
             })
     };

@@ -176,7 +176,9 @@ async fn run_cluster(
         let why = format!("no container of the cluster has the image `{name}`");
         return Err(RunError::CannotRun(why));
     }
-    cloud::start_pod_autoscaler(world, &topology, &context.workers, scenario);
+    if context.images.mechanisms.pod_autoscaler {
+        cloud::start_pod_autoscaler(world, &topology, &context.workers);
+    }
     external.start(world, &topology, &applications);
     if let Some(nodes) = &topology.nodes {
         cloud::start(world, &topology, &context.workers, nodes);

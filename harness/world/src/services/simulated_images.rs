@@ -12,6 +12,7 @@ use mini_apiserver::kubelet::Sandbox;
 use super::generated_objects::{Application, BANK, MESH};
 use super::pods::api_use::Api;
 use super::pods::container::{self, Container, Spec};
+use super::pods::mechanisms::Mechanisms;
 use super::pods::memory::NodeMemory;
 use super::pods::modelled::Sidecars;
 use super::pods::registry::Registry;
@@ -51,6 +52,7 @@ pub struct Images {
     applications: Arc<Vec<Application>>,
     pub(crate) workload: Arc<Workload>,
     pub(crate) scenario: Scenario,
+    pub(crate) mechanisms: Mechanisms,
     pub(crate) registry: Registry,
     pub(crate) webhooks: Option<Webhooks>,
     /// What the workers know, if the cluster has no mesh.
@@ -67,7 +69,9 @@ impl Images {
         applications: &Arc<Vec<Application>>,
     ) -> Self {
         let dns = scenario.platform.with_role(Role::Dns).next().map(str::to_owned);
-        let directory = (!scenario.has_mesh()).then(|| Directory::of(scenario, topology));
+        let mechanisms = Mechanisms::of(scenario);
+        let directory =
+            (!scenario.has_mesh()).then(|| Directory::of(scenario, topology, mechanisms));
         let spec = |worker: &Worker| {
             let memory = NodeMemory::new(topology.nodes.as_ref().map(|nodes| nodes.memory));
             (
@@ -85,6 +89,7 @@ impl Images {
             webhooks: Webhooks::of(scenario),
             specs: topology.workers.iter().map(spec).collect(),
             directory,
+            mechanisms,
             scenario: scenario.clone(),
             registry: Registry::default(),
             apiserver: topology.api(),

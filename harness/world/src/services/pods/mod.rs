@@ -7,11 +7,13 @@
 //! * `model`, `modelled`, `registry`: the containers of manifests, and their images
 //! * `routes`, `network_policy`: kube-proxy and the network plugin, in a cluster without a mesh
 //! * `real_pods`, `occupants`, `real_call`, `name_query`: calls and look-ups at pods with real programs
+//! * `mechanisms`: which optional cluster mechanisms a scenario needs
 //! * `template`: how the keys reach a pod
 
 pub mod api_use;
 pub mod container;
 pub mod dns;
+pub mod mechanisms;
 pub mod memory;
 pub mod model;
 pub mod modelled;

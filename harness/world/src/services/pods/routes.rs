@@ -19,6 +19,7 @@ use mini_apiserver::rest_client::{Client as ApiClient, Identity};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use super::mechanisms::Mechanisms;
 use super::network_policy::{self, End};
 use super::occupants::{Occupant, Occupants, RealPod};
 use super::real_call::RealCall;
@@ -39,9 +40,9 @@ const POLL: Duration = Duration::from_secs(1);
 /// How long the load balancer needs to see that a node has no local pod: two checks, five seconds apart.
 const LOCAL_GRACE: Duration = Duration::from_secs(10);
 const SERVICES: &str = "/api/v1/services";
-/// What the network plugin reads.
-const OF_POLICIES: [&str; 3] =
-    ["/apis/networking.k8s.io/v1/networkpolicies", "/api/v1/pods", "/api/v1/namespaces"];
+const POLICIES: &str = "/apis/networking.k8s.io/v1/networkpolicies";
+const PODS: &str = "/api/v1/pods";
+const NAMESPACES: &str = "/api/v1/namespaces";
 
 /// The ports on which a pod listens; none for any.
 pub type Ports = Option<BTreeSet<u64>>;
@@ -67,29 +68,24 @@ pub struct Directory {
     ports: Lock<BTreeMap<(IpAddr, String), Ports>>,
     nodes: Vec<IpAddr>,
     api: SocketAddr,
-    /// The lists that each worker follows besides Endpoints. A scenario pays only for what it mentions.
-    lists: Vec<&'static str>,
+    mechanisms: Mechanisms,
 }
 
 impl Directory {
-    pub fn of(scenario: &Scenario, topology: &Topology) -> Arc<Self> {
+    pub fn of(scenario: &Scenario, topology: &Topology, mechanisms: Mechanisms) -> Arc<Self> {
         let entry = |(name, port): (&String, u16)| {
             let own = || format!("{}/{name}", scenario.cluster.namespace);
             let route = scenario.manifests.workload(name).and_then(|it| it.route.clone());
             (name.clone(), (route.unwrap_or_else(own), port))
         };
         let names = scenario.services.iter().map(|service| &service.name);
-        let mentions = |word| scenario.source.contains(word);
-        let lists = OF_POLICIES.into_iter().filter(|_| mentions("NetworkPolicy"));
         let (real, nodes) =
             (RealPods::of(scenario), Vec::from_iter(topology.workers.iter().map(|it| it.host.ip)));
-        let has_services =
-            mentions("TrafficPolicy") && mentions("Local") || !real.called.is_empty();
         Arc::new(Directory {
             real,
             occupants: Occupants::new(nodes.clone()),
             has_programs: !scenario.manifests.images.is_empty(),
-            lists: lists.chain(has_services.then_some(SERVICES)).collect(),
+            mechanisms,
             services: names.zip(port::HOST_NETWORK..).map(entry).collect(),
             nodes,
             api: topology.api(),
@@ -104,7 +100,7 @@ pub struct Routes {
     directory: Arc<Directory>,
     /// The endpoints, with the boot of the machine in which they were read.
     table: Arc<Lock<Option<(u64, Store)>>>,
-    /// The objects of [`Directory::lists`].
+    /// The other watched collections, by API path.
     others: Arc<Lock<BTreeMap<&'static str, Store>>>,
     /// When the worker last had a pod of each service that users call.
     last_local: Arc<Lock<BTreeMap<String, Instant>>>,
@@ -294,7 +290,8 @@ impl Routes {
 
     fn is_allowed(&self, from: IpAddr, to: IpAddr, ports: &[Value]) -> bool {
         let others = self.others.lock();
-        let [Some(policies), Some(pods), Some(namespaces)] = OF_POLICIES.map(|it| others.get(it))
+        let [Some(policies), Some(pods), Some(namespaces)] =
+            [POLICIES, PODS, NAMESPACES].map(|it| others.get(it))
         else {
             return true;
         };
@@ -344,17 +341,32 @@ impl Routes {
             (ApiClient::new(&env, KUBE_PROXY, self.directory.api, user), env.tasks());
         let endpoints = Informer::start_lean(&env, &tasks, &client, "/api/v1/endpoints");
         endpoints.synced().await;
-        let others = Vec::from_iter(
-            self.directory
-                .lists
-                .iter()
-                .map(|path| (*path, Informer::start(&env, &tasks, &client, path))),
-        );
-        for (path, informer) in &others {
-            informer.synced().await;
-            self.others.lock().insert(path, informer.store.clone());
+        let watch = |path: &'static str| {
+            let (informer, others) =
+                (Informer::start_lean(&env, &tasks, &client, path), &self.others);
+            async move {
+                informer.synced().await;
+                others.lock().insert(path, informer.store.clone());
+                informer
+            }
+        };
+        let publish = || *self.table.lock() = Some((boot, endpoints.store.clone()));
+        if self.directory.mechanisms.services {
+            watch(SERVICES).await;
         }
-        *self.table.lock() = Some((boot, endpoints.store.clone()));
+        if self.directory.mechanisms.network_policies {
+            let policies = watch(POLICIES).await;
+            // Watching every pod from every worker is expensive, so that waits for the first policy.
+            if policies.store.all().is_empty() {
+                publish();
+                let (sender, mut changes) = tokio::sync::watch::channel(());
+                policies.subscribe(move |_| sender.send_replace(()));
+                let _ = changes.changed().await;
+            }
+            watch(NAMESPACES).await;
+            watch(PODS).await;
+        }
+        publish();
         std::future::pending().await
     }
 
@@ -373,7 +385,7 @@ impl Routes {
         let tasks = env.tasks();
         for (service, port) in entries {
             let (listener, requests) = (listen(&env, port).await?, env.tasks());
-            if self.directory.lists.contains(&SERVICES) {
+            if self.directory.mechanisms.services {
                 tasks.spawn(self.clone().watch_local(service.clone()));
             }
             let own = workload.journeys.iter().filter(|it| it.path.first() == Some(&service));
