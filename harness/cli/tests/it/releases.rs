@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::program::anatomy;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
-const RELEASES: [&str; 4] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815"];
+const RELEASES: [&str; 5] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591"];
 
 /// Returns the scenarios of all releases, without their ending.
 fn scenarios() -> impl Iterator<Item = String> {
@@ -41,7 +41,7 @@ fn assert_contains(new: &Value, old: &Value, path: &str) {
 
 #[test]
 fn outcomes_of_earlier_releases_open_whole() {
-    assert_eq!(scenarios().count(), 10);
+    assert_eq!(scenarios().count(), 14);
     for file in scenarios().map(|name| name + ".json") {
         let text = read(&file);
         let outcome = Outcome::from_json(&text).expect(&file);
@@ -68,6 +68,32 @@ fn scenario_files_of_earlier_releases_have_the_same_result() {
             outcome.steps.iter().map(|step| (step.action.clone(), step.taken)).collect()
         };
         assert_eq!((new.severity, steps(&new)), (old.severity, steps(&old)), "{name}");
+    }
+}
+
+/// External checkers read these files, so the keys and their values have to stay.
+#[test]
+fn exported_history_has_the_operations_of_earlier_releases() {
+    if !super::real_programs::can_run() {
+        return;
+    }
+    let folder = super::small::Folder::new("old-history");
+    for release in &RELEASES[4..] {
+        let file = folder.path(&format!("{release}.json"));
+        let output =
+            anatomy(&["run", &format!("{FOLDER}/{release}/machines.toml"), "--history", &file]);
+        assert!(output.status.success(), "{output:?}");
+        let texts = [
+            std::fs::read_to_string(file).expect("a history"),
+            read(&format!("{release}/history.json")),
+        ];
+        let [new, old] = texts.map(|text| {
+            let mut operations: Vec<Value> = serde_json::from_str(&text).expect("a list");
+            // Like digests, exact times can differ between builds.
+            operations.iter_mut().for_each(|it| assert!(it["time"].take().is_u64(), "{text}"));
+            Value::from(operations)
+        });
+        assert_contains(&new, &old, release);
     }
 }
 

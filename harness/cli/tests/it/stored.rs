@@ -21,7 +21,7 @@ use harness_report::incident_report::analysis_files::{Analyses, AnalysisDirs};
 use harness_report::incident_report::{read_maps, read_sealing};
 use harness_scenario::{Outcome, Scenario};
 
-const RELEASES: [&str; 4] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815"];
+const RELEASES: [&str; 5] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591"];
 
 fn stored(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(path)

@@ -18,7 +18,13 @@ cp -r "$here/tiny.toml" "$stored"/{anatomy.toml,image.toml,*.yaml} "$releases"/*
 cp "$root/harness/scenario/builtin/policies/zone-loss-9.toml" "$stored/policies.toml"
 
 for name in bank etcd shop machines; do anatomy run $name.toml --quiet --json "$releases/$name.json" || [ $? = 1 ]; done
-cp "state/$(jq -r .digest "$releases/etcd.json").trail" "$releases/../traces"
+anatomy run machines.toml --quiet --history "$releases/history.json"
+trace=$(jq -r .digest "$releases/etcd.json").trail
+if git -C "$releases/../traces" ls-files --error-unmatch "$trace" &>/dev/null; then
+  echo "write.sh: an earlier release has the trace $trace; give etcd.toml another seed" >&2
+  exit 1
+fi
+cp "state/$trace" "$releases/../traces"
 
 anatomy explain tiny.toml --sealed=4 --cache explained
 anatomy cutsets tiny.toml --confirm-seeds 2 --cache results
