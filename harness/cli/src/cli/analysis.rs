@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::args::AnalysisArgs;
 use super::engine::Engine;
 use super::error::CliError;
-use super::{output, request};
+use super::{output, release_hint, request};
 use harness_explore::formats;
 use harness_explore::runs::{
     Extent, Focus, ProgressReporter, RunCache, RunQuery, RunStats, RunSummary, Runs,
@@ -194,6 +194,7 @@ impl ProgressReporter for Bar {
         if let Some(bar) = &state.bar {
             bar.inc(1);
             bar.set_message(text.clone());
+            release_hint::print_if_due(bar, seconds);
         }
         if seconds - state.last_line > LINE_INTERVAL && !std::io::stderr().is_terminal() {
             output::print_message(&format!("{text}\n"));

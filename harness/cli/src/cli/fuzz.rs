@@ -71,7 +71,7 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
             None => fuzz_seed(&plan, seed, &open),
         },
         |searched| {
-            bar.inc(1);
+            output::advance(&bar);
             match searched {
                 Ok(search) => searches.push(search),
                 Err(why) => failed = failed.take().or(Some(why)),

@@ -30,6 +30,7 @@ mod programs;
 mod recorded_run;
 #[cfg(test)]
 mod reference;
+mod release_hint;
 mod replay;
 mod report;
 mod request;

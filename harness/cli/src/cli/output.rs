@@ -47,6 +47,12 @@ pub fn bar(len: usize, message: &str) -> ProgressBar {
     bar
 }
 
+/// Counts a finished step of a [`bar`].
+pub fn advance(bar: &ProgressBar) {
+    bar.inc(1);
+    super::release_hint::print_if_due(bar, bar.elapsed().as_secs_f64());
+}
+
 /// Describes a bar after each `interval`, until it has ended.
 #[expect(clippy::disallowed_methods, reason = "progress does not influence a run")]
 fn follow(

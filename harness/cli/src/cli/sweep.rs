@@ -48,7 +48,7 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         (seed, &cells[n], execute(&Request { seed, ..cells[n].request.clone() }))
     };
     harness_env::run_parallel(args.workers.jobs(), runs, work, |(seed, cell, result)| {
-        bar.inc(1);
+        output::advance(&bar);
         match result {
             Ok(outcome) => {
                 let line = SweepLine::of_run(&scenario, cell.key.clone(), &outcome);

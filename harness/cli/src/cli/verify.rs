@@ -81,7 +81,7 @@ pub(super) fn compare(
         .collect();
     let mut outcomes: BTreeMap<(u64, ProcessKind), Result<Outcome, String>> = BTreeMap::new();
     harness_env::run_parallel(jobs, items, work, |(seed, process, result)| {
-        bar.inc(1);
+        output::advance(&bar);
         outcomes.insert((seed, process), result);
     });
     bar.finish_and_clear();

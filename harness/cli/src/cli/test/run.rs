@@ -23,7 +23,7 @@ use super::worker::{self, Question};
 use crate::cli::analysis::Clock;
 use crate::cli::error::CliError;
 use crate::cli::value_parsers::Shard;
-use crate::cli::{output, request};
+use crate::cli::{output, release_hint, request};
 
 const CONFIG: &str = "anatomy.toml";
 const WORKER_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -257,6 +257,7 @@ impl Search<'_> {
             }
             announced = found;
             let seconds = clock.seconds();
+            release_hint::print_if_due(&bar, seconds);
             if seconds < next_line {
                 return;
             }

@@ -38,7 +38,7 @@ pub fn verify(args: &VerifyArgs, program: &str, spawn: &Execute<'_>) -> Result<u
         (side, spawn(&Request { seed, ..[&model, &real][side].clone() }))
     };
     harness_env::run_parallel(args.workers.jobs(), runs, run, |(side, result)| {
-        bar.inc(1);
+        output::advance(&bar);
         match result {
             Ok(outcome) => outcomes[side].push(outcome),
             Err(error) => errors.push(error),

@@ -60,7 +60,7 @@ pub fn verify(
     let mut held: BTreeMap<Law, usize> = BTreeMap::new();
     let mut broken: BTreeMap<Law, BTreeMap<u64, Broken>> = BTreeMap::new();
     let add = |(number, result): (u64, Result<BTreeSet<Law>, Broken>)| {
-        bar.inc(1);
+        output::advance(&bar);
         match result {
             Ok(laws) => laws.into_iter().for_each(|law| *held.entry(law).or_default() += 1),
             Err(found) => {
