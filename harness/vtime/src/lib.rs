@@ -13,6 +13,7 @@
 //! use harness_vtime::{Clock, Event, Launch};
 //!
 //! # fn main() -> Result<(), harness_vtime::Error> {
+//! # if !test_support::is_available("process tracing", &harness_vtime::probe()) { return Ok(()); }
 //! let isolation = harness_vtime::probe()?;
 //! let mut child = Launch::new(["sh", "-c", "sleep 3600; date -u +%R"], &isolation)?.spawn()?;
 //! let at = |elapsed| Clock { elapsed, wall: elapsed };

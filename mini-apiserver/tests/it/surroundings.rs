@@ -117,8 +117,8 @@ fn kubeconfig_keeps_its_path_unless_another_user_owns_that_file() {
     }
 
     fs::write(&usual, "foreign").expect("room");
-    if std::os::unix::fs::chown(&usual, Some(65_533), None).is_err() {
-        // Only root can give a file away.
+    let chown = std::os::unix::fs::chown(&usual, Some(65_533), None);
+    if !test_support::is_available("root to change a file's owner", &chown) {
         return;
     }
     let mut run = Run::start(&dir, "", &flags);

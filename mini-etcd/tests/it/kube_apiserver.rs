@@ -95,7 +95,7 @@ const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 #[tokio::test]
 async fn stock_kube_apiserver_works_with_a_member_and_survives_its_restart() {
     let program = std::env::var("ANATOMY_KUBE_APISERVER").unwrap_or("kube-apiserver".into());
-    if !test_support::requires(&program) {
+    if ![program.as_str(), "openssl", "curl"].into_iter().all(test_support::requires) {
         return;
     }
     let dir = Dir::new("kube-apiserver");

@@ -88,7 +88,8 @@ impl Server {
     /// Sends SIGTERM. Returns whether the process ended successfully.
     pub async fn terminate(&mut self) -> bool {
         let id = self.child.id().expect("it runs").to_string();
-        Command::new("kill").args(["-TERM", &id]).status().await.unwrap();
+        // Minimal images have `kill` only as a shell builtin.
+        Command::new("sh").args(["-c", "kill -TERM $0", &id]).status().await.unwrap();
         let ended = tokio::time::timeout(Duration::from_secs(30), self.child.wait()).await;
         ended.expect("it ends").unwrap().success()
     }

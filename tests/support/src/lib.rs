@@ -2,6 +2,7 @@
 
 pub mod manual;
 
+use std::fmt::Display;
 use std::io::Write;
 
 /// Whether a program is on the `PATH`, or at the path that it names. If not, see [`is_met`].
@@ -13,6 +14,15 @@ pub fn requires(program: &str) -> bool {
         false => std::env::split_paths(&path).any(|folder| folder.join(program).is_file()),
     };
     is_met(is_installed, program)
+}
+
+/// Whether the probe for a requirement has succeeded. If not, see [`is_met`]; the message includes the error.
+#[must_use]
+pub fn is_available<T>(requirement: &str, probe: &Result<T, impl Display>) -> bool {
+    match probe {
+        Ok(_) => true,
+        Err(error) => is_met(false, &format!("{requirement}: {error}")),
+    }
 }
 
 /// Returns `is_met`. If that is false, prints that the calling test is skipped.

@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
+use crate::real_programs::can_run_python;
 use crate::small::{Folder, SMALL, parse};
 use crate::test_command::shell;
 
@@ -29,6 +30,9 @@ fn write_that_fails_leaves_the_old_file() {
             let kept = std::fs::read_to_string(folder.path("old.json")).expect("a file");
             assert_eq!(kept, "old\n", "{link} {command}");
         }
+    }
+    if !can_run_python() {
+        return;
     }
     let test = "anatomy test --apply manifests/wish-1.yaml --apply manifests/wish-2.yaml --timeout 1m \
                 --accept --replay 'kill@PATCH configmaps/default/child' -- python3 -B python/steps_merged.py --faulty";

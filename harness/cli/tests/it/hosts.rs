@@ -1,5 +1,6 @@
 //! A real program behaves alike as a machine, as a pod of a scenario, as a pod of a test, and as the command of a test.
 
+use crate::real_programs::can_run_python;
 use crate::shop::{MANIFEST, Shop};
 use crate::test_command::shell;
 
@@ -37,11 +38,7 @@ file = [{ path = "program" }]
 
 #[test]
 fn each_host_gives_a_program_the_same_output_and_exit_status() {
-    let isolation = harness_vtime::probe().ok();
-    if !test_support::is_met(
-        isolation == Some(harness_vtime::Isolation::Namespaces),
-        "user namespaces",
-    ) {
+    if !can_run_python() {
         return;
     }
     let shop = Shop::with("hosts", "image = [{ name = 'real', command = './program' }]");

@@ -3,6 +3,7 @@
 use test_support::requires;
 
 use super::program::{anatomy, assert_rejected};
+use super::real_programs::can_run;
 use super::shop::{MANIFEST, Shop, prints, step};
 
 fn apply(manifest: &str) -> String {
@@ -164,7 +165,7 @@ fn new_writes_a_scenario_that_runs_at_once() {
 
 #[test]
 fn real_program_of_an_image_causes_an_outage() {
-    if !requires("kubectl") {
+    if !requires("kubectl") || !can_run() {
         return;
     }
     let image = "image = [{ name = 'kubectl', command = 'kubectl' }]\n";

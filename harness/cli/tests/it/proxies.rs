@@ -3,6 +3,7 @@
 use test_support::requires;
 
 use super::program::{anatomy, assert_rejected};
+use super::real_programs::{can_run, can_run_python};
 use super::shop::{MANIFEST, Shop, step};
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/executables/proxy");
@@ -27,9 +28,9 @@ fn shop(name: &str, program: &str, journey: &str, more: &str) -> Shop {
     shop
 }
 
-/// Checks what a run prints, if Python is installed.
+/// Checks what a run prints, if Python programs can run.
 fn check(shop: &Shop, expected: &[&str]) {
-    if requires("python3") {
+    if can_run_python() {
         shop.prints("run", &[], expected);
     }
 }
@@ -40,7 +41,7 @@ fn warnings(shop: &Shop) -> String {
 
 #[test]
 fn journey_follows_its_ingress_through_a_proxy_and_repeats() {
-    if !requires("python3") {
+    if !can_run_python() {
         return;
     }
     let shop = shop("healthy", "proxy", THROUGH_EDGE, "");
@@ -134,7 +135,7 @@ fn change_of_the_backends_service_is_blamed_and_not_an_earlier_one_of_its_ingres
 
 #[test]
 fn program_without_rights_is_named() {
-    if !requires("kubectl") {
+    if !requires("kubectl") || !can_run() {
         return;
     }
     let shop = Shop::with("proxy-rights", "image = [{ name = 'sh', command = 'sh' }]");
@@ -187,7 +188,7 @@ fn real_name_server_answers_the_look_ups_of_simulated_pods() {
 
 #[test]
 fn token_of_a_pod_outlasts_the_jump_to_the_first_act() {
-    if !requires("kubectl") {
+    if !requires("kubectl") || !can_run() {
         return;
     }
     let shop = Shop::with("proxy-token", "image = [{ name = 'sh', command = 'sh' }]");

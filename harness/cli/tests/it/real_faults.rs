@@ -202,6 +202,9 @@ fn pod_of_a_scenario_reaches_another_by_exec_and_log_and_its_warning_is_shown() 
 
 #[test]
 fn assertion_fails_a_test_of_a_pod_or_of_a_command() {
+    if !can_run() {
+        return;
+    }
     let script = format!("{REPORT}; report always sound false");
     let container =
         json!({ "args": ["-c", script], "securityContext": { "readOnlyRootFilesystem": true } });
@@ -249,7 +252,7 @@ step = [
 
 #[test]
 fn story_names_a_damaged_file_or_a_command_and_no_later_fault_of_another_machine() {
-    if !can_run() {
+    if !can_run() || !test_support::requires("python3") {
         return;
     }
     let path = Folder::new("faults-planted");
@@ -296,7 +299,7 @@ fn story_names_a_trap_and_no_fault_of_a_machine_without_contact() {
 
 #[test]
 fn explanation_keeps_neither_a_harmless_fault_nor_its_end() {
-    if !can_run() {
+    if !can_run() || !test_support::requires("python3") {
         return;
     }
     // The other machine has a tie to the store, so one run cannot tell which of the two faults matters.

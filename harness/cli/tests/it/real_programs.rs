@@ -55,11 +55,18 @@ pub fn texts<'o>(outcome: &'o Value, kind: &str) -> Vec<&'o str> {
     entries.filter(|it| it["kind"] == kind).filter_map(|it| it["text"].as_str()).collect()
 }
 
+/// Whether real programs can run here, each in its own namespaces.
 pub fn can_run() -> bool {
-    test_support::is_met(
-        harness_vtime::probe().ok() == Some(harness_vtime::Isolation::Namespaces),
-        "user namespaces",
-    )
+    let probe = harness_vtime::probe();
+    test_support::is_available("process tracing", &probe)
+        && test_support::is_met(
+            probe.ok() == Some(harness_vtime::Isolation::Namespaces),
+            "user namespaces",
+        )
+}
+
+pub fn can_run_python() -> bool {
+    test_support::requires("python3") && can_run()
 }
 
 #[test]

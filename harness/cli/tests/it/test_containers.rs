@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::real_programs::{can_run, can_run_python};
 use crate::test_command::{Ended, shell};
 
 /// Runs a pod without faults after the commands `before`. Its containers have the image `app`.
@@ -30,6 +31,9 @@ fn script(text: &str, mut fields: Value) -> Value {
 
 #[test]
 fn privileged_container_changes_the_settings_of_its_node_and_not_of_this_machine() {
+    if !can_run_python() {
+        return;
+    }
     let setting = || std::fs::read_to_string("/proc/sys/vm/max_map_count").unwrap();
     let before = setting();
     // These scripts write nothing unless the file is a copy.
@@ -63,6 +67,9 @@ fn privileged_container_changes_the_settings_of_its_node_and_not_of_this_machine
 
 #[test]
 fn umask_and_modes_do_not_depend_on_the_caller() {
+    if !can_run() {
+        return;
+    }
     let mounts = json!([
         { "name": "empty", "mountPath": "/new/empty" },
         { "name": "empty", "mountPath": "/part", "subPath": "a/b" },
@@ -85,6 +92,9 @@ fn umask_and_modes_do_not_depend_on_the_caller() {
 #[test]
 fn folder_of_another_user_appears_empty_and_takes_files() {
     use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+    if !can_run() {
+        return;
+    }
     // Root can give a folder away, and any other user cannot enter the home of root.
     let own = tempfile::tempdir_in("/var/tmp").unwrap();
     std::fs::write(own.path().join("secret"), "").unwrap();
@@ -119,7 +129,7 @@ END"#;
 
 #[test]
 fn log_has_the_bytes_of_its_program_and_exec_a_terminal_of_the_container() {
-    if !test_support::requires("kubectl") {
+    if !test_support::requires("kubectl") || !can_run() || !test_support::requires("script") {
         return;
     }
     let write =
@@ -137,7 +147,7 @@ fn log_has_the_bytes_of_its_program_and_exec_a_terminal_of_the_container() {
 
 #[test]
 fn terminal_of_exec_has_the_size_and_the_signals_of_its_client() {
-    if !test_support::requires("kubectl") {
+    if !test_support::requires("kubectl") || !can_run_python() {
         return;
     }
     let inner = "trap \"stty size\" WINCH; trap \"echo interrupted; exit 0\" INT; stty size; \
@@ -164,6 +174,9 @@ for websockets in ['true', 'false']:
 
 #[test]
 fn container_has_the_groups_of_its_pod_and_image() {
+    if !can_run() {
+        return;
+    }
     let text = "echo groups $(id -G), $(grep Groups: /proc/self/status)";
     let before = "mkdir -p root/etc && cp --parents -L -t root /bin/sh /usr/bin/id /usr/bin/grep \
                   $(ldd /bin/sh /usr/bin/id /usr/bin/grep | grep -o '/[^ ]*so[^ ]*' | sort -u) && \
@@ -187,6 +200,9 @@ fn container_has_the_groups_of_its_pod_and_image() {
 
 #[test]
 fn volumes_belong_to_the_group_of_their_pod() {
+    if !can_run() {
+        return;
+    }
     let claim = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "c" },
         "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
@@ -212,6 +228,9 @@ fn volumes_belong_to_the_group_of_their_pod() {
 
 #[test]
 fn volume_behind_a_link_has_its_group_and_a_user_may_choose_only_its_own() {
+    if !can_run() {
+        return;
+    }
     let text = "cd /tmp; touch a; chgrp 2000 a; own=$?; chgrp 99 a; \
                 echo $own $? $(stat -L -c %g /var/run/secrets/kubernetes.io/serviceaccount/token)";
     let spec = json!({
@@ -223,6 +242,9 @@ fn volume_behind_a_link_has_its_group_and_a_user_may_choose_only_its_own() {
 
 #[test]
 fn container_opens_terminals_and_has_the_input_of_its_manifest() {
+    if !can_run_python() {
+        return;
+    }
     let open = "python3 -c 'import os; a, b = os.openpty(); os.write(b, b\"x\"); print(os.ttyname(b), os.read(a, 1))'";
     let input = "echo $(tty) term=$TERM; timeout 2 cat; echo cat $?";
     let terminal = "echo $(tty) term=$TERM > /dev/tty; timeout --foreground 2 cat; echo cat $?";
@@ -241,6 +263,9 @@ fn container_opens_terminals_and_has_the_input_of_its_manifest() {
 
 #[test]
 fn hook_gets_its_words_unchanged_and_holds_later_containers_back() {
+    if !can_run() {
+        return;
+    }
     let command =
         |file| json!(["sh", "-c", format!("echo \"$0 $1\" > /tmp/{file}; sleep 5"), "$(A)", "$$"]);
     let fields = json!({
@@ -268,6 +293,9 @@ fn hook_gets_its_words_unchanged_and_holds_later_containers_back() {
 
 #[test]
 fn failed_probe_has_its_own_grace_period_and_a_missing_command_no_result() {
+    if !can_run() {
+        return;
+    }
     let text = "trap 'echo asked' TERM; for at in 10 20; do sleep 10 & wait; wait; echo alive at $at; done";
     let probe = |command, grace| json!({ "exec": { "command": [command] }, "failureThreshold": 1, "initialDelaySeconds": 1, "terminationGracePeriodSeconds": grace });
     let containers = [
@@ -285,6 +313,9 @@ fn failed_probe_has_its_own_grace_period_and_a_missing_command_no_result() {
 
 #[test]
 fn probe_follows_redirects_and_a_hook_accepts_any_answer() {
+    if !can_run_python() {
+        return;
+    }
     let server = "import http.server as web
 class Handler(web.BaseHTTPRequestHandler):
     def do_GET(self):
@@ -309,6 +340,9 @@ web.HTTPServer(('', 80), Handler).serve_forever()";
 
 #[test]
 fn sidecar_runs_its_hook_at_once_and_gets_its_signal_last() {
+    if !can_run() {
+        return;
+    }
     let mounts = json!([{ "name": "v", "mountPath": "/v" }]);
     let hook = json!({ "preStop": { "exec": { "command": ["touch", "/v/hook"] } } });
     let sidecar = json!({ "restartPolicy": "Always", "lifecycle": hook, "volumeMounts": mounts });
@@ -326,6 +360,9 @@ fn sidecar_runs_its_hook_at_once_and_gets_its_signal_last() {
 
 #[test]
 fn termination_message_is_the_end_of_its_file() {
+    if !can_run() {
+        return;
+    }
     let text = "(echo first; seq 2000; printf last) > /dev/termination-log";
     let check = check_status(
         "size(s.state.terminated.message) == 4096 && s.state.terminated.message.endsWith('last')",

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use crate::real_programs::can_run_python;
 use crate::test_command::shell;
 
 const WISHES: &str =
@@ -21,6 +22,9 @@ fn results(line: &str) -> Vec<Value> {
 
 #[test]
 fn step_that_the_operator_never_saw_is_tolerated_and_listed() {
+    if !can_run_python() {
+        return;
+    }
     shell(&format!("{WISHES} --schedules 8 -- {MERGES}")).assert(
         0,
         &["no violation in 9 runs", "the program never saw step 1", "only annotations or a status"],
@@ -29,6 +33,9 @@ fn step_that_the_operator_never_saw_is_tolerated_and_listed() {
 
 #[test]
 fn lost_note_with_the_same_differences_stays_a_violation() {
+    if !can_run_python() {
+        return;
+    }
     let ended = shell(&format!("{WISHES} --schedules 8 -- {MERGES} --faulty"));
     let parts = [
         "killed after PATCH configmaps/default/child",
@@ -46,6 +53,9 @@ fn lost_note_with_the_same_differences_stays_a_violation() {
 
 #[test]
 fn accepted_finding_passes_hides_no_other_fault_and_is_reported_when_fixed() {
+    if !can_run_python() {
+        return;
+    }
     let test =
         |options: &str, flags: &str| format!("{WISHES} --json {options} -- {MERGES} {flags}");
     let [kill, errors] = ["--faults kill", "--faults kill,lost-answer --schedules 2"];
@@ -71,6 +81,9 @@ fn accepted_finding_passes_hides_no_other_fault_and_is_reported_when_fixed() {
 
 #[test]
 fn replay_and_shard_accept_their_own_findings() {
+    if !can_run_python() {
+        return;
+    }
     let test = |options: &str| format!("{WISHES} --schedules 2 {options} -- {MERGES} --faulty");
     let replay = test("--accept --replay 'kill@PATCH configmaps/default/child'");
     let shard = |options: &str| test(&format!("--faults kill --shard 1/2 {options}"));
@@ -82,6 +95,9 @@ fn replay_and_shard_accept_their_own_findings() {
 
 #[test]
 fn each_finding_is_a_case_of_junit_and_a_section_of_the_page() {
+    if !can_run_python() {
+        return;
+    }
     let test = format!("{WISHES} --faults kill --schedules 2 --keep-going --name '<b>'");
     let line = format!(
         r#"cd "$OUT"; for shard in 0 1; do (cd "$OLDPWD"; {test} --shard $shard/2 --html "$OUT/page" \
@@ -108,6 +124,9 @@ fn each_finding_is_a_case_of_junit_and_a_section_of_the_page() {
 
 #[test]
 fn cache_lets_a_test_go_on_and_a_changed_script_begin_anew() {
+    if !can_run_python() {
+        return;
+    }
     let test =
         |options: &str| format!("{WISHES} --cache kept --json {options} -- sh -c 'exec {MERGES}'");
     let change = "echo '# changed' >> python/steps_merged.py".to_owned();
@@ -125,6 +144,9 @@ fn cache_lets_a_test_go_on_and_a_changed_script_begin_anew() {
 
 #[test]
 fn worker_strikes_the_error_path_that_an_earlier_round_has_shown() {
+    if !can_run_python() {
+        return;
+    }
     let test = "anatomy test --timeout 30s --schedules 33 --json --jobs 1 --through env";
     let result = shell(&format!("{test} -- python3 -B python/marks_errors.py")).json();
     let failure = &result["failure"];
@@ -138,6 +160,9 @@ fn worker_strikes_the_error_path_that_an_earlier_round_has_shown() {
 
 #[test]
 fn command_in_a_pod_that_a_kill_prevents_is_found_although_no_object_differs() {
+    if !can_run_python() {
+        return;
+    }
     let test = |flags: &str| {
         let options = "--install pods/administrator.yaml --timeout 30s --faults kill";
         shell(&format!("anatomy test {options} --image 'python3 -B python/initialises.py {flags}'"))
@@ -149,6 +174,9 @@ fn command_in_a_pod_that_a_kill_prevents_is_found_although_no_object_differs() {
 
 #[test]
 fn pod_that_restarts_with_a_stale_cache_reads_the_old_object() {
+    if !can_run_python() {
+        return;
+    }
     let program = "python3 -B -c \"import time; from python.api import *; \
                    wish = call('GET', MAPS + '/wish?resourceVersion=0'); \
                    print('read:', wish and wish['data']['level'], flush=True); time.sleep(1e6)\"";
@@ -160,6 +188,9 @@ fn pod_that_restarts_with_a_stale_cache_reads_the_old_object() {
 
 #[test]
 fn label_of_an_error_follows_the_timeline_of_a_replay() {
+    if !can_run_python() {
+        return;
+    }
     let test = format!("{WISHES} --check objects.nothing --replay '' -- {MERGES} 2>&1");
     let ended = shell(&test);
     ended.assert(2, &["POST configmaps/default/child", "\nerror: the check"]);
@@ -168,6 +199,9 @@ fn label_of_an_error_follows_the_timeline_of_a_replay() {
 
 #[test]
 fn probe_for_an_api_group_is_no_finding() {
+    if !can_run_python() {
+        return;
+    }
     let test = "anatomy test --timeout 1m --schedules 4";
     shell(&format!("{test} -- python3 -B python/probes_for_a_group.py"))
         .assert(0, &["no violation"]);
@@ -177,6 +211,9 @@ fn probe_for_an_api_group_is_no_finding() {
 
 #[test]
 fn command_that_cannot_reach_its_pod_warns_first_and_an_image_reaches_it() {
+    if !can_run_python() {
+        return;
+    }
     let program = "python3 -B python/talks_to_pod.py";
     let ended = shell(&format!("anatomy test --nodes 1 --timeout 1m --schedules 1 -- {program}"));
     ended.assert(0, &["ends in an error", "no answer"]);
@@ -193,6 +230,9 @@ fn command_that_cannot_reach_its_pod_warns_first_and_an_image_reaches_it() {
 
 #[test]
 fn operator_that_ignores_its_workload_fails_as_an_image_and_warns_as_a_command() {
+    if !can_run_python() {
+        return;
+    }
     let test = "anatomy test --apply manifests/wish-1.yaml --timeout 30s --schedules 0";
     let program = "python3 -B -c \"import time; from python.api import *; call('GET', MAPS); time.sleep(1e6)\"";
     shell(&format!("{test} -- {program}"))
@@ -204,6 +244,9 @@ fn operator_that_ignores_its_workload_fails_as_an_image_and_warns_as_a_command()
 
 #[test]
 fn failed_check_prints_its_values_and_the_state_on_request() {
+    if !can_run_python() {
+        return;
+    }
     let check =
         "objects.configmaps.exists(it, it.metadata.name == 'child' && it.data.level == '3')";
     shell(&format!("{WISHES} --check \"{check}\" --show-state -- {MERGES}")).assert(
@@ -219,6 +262,9 @@ fn failed_check_prints_its_values_and_the_state_on_request() {
 
 #[test]
 fn printed_command_replays_a_fault_at_a_name_with_spaces() {
+    if !can_run_python() {
+        return;
+    }
     let program = r#"
 import json, os, time, urllib.request as web
 server = json.load(open(os.environ["KUBECONFIG"]))["clusters"][0]["cluster"]["server"]

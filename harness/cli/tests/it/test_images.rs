@@ -2,6 +2,7 @@
 
 use test_support::{manual as pages, requires};
 
+use crate::real_programs::{can_run, can_run_python};
 use crate::test_command::shell;
 
 /// Prints the whole log of a run without faults, whose programs need not use the cluster.
@@ -13,6 +14,9 @@ const CACHES: &str = "anatomy test --install caches/config/install.yaml --image 
 
 #[test]
 fn container_has_the_user_variables_and_volumes_of_its_pod() {
+    if !can_run() {
+        return;
+    }
     let steps = "--apply pods/red.yaml --apply pods/red.yaml --apply pods/red.yaml --delete pods/box-0.yaml";
     shell(&format!(
         "ONLY_OUTSIDE=1 {ONCE} --install pods/surroundings.yaml --image shell=sh {steps}"
@@ -36,6 +40,9 @@ fn container_has_the_user_variables_and_volumes_of_its_pod() {
 
 #[test]
 fn exit_code_message_and_kill_after_a_probe_show_in_the_status() {
+    if !can_run() {
+        return;
+    }
     let status = |case| {
         format!(
             "objects.pods.filter(it, it.metadata.labels['case'] == '{case}')[0].status.containerStatuses[0]"
@@ -52,7 +59,7 @@ fn exit_code_message_and_kill_after_a_probe_show_in_the_status() {
 
 #[test]
 fn kubectl_in_a_pod_reaches_another_by_service_exec_log_and_port() {
-    if !requires("kubectl") {
+    if !requires("kubectl") || !can_run_python() {
         return;
     }
     shell(&format!("{ONCE} --install pods/network.yaml --install pods/editor.yaml --image sh --apply pods/client.yaml"))
@@ -74,7 +81,7 @@ fn kubectl_in_a_pod_reaches_another_by_service_exec_log_and_port() {
 
 #[test]
 fn deployed_go_operator_gets_its_certificate_and_its_bug_is_found() {
-    if !requires("widgets-go") {
+    if !requires("widgets-go") || !can_run() {
         return;
     }
     let test = "anatomy test --install manifests/crd.yaml --install manifests/rbac.yaml --install pods/certified.yaml \
@@ -87,7 +94,7 @@ fn deployed_go_operator_gets_its_certificate_and_its_bug_is_found() {
 
 #[test]
 fn operator_that_writes_its_status_first_loses_a_failover_of_redis() {
-    if !(requires("caches-go") && requires("redis-server")) {
+    if !(requires("caches-go") && requires("redis-server")) || !can_run() {
         return;
     }
     let ended = shell(&format!("{CACHES} --faults kill --image 'caches-go --faulty' --json"));
@@ -100,7 +107,7 @@ fn operator_that_writes_its_status_first_loses_a_failover_of_redis() {
 #[test]
 fn operator_example_of_the_readme_prints_what_it_shows() {
     // With `caches-go`, the modules of the example are downloaded and compiled.
-    if !(requires("caches-go") && requires("go") && requires("redis-server")) {
+    if !(requires("caches-go") && requires("go") && requires("redis-server")) || !can_run() {
         return;
     }
     let mut sections = include_str!("../../../../README.md").split("\n## ");
@@ -114,7 +121,7 @@ fn operator_example_of_the_readme_prints_what_it_shows() {
 
 #[test]
 fn java_operator_watches_and_reaches_its_pod_by_exec_log_and_port() {
-    if !requires("pages-java") {
+    if !requires("pages-java") || !can_run_python() {
         return;
     }
     let test = "anatomy test --install manifests/crd.yaml --install java/install.yaml --image pages-java \
@@ -127,7 +134,7 @@ fn java_operator_watches_and_reaches_its_pod_by_exec_log_and_port() {
 
 #[test]
 fn second_replica_of_a_deployment_runs_unless_its_updates_recreate_it() {
-    if !requires("widgets-go") {
+    if !requires("widgets-go") || !can_run() {
         return;
     }
     let test = "anatomy test --install manifests/crd.yaml --install manifests/rbac.yaml --install - \
@@ -142,6 +149,9 @@ fn second_replica_of_a_deployment_runs_unless_its_updates_recreate_it() {
 
 #[test]
 fn certificate_is_issued_if_the_installed_cert_manager_has_no_program() {
+    if !can_run() {
+        return;
+    }
     let definition = "sed 's/example.com/cert-manager.io/; s/widgets/certificates/; s/Widget/Certificate/' manifests/crd.yaml";
     let test = "--install - --install manifests/rbac.yaml --install pods/certified.yaml \
                 --image \"sh -c 'ls /tmp/k8s-webhook-server/*; exec sleep 100000'\"";
@@ -150,6 +160,9 @@ fn certificate_is_issued_if_the_installed_cert_manager_has_no_program() {
 
 #[test]
 fn only_the_hooks_for_the_installation_of_a_chart_are_created() {
+    if !can_run() {
+        return;
+    }
     let check = "size(objects.jobs) == 1 && objects.jobs[0].status.succeeded == 1";
     let test = "--install pods/plain.yaml --install pods/chart.yaml --image 'sleep 100000'";
     shell(&format!("{ONCE} {test} --check \"{check}\"")).assert(0, &["no violation"]);
@@ -157,7 +170,7 @@ fn only_the_hooks_for_the_installation_of_a_chart_are_created() {
 
 #[test]
 fn container_does_not_see_the_clusters_of_the_user_of_this_machine() {
-    if !requires("unshare") {
+    if !requires("unshare") || !can_run() {
         return;
     }
     let machine = "mkdir $OUT/.kube && touch $OUT/.kube/config $OUT/note && echo me:x:0:0::$OUT:/bin/sh > $OUT/passwd && \
@@ -168,7 +181,7 @@ fn container_does_not_see_the_clusters_of_the_user_of_this_machine() {
 
 #[test]
 fn file_of_an_earlier_run_is_named_as_a_cause_and_a_container_leaves_none() {
-    if !requires("kubectl") {
+    if !requires("kubectl") || !can_run() {
         return;
     }
     let test = "cp pods/*.yaml $OUT && cd $OUT && anatomy test --timeout 10s --replay ''";
@@ -181,6 +194,9 @@ fn file_of_an_earlier_run_is_named_as_a_cause_and_a_container_leaves_none() {
 
 #[test]
 fn interrupt_or_kill_leaves_no_process_file_or_mount_of_a_container() {
+    if !can_run() {
+        return;
+    }
     let script = r#"name=box$$; cp /bin/sh $OUT/$name; mkdir $OUT/tmp
         runs() { grep -qs "^[0-9]* ($name) [^Z]" /proc/[0-9]*/stat; }
         for signal in INT KILL; do
@@ -199,7 +215,7 @@ fn interrupt_or_kill_leaves_no_process_file_or_mount_of_a_container() {
 
 #[test]
 fn archive_of_umoci_gives_its_entry_point_variables_and_files() {
-    if !requires("umoci") {
+    if !requires("umoci") || !can_run() {
         return;
     }
     let build = r#"(cd "$OUT" && mkdir root && echo packed > root/note &&
@@ -215,6 +231,9 @@ fn archive_of_umoci_gives_its_entry_point_variables_and_files() {
 
 #[test]
 fn folder_is_the_root_of_its_container() {
+    if !can_run() {
+        return;
+    }
     let build = "cp -L --parents /bin/sh $(ldd /bin/sh | grep -o '/[^ ]*') $OUT && touch $OUT/note";
     let test = "anatomy test --install pods/plain.yaml --image \"$OUT sh -c 'echo /n* /usr/*'\"";
     shell(&format!("{build} && {test}")).assert(1, &["| /note /usr/*\n", "exit status 0"]);
@@ -222,7 +241,7 @@ fn folder_is_the_root_of_its_container() {
 
 #[test]
 fn etcd_passes_a_hook_and_probes_of_each_kind() {
-    if !requires("etcd") {
+    if !requires("etcd") || !can_run() {
         return;
     }
     let check = "objects.pods.map(it, it.status.containerStatuses[0].ready) == [true, true]";
@@ -232,6 +251,9 @@ fn etcd_passes_a_hook_and_probes_of_each_kind() {
 
 #[test]
 fn program_that_fails_without_its_deployment_gets_the_line_with_an_image() {
+    if !can_run() {
+        return;
+    }
     shell("anatomy test --install pods/plain.yaml -- false --flag")
         .assert(1, &["as that pod with\n  anatomy test --install pods/plain.yaml --image false\n"]);
     shell("anatomy test --install pods/plain.yaml --image \"sh -c 'echo no start; exit 3'\"")
@@ -243,6 +265,9 @@ fn program_that_fails_without_its_deployment_gets_the_line_with_an_image() {
 
 #[test]
 fn unknown_field_is_a_warning_and_with_an_image_an_error() {
+    if !can_run() {
+        return;
+    }
     let input = "sed 's/^data/dta/' pods/red.yaml |";
     let test = "anatomy test --install - --install pods/plain.yaml --timeout 10s";
     shell(&format!("{input} {test} -- sleep 1000"))
@@ -252,6 +277,9 @@ fn unknown_field_is_a_warning_and_with_an_image_an_error() {
 
 #[test]
 fn wrong_use_of_images_names_its_cause() {
+    if !can_run() {
+        return;
+    }
     let nfs = "sed 's/emptyDir: {}/nfs: { server: a, path: \\/ }/' pods/ends.yaml |";
     for (input, options, cause) in [
         ("", "--image sh", "install the Deployment too"),
@@ -282,6 +310,9 @@ fn wrong_use_of_images_names_its_cause() {
 
 #[test]
 fn container_that_fails_in_its_own_command_says_that_the_image_was_not_used() {
+    if !can_run() {
+        return;
+    }
     let edit = r"sed 's|name: main,|& command: [sh, /app/main.sh],|' pods/plain.yaml";
     shell(&format!("{edit} | {ONCE} --install - --image 'sleep 1000'"))
         .assert(1, &["its own `command` begins with `sh`"]);
@@ -289,6 +320,9 @@ fn container_that_fails_in_its_own_command_says_that_the_image_was_not_used() {
 
 #[test]
 fn image_in_the_settings_refers_to_their_folder_and_reaches_a_stand_in() {
+    if !can_run_python() {
+        return;
+    }
     let settings = r#"install = "pods/plain.yaml"
 date = "2030-06-01"
 image = [{ command = "sh ./Start.sh" }]

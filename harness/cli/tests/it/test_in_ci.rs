@@ -1,9 +1,13 @@
 //! What `anatomy test` does for a job of a CI system and for its reader: signals, programs, ranks and earlier entries.
 
+use crate::real_programs::{can_run, can_run_python};
 use crate::test_command::shell;
 
 #[test]
 fn finding_is_printed_when_it_is_met_and_sigterm_writes_all_results() {
+    if !can_run_python() {
+        return;
+    }
     // The first schedule loses `b`. A later one lets the program compute for ever, so that the test cannot end.
     let program = "import time\nfrom api import *\n\
                    if not call('POST', MAPS, {'metadata': {'name': 'a'}}): time.sleep(1e6)\n\
@@ -32,6 +36,9 @@ END
 
 #[test]
 fn time_that_is_over_ends_the_runs_without_faults_and_is_no_success() {
+    if !can_run_python() {
+        return;
+    }
     // Each run starts the program once.
     let line = r#"anatomy test --max-time 1ms --timeout 10s -- sh -c "echo >> $OUT/runs; exec python3 -B python/reads_first.py"
         echo "status $?, runs $(wc -l < "$OUT/runs")""#;
@@ -41,6 +48,9 @@ fn time_that_is_over_ends_the_runs_without_faults_and_is_no_success() {
 
 #[test]
 fn moment_names_its_program_and_so_does_the_timeline() {
+    if !can_run_python() {
+        return;
+    }
     let program = "python3 -B python/reads_first.py";
     let test = format!(
         "anatomy test --install pods/administrator.yaml --install pods/second.yaml --timeout 10s \
@@ -55,6 +65,9 @@ fn moment_names_its_program_and_so_does_the_timeline() {
 
 #[test]
 fn exit_after_a_simulated_init_container_proposes_its_image() {
+    if !can_run() {
+        return;
+    }
     let ended = shell("anatomy test --install pods/prepared.yaml --image operator=sh");
     ended.assert(1, &["the init container `fill` was only simulated", "--image bundle=COMMAND"]);
     assert!(!ended.output.contains("--skip-check"), "{}", ended.output);
@@ -62,6 +75,9 @@ fn exit_after_a_simulated_init_container_proposes_its_image() {
 
 #[test]
 fn race_is_one_finding_of_a_test_that_keeps_going_and_its_line_accepts_it() {
+    if !can_run_python() {
+        return;
+    }
     let test = |options: &str| {
         let workload = "--install manifests/farms.yaml --apply manifests/farm-1.yaml --timeout 10s";
         shell(&format!(
@@ -80,6 +96,9 @@ fn race_is_one_finding_of_a_test_that_keeps_going_and_its_line_accepts_it() {
 
 #[test]
 fn entries_of_the_second_release_accept_findings_that_are_now_worded_otherwise() {
+    if !can_run_python() {
+        return;
+    }
     let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/4fa67815/worded.accepted.toml");
     for (options, program, note) in [
         (

@@ -3,6 +3,7 @@
 use serde_json::json;
 use test_support::requires;
 
+use crate::real_programs::can_run;
 use crate::test_command::Ended;
 use crate::test_containers::{check_status, run_pod};
 
@@ -20,7 +21,7 @@ fn build(options: &str) -> String {
 
 #[test]
 fn image_runs_in_each_form_that_skopeo_saves_and_with_each_compression() {
-    if !["umoci", "skopeo", "xz"].into_iter().all(requires) {
+    if !["umoci", "skopeo", "xz"].into_iter().all(requires) || !can_run() {
         return;
     }
     let copy = "skopeo --insecure-policy --tmpdir . copy -q oci:image:1";
@@ -48,7 +49,7 @@ fn image_runs_in_each_form_that_skopeo_saves_and_with_each_compression() {
 
 #[test]
 fn image_gives_its_user_volumes_variables_and_stop_signal() {
-    if !requires("umoci") {
+    if !requires("umoci") || !can_run() {
         return;
     }
     let text = "echo $(id -u) $(id -g) $HOME $HOSTNAME $PWD $(stat -c %a /data); \
@@ -78,7 +79,7 @@ fn image_gives_its_user_volumes_variables_and_stop_signal() {
 
 #[test]
 fn container_that_its_image_does_not_allow_waits_with_the_reason() {
-    if !requires("umoci") {
+    if !requires("umoci") || !can_run() {
         return;
     }
     let run = |options: &str, is_non_root: bool, reason: &str| -> Ended {

@@ -26,6 +26,9 @@ fn seconds(count: u64) -> Duration {
 
 #[test]
 fn programs_see_the_addresses_of_their_pods_and_of_a_service() {
+    if !has_python() {
+        return;
+    }
     let lines = simulate(|cluster| async move {
         cluster.start(B, program("echo")).await;
         cluster.run(A, program("visit")).await;
@@ -44,6 +47,9 @@ fn programs_see_the_addresses_of_their_pods_and_of_a_service() {
 
 #[test]
 fn megabytes_arrive_whole_after_a_partition_that_blocks_the_writer() {
+    if !has_python() {
+        return;
+    }
     let lines = simulate(|cluster| async move {
         cluster.start(B, program("echo")).await;
         let client = cluster.start(A, program("flood")).await;
@@ -59,6 +65,9 @@ fn megabytes_arrive_whole_after_a_partition_that_blocks_the_writer() {
 
 #[test]
 fn partition_ends_attempts_by_their_limits_and_connections_by_keepalive() {
+    if !has_python() {
+        return;
+    }
     let lines = simulate(|cluster| async move {
         cluster.start(B, program("echo")).await;
         let client = cluster.start(A, program("cut_off")).await;
@@ -71,6 +80,9 @@ fn partition_ends_attempts_by_their_limits_and_connections_by_keepalive() {
 
 #[test]
 fn killed_program_resets_what_it_has_not_read_and_frees_its_port() {
+    if !has_python() {
+        return;
+    }
     let lines = simulate(|cluster| async move {
         let server = cluster.start(B, program("deaf")).await;
         let client = cluster.start(A, program("unheard")).await;
@@ -85,6 +97,9 @@ fn killed_program_resets_what_it_has_not_read_and_frees_its_port() {
 
 #[test]
 fn programs_of_one_pod_share_loopback_and_wake_each_other() {
+    if !has_python() {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let mut programs = ["sidecar", "main"].map(program);
     for launch in &mut programs {
@@ -100,6 +115,9 @@ fn programs_of_one_pod_share_loopback_and_wake_each_other() {
 
 #[test]
 fn simulated_programs_reach_a_real_one_and_know_its_connections() {
+    if !has_python() {
+        return;
+    }
     let lines = simulate(|cluster| async move {
         let network = cluster.network.clone();
         let server = cluster.world.start("a", "server", |env| async move {
@@ -133,7 +151,8 @@ fn simulated_programs_reach_a_real_one_and_know_its_connections() {
 
 /// Runs a program that asks for names, and connects to one that appears after 30 s.
 fn assert_names_resolve(command: &[&str]) {
-    if !has_namespaces() {
+    if !has_namespaces() || !["python3", "unshare", "mount"].into_iter().all(test_support::requires)
+    {
         return;
     }
     // The surroundings of a pod. The nested namespace gives an ordinary user the right to mount.
@@ -192,7 +211,7 @@ fn names_resolve_for_go() {
 
 #[test]
 fn real_etcd_members_that_start_together_elect_a_leader_and_repeat_their_logs() {
-    if !(test_support::requires("etcd") && test_support::requires("etcdctl")) {
+    if !(test_support::requires("etcd") && test_support::requires("etcdctl")) || !can_trace() {
         return;
     }
     let member = |ip: Ipv4Addr| {
@@ -225,6 +244,9 @@ fn real_etcd_members_that_start_together_elect_a_leader_and_repeat_their_logs() 
 
 #[test]
 fn datagrams_reach_other_pods_and_are_lost_in_a_partition() {
+    if !has_python() {
+        return;
+    }
     let lines = simulate(|cluster| async move {
         cluster.start(B, program("echo_datagrams")).await;
         let client = cluster.start(A, program("send_datagrams")).await;
@@ -249,7 +271,7 @@ fn datagrams_reach_other_pods_and_are_lost_in_a_partition() {
 
 #[test]
 fn programs_find_their_address_and_route_through_netlink() {
-    if !test_support::requires("ip") {
+    if !test_support::requires("ip") || !can_trace() {
         return;
     }
     let script = "hostname -I; ip -br address; ip -br link show eth0; ip route; ip route get 10.2.0.1; \
@@ -276,7 +298,7 @@ fn words(lines: Vec<(u64, String)>) -> Vec<String> {
 
 #[test]
 fn ss_lists_the_sockets_of_its_pod() {
-    if !test_support::requires("ss") {
+    if !test_support::requires("ss") || !has_python() {
         return;
     }
     let lines = simulate(|cluster| async move {

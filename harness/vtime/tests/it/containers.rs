@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use harness_vtime::{Base, Exit, Launch, Root, Store};
 
-use crate::driver::{finish, has_namespaces, launch, run};
+use crate::driver::{finish, has_namespaces, has_python, launch, run};
 
 fn root(store: &Arc<Store>, name: &str, visible: &Path) -> Root {
     Root::new(store.clone(), name, &Base::of_machine(&[visible.to_owned()]).unwrap()).unwrap()
@@ -112,7 +112,7 @@ fn command_signals_the_processes_of_its_container_and_ends_with_them() {
 
 #[test]
 fn program_of_root_has_its_rights_and_any_user_binds_any_port() {
-    if !has_namespaces() {
+    if !has_namespaces() || !has_python() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
@@ -140,7 +140,7 @@ print(bool(os.statvfs('/proc/sys').f_flag & os.ST_RDONLY), os.access('/proc/self
 
 #[test]
 fn no_program_can_change_a_file_of_the_kernel() {
-    if !has_namespaces() {
+    if !has_namespaces() || !has_python() {
         return;
     }
     let expected = ["0 []", "0 True True"];

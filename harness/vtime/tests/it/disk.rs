@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use harness_vtime::{Base, Disk, Exit, Root, Store};
 
-use crate::driver::{finish, has_namespaces, launch};
+use crate::driver::{finish, has_namespaces, has_python, launch};
 
 /// Runs a command on a new disk.
 fn written(command: &[&str]) -> Disk {
@@ -81,7 +81,7 @@ for seed in range(40):
 
 #[test]
 fn power_loss_undoes_unsynced_writes_through_a_mapping() {
-    if !has_namespaces() {
+    if !has_namespaces() || !has_python() {
         return;
     }
     let both = "m[0] = m[4096] = ord('n')";

@@ -26,7 +26,7 @@ pub fn python(function: &str) -> Launch {
     launch(&["python3", "-u", &source("programs.py"), function])
 }
 
-/// Returns the path of the compiled `programs.go`, if Go is installed.
+/// Returns the path of the compiled `programs.go`, if Go is installed and the program can run.
 pub fn go() -> Option<&'static str> {
     static PROGRAM: LazyLock<&str> = LazyLock::new(|| {
         let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/programs-go");
@@ -35,7 +35,7 @@ pub fn go() -> Option<&'static str> {
         assert!(build.status().unwrap().success());
         path
     });
-    test_support::requires("go").then(|| *PROGRAM)
+    (test_support::requires("go") && can_trace()).then(|| *PROGRAM)
 }
 
 pub fn source(name: &str) -> String {
@@ -47,11 +47,21 @@ pub fn kernel_release() -> Vec<u32> {
     release.split(['.', '-']).map_while(|it| it.parse().ok()).collect()
 }
 
+/// Whether programs can run in virtual time here, with or without namespaces.
+pub fn can_trace() -> bool {
+    test_support::is_available("process tracing", &harness_vtime::probe())
+}
+
+pub fn has_python() -> bool {
+    test_support::requires("python3") && can_trace()
+}
+
 pub fn has_namespaces() -> bool {
-    test_support::is_met(
-        harness_vtime::probe().unwrap() == Isolation::Namespaces,
-        "user namespaces",
-    )
+    can_trace()
+        && test_support::is_met(
+            harness_vtime::probe().unwrap() == Isolation::Namespaces,
+            "user namespaces",
+        )
 }
 
 /// Runs a program until it ends. Returns its lines, each after the whole seconds at which it was written.

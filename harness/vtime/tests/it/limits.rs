@@ -15,11 +15,17 @@ fn error(launch: Launch) -> String {
 
 #[test]
 fn spin_on_the_clock_ends_at_its_time() {
+    if !has_python() {
+        return;
+    }
     assert_eq!(run(python("spin")).unwrap(), ["1 done"]);
 }
 
 #[test]
 fn endless_computation_ends_at_the_limit() {
+    if !can_trace() {
+        return;
+    }
     let mut launch = launch(&["sh", "-c", "while :; do :; done"]);
     launch.busy_limit(Duration::from_secs(1));
     assert!(error(launch).starts_with("`sh` has been busy for 1 s"));
@@ -35,6 +41,9 @@ fn endless_goroutine_ends_at_the_limit_although_time_passes() {
 
 #[test]
 fn time_limits_that_would_be_real_are_refused_by_name() {
+    if !has_python() {
+        return;
+    }
     for call in ["semtimedop", "recvmmsg", "clock_nanosleep"] {
         let mut launch = python("real_time");
         launch.env("CALL", call);
@@ -45,6 +54,9 @@ fn time_limits_that_would_be_real_are_refused_by_name() {
 
 #[test]
 fn command_that_cannot_start_has_its_cause() {
+    if !can_trace() {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     // Another process writes the file: one that a thread here starts could inherit it while it is open.
     let write = r#"cd "$0"; echo '#!/no/such/shell' > wrapper; printf '\357\273\277#!/bin/sh' > marked; chmod +x *"#;
@@ -105,6 +117,9 @@ fn end_of_the_first_process_is_seen_while_it_kills_the_threads_of_others() {
 
 #[test]
 fn dropped_child_leaves_no_process() {
+    if !can_trace() {
+        return;
+    }
     for isolation in [harness_vtime::probe().unwrap(), without_namespaces()] {
         assert_daemon_ends(|pipe| start_daemon(pipe, &isolation), drop);
     }
@@ -112,6 +127,9 @@ fn dropped_child_leaves_no_process() {
 
 #[test]
 fn killed_parent_leaves_no_process() {
+    if !can_trace() {
+        return;
+    }
     if let Ok(pipe) = std::env::var("PIPE_OF_DAEMON") {
         let is_shared = std::env::var("IS_SHARED").unwrap() == "true";
         let isolation =
@@ -124,7 +142,12 @@ fn killed_parent_leaves_no_process() {
     for is_shared in [false, true] {
         let start = |pipe: &str| {
             let mut command = Command::new(std::env::current_exe().unwrap());
-            command.args(["--exact", "limits::killed_parent_leaves_no_process", "--nocapture"]);
+            command.args([
+                "--include-ignored",
+                "--exact",
+                "limits::killed_parent_leaves_no_process",
+                "--nocapture",
+            ]);
             command.env("PIPE_OF_DAEMON", pipe).env("IS_SHARED", is_shared.to_string());
             let mut parent = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
             let mut lines = BufReader::new(parent.stdout.take().unwrap()).lines();

@@ -44,17 +44,22 @@ fn compare_as_each_user(name: &str) {
     if let Ok(program) = std::env::var(COMPILED) {
         return compare(&program);
     }
+    if !can_trace() || !test_support::requires("cc") {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join(name);
     let source = source(&format!("linux/{name}.c"));
     output(Command::new("cc").args(["-Wall", "-Wextra", "-pthread", &source, "-o"]).arg(&program));
     compare(program.to_str().unwrap());
-    if rustix::process::geteuid().is_root() {
+    if test_support::is_met(rustix::process::geteuid().is_root(), "root to run as a second user") {
         for path in [folder.path(), &program] {
             std::fs::set_permissions(path, PermissionsExt::from_mode(0o755)).unwrap();
         }
         let mut again = Command::new("/proc/self/exe");
-        again.args(["--exact", &format!("linux::{name}_are_as_on_linux")]).env(COMPILED, &program);
+        again
+            .args(["--include-ignored", "--exact", &format!("linux::{name}_are_as_on_linux")])
+            .env(COMPILED, &program);
         again
             .uid(NOBODY)
             .gid(NOBODY)

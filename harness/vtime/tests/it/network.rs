@@ -20,6 +20,9 @@ fn data(events: &[Event]) -> Vec<u8> {
 
 #[test]
 fn small_writes_and_large_answers_take_no_virtual_time() {
+    if !has_python() {
+        return;
+    }
     for isolation in [harness_vtime::probe().unwrap(), without_namespaces()] {
         let command = ["python3", "-u", &source("programs.py"), "client"];
         let mut launch = Launch::new(command, &isolation).unwrap();
@@ -44,7 +47,7 @@ fn small_writes_and_large_answers_take_no_virtual_time() {
 
 #[test]
 fn two_programs_listen_on_one_port_and_each_is_reached() {
-    if !has_namespaces() {
+    if !has_namespaces() || !has_python() {
         return;
     }
     let mut children = ["one", "two"].map(|name| {
@@ -66,7 +69,7 @@ fn two_programs_listen_on_one_port_and_each_is_reached() {
 
 #[test]
 fn program_in_namespaces_does_not_reach_a_port_of_the_machine() {
-    if !has_namespaces() {
+    if !has_namespaces() || !has_python() {
         return;
     }
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -77,6 +80,9 @@ fn program_in_namespaces_does_not_reach_a_port_of_the_machine() {
 
 #[test]
 fn program_reads_its_files_and_has_an_empty_temporary_folder() {
+    if !can_trace() {
+        return;
+    }
     for isolation in [harness_vtime::probe().unwrap(), without_namespaces()] {
         let script = r#"cat "$FILE"; touch "$TMPDIR/new"; ls "$TMPDIR""#;
         let mut launch = Launch::new(["sh", "-c", script], &isolation).unwrap();

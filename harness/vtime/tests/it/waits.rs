@@ -8,6 +8,9 @@ use crate::driver::*;
 
 #[test]
 fn subprocesses_of_a_shell_share_its_clock() {
+    if !can_trace() {
+        return;
+    }
     let script =
         "(sleep 7200; echo late) & sleep 60 | cat; date -u +%FT%R; wait; echo $(sleep 5; echo end)";
     for isolation in [harness_vtime::probe().unwrap(), without_namespaces()] {
@@ -18,12 +21,18 @@ fn subprocesses_of_a_shell_share_its_clock() {
 
 #[test]
 fn shell_that_wakes_from_many_subprocesses_is_never_taken_for_idle() {
+    if !can_trace() {
+        return;
+    }
     let script = "for n in $(seq 500); do last=$(echo $n | cat); done; echo $last";
     assert_eq!(run(launch(&["sh", "-c", script])).unwrap(), ["0 500"]);
 }
 
 #[test]
 fn each_wait_of_python_takes_its_virtual_time() {
+    if !has_python() {
+        return;
+    }
     let waits =
         ["sleep", "lock", "select", "poll", "epoll", "asyncio", "join", "subprocess", "semaphore"];
     let expected: Vec<_> =
@@ -33,16 +42,25 @@ fn each_wait_of_python_takes_its_virtual_time() {
 
 #[test]
 fn ready_descriptor_ends_a_wait_before_its_limit() {
+    if !has_python() {
+        return;
+    }
     assert_eq!(run(python("ready")).unwrap(), ["10 select 1", "20 poll 1", "30 epoll 1"]);
 }
 
 #[test]
 fn thread_that_yields_in_a_loop_lets_the_clock_advance() {
+    if !has_python() {
+        return;
+    }
     assert_eq!(run(python("yields")).unwrap(), ["2 done"]);
 }
 
 #[test]
 fn order_of_threads_and_random_numbers_depend_only_on_the_seed() {
+    if !has_python() {
+        return;
+    }
     let with_seed = |seed| {
         let mut launch = python("race");
         launch.seed(seed);
@@ -56,6 +74,9 @@ fn order_of_threads_and_random_numbers_depend_only_on_the_seed() {
 
 #[test]
 fn bytes_of_the_random_devices_depend_only_on_the_seed() {
+    if !can_trace() {
+        return;
+    }
     let with_seed = |seed| {
         let script = "head -c 300000 /dev/urandom | cksum; od -An -N8 -tx8 /dev/random; od -An -N8 -tx8 /dev/random";
         let mut launch = launch(&["sh", "-c", script]);
@@ -84,6 +105,9 @@ fn counter_of_go_follows_the_seed_and_virtual_time() {
 
 #[test]
 fn end_of_a_child_fails_no_call_of_python_or_the_shell() {
+    if !has_python() {
+        return;
+    }
     assert_eq!(run(python("children")).unwrap(), ["0 done"]);
     let script = r#"mkfifo "$TMPDIR/p"; for n in $(seq 30); do (sleep 1; echo $n) > "$TMPDIR/p" &
         read -r line < "$TMPDIR/p"; /bin/true; done; echo $line"#;
@@ -92,6 +116,9 @@ fn end_of_a_child_fails_no_call_of_python_or_the_shell() {
 
 #[test]
 fn jump_of_the_wall_clock_moves_only_deadlines_that_are_dates() {
+    if !has_python() {
+        return;
+    }
     let mut child = python("until_a_date").spawn().unwrap();
     // 1 March 2026.
     let mut advance = |elapsed, wall: u64| {
@@ -108,6 +135,9 @@ fn jump_of_the_wall_clock_moves_only_deadlines_that_are_dates() {
 
 #[test]
 fn sigterm_runs_the_handler_of_a_parked_thread() {
+    if !has_python() {
+        return;
+    }
     let mut child = python("graceful").spawn().unwrap();
     let now = Duration::from_secs(10);
     for now in [Duration::ZERO, now] {
@@ -120,12 +150,18 @@ fn sigterm_runs_the_handler_of_a_parked_thread() {
 
 #[test]
 fn output_beyond_the_capacity_of_a_pipe_is_complete() {
+    if !can_trace() {
+        return;
+    }
     let lines = run(launch(&["sh", "-c", "seq -f %0100.0f 5000; printf 'no end'"])).unwrap();
     assert_eq!((lines.len(), lines[5000].as_str()), (5001, "0 no end"));
 }
 
 #[test]
 fn timers_workers_and_subprocesses_of_node_take_virtual_time() {
+    if !can_trace() {
+        return;
+    }
     let launch = launch(&["node", &source("timers.js")]);
     if test_support::requires("node") {
         let expected = ["100 subprocess", "200 worker", "3600 2017-07-14T03:40"];
@@ -135,6 +171,9 @@ fn timers_workers_and_subprocesses_of_node_take_virtual_time() {
 
 #[test]
 fn collector_of_node_that_polls_for_its_threads_is_no_spin() {
+    if !can_trace() {
+        return;
+    }
     let launch = launch(&["node", &source("heap.js")]);
     if test_support::requires("node") {
         assert_eq!(run(launch).unwrap(), ["0 2000000"]);
@@ -143,6 +182,9 @@ fn collector_of_node_that_polls_for_its_threads_is_no_spin() {
 
 #[test]
 fn sleeps_monitors_executors_and_selectors_of_java_take_virtual_time() {
+    if !can_trace() {
+        return;
+    }
     let mut launch = launch(&["java", "-XX:TieredStopAtLevel=1", &source("Waits.java")]);
     launch.env_remove("JAVA_TOOL_OPTIONS");
     if test_support::requires("java") {

@@ -54,7 +54,7 @@ fn outline(objects: &Objects) -> Value {
 
 #[test]
 fn real_controllers_under_faults_reach_the_end_state_of_ours() {
-    if !test_support::requires("kube-controller-manager") {
+    if !test_support::requires("kube-controller-manager") || !crate::can_run() {
         return;
     }
     let ours = Arc::new(OnceLock::new());

@@ -144,7 +144,7 @@ fn process_exit_ends_the_test_with_its_reason() {
     let name = std::thread::current().name().expect("the name of the test").to_owned();
     let mut command = Command::new(std::env::current_exe().expect("this program"));
     let output = command
-        .args([&name, "--exact"])
+        .args([&name, "--include-ignored", "--exact"])
         .env(IS_CHILD, "yes")
         .output()
         .expect("this program starts again");

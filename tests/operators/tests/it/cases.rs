@@ -5,7 +5,7 @@
 //! names contain another word than `all`:
 //!
 //! ```text
-//! ANATOMY_CASES=all cargo test -p example-operators known_cases -- --nocapture
+//! ANATOMY_CASES=all cargo test -p example-operators known_cases -- --include-ignored --nocapture
 //! ```
 
 use std::time::Duration;
@@ -216,9 +216,12 @@ fn add_kopf(table: &mut Table) {
 fn known_cases_have_no_missed_bug_and_no_false_alarm() {
     let (mut table, wanted) = (Table::default(), std::env::var("ANATOMY_CASES").ok());
     add_functions(&mut table);
-    add_programs(&mut table);
-    if wanted.is_some() && test_support::requires("kopf") {
-        add_kopf(&mut table);
+    let probe = anatomy::deployed([Image::named("any", ["true"])]).check_images();
+    if test_support::requires("python3") && test_support::is_available("containers", &probe) {
+        add_programs(&mut table);
+        if wanted.is_some() && test_support::requires("kopf") {
+            add_kopf(&mut table);
+        }
     }
     let (mut missed, mut alarms, mut late) = (0, 0, 0);
     println!("{:<32}{:>16}{:>14}", "case", "run of each bug", "false alarms");

@@ -25,7 +25,10 @@ fn is_alone() -> bool {
     }
     let name = std::thread::current().name().expect("the name of the test").to_owned();
     let mut command = Command::new(std::env::current_exe().expect("this program"));
-    let output = command.args([&name, "--exact", "--test-threads=1"]).env(IS_ALONE, "yes").output();
+    let output = command
+        .args([&name, "--include-ignored", "--exact", "--test-threads=1"])
+        .env(IS_ALONE, "yes")
+        .output();
     let text = String::from_utf8(output.expect("this program starts again").stdout).expect("text");
     assert!(text.contains("1 passed"), "{text}");
     false
@@ -123,7 +126,7 @@ fn each_fork_has_the_volumes_of_its_pods_and_no_file_of_another() {
     let test = anatomy::deployed([Image::named("copier", Executable::new(["sh", "-c", script]))]);
     let test =
         test.install_manifests(Manifests::parse("pod", manifests.as_bytes()).expect("valid"));
-    let can_run = test_support::is_met(test.check_images().is_ok(), "user namespaces");
+    let can_run = test_support::is_available("containers", &test.check_images());
     if can_run && test_support::requires("curl") && is_alone() {
         let test = test.timeout(TIMEOUT).faults(["server-error", "unavailable", "timeout"]);
         assert_eq!(runs_of(test.skip_check("reaction").schedules(3)), [3, 0]);

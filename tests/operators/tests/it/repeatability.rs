@@ -35,7 +35,7 @@ fn digest_of_a_seed_is_equal_in_two_processes() {
     }
     let name = std::thread::current().name().expect("the name of the test").to_owned();
     let output = Command::new(std::env::current_exe().expect("this program"))
-        .args([&name, "--exact", "--nocapture", "--test-threads=1"])
+        .args([&name, "--include-ignored", "--exact", "--nocapture", "--test-threads=1"])
         .env(IS_SECOND, "yes")
         .output()
         .expect("this program starts again");

@@ -6,6 +6,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{RELEASES, assert_same_keys, read, stored};
+use crate::real_programs::{can_run, can_run_python};
 use crate::small::parse;
 
 const EXECUTABLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/executables");
@@ -51,6 +52,9 @@ fn repeat_in(folder: &TempDir, result: &str, options: &[&str]) -> Value {
 
 #[test]
 fn stored_settings_give_the_stored_verdicts_with_all_their_keys() {
+    if !can_run_python() {
+        return;
+    }
     for release in &RELEASES[2..] {
         for (verdict, options) in [
             ("failed", &[][..]),
@@ -82,6 +86,9 @@ fn stored_settings_give_the_stored_verdicts_with_all_their_keys() {
 
 #[test]
 fn stored_schedule_replays_its_failure() {
+    if !can_run_python() {
+        return;
+    }
     for release in &RELEASES[2..] {
         let old = &parse(&result(release, "failed"))["failure"];
         let schedule = old["schedule"].as_str().expect("a schedule");
@@ -94,6 +101,9 @@ fn stored_schedule_replays_its_failure() {
 
 #[test]
 fn every_stored_schedule_is_accepted() {
+    if !can_run_python() {
+        return;
+    }
     for release in &RELEASES[2..] {
         let schedules = read(stored(&format!("{release}/schedules.txt")));
         let all = schedules.lines().collect::<Vec<_>>().join(", ");
@@ -105,6 +115,9 @@ fn every_stored_schedule_is_accepted() {
 
 #[test]
 fn stored_accepted_finding_is_still_accepted() {
+    if !can_run_python() {
+        return;
+    }
     for release in &RELEASES[3..] {
         let (folder, old) =
             (prepare(release, &["anatomy.accepted.toml"]), result(release, "accepted"));
@@ -120,7 +133,7 @@ fn stored_accepted_finding_is_still_accepted() {
 
 #[test]
 fn stored_settings_of_an_image_pass_and_leave_the_stored_cache_unchanged() {
-    if !crate::real_programs::can_run() || !test_support::requires("curl") {
+    if !can_run() || !test_support::requires("curl") {
         return;
     }
     for release in &RELEASES[3..] {
