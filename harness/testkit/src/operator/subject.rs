@@ -299,6 +299,7 @@ impl Subject for Operator {
                 .any(|it| it["kind"] == "Deployment" && workloads::surges(it)),
             Fault::SecondReplica => self.replicas == 1,
             Fault::Terminate => self.hosting.is_real(),
+            Fault::LostEtcdLeader | Fault::LostEtcdZone => false,
             _ => true,
         }
     }

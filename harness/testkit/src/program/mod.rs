@@ -3,14 +3,24 @@
 //! The [`search`](crate::search) executes a [`single_run`] for each schedule of faults. All connections go
 //! through the [`gateway`](crate::search::gateway), which finds the moments of the faults.
 
+mod call;
+mod etcd_cluster;
+mod etcd_messages;
+mod hazards;
+mod monitor;
+mod network;
 mod single_run;
+mod timeline;
+mod upstream;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use harness_env::Env;
+use harness_sim::Event;
 
+use crate::Etcd;
 use crate::search::{Fault, Outcome, Test, test};
 pub use single_run::Programs;
 use single_run::{Program, Run};
@@ -19,6 +29,10 @@ use single_run::{Program, Run};
 const ETCD: &str = "etcd";
 /// The name of the apiserver in [`Servers`].
 const APISERVER: &str = "apiserver";
+/// The machine of the workload, the checks and the invariants.
+const USER: &str = "desk";
+/// The workload's process name.
+const WORKLOAD: &str = "workload";
 
 /// A test of programs. [`Test::test`] executes it.
 pub type ProgramTest = Test<Programs>;
@@ -28,7 +42,8 @@ pub type ProgramTest = Test<Programs>;
 pub struct Servers(BTreeMap<String, SocketAddr>);
 
 impl Servers {
-    /// Returns the address of etcd, which speaks gRPC without TLS.
+    /// Returns the address of etcd, which speaks gRPC without TLS. With [`ProgramTest::etcd`], it is a load
+    /// balancer in front of the members.
     pub fn etcd(&self) -> SocketAddr {
         self.server(ETCD)
     }
@@ -52,6 +67,9 @@ impl Servers {
 /// A program is an async function of an [`Env`] and the addresses of the [`Servers`]. If it returns an error
 /// or panics, it starts again. As for operators, a run without faults gives the moments: every request of a
 /// program or to a program, and every message of a stream. Each further run injects a fault at one of them.
+///
+/// A run fails if the [workload](ProgramTest::workload), a [check](ProgramTest::check) or an invariant
+/// (`always`) fails. Panics are only counted, unless you add [`ProgramTest::fail_on_panic`].
 ///
 /// ```
 /// use anatomy::{Connector, Env, Servers};
@@ -87,7 +105,8 @@ impl Servers {
 pub fn programs() -> ProgramTest {
     use Fault::*;
     let faults = [Kill, LostAnswer, ServerError, Partition, Pause, ClosedWatch, DelayedWatch];
-    test(Programs::default(), faults.to_vec())
+    // `Programs::allows` leaves out the etcd faults unless the test configures a cluster.
+    test(Programs::default(), faults.into_iter().chain(Fault::ETCD).collect())
 }
 
 fn run<F>(run: impl Fn(Env, Servers) -> F + Send + Sync + 'static) -> Run
@@ -154,6 +173,54 @@ impl ProgramTest {
         F: Future<Output: Outcome> + Send + 'static,
     {
         self.case.checks.push((name.into(), run(check)));
+        self
+    }
+
+    /// Adds an invariant over the `tracing` events (INFO and above) of the programs, the workload and the checks.
+    ///
+    /// The function receives its state and each event in order. Every run starts with `S::default()`, and fails
+    /// as soon as the function panics or returns an error. [`Event::process`] is the program's name. When a
+    /// program ends or is killed, the function receives an event with the message `process exited`.
+    ///
+    /// ```
+    /// use std::collections::BTreeSet;
+    ///
+    /// let test = anatomy::programs().always("at most one leader", |leaders: &mut BTreeSet<String>, event| {
+    ///     match event.message.as_str() {
+    ///         "became leader" => leaders.insert(event.process.clone()),
+    ///         "stepped down" | "process exited" => leaders.remove(&event.process),
+    ///         _ => return,
+    ///     };
+    ///     assert!(leaders.len() <= 1, "leaders: {leaders:?}");
+    /// });
+    /// ```
+    pub fn always<S: Default + Send + 'static, R: Outcome>(
+        mut self,
+        name: impl Into<String>,
+        invariant: impl Fn(&mut S, &Event) -> R + Send + Sync + 'static,
+    ) -> Self {
+        let invariant = Arc::new(invariant);
+        let create = move || -> monitor::Checker {
+            let (invariant, mut state) = (invariant.clone(), S::default());
+            Box::new(move |event| invariant(&mut state, event).into_result())
+        };
+        self.case.invariants.push((name.into(), Arc::new(create)));
+        self
+    }
+
+    /// Fails a run as soon as a program panics, or a task that a program or the workload has spawned. By default
+    /// the run continues, and the summary counts the panics.
+    pub fn fail_on_panic(mut self) -> Self {
+        self.case.fails_on_panic = true;
+        self
+    }
+
+    /// Replaces the single etcd member with a cluster, for example `Etcd::members(3).zones(3)`.
+    ///
+    /// This enables the fault `lost-etcd-leader`, and `lost-etcd-zone` if there are two or more zones. Call it
+    /// before you name them in [`Test::faults`]. Both also affect the workload's own etcd requests.
+    pub fn etcd(mut self, etcd: Etcd) -> Self {
+        self.case.etcd = Some(etcd);
         self
     }
 }

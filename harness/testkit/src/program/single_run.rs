@@ -1,27 +1,23 @@
 //! One run: a cluster, the tested programs, their clients, the faults of a schedule, and the checks.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::host::BoxFuture;
 use harness_env::{Env, Lock};
 use harness_sim::{Process, World};
-use http::StatusCode;
 use tokio::time::sleep;
 
-use super::{APISERVER, ETCD, Servers};
+use super::monitor::{Invariant, Monitor};
+use super::network::Network;
+use super::{Servers, USER, WORKLOAD, timeline};
+use crate::Etcd;
 use crate::cluster::{Cluster, ClusterConfig};
-use crate::search::gateway::{self, Route};
 use crate::search::{
-    Fault, GATEWAY, History, Http, Injector, Launcher, Replicas, RunResult, Schedule, Settings,
-    Subject, Violation, run_to_end,
+    Entry, Fault, GATEWAY, History, Injector, Launcher, Replicas, RunResult, Schedule, Settings,
+    Subject, Violation, gateway, run_to_end,
 };
 
-/// The machine of workload and checks.
-const USER: &str = "desk";
-/// The first port of the gateway.
-const GATEWAY_PORT: u16 = 8000;
 /// The time that the programs have to start before the workload begins.
 const HEAD_START: Duration = Duration::from_secs(1);
 
@@ -42,6 +38,9 @@ pub struct Programs {
     pub(crate) programs: Vec<Program>,
     pub(crate) workload: Option<Run>,
     pub(crate) checks: Vec<(String, Run)>,
+    pub(crate) invariants: Vec<(String, Invariant)>,
+    pub(crate) fails_on_panic: bool,
+    pub(crate) etcd: Option<Etcd>,
 }
 
 impl Subject for Programs {
@@ -53,62 +52,85 @@ impl Subject for Programs {
     }
 
     fn run(&self, settings: &Settings, schedule: &Schedule, _: &Arc<()>) -> RunResult {
-        let (case, settings) = (self.clone(), settings.clone());
+        let (case, seed, settings) = (self.clone(), settings.seed, settings.clone());
         let machines = self.programs.iter().map(|program| program.name.clone());
         let others = [GATEWAY, USER].map(str::to_owned);
         let config = machines.chain(others);
-        let config = config.fold(settings.cluster.clone(), ClusterConfig::machine);
+        let mut config = config.fold(settings.cluster.clone(), ClusterConfig::machine);
+        config.etcd.clone_from(&self.etcd);
         let history = Arc::new(Lock::new(History::new(schedule)));
-        let report = config.run(settings.seed, move |cluster| async move {
-            let network = Network::new(&case, &cluster);
-            let replicas = Arc::new(case.replicas(cluster.world(), network.of_programs));
+        let direct = move |cluster: Cluster| async move {
+            let (world, calls) = (cluster.world(), Arc::default());
+            let monitor = Monitor::start(world, &case);
+            let network = Network::new(&case, &cluster, &calls);
+            let replicas = Arc::new(case.replicas(world, network.of_programs, monitor.clone()));
             let injector = Arc::new(Injector::new(cluster.clone(), replicas.clone(), None));
             let (shared, log) = (injector.clone(), history.clone());
             let serve = move |env| gateway::run(env, network.routes, shared, log);
-            cluster.world().start(GATEWAY, "gateway", serve);
+            world.start(GATEWAY, "gateway", serve);
             for program in 0..case.programs.len() {
                 let replicas = replicas.clone();
-                cluster.world().spawn(async move { replicas.supervise(program).await });
+                world.spawn(async move { replicas.supervise(program).await });
             }
-            let director = Director { case, settings, world: cluster.world(), injector };
-            let result = director.run(network.of_workload, network.of_checks).await;
-            (RunResult::new(&mut history.lock(), &replicas, result.err()), ())
-        });
-        RunResult::complete(report).0
+            let mut director = Director { case, settings, world, injector, workload_end: None };
+            let violation =
+                monitor.watch(director.run(network.of_workload, network.of_checks)).await;
+            let calls = std::mem::take(&mut *calls.lock());
+            let run = RunResult::new(&mut history.lock(), &replicas, violation);
+            (run, (monitor, calls, director.workload_end))
+        };
+        // Unlike `run`, this does not print every panic of every run.
+        let report = config.run_then(seed, direct, |report| report);
+        let (mut run, (monitor, calls, workload_end)) = RunResult::complete(report);
+        monitor.report(schedule, &mut run);
+        if schedule.0.is_empty() && run.log.is_empty() && !self.invariants.is_empty() {
+            run.tally.lacks_events = true;
+        }
+        for period in timeline::periods(&run.history, &calls) {
+            if let Some(end) = workload_end.filter(|end| period.start <= *end) {
+                run.tally.add_fault(period.fault.name(), period.end > end);
+            }
+        }
+        run.trace = Some(timeline::trace(&run, &calls));
+        run
     }
 
     fn identity(&self) -> String {
         let programs = self.programs.iter().map(|it| &it.name);
-        format!("{:?}", Vec::from_iter(programs.chain(self.checks.iter().map(|it| &it.0))))
+        let names = Vec::from_iter(programs.chain(self.checks.iter().map(|it| &it.0)));
+        let invariants = Vec::from_iter(self.invariants.iter().map(|it| &it.0));
+        format!("{:?}", (names, invariants, self.fails_on_panic, &self.etcd))
+    }
+
+    fn faults(&self, _: &Settings, history: &[Entry]) -> Vec<Vec<Fault>> {
+        let etcd = Vec::from_iter(Fault::ETCD.into_iter().filter(|it| self.allows(*it)));
+        let offer = |entry: &Entry| match entry.request() {
+            Some(_) => [entry.faults(), etcd.clone()].concat(),
+            None => entry.faults(),
+        };
+        history.iter().map(offer).collect()
     }
 
     fn allows(&self, fault: Fault) -> bool {
         use Fault::*;
-        matches!(
-            fault,
-            Kill | LostAnswer
-                | ServerError
-                | Partition
-                | DroppedConnections
-                | Pause
-                | ClosedWatch
-                | DelayedWatch
-                | TooManyRequests
-                | Unavailable
-                | Timeout
-                | Unauthorized
-                | Forbidden
-                | ErrorAfterWrite
-                | TimeoutAfterWrite
-                | Downtime
-        )
+        match fault {
+            Kill | LostAnswer | ServerError | Partition | DroppedConnections | Pause
+            | ClosedWatch | DelayedWatch | TooManyRequests | Unavailable | Timeout
+            | Unauthorized | Forbidden | ErrorAfterWrite | TimeoutAfterWrite | Downtime => true,
+            LostEtcdLeader => self.etcd.is_some(),
+            LostEtcdZone => {
+                let hosts = self.etcd.as_ref().map(Etcd::hosts).unwrap_or_default();
+                hosts.iter().any(|(_, zone)| *zone != hosts[0].1)
+            }
+            _ => false,
+        }
     }
 }
 
 impl Programs {
-    fn replicas(&self, world: World, servers: Vec<Servers>) -> Replicas {
+    fn replicas(&self, world: World, servers: Vec<Servers>, monitor: Arc<Monitor>) -> Replicas {
         let machines = self.programs.iter().map(|program| program.name.clone()).collect();
-        let launcher = Functions { world, programs: self.programs.clone(), servers };
+        let launcher = Functions { world, programs: self.programs.clone(), servers, monitor };
         Replicas::new(world, machines, true, launcher)
     }
 }
@@ -118,57 +140,15 @@ struct Functions {
     world: World,
     programs: Vec<Program>,
     servers: Vec<Servers>,
+    monitor: Arc<Monitor>,
 }
 
 impl Launcher for Functions {
     fn start(&self, number: usize, machine: &str, _: u64) -> Process {
         let (program, servers) = (self.programs[number].run.clone(), self.servers[number].clone());
-        self.world.start(machine, machine, move |env| program(env, servers))
-    }
-}
-
-/// The addresses that each program uses for its servers.
-struct Network {
-    of_programs: Vec<Servers>,
-    of_workload: Servers,
-    of_checks: Servers,
-    routes: Vec<Route>,
-}
-
-impl Network {
-    fn new(case: &Programs, cluster: &Cluster) -> Self {
-        let world = cluster.world();
-        let gateway = world.ip(GATEWAY);
-        let mut routes = Vec::new();
-        let mut add_route = |program, name: &str, server| {
-            let port = GATEWAY_PORT + routes.len() as u16;
-            let failure = StatusCode::SERVICE_UNAVAILABLE;
-            let protocol = Arc::new(Http { name: name.to_owned(), server, failure });
-            routes.push(Route {
-                port,
-                client: gateway::Client::Replica(program),
-                protocol,
-                tls: None,
-            });
-            (name.to_owned(), SocketAddr::new(gateway, port))
-        };
-        let tested = case.programs.iter().enumerate().filter_map(|(number, program)| {
-            Some((number, &program.name, SocketAddr::new(world.ip(&program.name), program.port?)))
-        });
-        let tested: Vec<_> = tested.collect();
-        let others = [(ETCD, cluster.etcd()), (APISERVER, cluster.apiserver())];
-        let of_programs = (0..case.programs.len()).map(|program| {
-            let tested = tested.iter().map(|(_, name, server)| (name.as_str(), *server));
-            let servers = others.into_iter().chain(tested);
-            Servers(servers.map(|(name, server)| add_route(program, name, server)).collect())
-        });
-        let of_programs = of_programs.collect();
-        let others = others.map(|(name, server)| (name.to_owned(), server));
-        let direct = tested.iter().map(|(_, name, server)| ((*name).clone(), *server));
-        let of_checks = Servers(others.clone().into_iter().chain(direct).collect());
-        let routed = tested.iter().map(|(number, name, server)| add_route(*number, name, *server));
-        let of_workload = Servers(others.into_iter().chain(routed).collect());
-        Network { of_programs, of_workload, of_checks, routes }
+        let process = self.world.start(machine, machine, move |env| program(env, servers));
+        self.monitor.follow(machine, &process);
+        process
     }
 }
 
@@ -177,15 +157,18 @@ struct Director {
     settings: Settings,
     world: World,
     injector: Arc<Injector>,
+    /// When the workload completed.
+    workload_end: Option<Duration>,
 }
 
 impl Director {
-    async fn run(&self, of_workload: Servers, of_checks: Servers) -> Result<(), Violation> {
+    async fn run(&mut self, of_workload: Servers, of_checks: Servers) -> Result<(), Violation> {
         sleep(HEAD_START).await;
         if let Some(workload) = &self.case.workload {
-            self.run_as_user("workload", workload, &of_workload)
+            self.run_as_user(WORKLOAD, workload, &of_workload)
                 .await
                 .map_err(|error| Violation::new("workload", "the workload failed", vec![error]))?;
+            self.workload_end = Some(self.world.now());
         }
         let start = self.world.now();
         let mut has_passed = false;

@@ -176,7 +176,7 @@ fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
             for fault in entry.faults.iter().flat_map(|it| it.split(", ")).filter(|it| *it != "*") {
                 let wrong = || located(format!("expected FAULT@MOMENT, found {fault:?}"));
                 let (name, _) = fault.split_once('@').ok_or_else(wrong)?;
-                if !Fault::ALL.iter().any(|it| matches(name, it.name())) {
+                if !Fault::KNOWN.iter().any(|it| matches(name, it.name())) {
                     name.parse::<Fault>().map_err(located)?;
                 }
             }

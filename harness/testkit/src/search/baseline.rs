@@ -151,8 +151,8 @@ pub(super) fn replay<C: Subject>(
     } else {
         let missed = run.missed.iter().map(|it| format!("warning: {}\n", not_injected(it)));
         let tolerated = run.tolerated.iter().map(|it| format!("tolerated: {it}\n"));
-        let timeline =
-            Some(timeline::describe(&run) + &tolerated.chain(missed).collect::<String>());
+        let remarks: String = tolerated.chain(missed).chain([run.tally.describe()]).collect();
+        let timeline = Some(timeline::describe(&run) + &remarks);
         return Ok(Findings { timeline, state: run.state, warnings, notes, ..Findings::default() });
     };
     failure.0.doubts = warnings;

@@ -163,6 +163,10 @@ impl<C: Subject> Test<C> {
     ) -> Result<Vec<Fault>, String> {
         let parse = |name: &str| match name.trim().parse()? {
             fault if self.case.allows(fault) => Ok(fault),
+            fault if Fault::ETCD.contains(&fault) => Err(format!(
+                "this test cannot inject {:?}: call `programs().etcd(…)` first, with two or more zones for a zone loss",
+                fault.name()
+            )),
             fault => Err(format!("this test cannot inject {:?}", fault.name())),
         };
         names.into_iter().map(parse).collect()
@@ -248,7 +252,7 @@ impl<C: Subject> Test<C> {
         self.settings.accepts |= is_set("accept");
         self.settings.keeps_going |= self.settings.accepts || is_set("keep-going");
         self.settings.shows_state |= is_set("show-state");
-        let findings = match std::env::var(SCHEDULE) {
+        let mut findings = match std::env::var(SCHEDULE) {
             Ok(text) => {
                 let findings =
                     self.replayed(&text).map_err(|error| format!("{SCHEDULE}: {error}")).or_panic();
@@ -257,10 +261,13 @@ impl<C: Subject> Test<C> {
             }
             Err(_) => self.findings(),
         };
+        let passed = findings.coverage.as_mut().filter(|_| findings.new.is_empty());
+        let tally = passed.map(|it| std::mem::take(&mut it.tally)).unwrap_or_default();
         let text = if is_set("verbose") { format!("{findings:#}") } else { findings.to_string() };
         assert!(findings.new.is_empty(), "{text}");
         print!("{text}");
         // A test that passes hides the output of `print!`.
+        let _ = write!(std::io::stderr(), "{}", tally.describe());
         for gone in &findings.gone {
             let _ = writeln!(
                 std::io::stderr(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use harness_sim::Digest;
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::tally::Tally;
 use super::{RunResult, Schedule};
 use crate::text::{abridge, counted};
 
@@ -76,6 +77,8 @@ pub struct Coverage {
     /// The assertions that some run should meet, each with its warning until one has.
     #[serde(skip)]
     goals: BTreeMap<String, Option<String>>,
+    #[serde(skip)]
+    pub(crate) tally: Tally,
 }
 
 /// A request that the run without faults lacks: its verb and resource, its name, and the faults that fit it.
@@ -100,6 +103,8 @@ pub struct Passed {
     goals: BTreeMap<String, (String, bool)>,
     #[serde(default)]
     pub(super) new_requests: Vec<NewRequest>,
+    #[serde(default, skip_serializing_if = "Tally::is_empty")]
+    tally: Tally,
 }
 
 impl Passed {
@@ -118,6 +123,7 @@ impl Passed {
             warnings: run.warnings.clone(),
             tolerated: run.tolerated.clone(),
             goals: run.goals.clone(),
+            tally: run.tally.clone(),
             new_requests: Vec::new(),
             simulated: run.simulated,
         }
@@ -138,6 +144,7 @@ impl Coverage {
             tolerated: BTreeMap::new(),
             doubts: Vec::new(),
             goals: BTreeMap::new(),
+            tally: Tally::default(),
         }
     }
 
@@ -154,6 +161,7 @@ impl Coverage {
         run.effects.into_iter().for_each(|fault| *self.faults.entry(fault).or_default() += 1);
         self.unused_permissions.retain(|permission| !run.permissions.contains(permission));
         self.warnings.extend(run.warnings);
+        self.tally.merge(run.tally);
         for (name, (place, is_met)) in run.goals {
             let text = format!("no run has met the assertion {name}, at {place}");
             let warning = self.goals.entry(name).or_insert(Some(text));
@@ -251,7 +259,7 @@ impl Coverage {
             line(heading);
             items.iter().filter(|_| is_verbose).for_each(|item| line(format!("  {item}")));
         }
-        text
+        text + &self.tally.describe()
     }
 }
 

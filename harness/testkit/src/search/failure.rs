@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::comparison::Comparison;
+use super::trace::{Excerpt, Trace};
 use super::{HOST, Remedy, RunResult, Schedule, Violation, timeline};
 use crate::text::counted;
 
@@ -31,6 +32,9 @@ pub(crate) struct FailedRun {
     /// Whether the schedule gives the same run each time.
     pub is_repeatable: bool,
     pub comparison: Comparison,
+    /// Replaces the comparison in a test of programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub excerpt: Option<Excerpt>,
     /// It can have many megabytes, so a worker does not return it.
     #[serde(skip)]
     pub timeline: Arc<str>,
@@ -65,6 +69,7 @@ impl Failure {
             steps: run.steps(),
             is_repeatable: true,
             comparison: Comparison::new(run, good.filter(|_| has_fault)),
+            excerpt: run.trace.as_ref().map(Trace::excerpt),
             timeline: timeline::describe(run).into(),
             state: run.state.clone(),
             test: std::thread::current().name().unwrap_or_default().to_owned(),
@@ -165,9 +170,14 @@ impl Failure {
     }
 
     /// Returns the requests and events of the run. If `is_short`, only the writes in which it departs from the run
-    /// without faults, and the errors around them.
+    /// without faults, and the errors around them. For [`programs`](crate::programs), the short form has the calls
+    /// around the faults and before the violation.
     pub fn timeline(&self, is_short: bool) -> String {
-        if is_short { self.0.comparison.describe() } else { self.0.timeline.to_string() }
+        match &self.0.excerpt {
+            _ if !is_short => self.0.timeline.to_string(),
+            Some(excerpt) => excerpt.timeline.clone(),
+            None => self.0.comparison.describe(),
+        }
     }
 
     /// Returns the rows of both runs, for a page.
@@ -179,7 +189,10 @@ impl Failure {
     /// Returns a sentence for each fault.
     #[doc(hidden)]
     pub fn sentences(&self) -> Vec<String> {
-        self.0.schedule.0.iter().map(|injection| injection.describe()).collect()
+        match &self.0.excerpt {
+            Some(excerpt) => excerpt.faults.clone(),
+            None => self.0.schedule.0.iter().map(|injection| injection.describe()).collect(),
+        }
     }
 
     pub(crate) fn can_be_accepted(&self) -> bool {
@@ -188,7 +201,8 @@ impl Failure {
 
     /// Returns the report with another command that replays the run, and another wording of the remedies.
     pub fn report(&self, replay_command: &str, remedy: impl Fn(&Remedy) -> String) -> String {
-        let FailedRun { schedule, runs, .. } = &*self.0;
+        let FailedRun { schedule, runs, excerpt, .. } = &*self.0;
+        let subject = if excerpt.is_some() { "program" } else { "operator" };
         let gap = if self.details().is_empty() { "" } else { "\n" };
         let mut text = format!("{}\n{gap}", self.title());
         for detail in self.details() {
@@ -211,7 +225,9 @@ impl Failure {
         };
         let timeline = self.timeline(true);
         let heading = if timeline.is_empty() { "" } else { "\ntimeline\n" };
-        let _ = writeln!(text, "{heading}{timeline}\n{replay}\n  {replay_command}");
+        let logs = excerpt.iter().filter(|it| !it.logs.is_empty());
+        let logs: String = logs.map(|it| format!("\nlast log lines\n{}", it.logs)).collect();
+        let _ = writeln!(text, "{heading}{timeline}{logs}\n{replay}\n  {replay_command}");
         if self.can_be_accepted() {
             let _ = writeln!(text, "\n{}", self.describe_basis());
         }
@@ -220,14 +236,14 @@ impl Failure {
         let line = words.join(if words.iter().all(|it| it.starts_with('.')) { "" } else { " " });
         if self.can_be_accepted() {
             let accept = remedy(&Remedy::Accept);
-            let _ = writeln!(text, "if the operator is right, accept this with\n  {accept}");
+            let _ = writeln!(text, "if the {subject} is right, accept this with\n  {accept}");
             // A whole object can be all that the program makes.
             let is_wide = |it: &Remedy| matches!(it, Remedy::Ignore(it) if !it.contains(":."));
             if (1..=REMEDIES_MAX).contains(&words.len()) && !self.remedies().iter().any(is_wide) {
                 let _ = writeln!(text, "or, after any fault, with\n  {line}");
             }
         } else if !words.is_empty() {
-            let _ = writeln!(text, "\nif the operator is right, accept this with\n  {line}");
+            let _ = writeln!(text, "\nif the {subject} is right, accept this with\n  {line}");
         }
         text
     }

@@ -87,8 +87,8 @@ macro_rules! faults {
         }
 
         impl Fault {
-            /// All faults.
-            pub const ALL: &[Fault] = &[$(Fault::$fault,)*];
+            /// [`Fault::ALL`], followed by [`Fault::ETCD`].
+            pub const KNOWN: &[Fault] = &[$(Fault::$fault,)*];
 
             /// Returns the name for schedules.
             pub fn name(self) -> &'static str {
@@ -201,9 +201,18 @@ faults! {
     /// The event and those after it arrive 6 min late. The controllers of Kubernetes wait only 5 min for the events
     /// of their own writes.
     LaggingWatch "lagging-watch" "the watch delivers {} 6 min late",
+    /// The etcd leader loses power for 1 min before a request.
+    LostEtcdLeader "lost-etcd-leader" "the etcd leader loses power for 1 min before {}",
+    /// The etcd members in one zone lose power for 1 min before a request. It is the zone of the program's member.
+    LostEtcdZone "lost-etcd-zone" "the etcd zone that the program uses loses power for 1 min before {}",
 }
 
 impl Fault {
+    /// The faults that need [`ProgramTest::etcd`](crate::ProgramTest::etcd).
+    pub const ETCD: [Fault; 2] = [Fault::LostEtcdLeader, Fault::LostEtcdZone];
+    /// All faults of operator tests.
+    pub const ALL: &[Fault] = Self::KNOWN.split_at(Self::KNOWN.len() - Self::ETCD.len()).0;
+
     /// Returns the status with which the server refuses the request.
     pub fn refusal(self) -> Option<u16> {
         match self {
@@ -250,8 +259,8 @@ impl FromStr for Fault {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        Fault::ALL.iter().copied().find(|fault| fault.names().contains(&name)).ok_or_else(|| {
-            let names: Vec<_> = Fault::ALL.iter().map(|fault| fault.name()).collect();
+        Fault::KNOWN.iter().copied().find(|fault| fault.names().contains(&name)).ok_or_else(|| {
+            let names: Vec<_> = Fault::KNOWN.iter().map(|fault| fault.name()).collect();
             format!("{name:?} is no fault; the faults are {}", names.join(", "))
         })
     }
@@ -267,6 +276,16 @@ pub struct Injection {
 }
 
 impl Injection {
+    /// Describes the injection in a sentence that names the affected program.
+    pub(crate) fn describe_for(&self, program: &str) -> String {
+        let template = self.fault.sentence();
+        let named = match template.split_once("the program") {
+            Some((before, after)) => format!("{before}`{program}`{after}"),
+            None => format!("{template} (program `{program}`)"),
+        };
+        named.replace("{}", &self.moment.to_string())
+    }
+
     /// Describes the injection in a sentence.
     pub fn describe(&self) -> String {
         let moment = self.moment.bare().to_string();
@@ -364,6 +383,11 @@ mod tests {
             assert_eq!(odd.parse::<Schedule>().expect("a schedule").to_string(), odd);
         }
         assert_eq!("".parse(), Ok(Schedule::default()));
+    }
+
+    #[test]
+    fn etcd_faults_are_not_operator_faults() {
+        assert_eq!([Fault::ALL, &Fault::ETCD].concat(), Fault::KNOWN);
     }
 
     #[test]

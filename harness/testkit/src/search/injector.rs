@@ -41,6 +41,19 @@ pub(crate) const DOWNTIME: Duration = Duration::from_secs(300);
 /// The duration of [`Fault::LostNode`]: the node counts as lost after 50 s, and its pods leave 300 s later.
 const NODE_LOSS: Duration = Duration::from_secs(420);
 
+impl Fault {
+    /// Returns how long a fault lasts in a test of programs. `None` if it is instantaneous.
+    pub(crate) fn duration(self) -> Option<Duration> {
+        match self {
+            Fault::Partition => Some(PARTITION),
+            Fault::DelayedWatch => Some(WATCH_DELAY),
+            Fault::Downtime => Some(DOWNTIME),
+            Fault::Pause | Fault::LostEtcdLeader | Fault::LostEtcdZone => Some(MINUTE),
+            _ => None,
+        }
+    }
+}
+
 /// Executes faults.
 pub(crate) struct Injector {
     cluster: Cluster,
@@ -260,7 +273,7 @@ impl Injector {
     }
 
     /// Does the last step of a fault later.
-    fn after(&self, time: Duration, step: impl FnOnce() + Send + 'static) {
+    pub fn after(&self, time: Duration, step: impl FnOnce() + Send + 'static) {
         self.extend(time);
         self.world().spawn(async move {
             sleep(time).await;

@@ -29,7 +29,9 @@ mod plan;
 mod protocol;
 mod replicas;
 mod rounds;
+mod tally;
 mod timeline;
+mod trace;
 mod user;
 mod violation;
 
@@ -62,9 +64,10 @@ pub(crate) use log_line::{Level, LogLine};
 pub(crate) use order::steps;
 pub use plan::Plan;
 pub(crate) use plan::{DETERMINISM, EFFECTS};
-pub(crate) use protocol::{Body, Described, Exchange, Message, Protocol, full};
+pub(crate) use protocol::{Body, Described, Exchange, Message, Part, Protocol, full};
 pub(crate) use replicas::{Launcher, Replicas, Signal};
 pub use rounds::{Rounds, Task, Tried};
+pub(crate) use trace::{Line, Role, Trace};
 pub(crate) use user::run_to_end;
 pub use violation::Remedy;
 pub(crate) use violation::{Basis, HOST, Violation};
@@ -248,6 +251,9 @@ pub struct RunResult {
     pub(crate) tolerated: Option<String>,
     /// See [`Settings::shows_state`].
     pub(crate) state: Option<BTreeMap<String, serde_json::Value>>,
+    /// The timeline, in a test of programs.
+    pub(crate) trace: Option<Trace>,
+    pub(crate) tally: tally::Tally,
     pub(crate) digest: Digest,
     pub(crate) simulated: Duration,
 }

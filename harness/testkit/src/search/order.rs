@@ -29,6 +29,7 @@ fn interval(fault: Fault) -> usize {
         Kill | LostAnswer | StaleCache | SecondReplica | ExpiredWatch | Partition => 3,
         Pause | Conflict | SlowClock | DeletedChild | ReplacedChild | ChangedChild => 4,
         DroppedConnections | GroupOutage | BrokenGroup | ErrorAfterWrite | Terminate => 6,
+        LostEtcdLeader | LostEtcdZone => 3,
         _ => 16,
     }
 }

@@ -16,20 +16,38 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
-type Etcd = KvClient<Client<Connector, tonic::body::Body>>;
+pub type Etcd = KvClient<Client<Connector, tonic::body::Body>>;
 
 /// The number of schedules for a fixed program.
 const SCHEDULES: usize = 100;
 /// The time limit of a request, and the pause before the next attempt.
 const LIMIT: Duration = Duration::from_secs(2);
 
-fn connect(env: &Env, servers: &Servers) -> Etcd {
+pub fn transport(
+    env: &Env,
+    servers: &Servers,
+) -> (Client<Connector, tonic::body::Body>, http::Uri) {
     let client = Client::builder(TokioExecutor::new()).http2_only(true).build(Connector::new(env));
-    KvClient::with_origin(client, format!("http://{}", servers.etcd()).parse().expect("a URI"))
+    (client, format!("http://{}", servers.etcd()).parse().expect("a URI"))
+}
+
+pub fn connect(env: &Env, servers: &Servers) -> Etcd {
+    let (client, origin) = transport(env, servers);
+    KvClient::with_origin(client, origin)
+}
+
+/// Asserts that the text has these parts in this order.
+#[track_caller]
+pub fn assert_has(text: &str, parts: &[&str]) {
+    parts.iter().fold(text, |rest, part| {
+        rest.split_once(part)
+            .unwrap_or_else(|| panic!("{part:?} is missing or early in:\n{text}"))
+            .1
+    });
 }
 
 /// Returns the value of a key as a number, and the revision of its last change. Both are 0 without a key.
-async fn read(etcd: &mut Etcd, key: &str) -> Result<(u32, i64), Status> {
+pub async fn read(etcd: &mut Etcd, key: &str) -> Result<(u32, i64), Status> {
     let request = RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
     let response = timeout(LIMIT, etcd.range(request)).await;
     let response = response.map_err(|_| Status::deadline_exceeded("no answer"))??.into_inner();
@@ -39,7 +57,7 @@ async fn read(etcd: &mut Etcd, key: &str) -> Result<(u32, i64), Status> {
     }))
 }
 
-fn put(key: &str, value: u32) -> PutRequest {
+pub fn put(key: &str, value: u32) -> PutRequest {
     PutRequest {
         key: key.to_owned().into(),
         value: value.to_string().into(),
@@ -70,7 +88,7 @@ async fn add(etcd: &mut Etcd, order: &str) -> Result<bool, Status> {
 }
 
 /// Counts three orders. If the answer to a transaction is lost, it counts the order again.
-async fn count_faulty(env: Env, servers: Servers) -> Result<(), Status> {
+pub async fn count_faulty(env: Env, servers: Servers) -> Result<(), Status> {
     let mut etcd = connect(&env, &servers);
     for order in ["order/1", "order/2", "order/3"] {
         if read(&mut etcd, order).await?.0 == 0 {
@@ -83,7 +101,7 @@ async fn count_faulty(env: Env, servers: Servers) -> Result<(), Status> {
 }
 
 /// As [`count_faulty`], but it looks before each attempt whether the order is counted.
-async fn count_fixed(env: Env, servers: Servers) -> Result<(), Status> {
+pub async fn count_fixed(env: Env, servers: Servers) -> Result<(), Status> {
     let mut etcd = connect(&env, &servers);
     for order in ["order/1", "order/2", "order/3"] {
         // An error of `add` does not say whether it took effect.
@@ -94,7 +112,7 @@ async fn count_fixed(env: Env, servers: Servers) -> Result<(), Status> {
     Ok(())
 }
 
-async fn check_total(env: Env, servers: Servers) -> Result<(), String> {
+pub async fn check_total(env: Env, servers: Servers) -> Result<(), String> {
     let total = read(&mut connect(&env, &servers), "total").await;
     let (total, _) = total.map_err(|status| status.to_string())?;
     if total == 3 { Ok(()) } else { Err(format!("three orders, but the total is {total}")) }
@@ -185,7 +203,12 @@ fn service_that_loses_an_accepted_order_is_found() {
     for (faulty, moment) in cases {
         let report = faulty.try_test().expect_err("the service is faulty");
         println!("{report}");
-        for part in ["the order is not stored", "faults (fewest: 1", moment] {
+        for part in [
+            "the order is not stored",
+            "faults (fewest: 1",
+            moment,
+            "workload: POST shop/order → 200",
+        ] {
             assert!(report.contains(part), "{part:?} is not in this report:\n{report}");
         }
     }
