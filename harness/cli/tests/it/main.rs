@@ -14,6 +14,7 @@ mod kubernetes;
 mod laws;
 mod manifests;
 mod manual;
+mod mechanisms;
 mod outages;
 mod program;
 mod proxies;

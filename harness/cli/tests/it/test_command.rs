@@ -6,6 +6,8 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use test_support::manual as pages;
 
+use crate::real_programs::{can_run, can_run_python};
+
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 /// A test of `buckets.py`, without the command.
 const BUCKETS: &str = "anatomy test --install manifests/crd.yaml --apply manifests/blue.yaml \
@@ -51,6 +53,9 @@ pub fn shell(line: &str) -> Ended {
 
 #[test]
 fn bucket_created_twice_is_found_and_the_printed_command_replays_it() {
+    if !can_run_python() {
+        return;
+    }
     let line =
         format!("{BUCKETS} --faults lost-answer --json -- python3 python/buckets.py --faulty");
     let ended = shell(&line);
@@ -70,6 +75,9 @@ fn bucket_created_twice_is_found_and_the_printed_command_replays_it() {
 
 #[test]
 fn shards_through_workers_add_up_to_all_schedules() {
+    if !can_run_python() {
+        return;
+    }
     let count = |shard: &str| {
         let options = format!("--schedules 3 --shard {shard} --json");
         let result = shell(&format!("{BUCKETS} {options} -- python3 python/buckets.py")).json();
@@ -85,6 +93,9 @@ fn shards_through_workers_add_up_to_all_schedules() {
 
 #[test]
 fn lost_workers_are_a_failure_and_no_wrong_usage() {
+    if !can_run_python() {
+        return;
+    }
     let options = "--schedules 1 --through false";
     let ended = shell(&format!("{BUCKETS} {options} -- python3 python/buckets.py"));
     ended.assert(1, &["workers returned no result"]);
@@ -92,6 +103,9 @@ fn lost_workers_are_a_failure_and_no_wrong_usage() {
 
 #[test]
 fn settings_saved_on_windows_refer_to_their_folder_and_their_check_fails_in_junit() {
+    if !can_run_python() {
+        return;
+    }
     let settings = r#"Command = "python3 python/buckets.py"
 install = "-"
 timeout = "1m"
@@ -120,12 +134,18 @@ expression = "outside.cloud.buckets.size() == objects.widgets.size()""#;
 
 #[test]
 fn program_that_exits_fails_with_its_last_lines() {
+    if !can_run() {
+        return;
+    }
     shell(r#"anatomy test -- sh -c 'printf "\033[31mcannot start"; exit 3'"#)
         .assert(1, &["exit status 3", "operator | cannot start\n"]);
 }
 
 #[test]
 fn program_that_would_wait_in_real_time_ends_the_test_with_a_sentence() {
+    if !can_run_python() {
+        return;
+    }
     // `semtimedop` with a time limit.
     let call = "import ctypes; ctypes.CDLL(None).syscall(220, -1, None, 1, bytes([1] * 16))";
     shell(&format!("anatomy test -- python3 -c '{call}'")).assert(2, &["calls semtimedop"]);
@@ -133,9 +153,29 @@ fn program_that_would_wait_in_real_time_ends_the_test_with_a_sentence() {
 
 #[test]
 fn program_without_namespaces_runs_after_a_warning() {
+    if !can_run_python() {
+        return;
+    }
     let options = BUCKETS.replace("8080", &free_port().to_string());
     shell(&format!("{options} --without-namespaces --schedules 2 -- python3 python/buckets.py"))
         .assert(0, &["it can reach the real network", "no violation in 3 runs"]);
+}
+
+#[test]
+fn operator_runs_under_the_default_seccomp_profile_of_docker() {
+    if !can_run_python() {
+        return;
+    }
+    let test = |denied: &str| {
+        let options = BUCKETS.replace("8080", &free_port().to_string());
+        shell(&format!(
+            "python3 python/docker_profile.py {denied} {options} --schedules 2 -- python3 python/buckets.py"
+        ))
+    };
+    test("").assert(0, &["it can reach the real network", "no violation in 3 runs"]);
+    for call in ["pidfd_getfd", "close_range"] {
+        test(&format!("--deny {call}")).assert(2, &[call, "--cap-add SYS_PTRACE"]);
+    }
 }
 
 fn free_port() -> u16 {
@@ -144,6 +184,9 @@ fn free_port() -> u16 {
 
 #[test]
 fn misspelt_resource_in_a_check_is_no_empty_list() {
+    if !can_run_python() {
+        return;
+    }
     let options = "--check 'objects.widget.all(it, false)'";
     shell(&format!("{BUCKETS} {options} -- python3 python/buckets.py"))
         .assert(2, &["widget, in: objects.widget"]);
@@ -155,6 +198,9 @@ fn misspelt_resource_in_a_check_is_no_empty_list() {
 
 #[test]
 fn wrong_use_names_its_cause() {
+    if !can_run() {
+        return;
+    }
     for (options, cause) in [
         ("", "the command is missing"),
         ("-- ./no-such-manager", "cannot start `./no-such-manager`"),
@@ -181,7 +227,7 @@ fn wrong_use_names_its_cause() {
 
 #[test]
 fn tutorial_finds_the_bug_of_its_kopf_project() {
-    if !test_support::requires("kopf") {
+    if !test_support::requires("kopf") || !can_run() {
         return;
     }
     let tutorial = std::fs::read_to_string(format!("{ROOT}/docs/testing-executables.md")).unwrap();

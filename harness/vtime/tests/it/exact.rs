@@ -8,15 +8,26 @@ use harness_vtime::{Exit, Launch};
 
 use crate::driver::*;
 
+/// Compiles a C program and returns the binary's path.
+fn compile(name: &str) -> String {
+    let (text, path) =
+        (source(&format!("{name}.c")), format!("{}/{name}", env!("CARGO_TARGET_TMPDIR")));
+    let arguments = ["-Wall", "-Wextra", "-Werror", "-pthread", &text, "-o", &path];
+    assert!(Command::new("cc").args(arguments).status().unwrap().success());
+    path
+}
+
 /// Prepares a function of `exact.c`.
 fn program(function: &str) -> Launch {
-    static PROGRAM: LazyLock<&str> = LazyLock::new(|| {
-        let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/exact");
-        let arguments = ["-Wall", "-Wextra", "-Werror", "-pthread", &source("exact.c"), "-o", path];
-        assert!(Command::new("cc").args(arguments).status().unwrap().success());
-        path
-    });
-    launch(&[*PROGRAM, function])
+    static PROGRAM: LazyLock<String> = LazyLock::new(|| compile("exact"));
+    launch(&[&PROGRAM, function])
+}
+
+/// Checks that a thread of `fairness.c` finishes within `passes` of a busy loop, and at the same pass in two runs.
+fn assert_fair(busy_loop: &str, wait: &str, passes: u32) {
+    static PROGRAM: LazyLock<String> = LazyLock::new(|| compile("fairness"));
+    let run = || with_seed(launch(&[&PROGRAM, busy_loop, wait, &passes.to_string()]), 1);
+    assert_eq!(run(), (run().0, true));
 }
 
 /// Returns the lines of a program, and whether its run was exact.
@@ -38,6 +49,9 @@ fn repeated(launch: impl Fn() -> Launch) -> Vec<String> {
 
 #[test]
 fn seed_decides_the_order_of_threads_that_block_in_the_kernel() {
+    if !can_trace() {
+        return;
+    }
     for function in ["reads", "writes", "accepts", "locks", "children"] {
         let lines = repeated(|| program(function));
         assert!(lines[1].ends_with(" 120"), "{function}: {lines:?}");
@@ -47,7 +61,33 @@ fn seed_decides_the_order_of_threads_that_block_in_the_kernel() {
 
 #[test]
 fn each_kind_of_spin_ends_after_a_count() {
+    if !can_trace() {
+        return;
+    }
     assert_eq!(repeated(|| program("spins")).len(), 10);
+}
+
+#[test]
+fn busy_threads_cannot_starve_a_runnable_one() {
+    if !can_trace() {
+        return;
+    }
+    for busy_loop in ["self-pipe", "ping-pong", "signal", "wake", "reap"] {
+        for wait in ["futex", "pipe", "yield", "timeout", "clock"] {
+            assert_fair(busy_loop, wait, 6000);
+        }
+    }
+    assert_fair("wake", "random", 50_000);
+}
+
+#[test]
+fn busy_threads_cannot_starve_one_that_sleeps_because_it_spins() {
+    if !can_trace() {
+        return;
+    }
+    assert_fair("wake", "yields", 50_000);
+    assert_fair("wake", "timeouts", 50_000);
+    assert_fair("ping-pong", "yields", 50_000);
 }
 
 #[test]
@@ -58,6 +98,9 @@ fn spinning_goroutine_is_preempted_exactly() {
 
 #[test]
 fn spin_that_counts_its_passes_ends_and_is_not_exact() {
+    if !can_trace() {
+        return;
+    }
     let mut launch = program("counts");
     launch.busy_limit(Duration::from_secs(4));
     assert_eq!(with_seed(launch, 1), (vec![], false));
@@ -65,6 +108,9 @@ fn spin_that_counts_its_passes_ends_and_is_not_exact() {
 
 #[test]
 fn computation_that_does_not_spin_takes_no_time() {
+    if !can_trace() {
+        return;
+    }
     assert_eq!(with_seed(program("works"), 1), (vec!["0 0".to_owned()], true));
 }
 
@@ -78,7 +124,7 @@ fn usage_and_the_state_of_the_machine_follow_the_virtual_clock() {
 
 #[test]
 fn random_device_of_cpp_follows_the_seed() {
-    if !test_support::requires("c++") {
+    if !test_support::requires("c++") || !can_trace() {
         return;
     }
     let (text, path) = (source("random.cc"), concat!(env!("CARGO_TARGET_TMPDIR"), "/random"));
@@ -89,6 +135,9 @@ fn random_device_of_cpp_follows_the_seed() {
 
 #[test]
 fn file_has_the_virtual_time_of_its_last_change() {
+    if !can_trace() {
+        return;
+    }
     let ages = [
         "folder 120 120 120",
         "folder/empty 120 120 120",
@@ -104,6 +153,9 @@ fn file_has_the_virtual_time_of_its_last_change() {
 
 #[test]
 fn thread_can_outlive_or_replace_the_first_one() {
+    if !can_trace() {
+        return;
+    }
     assert_eq!(run(program("replaces")).unwrap(), ["2 replaced"]);
     if test_support::is_met(kernel_release() >= vec![6, 9], "Linux 6.9") {
         assert_eq!(run(program("outlives")).unwrap(), ["1 1 1"]);
@@ -112,12 +164,18 @@ fn thread_can_outlive_or_replace_the_first_one() {
 
 #[test]
 fn fault_ends_the_first_process_of_a_namespace() {
+    if !can_trace() {
+        return;
+    }
     let (_, exit) = finish(&mut program("crashes").spawn().unwrap(), Duration::ZERO).unwrap();
     assert_eq!(exit, Some(Exit::Signal(libc::SIGSEGV)));
 }
 
 #[test]
 fn traced_child_is_refused_by_name() {
+    if !can_trace() {
+        return;
+    }
     let error = run(program("traces")).unwrap_err().to_string();
     assert_eq!(error, "`exact` traces a process with ptrace, which virtual time cannot follow");
 }
