@@ -184,8 +184,9 @@ fn variants_of_built_in_scenarios_are_valid_and_distinct() {
         }
     }
     assert_eq!(
-        human, 15,
-        "steps of monzo 4, zone-loss 4, openai 3, jetstack 2, turnitin 1, zalando 1"
+        human, 21,
+        "steps of monzo 4, monzo-short 4, grpc-quota 1, endpoints-null 1, zone-loss 4, \
+         openai 3, jetstack 2, turnitin 1, zalando 1"
     );
 }
 
