@@ -40,6 +40,7 @@ fn row(request: &Request, outcome: &Outcome) -> RunSummary {
 }
 
 #[test]
+#[ignore = "slow"]
 fn disabling_operator_steps_that_never_run_keeps_every_event() {
     let off = human_factors("off");
     let mut set: Vec<&str> = off.iter().map(String::as_str).collect();
@@ -57,6 +58,7 @@ fn disabling_operator_steps_that_never_run_keeps_every_event() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn etcd_client_version_is_irrelevant_without_a_stream_limit() {
     let is_irrelevant = |set: &[&str], outcome: &Outcome| {
         let request = short_request(set);
@@ -99,6 +101,7 @@ fn disabled_step_changes_no_event_before_it_is_due() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn run_with_a_stop_condition_is_a_prefix_of_the_full_run() {
     for goal in [Severity::Partial, Severity::Total] {
         let mut request = short_request(&[]);

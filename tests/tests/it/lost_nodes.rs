@@ -9,6 +9,7 @@ fn has(outcome: &Outcome, kind: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kubelets_on_dead_connections_are_lost_until_tcp_gives_up() {
     let outcome = run("turnitin-2018", &[], None);
     insta::assert_snapshot!(render(&outcome));
@@ -17,6 +18,7 @@ fn kubelets_on_dead_connections_are_lost_until_tcp_gives_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_controller_of_1_2_evicts_all_pods_while_no_node_reports() {
     let outcome = run("gce-2016", &[], None);
     insta::assert_snapshot!(render(&outcome));

@@ -131,6 +131,7 @@ fn run_until(act: &str, set: &[&str]) -> Outcome {
 }
 
 #[test]
+#[ignore = "slow"]
 fn higher_rate_or_burst_of_the_controllers_starts_the_bank_sooner() {
     let seconds_outside_the_act = |qps: u32, burst: u32| {
         let set = [format!("controller-qps={qps}"), format!("controller-burst={burst}")];

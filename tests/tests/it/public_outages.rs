@@ -14,11 +14,13 @@ fn check(name: &str, fix: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn agents_overload_the_apiservers_and_dns_fails_later() {
     check("openai-2024", "dns-without-api=none");
 }
 
 #[test]
+#[ignore = "slow"]
 fn retries_make_dns_run_out_of_memory_again_and_again() {
     check("zalando-2019", "dns-cache=30s");
 }

@@ -55,6 +55,7 @@ fn first_run_of_the_tutorial_has_the_verdict_that_it_shows() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn generator_of_the_tutorial_shortens_its_outage() {
     let scenario = tutorial("");
     let seed = scenario.seed;

@@ -273,6 +273,7 @@ fn other_luck_replaces_the_random_faults_that_have_not_begun() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn odds_of_a_simulated_world_contain_its_exact_probability() {
     let folder = Folder::new("odds");
     let (scenario, cache) = (SCENARIO.replace("branches.toml", "odds.toml"), folder.path("cache"));

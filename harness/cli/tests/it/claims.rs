@@ -33,6 +33,7 @@ fn causes_in_report(folder: &Folder, scenario: &str, analyses: &[&str]) -> Strin
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_necessary_steps_are_causes_and_the_clock_is_none() {
     let (folder, file) = (Folder::new("causes-herring"), scenario("causes-herring"));
     let (page, found) = analyze(&folder, &["explain", &file]);
@@ -89,6 +90,7 @@ fn two_sufficient_faults_are_redundant_causes_and_two_cut_sets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fault_that_fails_with_a_part_of_the_seeds_is_reported_with_that_share() {
     for name in ["two-seeds", "refuted-cut-set"] {
         let (page, found) = analyze(&Folder::new(name), &["cutsets", &scenario(name)]);

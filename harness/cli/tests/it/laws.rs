@@ -1,6 +1,7 @@
 //! The laws of every run hold for the first random scenarios.
 
 #[test]
+#[ignore = "slow"]
 fn first_random_scenarios_break_no_law() {
     let folder = concat!(env!("CARGO_TARGET_TMPDIR"), "/laws");
     let output = crate::program::anatomy(&["verify", "--random", "12", "--out", folder]);

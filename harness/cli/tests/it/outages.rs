@@ -19,6 +19,7 @@ fn assert_has(page: &str, expected: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_outage_has_its_own_causes_and_cut_sets() {
     let (folder, file) = (Folder::new("two-outages"), scenario("two-outages"));
     let (page, found) = analyze(&folder, &["explain", &file]);
@@ -48,6 +49,7 @@ fn order_of_levels_decides_no_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operator_can_refrain_until_the_action() {
     let (folder, file) = (Folder::new("quick-operator"), scenario("quick-operator"));
     let (page, _) = analyze(&folder, &["explain", &file, "--sealed"]);

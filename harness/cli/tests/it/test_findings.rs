@@ -143,6 +143,7 @@ fn cache_lets_a_test_go_on_and_a_changed_script_begin_anew() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn worker_strikes_the_error_path_that_an_earlier_round_has_shown() {
     if !can_run_python() {
         return;

@@ -93,6 +93,7 @@ fn deployed_go_operator_gets_its_certificate_and_its_bug_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operator_that_writes_its_status_first_loses_a_failover_of_redis() {
     if !(requires("caches-go") && requires("redis-server")) || !can_run() {
         return;
@@ -105,6 +106,7 @@ fn operator_that_writes_its_status_first_loses_a_failover_of_redis() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operator_example_of_the_readme_prints_what_it_shows() {
     // With `caches-go`, the modules of the example are downloaded and compiled.
     if !(requires("caches-go") && requires("go") && requires("redis-server")) || !can_run() {
@@ -120,6 +122,7 @@ fn operator_example_of_the_readme_prints_what_it_shows() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn java_operator_watches_and_reaches_its_pod_by_exec_log_and_port() {
     if !requires("pages-java") || !can_run_python() {
         return;

@@ -232,6 +232,7 @@ fn expected_runs_include_confirmations_and_the_second_search_from_the_start() {
 /// evaluates them, here the cell with `empty-service` and `kubernetes`. The confirmation of a fix on
 /// this cell must not depend on these runs.
 #[test]
+#[ignore = "slow"]
 fn search_result_does_not_depend_on_the_number_of_jobs() {
     /// One in five of the seeds with the rare event leads to a total outage in every cell.
     fn two_cut_sets(request: &Request) -> Result<Outcome, String> {

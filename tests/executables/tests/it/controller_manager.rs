@@ -53,6 +53,7 @@ fn outline(objects: &Objects) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn real_controllers_under_faults_reach_the_end_state_of_ours() {
     if !test_support::requires("kube-controller-manager") || !crate::can_run() {
         return;

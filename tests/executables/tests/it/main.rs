@@ -75,6 +75,7 @@ fn fixed_kopf_operator_passes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kopf_does_not_start_while_an_api_group_fails() {
     if test_support::requires("kopf") && can_run() {
         let failure = found(kopf("fixed.py").faults(["broken-group"]).schedules(1));

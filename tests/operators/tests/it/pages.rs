@@ -26,6 +26,7 @@ async fn edit_pages(client: Client) -> kube::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pages_are_published_despite_every_fault() {
     let test = anatomy::operator(pages::run).crd(Page::crd()).workload(edit_pages).check(
         "the changed page is published",

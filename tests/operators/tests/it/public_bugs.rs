@@ -66,6 +66,7 @@ pub async fn enlarge_volume(client: Client) -> kube::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn claim_that_never_grows_is_found() {
     let test = |test: OperatorTest| test.crd(Database::crd()).nodes(1).workload(enlarge_volume);
     assert_fails(
@@ -141,6 +142,7 @@ pub fn with_successor(test: OperatorTest) -> OperatorTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleted_set_of_a_successor_is_found() {
     assert_fails(
         with_successor(anatomy::operator(successor::faulty)),

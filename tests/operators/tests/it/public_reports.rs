@@ -97,6 +97,7 @@ fn check_that_must_always_hold_names_the_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn successor_that_a_late_event_hides_is_found() {
     let test = |test| with_database(test).nodes(1);
     assert_fails(

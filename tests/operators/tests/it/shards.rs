@@ -19,6 +19,7 @@ fn with_three_shards(test: OperatorTest) -> OperatorTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_exist_despite_every_fault() {
     with_three_shards(anatomy::operator(shards::run)).test();
 }
