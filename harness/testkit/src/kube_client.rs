@@ -15,4 +15,3 @@ use crate::ClientSettings;
 pub fn kube_client(env: &Env, server: SocketAddr) -> kube::Client {
     kube_client_with(env, server, "default", &ClientSettings::kube(5), None)
 }
-

@@ -44,14 +44,14 @@ mod search;
 mod service;
 mod text;
 
+/// Everything that belongs to [`sim()`]: a re-export of the crate `anatomy-cluster`.
+pub use anatomy_cluster as sim;
+#[cfg(feature = "tonic")]
+pub use anatomy_cluster::channel;
+pub use anatomy_cluster::{Connector, Etcd, Socket, connect, listen, sim, zone};
 /// The messages and clients of etcd's gRPC API.
 pub use anatomy_proto as proto;
 pub use cluster::{Cluster, ClusterConfig, run};
-pub use anatomy_cluster::{Connector, Etcd, Socket, connect, listen, sim, zone};
-#[cfg(feature = "tonic")]
-pub use anatomy_cluster::channel;
-/// Everything that belongs to [`sim()`]: a re-export of the crate `anatomy-cluster`.
-pub use anatomy_cluster as sim;
 pub use deployed::{Image, deployed};
 pub use executable::{Executable, StandIn, executable};
 pub use harness_env::tasks::Executor;
