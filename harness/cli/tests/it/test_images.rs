@@ -95,7 +95,7 @@ fn deployed_go_operator_gets_its_certificate_and_its_bug_is_found() {
 #[test]
 #[ignore = "slow"]
 fn operator_that_writes_its_status_first_loses_a_failover_of_redis() {
-    if !(requires("caches-go") && requires("redis-server")) || !can_run() {
+    if !(requires("caches-go") && requires("redis-server") && can_run()) {
         return;
     }
     let ended = shell(&format!("{CACHES} --faults kill --image 'caches-go --faulty' --json"));
@@ -109,7 +109,7 @@ fn operator_that_writes_its_status_first_loses_a_failover_of_redis() {
 #[ignore = "slow"]
 fn operator_example_of_the_readme_prints_what_it_shows() {
     // With `caches-go`, the modules of the example are downloaded and compiled.
-    if !(requires("caches-go") && requires("go") && requires("redis-server")) || !can_run() {
+    if !(requires("caches-go") && requires("go") && requires("redis-server") && can_run()) {
         return;
     }
     let mut sections = include_str!("../../../../README.md").split("\n## ");

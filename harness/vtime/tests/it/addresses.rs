@@ -211,7 +211,7 @@ fn names_resolve_for_go() {
 
 #[test]
 fn real_etcd_members_that_start_together_elect_a_leader_and_repeat_their_logs() {
-    if !(test_support::requires("etcd") && test_support::requires("etcdctl")) || !can_trace() {
+    if !(test_support::requires("etcd") && test_support::requires("etcdctl") && can_trace()) {
         return;
     }
     let member = |ip: Ipv4Addr| {
