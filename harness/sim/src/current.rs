@@ -16,6 +16,14 @@ pub(crate) fn process() -> Option<ProcessId> {
     CURRENT.get()
 }
 
+impl crate::World {
+    /// Returns the [id](crate::Process::id) of the running process, or `None` in the director.
+    #[doc(hidden)]
+    pub fn current_process(&self) -> Option<usize> {
+        process()
+    }
+}
+
 /// Returns the name of the machine whose process is running.
 pub(crate) fn machine_name() -> Option<String> {
     let process = CURRENT.try_with(Cell::get).ok()??;

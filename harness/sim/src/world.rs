@@ -27,7 +27,7 @@ use crate::scope::Scope;
 use crate::state::{State, disk_key, empty_disk, with_state};
 use crate::tcp::leftover::{self, LeftoverSocket};
 use crate::tcp::probe::purge_connections;
-use crate::{instant, luck, own_task};
+use crate::{instant, luck, own_task, refused_call};
 
 type Program = Box<dyn FnOnce(Env) -> BoxFuture<'static, Result<(), String>> + Send>;
 
@@ -241,6 +241,8 @@ impl World {
             id,
             Box::pin(async move {
                 let result = program(env).await;
+                // A refused thread must be noticed even if it was quick enough for the program to return.
+                refused_call::is_refused(id);
                 end_process(id, Exit::Returned(result));
             }),
         );

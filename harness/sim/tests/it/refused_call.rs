@@ -125,3 +125,16 @@ fn tokio_spawn_is_refused_if_the_configuration_says_so() {
     let Exit::Crashed(message) = report.result else { panic!("{:?}", report.result) };
     assert!(message.contains(file!()) && message.contains("`Env::tasks`"), "{message}");
 }
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the test makes the refused call")]
+fn thread_is_refused_even_if_the_program_returns_in_the_same_poll() {
+    let report = run(machines(1, &["a"]), |world| async move {
+        let program = |_| async {
+            drop(tokio::task::spawn_blocking(|| ()));
+            Ok(())
+        };
+        world.start("a", "program", program).exited().await
+    });
+    assert!(matches!(report.result, Exit::Unsupported(_)), "{:?}", report.result);
+}
