@@ -1,6 +1,8 @@
 //! Configures a simulation and executes one run of it.
 
+use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -111,7 +113,13 @@ impl Builder {
         let director = async |world| {
             let mut value = None;
             let sim = Sim::enter(world, self.clone());
-            let test = async { test(sim).await.map(|it| value = Some(it)) };
+            let test = async {
+                value = Some(test(sim).await?);
+                sim.finish_clients().await;
+                // Lets a host run that was added at the last moment.
+                sleep(Duration::from_millis(1)).await;
+                Ok(())
+            };
             LocalSet::new().run_until(self.supervise(sim, world, test.boxed_local())).await;
             let transcript = Transcript::new(sim, replay);
             (sim.leave().map_or(Ok(value), Err), transcript)
@@ -141,7 +149,7 @@ impl Builder {
                 .map_err(|_| "the cluster did not start")??;
             tokio::select! {
                 biased;
-                result = test => result,
+                result = refuse_blocking(sim, test) => result,
                 () = sleep(self.time_limit) => {
                     let limit = self.time_limit;
                     sim.fail(format!("the test did not finish within {limit:?} of virtual time; if it needs longer, set `time_limit`"));
@@ -163,4 +171,20 @@ impl Builder {
             sim.fail("the test panicked".to_owned());
         }
     }
+}
+
+/// Fails the run if the test starts a blocking thread. The simulator only guards hosts, because
+/// the test has to be able to run programs: insta calls cargo, for example.
+async fn refuse_blocking(sim: Sim, test: impl Future<Output = Result>) -> Result {
+    let (mut test, runtime) = (pin!(test), tokio::runtime::Handle::current().metrics());
+    poll_fn(|context| {
+        let polled = test.as_mut().poll(context);
+        if runtime.num_blocking_threads() > 0 {
+            let message = "the test used `spawn_blocking` or `tokio::fs`, but the seed cannot control threads; \
+                           call the blocking function directly";
+            sim.fail(message.to_owned());
+        }
+        polled
+    })
+    .await
 }

@@ -9,7 +9,6 @@ use futures_util::future::LocalBoxFuture;
 use harness_env::Env;
 use harness_sim::{Exit, Process};
 use send_wrapper::SendWrapper;
-use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 
 use crate::report::Effect;
@@ -102,34 +101,6 @@ impl Sim {
         });
     }
 
-    /// Starts `main` on a host, which is added unless it exists, and returns a future of its result.
-    ///
-    /// The client starts immediately, so the test can inject faults before it awaits the result. It
-    /// is never restarted. If the future has been dropped, an error fails the test.
-    ///
-    /// # Errors
-    /// `main` returned an error, or the client was killed.
-    #[track_caller]
-    pub fn client<T: 'static, F: AsyncFnOnce(Env) -> Result<T> + 'static>(
-        self,
-        host: &str,
-        main: F,
-    ) -> impl Future<Output = Result<T>> + use<T, F> {
-        if !self.state().hosts.borrow().iter().any(|it| it == host) {
-            self.add_host(host, "");
-        }
-        let (sender, receiver) = oneshot::channel();
-        let main = async move |env| sender.send(main(env).await).or_else(|unread| unread.map(drop));
-        let process = self.start_user_process(
-            host,
-            host,
-            self.world.ip(host),
-            Box::new(|env| main(env).boxed_local()),
-        );
-        self.register(host, host, process, None);
-        ClientResult { sim: self, host: host.to_owned(), receiver }.wait()
-    }
-
     /// Panics unless `name` can be given to a new host or Service.
     #[track_caller]
     pub(crate) fn check_new_name(self, name: &str) {
@@ -146,7 +117,7 @@ impl Sim {
     }
 
     #[track_caller]
-    fn add_host(self, name: &str, zone: &str) {
+    pub(crate) fn add_host(self, name: &str, zone: &str) {
         self.check_new_name(name);
         let state = self.state();
         let Some(spare) = state.spare_hosts.borrow_mut().next() else {
@@ -167,6 +138,7 @@ impl Sim {
     ) -> Process {
         let (main, label) = (SendWrapper::new(main), process_label(host, name));
         let process = self.world.start_at(host, name, ip, move |env| {
+            self.state().envs.borrow_mut().insert(self.world.current_process(), env.clone());
             SendWrapper::new(async move {
                 if let Err(error) = LocalSet::new().run_until(main.take()(env)).await {
                     self.fail(format!("{label} returned an error: {}", error.report()));
@@ -212,12 +184,19 @@ impl Sim {
 
     fn report_exit(self, unit: &Unit) {
         let (process, label) = (unit.process(), process_label(&unit.host, &unit.name));
+        let is_host = unit.launch.is_some();
         self.world.spawn(async move {
             match process.exited().await {
                 // A simulated server stops by itself, for example when its disk fails.
                 Exit::Returned(Err(error)) => {
-                    Sim { is_random: false, ..self }
+                    Sim { is_detail: false, ..self }
                         .log(format!("{label} exited: {error}"), Effect::Known(true));
+                }
+                Exit::Returned(Ok(())) if is_host => {
+                    Sim { is_detail: true, ..self }.log(
+                        format!("{label} returned, which stops its tasks"),
+                        Effect::Known(true),
+                    );
                 }
                 Exit::Crashed(message) => self.fail(format!("{label} panicked: {message}")),
                 Exit::Unsupported(why) => self.fail(format!("{label}: {why}")),
@@ -235,26 +214,5 @@ impl Sim {
             }
             _ => None,
         })
-    }
-}
-
-/// Makes sure that a client's error is seen: by the test, or else as a failure.
-struct ClientResult<T> {
-    sim: Sim,
-    host: String,
-    receiver: oneshot::Receiver<Result<T>>,
-}
-
-impl<T> ClientResult<T> {
-    async fn wait(mut self) -> Result<T> {
-        (&mut self.receiver).await.map_err(|_| format!("the client on {} was killed", self.host))?
-    }
-}
-
-impl<T> Drop for ClientResult<T> {
-    fn drop(&mut self) {
-        if let Ok(Err(error)) = self.receiver.try_recv() {
-            self.sim.fail(format!("{} returned an error: {}", self.host, error.report()));
-        }
     }
 }

@@ -30,6 +30,7 @@
 //! | `turmoil` | etcd inside an existing `turmoil::Sim` |
 
 mod builder;
+mod clients;
 mod error;
 pub mod etcd;
 mod faults;
@@ -74,4 +75,5 @@ pub mod internal {
     #[cfg(feature = "kube")]
     pub use crate::kubernetes::kube_client::kube_client_with;
     pub use crate::kubernetes::layout::*;
+    pub use crate::seeds::ignored_flag;
 }

@@ -43,7 +43,7 @@ impl Mesh {
 }
 
 impl Sim {
-    /// Returns a mesh client on the test's host.
+    /// Returns a mesh client.
     ///
     /// # Panics
     /// If the simulation has no mesh.

@@ -81,8 +81,8 @@ pub(crate) struct Entry {
     pub at: Duration,
     pub text: String,
     pub effect: Effect,
-    /// Chaos differs for each seed, so its faults are left out of snapshots.
-    pub is_random: bool,
+    /// Shown only in failure reports, like the faults of chaos, which differ for each seed.
+    pub is_detail: bool,
 }
 
 /// Whether a fault changed anything.
@@ -115,7 +115,7 @@ impl Transcript {
         let (state, world) = (sim.state(), sim.world);
         let (entries, faults) = (state.entries.borrow(), world.faults());
         let snapshot =
-            entries.iter().filter(|it| !it.is_random).map(|it| it.line(&faults)).collect();
+            entries.iter().filter(|it| !it.is_detail).map(|it| it.line(&faults)).collect();
 
         let omitted = entries.len().saturating_sub(REPORTED_ENTRIES);
         let mut details = match omitted {

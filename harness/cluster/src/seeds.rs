@@ -122,10 +122,13 @@ fn replay_command() -> impl Fn(u64) -> String {
         command += &format!(" -p {package}");
     }
     if let Some(test) = thread::current().name().filter(|name| *name != "main") {
-        command += &format!(" -- --exact {test}");
-    }
-    if env::args_os().any(|it| it == "--ignored" || it == "--include-ignored") {
-        command += " --include-ignored";
+        command += &format!(" -- --exact {test}{}", ignored_flag());
     }
     move |seed| format!("ANATOMY_SEED={seed} {command}")
+}
+
+/// Returns the flag without which a replay command would skip an `#[ignore]` test, if such tests are running.
+pub fn ignored_flag() -> &'static str {
+    let runs_ignored = env::args_os().any(|it| it == "--ignored" || it == "--include-ignored");
+    if runs_ignored { " --include-ignored" } else { "" }
 }

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use harness_env::Env;
-use harness_sim::{Event, World};
+use harness_sim::{Event, Process, World};
 use tokio::sync::{Notify, oneshot};
 
 use crate::faults::Lasting;
@@ -41,7 +41,10 @@ pub(crate) struct State {
     pub faults: RefCell<BTreeMap<usize, Lasting>>,
     #[cfg(feature = "kubernetes")]
     pub kubernetes: crate::kubernetes::State,
-    env: OnceCell<Env>,
+    /// By process ID. The test itself has none.
+    pub envs: RefCell<BTreeMap<Option<usize>, Env>>,
+    /// The host and process of each client whose result has not been asked for, by process ID.
+    pub unawaited: RefCell<BTreeMap<usize, (String, Process)>>,
     failure: OnceCell<String>,
     has_failed: Notify,
 }
@@ -53,8 +56,8 @@ pub(crate) struct State {
 #[derive(Clone, Copy)]
 pub struct Sim {
     pub(crate) world: World,
-    /// Marks the entries made through this handle as chaos.
-    pub(crate) is_random: bool,
+    /// Keeps the entries made through this handle out of snapshots.
+    pub(crate) is_detail: bool,
 }
 
 impl Sim {
@@ -68,9 +71,12 @@ impl Sim {
         self.world.now()
     }
 
-    /// Returns the environment of the host `test`, so that the test itself can open connections.
+    /// Returns the caller's environment: the host `test` in the test itself, and otherwise the calling
+    /// host or pod. [`get`](Self::get), [`etcd`](Self::etcd) and the other built-in clients send from there.
     pub fn env(self) -> Env {
-        self.state().env.get().expect("the test host starts first").clone()
+        let state = self.state();
+        let envs = state.envs.borrow();
+        envs.get(&self.world.current_process()).unwrap_or(&envs[&None]).clone()
     }
 
     /// Adds the line `label: value` to the [run's log](crate::Run).
@@ -98,11 +104,12 @@ impl Sim {
             faults: RefCell::default(),
             #[cfg(feature = "kubernetes")]
             kubernetes: Default::default(),
-            env: OnceCell::new(),
+            envs: RefCell::default(),
+            unawaited: RefCell::default(),
             failure: OnceCell::new(),
             has_failed: Notify::new(),
         })));
-        Sim { world, is_random: false }
+        Sim { world, is_detail: false }
     }
 
     /// Drops the state while the simulator still runs, and returns the first failure.
@@ -111,7 +118,7 @@ impl Sim {
     }
 
     pub(crate) fn current() -> Option<Sim> {
-        STATE.with_borrow(|state| Some(Sim { world: state.as_ref()?.world, is_random: false }))
+        STATE.with_borrow(|state| Some(Sim { world: state.as_ref()?.world, is_detail: false }))
     }
 
     pub(crate) fn state(self) -> Rc<State> {
@@ -124,7 +131,8 @@ impl Sim {
             _ = sender.send(env);
             pending().await
         });
-        _ = self.state().env.set(env.await?);
+        let env = env.await?;
+        self.state().envs.borrow_mut().insert(None, env);
         self.start_etcd().await?;
         #[cfg(feature = "kubernetes")]
         self.start_kubernetes().await?;
@@ -137,7 +145,7 @@ impl Sim {
     pub(crate) fn log(self, text: String, effect: Effect) -> usize {
         let state = self.state();
         let mut entries = state.entries.borrow_mut();
-        entries.push(Entry { at: self.elapsed(), text, effect, is_random: self.is_random });
+        entries.push(Entry { at: self.elapsed(), text, effect, is_detail: self.is_detail });
         entries.len() - 1
     }
 

@@ -31,7 +31,7 @@ pub fn client(env: &Env) -> Client {
 }
 
 impl Sim {
-    /// Returns a simple etcd client on the test's host.
+    /// Returns a simple etcd client.
     ///
     /// # Panics
     /// If the simulation has no etcd.

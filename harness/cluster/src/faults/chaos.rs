@@ -116,7 +116,7 @@ impl Sim {
         let calls = self.state().chaos_calls.get();
         self.state().chaos_calls.set(calls + 1);
         let mut rng = self.world.rng(&format!("chaos {calls}"));
-        let sim = Sim { is_random: true, ..self };
+        let sim = Sim { is_detail: true, ..self };
         let current: Rc<Cell<Option<Undo>>> = Rc::default();
         let undo = current.clone();
         let (inject_forever, task) = abortable(async move {

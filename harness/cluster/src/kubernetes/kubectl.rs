@@ -24,7 +24,7 @@ pub struct Kubectl {
 }
 
 impl Sim {
-    /// Returns a Kubernetes client on the test's host.
+    /// Returns a Kubernetes client.
     ///
     /// # Panics
     /// If the simulation has no Kubernetes.
@@ -65,7 +65,8 @@ impl Kubectl {
     /// # Errors
     /// The request fails.
     pub async fn get(&self, path: &str) -> Result<Value> {
-        Ok(self.client.get(&absolute(path)).await?)
+        let path = absolute(path);
+        Ok(self.client.get(&path).await.map_err(|error| format!("{error} (GET {path})"))?)
     }
 
     /// Deletes an object. The path works as in [`get`](Self::get).
@@ -73,7 +74,8 @@ impl Kubectl {
     /// # Errors
     /// The request fails.
     pub async fn delete(&self, path: &str) -> Result {
-        self.client.delete(&absolute(path)).await?;
+        let full = absolute(path);
+        self.client.delete(&full).await.map_err(|error| format!("{error} (DELETE {full})"))?;
         self.sim.log(format!("delete {path}"), Effect::Known(true));
         Ok(())
     }

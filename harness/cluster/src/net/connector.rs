@@ -28,10 +28,16 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// fails the test.
 pub async fn connect(env: &Env, address: impl Display) -> io::Result<Socket> {
     let address = address.to_string();
+    let socket = dial(env, &address).await;
+    socket.map_err(|error| {
+        io::Error::new(error.kind(), format!("cannot connect to {address}: {error}"))
+    })
+}
+
+async fn dial(env: &Env, address: &str) -> io::Result<Socket> {
     let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     let Some((host, port)) = parts else {
-        let message = format!("invalid address {address:?}; expected HOST:PORT");
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "expected HOST:PORT"));
     };
     let mut attempts = Vec::new();
     for (ip, index) in resolve(env, host)?.into_iter().zip(0..) {
@@ -95,7 +101,7 @@ impl tower_service::Service<Uri> for Connector {
 
     fn call(&mut self, uri: Uri) -> Self::Future {
         let env = self.env.clone();
-        Box::pin(async move { connect(&env, address(&uri)).await.map(TokioIo::new) })
+        Box::pin(async move { dial(&env, &address(&uri)).await.map(TokioIo::new) })
     }
 }
 

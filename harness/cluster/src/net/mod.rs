@@ -30,7 +30,7 @@ pub fn channel(env: &Env, address: impl std::fmt::Display) -> tonic::transport::
 }
 
 impl Sim {
-    /// Sends an HTTP GET request from the test's host, such as `sim.get("http://web/health")`.
+    /// Sends an HTTP GET request, such as `sim.get("http://web/health")`.
     ///
     /// # Errors
     /// The URL is invalid, or the connection fails. An HTTP error status is not an error.

@@ -33,9 +33,9 @@ fn process_and_power_faults() {
     });
     insta::assert_snapshot!(run, @r"
     kill web
-      restarts: Err(connection refused)
+      restarts: Err(cannot connect to web:7: connection refused)
     kill web (no effect)
-      restarts: Err(connection refused)
+      restarts: Err(cannot connect to web:7: connection refused)
     restart web
       restarts: Ok(1)
     restart web
@@ -233,4 +233,20 @@ fn failure_report_lists_each_kind_of_chaos() {
         });
         assert!(failure.unwrap_err().to_string().contains(text), "{text}");
     }
+}
+
+#[test]
+fn built_in_clients_cannot_bypass_the_faults_of_their_host() {
+    sim().etcd(Etcd::members(1)).run(async |sim| {
+        let works = async move |_| {
+            Ok([
+                sim.etcd().put("k", "v").await.is_ok(),
+                sim.get("http://etcd:2379/version").await.is_ok(),
+            ])
+        };
+        assert_eq!(sim.client("a", works).await?, [true; 2]);
+        sim.isolate("a");
+        assert_eq!(sim.client("a", works).await?, [false; 2]);
+        sim.etcd().put("k", "v").await
+    });
 }

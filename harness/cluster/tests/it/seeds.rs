@@ -64,6 +64,7 @@ fn report_of_the_first_failing_seed() {
 REASON
 
 faults and notes:
+    1.000s web returned, which stops its tasks
     2.000s kill web (no effect)
     2.000s end of the run
 

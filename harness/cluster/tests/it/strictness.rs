@@ -103,6 +103,7 @@ fn misuse_is_explained() {
 #[test]
 fn call_that_cannot_be_simulated_is_explained() {
     assert_fails("no threads", |sim| sim.host("a", async |_| Ok(spawn_blocking(|| ()).await?)));
+    assert_fails("the test used `spawn_blocking`", |_| drop(spawn_blocking(|| ())));
     assert_fails("no sockets", |sim| {
         sim.host("a", async |_| {
             Ok(tokio::net::TcpListener::bind("127.0.0.1:0").await.map(drop)?)
@@ -141,5 +142,34 @@ fn busy_loop_ends() {
                 yield_now().await;
             }
         });
+    });
+}
+
+#[test]
+fn late_host_and_unawaited_client_still_run() {
+    let setups: [fn(Sim); 2] = [
+        |sim| sim.host("a", async |_| broken().await),
+        |sim| {
+            drop(sim.client("a", async |_| {
+                sleep(secs(60)).await;
+                broken().await
+            }))
+        },
+    ];
+    for setup in setups {
+        let failure = sim().try_run(async |sim| {
+            setup(sim);
+            Ok(())
+        });
+        assert!(failure.unwrap_err().message.contains("two leaders"));
+    }
+}
+
+#[test]
+fn run_does_not_wait_for_a_client_that_the_test_gave_up_on() {
+    sim().run(async |sim| {
+        let stuck = sim.client("a", async |_| pending::<Result>().await);
+        assert!(tokio::time::timeout(secs(1), stuck).await.is_err());
+        Ok(())
     });
 }

@@ -133,7 +133,7 @@ impl ProgramTest {
         self
     }
 
-    /// Adds a program to test that listens on `port` (`Env::listen_port`). The other programs find it with
+    /// Adds a program to test that listens on `port` ([`listen`](crate::listen)). The other programs find it with
     /// [`Servers::server`].
     pub fn server<F>(
         mut self,

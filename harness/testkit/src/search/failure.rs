@@ -267,8 +267,10 @@ impl Failure {
     pub(crate) fn report_of_library(&self) -> String {
         // The path of a request can contain a quote.
         let (schedule, test) = (self.schedule().replace('\'', r"'\''"), &self.0.test);
-        let command =
-            format!("ANATOMY_SCHEDULE='{schedule}' cargo test {test} -- --exact --nocapture");
+        let command = format!(
+            "ANATOMY_SCHEDULE='{schedule}' cargo test {test} -- --exact --nocapture{}",
+            anatomy_cluster::internal::ignored_flag()
+        );
         self.report(&command, |remedy| match remedy {
             Remedy::Accept => format!("ANATOMY_ACCEPT=1 {command}"),
             other => other.to_string(),
