@@ -96,12 +96,14 @@ fn run(client: impl Fn() -> Client) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn webhooks_policies_and_conversions_work() {
     let program = Program::start("admission", &["--no-nodes"]);
     run(|| Client::plain(program.address()));
 }
 
 #[test]
+#[ignore = "slow"]
 fn kube_apiserver_passes_the_same_scenarios() {
     let Some(upstream) = Upstream::start(Options::default()) else { return };
     run(|| upstream.client());

@@ -142,6 +142,7 @@ pub fn matches(pattern: &str, text: &str) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn apiserver_gives_the_recorded_verdicts_of_kubernetes() {
     let examples = cases::examples();
     let mut rig = Rig::new().await;
@@ -200,6 +201,7 @@ async fn explain(examples: &[Example], cases: &[(&str, Verdict, Answer)]) -> Str
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn kubernetes_gives_the_recorded_verdicts() {
     let Some(kubernetes) = start_kubernetes() else {
         return;

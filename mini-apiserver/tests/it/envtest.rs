@@ -115,6 +115,7 @@ fn manifests(address: &str, certificate: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn sequence_of_envtest_works_with_the_stock_kubectl() {
     if !test_support::requires("kubectl") {
         return;

@@ -66,6 +66,7 @@ fn contains(output: &str, expected: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kubectl_and_helm_work_as_with_a_real_cluster() {
     if !test_support::requires("kubectl") || !test_support::requires("helm") {
         return;

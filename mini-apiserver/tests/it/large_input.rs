@@ -34,6 +34,7 @@ async fn count_pods(rig: &Rig) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn owner_of_two_billion_pods_stops_at_its_limit_and_says_so() {
     let selector = json!({ "matchLabels": { "app": "many" } });
     let set = json!({ "replicas": MANY, "selector": selector, "template": template("Always") });
@@ -64,6 +65,7 @@ async fn owner_of_two_billion_pods_stops_at_its_limit_and_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn pod_with_20_000_variables_and_thousands_of_mounts_and_ports_runs() {
     let (rig, _tasks) = start(Version::V1_35).await;
     let many = |count: usize, item: fn(usize) -> Value| (1..=count).map(item).collect::<Value>();

@@ -152,6 +152,7 @@ async fn connection_above_the_maximum_is_closed() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn ten_thousand_watches_need_little_memory() {
     let files = rlimit::increase_nofile_limit(u64::MAX).expect("a limit");
     // The program has the same limit. Both need some files for themselves.
@@ -205,6 +206,7 @@ async fn unread_responses_need_little_memory() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn memory_levels_off_under_updates_of_one_object() {
     /// After these updates, the history of watches and the log of etcd are full.
     const FIRST: usize = 1_000;

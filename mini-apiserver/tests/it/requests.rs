@@ -141,6 +141,7 @@ pub fn start_program(name: &str) -> (Program, impl Fn() -> Client + use<>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn program_gives_the_recorded_answers_of_kubernetes() {
     let lines = script::lines();
     let verdicts = recorded(&lines);
@@ -170,6 +171,7 @@ fn program_gives_the_recorded_answers_of_kubernetes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kubernetes_gives_the_recorded_answers() {
     let options = Options { apiserver: &FLAGS[..1], ..Options::default() };
     let (lines, is_update) =

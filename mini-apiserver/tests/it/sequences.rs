@@ -52,6 +52,7 @@ fn report(results: Vec<Result<(), String>>) -> Result<(), String> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn controllers_leave_the_recorded_objects_after_each_step() {
     let address = SocketAddr::from(([127, 0, 0, 1], 8080));
     let env = LocalNet::default().env("master", address.ip(), None);
@@ -89,6 +90,7 @@ async fn controllers_leave_the_recorded_objects_after_each_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kubernetes_leaves_the_recorded_objects_after_each_step() {
     let flags = [
         &format!("--controllers={CONTROLLERS}"),

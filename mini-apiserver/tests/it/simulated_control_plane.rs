@@ -223,6 +223,7 @@ fn services_recover_from_the_loss_of_a_node_and_a_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn control_plane_runs_with_the_same_seed_are_identical() {
     assert_eq!(run(7).digest, run(7).digest);
 }

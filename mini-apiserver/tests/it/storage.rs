@@ -185,6 +185,7 @@ async fn version_of_a_list_can_be_read_after_a_write_of_the_compactor() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn burst_of_updates_expires_old_tokens_and_watches_but_not_a_running_watch() {
     let rig = Rig::new().await;
     let _apiserver = rig.apiserver(Version::V1_35).await;

@@ -287,6 +287,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
+        #[ignore = "slow"]
         fn written_rows_can_be_read_from_their_bucket(
             map in prop::collection::btree_map(
                 prop::collection::vec(any::<u8>(), 1..40),

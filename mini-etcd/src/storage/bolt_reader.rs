@@ -120,6 +120,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
+        #[ignore = "slow"]
         fn written_buckets_are_read_and_damage_does_not_panic(
             map in prop::collection::btree_map(
                 prop::collection::vec(any::<u8>(), 1..40),

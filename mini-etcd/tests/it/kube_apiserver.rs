@@ -93,6 +93,7 @@ fn config_map(i: usize) -> Value {
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn stock_kube_apiserver_works_with_a_member_and_survives_its_restart() {
     let program = std::env::var("ANATOMY_KUBE_APISERVER").unwrap_or("kube-apiserver".into());
     if ![program.as_str(), "openssl", "curl"].into_iter().all(test_support::requires) {

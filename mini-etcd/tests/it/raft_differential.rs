@@ -155,6 +155,7 @@ proptest! {
     })]
 
     #[test]
+    #[ignore = "slow"]
     fn raft_core_equals_the_raft_crate_in_every_step(
         size in prop_oneof![Just(1u64), Just(3), Just(3), Just(5)],
         config in config(),

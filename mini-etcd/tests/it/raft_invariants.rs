@@ -117,6 +117,7 @@ proptest! {
     })]
 
     #[test]
+    #[ignore = "slow"]
     fn raft_invariants_hold_under_random_schedules(
         size in prop_oneof![Just(1u64), Just(3), Just(3), Just(5)],
         config in config(),

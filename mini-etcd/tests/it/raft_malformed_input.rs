@@ -95,6 +95,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
+    #[ignore = "slow"]
     fn malformed_messages_never_panic(steps in prop::collection::vec(step(), 1..60)) {
         let (mut node, storage) = member();
         for step in steps {

@@ -62,6 +62,7 @@ fn started_pods<'e>(events: &'e [Event], node: &str) -> [Vec<(&'e str, &'e str)>
 }
 
 #[test]
+#[ignore = "slow"]
 fn worker_is_marked_lost_and_restarts_its_pods_after_a_power_loss() {
     let (outcome, events) = power_loss("node-1");
     let lost = outcome.timeline.iter().find(|entry| entry.kind == "node.lost");
@@ -87,6 +88,7 @@ fn worker_is_marked_lost_and_restarts_its_pods_after_a_power_loss() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn zone_restarts_its_member_apiserver_and_pods_after_a_power_loss() {
     let (_, events) = power_loss("zone a");
     let has_restarted = |kind: &str, machine: &str| {

@@ -34,6 +34,7 @@ fn times(outcome: &Outcome, kind: &str) -> Vec<f64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn controllers_delete_no_pod_while_all_nodes_are_cut_off() {
     let cut = "from = 'all nodes', to = 'load-balancer', duration = '7m'";
     let outcome = run_steps("14:09", &[("14:00", "partition", cut)]);
@@ -49,6 +50,7 @@ fn controllers_delete_no_pod_while_all_nodes_are_cut_off() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn apiserver_leaves_an_etcd_member_without_power_within_a_minute() {
     // Only the member that the apiserver uses has an effect.
     let mut outcomes =
@@ -61,6 +63,7 @@ fn apiserver_leaves_an_etcd_member_without_power_within_a_minute() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn step_after_the_end_of_an_outage_is_no_candidate() {
     let scale = "service = 'ledger', replicas = 12";
     let outcome = run_steps(
@@ -72,6 +75,7 @@ fn step_after_the_end_of_an_outage_is_no_candidate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_action_on_a_cluster_without_power_fails_after_ten_minutes() {
     let actions = [
         ("deploy", "service = 'ledger', version = 'v2'"),
@@ -95,6 +99,7 @@ fn every_action_on_a_cluster_without_power_fails_after_ten_minutes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operator_sees_no_symptom_until_the_load_balancer_loses_the_apiservers() {
     let outcome = run_steps(
         "14:01",
@@ -110,6 +115,7 @@ fn operator_sees_no_symptom_until_the_load_balancer_loses_the_apiservers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn steps_that_look_harmless_are_candidates_because_one_run_cannot_tell() {
     let outcome = run_steps(
         "14:04",

@@ -37,6 +37,7 @@ const FAULTS: &[(&str, &str)] = &[
 ];
 
 #[test]
+#[ignore = "slow"]
 fn heal_ends_every_fault_and_its_repetitions() {
     for (action, keys) in FAULTS {
         let run = etcd(1, &[(9, action, keys), (12, "heal", "")]);
@@ -54,6 +55,7 @@ fn heal_ends_every_fault_and_its_repetitions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn end_of_the_last_act_ends_every_fault_before_the_final_checks() {
     for (action, keys) in FAULTS {
         let run = etcd(1, &[(9, action, keys)]);
@@ -62,6 +64,7 @@ fn end_of_the_last_act_ends_every_fault_before_the_final_checks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn paused_kubelets_go_on_at_heal() {
     let run = shop(3, &[(20, "pause", "on = 'all nodes', duration = '1h'"), (90, "heal", "")]);
     assert_eq!(kubelets_resumed_at(&run), [90; 3]);

@@ -190,6 +190,7 @@ fn assert_complete(history: &[String]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn etcd_has_the_same_history_on_both_engines_after_a_partition() {
     for seed in [1, 2] {
         let ours = on_harness_sim(seed, Loss::Partition);

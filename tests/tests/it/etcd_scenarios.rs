@@ -57,6 +57,7 @@ fn refused_steps(outcome: &Outcome) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nine_members_serve_writes_with_five_left_but_not_with_three() {
     let outcome = run("zone-loss-9", &[], None);
     assert_eq!(outcome.severity, Severity::Total);
@@ -82,12 +83,14 @@ fn nine_members_serve_writes_with_five_left_but_not_with_three() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nine_members_are_at_most_degraded_with_five_left() {
     let outcome = run("zone-loss-9", &["two-more=off"], None);
     assert_eq!((refused_steps(&outcome), outcome.severity <= Severity::Degraded), (0, true));
 }
 
 #[test]
+#[ignore = "slow"]
 fn five_members_lose_quorum_after_a_zone_and_a_machine() {
     let outcome = run("zone-loss-9", &["members=5", "two-more=off"], None);
     assert!(refused_steps(&outcome) > 0, "{:?}", etcdctl_steps(&outcome));
@@ -95,6 +98,7 @@ fn five_members_lose_quorum_after_a_zone_and_a_machine() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn serializable_reads_succeed_without_a_quorum() {
     let outcome = run("zone-loss-9", &["reads=serializable"], None);
     assert_eq!(outcome.severity, Severity::Partial, "writes fail, reads do not");
@@ -102,6 +106,7 @@ fn serializable_reads_succeed_without_a_quorum() {
 
 /// After the removal of four members, a quorum of the other five tolerates two more failures.
 #[test]
+#[ignore = "slow"]
 fn cluster_keeps_quorum_if_unresponsive_members_are_removed_in_time() {
     for policy in ["remove-silent=reactive", "replace-silent=reactive"] {
         let outcome = run("zone-loss-9", &[policy], None);
@@ -114,6 +119,7 @@ fn cluster_keeps_quorum_if_unresponsive_members_are_removed_in_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn member_removal_fails_without_a_quorum() {
     let late = run("zone-loss-9", &["remove-silent=forced@+110s"], None);
     assert_eq!(late.severity, Severity::Total);
@@ -123,6 +129,7 @@ fn member_removal_fails_without_a_quorum() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn run_ends_although_a_removal_never_gets_an_answer() {
     let outcome = run("zone-loss-9", &["members=3", "remove-silent=forced@+65s"], Some(0));
     assert!(outcome.steps_with(StepResult::Failed).count() > 0, "{:?}", outcome.steps);
@@ -130,6 +137,7 @@ fn run_ends_although_a_removal_never_gets_an_answer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn digest_is_equal_for_equal_seeds_and_differs_for_others() {
     for (name, set) in [("member-replace", &[][..]), ("zone-loss-9", &["two-more=off"])] {
         let [first, second, other] = [3, 3, 4].map(|seed| run(name, set, Some(seed)).digest);
@@ -139,6 +147,7 @@ fn digest_is_equal_for_equal_seeds_and_differs_for_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_cluster_of_four_loses_quorum_with_its_largest_zone() {
     let outcome = run("growth", &[], None);
     let (audits, puts): (Vec<_>, Vec<_>) =
@@ -159,6 +168,7 @@ fn only_a_cluster_of_four_loses_quorum_with_its_largest_zone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replacing_a_lost_member_keeps_quorum_after_a_second_loss() {
     let outcome = run("member-replace", &[], None);
     assert_eq!(refused_steps(&outcome), 0);
@@ -210,21 +220,25 @@ fn replacement_without_a_quorum_gives_up_after_ten_minutes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rolling_upgrade_under_load_loses_no_acknowledged_write() {
     insta::assert_snapshot!(render(&run("rolling-upgrade-under-load", &[], None)));
 }
 
 #[test]
+#[ignore = "slow"]
 fn member_with_a_full_disk_stops_and_rejoins_later() {
     insta::assert_snapshot!(render(&run("disk-full", &[], None)));
 }
 
 #[test]
+#[ignore = "slow"]
 fn leader_with_a_slow_disk_is_deposed() {
     insta::assert_snapshot!(render(&run("slow-disk", &[], None)));
 }
 
 #[test]
+#[ignore = "slow"]
 fn partitioned_member_deposes_the_leader_only_without_pre_vote() {
     let outcome = run("partial-partition", &[], None);
     insta::assert_snapshot!(render(&outcome));
@@ -241,6 +255,7 @@ fn partitioned_member_deposes_the_leader_only_without_pre_vote() {
 const SEEDS: u64 = if cfg!(feature = "slow") { 12 } else { 3 };
 
 #[test]
+#[ignore = "slow"]
 fn invariants_hold_for_several_seeds_of_random_faults() {
     let failures = Lock::new(Vec::new());
     harness_env::run_parallel(

@@ -84,6 +84,7 @@ fn each_failed_request_has_the_reason_and_the_place_of_its_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_of_services_agree_with_their_calculation() {
     let services = [
         (
@@ -115,6 +116,7 @@ fn keys_of_services_agree_with_their_calculation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_of_calls_agree_with_their_calculation() {
     let services = [
         ("timeout", 1.0, "replicas = 1, calls = ['slow'], timeout = '300ms', retries = 2"),

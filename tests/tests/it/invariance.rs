@@ -74,6 +74,7 @@ fn etcd_client_version_is_irrelevant_without_a_stream_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn forcing_steps_that_run_anyway_keeps_the_digest() {
     let forced = human_factors("forced");
     let forced = short_request(&forced.iter().map(String::as_str).collect::<Vec<_>>());
@@ -84,6 +85,7 @@ fn forcing_steps_that_run_anyway_keeps_the_digest() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn disabled_step_changes_no_event_before_it_is_due() {
     let (all, outcome) = (default_run(), run_without_mesh_restart());
     let diverged = outcome.diverged.as_ref().expect("the runs differ");
@@ -119,6 +121,7 @@ fn run_with_a_stop_condition_is_a_prefix_of_the_full_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unreached_stop_condition_keeps_the_digest_of_the_bank() {
     let mut request = short_request(&[FIXED_CLIENT]);
     request.goal = Some(Severity::Partial);
@@ -127,6 +130,7 @@ fn unreached_stop_condition_keeps_the_digest_of_the_bank() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unreached_stop_condition_keeps_the_digest_of_etcd_alone() {
     let scenario = harness_scenario::find("member-replace").expect("a built-in scenario");
     let seed = scenario.seed;

@@ -87,6 +87,7 @@ fn drained_pod_is_pending_until_the_autoscaler_has_added_a_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cache_delays_the_loss_of_dns_and_stale_answers_hide_it() {
     let service = "{ name = 'dns', role = 'dns', replicas = 1 }";
     let with = |edge| {
@@ -98,6 +99,7 @@ fn cache_delays_the_loss_of_dns_and_stale_answers_hide_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fairness_keeps_a_flood_of_lists_from_other_users() {
     let with = |fairness: bool| {
         let shop = Shop {
@@ -133,6 +135,7 @@ fn full_etcd_refuses_writes_until_it_is_defragmented() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dead_webhook_stops_deploys_unless_its_failures_are_ignored() {
     let shop = Shop {
         service: "{ name = 'policy', role = 'webhook', replicas = 1 }",

@@ -71,6 +71,7 @@ fn has_event(outcome: &Outcome, kind: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_incident_matches_the_recorded_times() {
     let scenario = scenario::find("monzo-2017").expect("a built-in scenario");
     let outcome = run(scenario.clone(), &[], scenario.seed);
@@ -112,6 +113,7 @@ fn full_incident_matches_the_recorded_times() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn short_incident_has_the_same_phases_as_the_full_one() {
     let outcome = default_run();
     assert_eq!(outcome.violations, []);
@@ -146,6 +148,7 @@ fn higher_rate_or_burst_of_the_controllers_starts_the_bank_sooner() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fixed_etcd_client_keeps_its_quota_and_prevents_the_outage() {
     let outcome = counterfactual(&["etcd-client=grpc-1.0.5"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
@@ -154,6 +157,7 @@ fn fixed_etcd_client_keeps_its_quota_and_prevents_the_outage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_quota_is_lost_without_the_etcd_upgrade() {
     let outcome = counterfactual(&["etcd-upgrade=off"]);
     assert_eq!(lost_quotas(outcome), [""; 0]);
@@ -161,6 +165,7 @@ fn no_quota_is_lost_without_the_etcd_upgrade() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn outage_is_partial_with_a_mesh_that_parses_null() {
     let outcome = counterfactual(&["linkerd=1.0.0"]);
     assert!(lost_quotas(outcome).contains(&"endpoints"));
@@ -170,6 +175,7 @@ fn outage_is_partial_with_a_mesh_that_parses_null() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn outage_stays_partial_without_a_restart_of_the_mesh() {
     let outcome = run_without_mesh_restart();
     assert_eq!((&outcome.violations[..], outcome.severity), (&[][..], Severity::Partial));

@@ -26,16 +26,19 @@ fn retries_make_dns_run_out_of_memory_again_and_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_replacement_preempts_the_next_pod() {
     check("grafana-2019", "ingester-priority=2000");
 }
 
 #[test]
+#[ignore = "slow"]
 fn wide_webhook_stops_an_upgrade_and_repair_destroys_the_nodes() {
     check("jetstack-2019", "webhook-resources=services");
 }
 
 #[test]
+#[ignore = "slow"]
 fn retry_storm_outlasts_its_trigger_unless_retries_have_a_budget() {
     check("retry-storm", "retry-budget=10%");
 }

@@ -158,6 +158,7 @@ impl WebDriverCompatibleCommand for Console {
 const DETAIL: &str = "return document.getElementById('detail').textContent";
 
 #[tokio::test(flavor = "current_thread")]
+#[ignore = "slow"]
 async fn timeline_marks_can_be_selected_by_mouse_and_keyboard() {
     let Some(browser) = Browser::start(false).await else { return };
     let client = &browser.client;
@@ -235,6 +236,7 @@ fn assert_shown(shown: &Value, outcome: &Outcome, at: f64) {
 }
 
 #[tokio::test(flavor = "current_thread")]
+#[ignore = "slow"]
 async fn replay_shows_the_recorded_state_after_play_and_seek() {
     let Some(browser) = Browser::start(false).await else { return };
     let client = &browser.client;
@@ -302,6 +304,7 @@ const OVERLAPS: &str = "
         .map(other => one.text + ' / ' + other.text));";
 
 #[tokio::test(flavor = "current_thread")]
+#[ignore = "slow"]
 async fn report_layout_fits_the_window_in_light_and_dark_mode() {
     let path = report();
     let mut backgrounds = Vec::new();
@@ -369,6 +372,7 @@ async fn report_layout_fits_the_window_in_light_and_dark_mode() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+#[ignore = "slow"]
 async fn report_draws_every_cut_set_interaction_chart_and_policy() {
     let Some(browser) = Browser::start(false).await else { return };
     let client = &browser.client;

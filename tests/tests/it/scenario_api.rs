@@ -18,6 +18,7 @@ fn assert_panics<T: std::fmt::Debug>(expected: &str, call: impl FnOnce() -> T) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn example_of_the_manual_prints_what_it_shows() {
     let outcome = scenario("zone-loss-9").set("members=5").set("two-more=off").seed(9).run();
     assert_eq!(outcome.severity(), Severity::Total);

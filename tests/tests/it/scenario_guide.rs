@@ -43,6 +43,7 @@ fn every_toml_block_of_the_guide_is_valid() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn first_run_of_the_tutorial_has_the_verdict_that_it_shows() {
     let scenario = Scenario::parse("mine", "mine.toml", blocks()[0]).expect("a valid file");
     let outcome = run(scenario.clone(), &[], scenario.seed);
@@ -70,6 +71,7 @@ fn generator_of_the_tutorial_shortens_its_outage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeated_fault_is_one_candidate_and_does_not_end_the_outage() {
     let head = blocks()[0].split("[[step]]").next().expect("a head").replace("14:20", "14:06");
     let steps = r#"

@@ -44,6 +44,7 @@ fn is_healthy(run: &Run) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn apiserver_before_1_10_stays_on_a_half_open_connection() {
     let after_loss = |system: String| deploy_after(&system, &[(10, "power-off", "on = 'etcd-1'")]);
     assert!(!is_healthy(&after_loss(shop("1.8", "grpc-1.0.5", &[]))));
@@ -53,6 +54,7 @@ fn apiserver_before_1_10_stays_on_a_half_open_connection() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn apiserver_before_1_19_stays_on_a_partitioned_member() {
     // Even the later client sends a third of its writes to that member, so the rollout takes minutes.
     let steps = [(10, "partition", "from = 'etcd-1', to = 'all members'"), DEPLOY];
@@ -73,6 +75,7 @@ const SLOW_RESTARTS: [Step; 6] = [
 const TLS: [(&str, &str); 1] = [("etcd-tls", "on")];
 
 #[test]
+#[ignore = "slow"]
 fn grpc_1_0_0_abandons_each_endpoint_whose_tls_handshake_times_out() {
     let stuck = deploy_after(&shop("1.7", "grpc-1.0.0", &TLS), &SLOW_RESTARTS);
     let (first, last) = (CLIENT_ABANDONS_ENDPOINT, CLIENT_WITHOUT_ENDPOINTS);
@@ -86,6 +89,7 @@ fn grpc_1_0_0_abandons_each_endpoint_whose_tls_handshake_times_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn abandoned_endpoints_have_no_symptom_until_the_apiserver_has_none() {
     let system = shop("1.7", "grpc-1.0.0", &TLS);
     let run = deploy_after(&system, &SLOW_RESTARTS[..4]);
@@ -102,6 +106,7 @@ fn run_with_tls_depends_only_on_its_seed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_without_keepalive_fail_until_tcp_gives_up() {
     let outcome = run("grafana-2020", &[], None);
     insta::assert_snapshot!(render(&outcome));

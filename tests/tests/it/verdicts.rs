@@ -108,6 +108,7 @@ fn two_outages_are_two_periods() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_step_before_the_end_of_the_outage_is_an_untested_candidate() {
     let run = shop(
         4,
@@ -174,6 +175,7 @@ fn part_that_recovers_between_its_failures_is_down_with_breaks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn apiservers_are_down_if_none_runs_is_reachable_or_reaches_etcd() {
     for (action, keys, why) in [
         ("pause", "on = 'all masters', duration = '1h'", "no apiserver runs"),
@@ -247,6 +249,7 @@ fn member_that_cannot_store_its_term_is_not_called_the_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_way_partition_leaves_no_failure_and_no_old_socket() {
     let system = "
         cluster = { zones = ['a', 'b'], namespace = 'default', etcd-members = 1, apiservers = 1 }

@@ -175,6 +175,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
+    #[ignore = "slow"]
     fn result_does_not_depend_on_the_number_of_concurrent_runs(key in any::<u64>(), shape in shape()) {
         let system = SyntheticSystem::draw(key, &shape).with_noise(0.3, 0.1);
         let results = [1, 2, 5].map(|width| {

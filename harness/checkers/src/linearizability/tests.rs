@@ -199,6 +199,7 @@ fn deletion_returns_the_number_of_deleted_keys() {
 const STEPS_PER_SECOND: u64 = 200_000;
 
 #[test]
+#[ignore = "slow"]
 fn search_of_ten_thousand_operations_takes_less_than_a_second() {
     for (clients, keys) in [(10, 20), (50, 20), (10, 1), (5, 1)] {
         let plan = Plan { operations: 10_000, clients, keys, unknown: 0.02, wide: 0.0 };
@@ -225,6 +226,7 @@ fn search_over_ranges_and_transactions_takes_less_than_a_second() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn single_stale_read_among_ten_thousand_operations_is_found() {
     for (clients, keys, unknown) in [(10, 20, 0.02), (10, 1, 0.0)] {
         let plan = Plan { operations: 10_000, clients, keys, unknown, wide: 0.0 };

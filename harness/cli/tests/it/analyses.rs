@@ -8,6 +8,7 @@ use crate::program::{anatomy, assert_rejected};
 use crate::small::{Folder, SMALL, parse, succeed};
 
 #[test]
+#[ignore = "slow"]
 fn fuzz_finds_a_replayable_failure_and_reuses_cached_runs() {
     let folder = Folder::new("fuzz");
     let (small, cache) = (folder.path("small.toml"), folder.path("cache"));

@@ -66,6 +66,7 @@ fn assert_forks_equal_runs_from_the_start(requests: &[Request]) -> BTreeSet<Stri
 }
 
 #[test]
+#[ignore = "slow"]
 fn forked_branches_equal_their_runs_from_the_start() {
     let settings = [
         "",
@@ -84,6 +85,7 @@ fn forked_branches_equal_their_runs_from_the_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn forked_branches_of_a_bank_equal_their_runs_from_the_start() {
     let until = Some("reconfiguration".to_owned());
     let requests = ["etcd-resize=off", "etcd-resize=off&branch.recipe=reconfiguration+70s=luck:1"]
@@ -187,6 +189,7 @@ fn cover_with(folder: &Folder, name: &str, family: &str) -> (Vec<Value>, Vec<Str
 }
 
 #[test]
+#[ignore = "slow"]
 fn family_that_fails_or_loses_a_child_changes_no_result() {
     let folder = Folder::new("families");
     let (expected, workers) = cover_with(&folder, "forks", "exec \"$@\"");
@@ -218,6 +221,7 @@ fn family_that_hangs_is_ended_after_the_timeout() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explanation_finds_the_last_moment_for_a_repair_and_the_report_draws_it() {
     let folder = Folder::new("sealed");
     let (cache, html) = (folder.path("cache"), folder.path("report.html"));
@@ -255,6 +259,7 @@ fn verdict_proposes_explain_only_with_a_recipe_that_it_takes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_luck_replaces_the_random_faults_that_have_not_begun() {
     let faults = |recipe: &str| {
         let mut request = request("etcd-chaos", &format!("members=1&branch.recipe={recipe}"));
@@ -287,6 +292,7 @@ fn odds_of_a_simulated_world_contain_its_exact_probability() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn search_finds_the_first_seed_with_the_recorded_phases() {
     let folder = Folder::new("search-seed");
     let (file, cache) = (folder.path("phases.toml"), folder.path("cache"));

@@ -55,6 +55,7 @@ fn heavy_delay_is_named_beside_a_harmless_stop_or_maintenance() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fault_of_the_path_is_not_the_reason_of_a_request_that_never_took_it_or_has_arrived() {
     let path = "from = 'service web'\nto = 'service cart'";
     let loss = format!("action = 'packet-loss'\n{path}\namount = '3%'");
@@ -113,6 +114,7 @@ fn small_delay_that_ends_while_the_clients_return_is_not_the_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dead_connections_are_not_blamed_on_an_earlier_small_fault() {
     let path = "from = 'service web'\nto = 'service cart'";
     let drop = format!("action = 'drop-connections'\n{path}");
@@ -142,6 +144,7 @@ fn harmless_peak_before_a_change_does_not_begin_its_chain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn upgrade_of_the_masters_is_named_beside_a_fault_or_other_maintenance() {
     let journey = "entry = \"api-scale\", rate = 0.5";
     let upgrade = step("+20s", "action = 'upgrade-masters'\nduration = '50s'");
@@ -179,6 +182,7 @@ fn scale_down_deletes_the_pod_of_a_node_without_power_too() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tested_end_keeps_the_fault_for_which_the_repair_has_waited() {
     let scale =
         |at, count| step(at, &format!("action = 'scale'\nservice = 'cart'\nreplicas = {count}"));

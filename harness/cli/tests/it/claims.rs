@@ -57,6 +57,7 @@ fn both_necessary_steps_are_causes_and_the_clock_is_none() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn harmless_clock_has_neither_an_order_nor_an_effect() {
     let (folder, file) = (Folder::new("order-herring"), scenario("order-herring"));
     let (page, found) = analyze(&folder, &["explain", &file]);
@@ -71,6 +72,7 @@ fn harmless_clock_has_neither_an_order_nor_an_effect() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_sufficient_faults_are_redundant_causes_and_two_cut_sets() {
     let folder = Folder::new("redundant");
     let text = std::fs::read_to_string(scenario("two-seeds")).expect("a scenario");

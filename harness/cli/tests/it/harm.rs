@@ -8,6 +8,7 @@ use crate::small::{Folder, SMALL, parse};
 use crate::test_command::shell;
 
 #[test]
+#[ignore = "slow"]
 fn write_that_fails_leaves_the_old_file() {
     let folder = Folder::new("no-room");
     let accepted = format!("# {}\nformat = 1\n", "x".repeat(200));

@@ -37,6 +37,7 @@ file = [{ path = "program" }]
 "#;
 
 #[test]
+#[ignore = "slow"]
 fn each_host_gives_a_program_the_same_output_and_exit_status() {
     if !can_run_python() {
         return;

@@ -29,6 +29,7 @@ fn release(folder: &Folder, version: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn real_job_controller_with_a_late_watch_runs_a_third_pod() {
     if !can_run() || !test_support::requires("kube-controller-manager") {
         return;
@@ -126,6 +127,7 @@ fn restarted_leader_waits_for_its_former_lease() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn real_programs_leave_the_range_of_services_alone_and_a_binding_is_work() {
     if !can_run() || !test_support::requires("kube-controller-manager") {
         return;

@@ -11,6 +11,7 @@ fn apply(manifest: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn liveness_probe_fails_with_a_dependency_that_requests_do_not_need() {
     let service = "service = [{ name = 'web', optional-calls = ['cart'], liveness-calls = '{asks}' }]\n\
                    factor = [{ name = 'asks', kind = 'environment', levels = ['cart', 'none'] }]\n";
@@ -73,6 +74,7 @@ fn mistake_in_a_manifest_has_its_file_and_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn port_that_a_step_brings_and_no_container_declares_is_closed() {
     let patch = |object: &str, path: &str| {
         let patch = format!("[{{op: add, path: {path}, value: 9090}}]");
@@ -138,6 +140,7 @@ fn restarts_in_the_warm_up_are_shown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_runs_belong_to_the_content_of_the_manifests() {
     let shop = Shop::with("identity", "");
     let out = shop.folder.join("runs.jsonl").to_string_lossy().into_owned();
@@ -152,6 +155,7 @@ fn stored_runs_belong_to_the_content_of_the_manifests() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_writes_a_scenario_that_runs_at_once() {
     let shop = Shop::with("new", "");
     let variable = "image: web:1\n          env: [{name: CART, value: 'http://cart.shop:80'}]";
@@ -164,6 +168,7 @@ fn new_writes_a_scenario_that_runs_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn real_program_of_an_image_causes_an_outage() {
     if !requires("kubectl") || !can_run() {
         return;

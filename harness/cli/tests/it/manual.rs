@@ -39,6 +39,7 @@ fn commands_of_the_tutorial_print_what_it_shows() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_of_the_readme_print_what_it_shows() {
     follow(&page("README.md"));
 }

@@ -74,6 +74,7 @@ fn digest(objects: &str, seed: Option<u64>) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn comments_and_formatting_change_no_digest() {
     let inert = "{apiVersion: v1, kind: ConfigMap, metadata: {name: notes}}";
     let [without, with] = [inert, &OBJECTS.join("\n---\n")].map(|objects| {

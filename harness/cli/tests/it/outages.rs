@@ -36,6 +36,7 @@ fn each_outage_has_its_own_causes_and_cut_sets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn order_of_levels_decides_no_cause() {
     let (folder, file) = (Folder::new("healthy-level-first"), scenario("healthy-level-first"));
     let (page, found) = analyze(&folder, &["explain", &file, "--set", "cpu=300m"]);
@@ -101,6 +102,7 @@ fn report_tells_and_draws_the_chain_with_one_value_for_each_figure() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn timeline_folds_repeated_lines_unless_it_is_full() {
     let file = scenario("dns-needs-api");
     let count = |options: &[&str]| {

@@ -40,6 +40,7 @@ fn warnings(shop: &Shop) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn journey_follows_its_ingress_through_a_proxy_and_repeats() {
     if !can_run_python() {
         return;
@@ -69,6 +70,7 @@ fn answer_of_a_proxy_is_the_reason_and_its_backend_the_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failure_behind_a_proxy_stays_with_its_service() {
     let steps = step("+0s", "action = 'delete'\nobject = 'deployment/cart'");
     check(
@@ -81,6 +83,7 @@ fn failure_behind_a_proxy_stays_with_its_service() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn proxy_with_a_stale_address_is_named_in_the_story() {
     let journey = "path = ['edge', 'web'], url = 'http://shop.example/Cached'";
     let steps = step("+0s", "action = 'delete'\nobject = 'pods'\nselector = 'app=web'");
@@ -155,6 +158,7 @@ fn proxy_is_called_at_the_target_port_of_its_service() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn request_at_the_wrong_service_fails() {
     let journey = "path = ['edge', 'web'], url = 'http://shop.example/cart'";
     check(

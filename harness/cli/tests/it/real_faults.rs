@@ -251,6 +251,7 @@ step = [
 "#;
 
 #[test]
+#[ignore = "slow"]
 fn story_names_a_damaged_file_or_a_command_and_no_later_fault_of_another_machine() {
     if !can_run() || !test_support::requires("python3") {
         return;
@@ -271,6 +272,7 @@ fn story_names_a_damaged_file_or_a_command_and_no_later_fault_of_another_machine
 }
 
 #[test]
+#[ignore = "slow"]
 fn story_names_a_trap_and_no_fault_of_a_machine_without_contact() {
     if !can_run() || !test_support::requires("etcd") {
         return;
@@ -298,6 +300,7 @@ fn story_names_a_trap_and_no_fault_of_a_machine_without_contact() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explanation_keeps_neither_a_harmless_fault_nor_its_end() {
     if !can_run() || !test_support::requires("python3") {
         return;

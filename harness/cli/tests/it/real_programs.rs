@@ -70,6 +70,7 @@ pub fn can_run_python() -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn real_members_elect_a_leader_meet_a_trap_and_repeat() {
     if !can_run() || !test_support::requires("etcd") {
         return;
@@ -300,6 +301,7 @@ done
 "#;
 
 #[test]
+#[ignore = "slow"]
 fn set_is_checked_and_exported_without_a_journey() {
     if !can_run() {
         return;

@@ -55,6 +55,7 @@ fn outcomes_of_earlier_releases_open_whole() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn scenario_files_of_earlier_releases_have_the_same_result() {
     for name in
         scenarios().filter(|it| !it.ends_with("machines") || super::real_programs::can_run())

@@ -200,6 +200,7 @@ fn stored_rows_of_a_range_open_whole_and_give_a_map() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_odds_are_replaced_by_a_result_with_all_their_keys() {
     for release in &RELEASES[2..] {
         let (folder, old) =

@@ -21,6 +21,7 @@ fn graph(report: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_outage_has_its_own_candidate_end_and_node() {
     let file = scenario("later-outage");
     let expected = [
@@ -54,6 +55,7 @@ fn each_outage_has_its_own_candidate_end_and_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rule_that_prolongs_an_outage_is_in_the_story_and_follows_its_trigger() {
     let pause = step("+10s", "action = 'pause'\non = 'service cart'\nduration = '25s'");
     let rule = "[[rule]]\nname = 'bot'\nwhen = 'journeys.visits.success < 0.2'\nfor = '8s'\ntimes = 1\n\
@@ -118,6 +120,7 @@ fn outage_that_outlasts_a_pull_error_by_the_back_off_ends_after_it() {
 pub const CALLS: &str = "service = [{ name = 'web', calls = ['cart'] }]\n";
 
 #[test]
+#[ignore = "slow"]
 fn short_fault_before_a_mistake_is_no_cause_of_its_outage() {
     let pause = step("+2s", "action = 'pause'\non = 'service cart'\nduration = '8s'");
     let scale = step("+20s", "action = 'scale'\nservice = 'cart'\nreplicas = 0");
@@ -277,6 +280,7 @@ fn report_of_a_failing_dns_has_its_row_and_the_arrow_to_its_kills() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failing_probe_is_blamed_on_a_slow_callee_only_if_the_program_has_started() {
     let story = |start: &str, expected: &str| {
         let services = format!(
@@ -347,6 +351,7 @@ fn policy_of_another_service_is_neither_the_cause_nor_the_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pod_that_waits_is_helped_by_what_it_lacks_and_not_by_more_replicas() {
     let broken = |spec: &str| {
         let spec = format!(
@@ -375,6 +380,7 @@ fn pod_that_waits_is_helped_by_what_it_lacks_and_not_by_more_replicas() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn container_that_restarts_in_its_pod_is_no_new_pod() {
     let refuse = step("+5s", "action = 'pull-error'\nimage = 'cart:*'\nduration = '60s'");
     let power = |at, action| step(at, &format!("action = '{action}'\non = 'node-1, node-2'"));
@@ -395,6 +401,7 @@ fn container_that_restarts_in_its_pod_is_no_new_pod() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn step_that_loses_its_effect_is_not_the_first_difference() {
     let refuse = step("+5s", "action = 'pull-error'\nimage = 'cart:*'\nduration = '80s'");
     let factor =

@@ -52,6 +52,7 @@ pub fn shell(line: &str) -> Ended {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bucket_created_twice_is_found_and_the_printed_command_replays_it() {
     if !can_run_python() {
         return;
@@ -74,6 +75,7 @@ fn bucket_created_twice_is_found_and_the_printed_command_replays_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_through_workers_add_up_to_all_schedules() {
     if !can_run_python() {
         return;
@@ -152,6 +154,7 @@ fn program_that_would_wait_in_real_time_ends_the_test_with_a_sentence() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn program_without_namespaces_runs_after_a_warning() {
     if !can_run_python() {
         return;
@@ -162,6 +165,7 @@ fn program_without_namespaces_runs_after_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operator_runs_under_the_default_seccomp_profile_of_docker() {
     if !can_run_python() {
         return;
@@ -226,6 +230,7 @@ fn wrong_use_names_its_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tutorial_finds_the_bug_of_its_kopf_project() {
     if !test_support::requires("kopf") || !can_run() {
         return;

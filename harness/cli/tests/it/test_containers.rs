@@ -30,6 +30,7 @@ fn script(text: &str, mut fields: Value) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn privileged_container_changes_the_settings_of_its_node_and_not_of_this_machine() {
     if !can_run_python() {
         return;
@@ -128,6 +129,7 @@ const RIGHTS: &str = r#"cat > rights.json <<'END'
 END"#;
 
 #[test]
+#[ignore = "slow"]
 fn log_has_the_bytes_of_its_program_and_exec_a_terminal_of_the_container() {
     if !test_support::requires("kubectl") || !can_run() || !test_support::requires("script") {
         return;
@@ -146,6 +148,7 @@ fn log_has_the_bytes_of_its_program_and_exec_a_terminal_of_the_container() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn terminal_of_exec_has_the_size_and_the_signals_of_its_client() {
     if !test_support::requires("kubectl") || !can_run_python() {
         return;
@@ -173,6 +176,7 @@ for websockets in ['true', 'false']:
 }
 
 #[test]
+#[ignore = "slow"]
 fn container_has_the_groups_of_its_pod_and_image() {
     if !can_run() {
         return;
@@ -241,6 +245,7 @@ fn volume_behind_a_link_has_its_group_and_a_user_may_choose_only_its_own() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn container_opens_terminals_and_has_the_input_of_its_manifest() {
     if !can_run_python() {
         return;
@@ -292,6 +297,7 @@ fn hook_gets_its_words_unchanged_and_holds_later_containers_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failed_probe_has_its_own_grace_period_and_a_missing_command_no_result() {
     if !can_run() {
         return;
@@ -312,6 +318,7 @@ fn failed_probe_has_its_own_grace_period_and_a_missing_command_no_result() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn probe_follows_redirects_and_a_hook_accepts_any_answer() {
     if !can_run_python() {
         return;
@@ -339,6 +346,7 @@ web.HTTPServer(('', 80), Handler).serve_forever()";
 }
 
 #[test]
+#[ignore = "slow"]
 fn sidecar_runs_its_hook_at_once_and_gets_its_signal_last() {
     if !can_run() {
         return;

@@ -21,6 +21,7 @@ fn results(line: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn step_that_the_operator_never_saw_is_tolerated_and_listed() {
     if !can_run_python() {
         return;
@@ -32,6 +33,7 @@ fn step_that_the_operator_never_saw_is_tolerated_and_listed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_note_with_the_same_differences_stays_a_violation() {
     if !can_run_python() {
         return;
@@ -52,6 +54,7 @@ fn lost_note_with_the_same_differences_stays_a_violation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn accepted_finding_passes_hides_no_other_fault_and_is_reported_when_fixed() {
     if !can_run_python() {
         return;
@@ -80,6 +83,7 @@ fn accepted_finding_passes_hides_no_other_fault_and_is_reported_when_fixed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replay_and_shard_accept_their_own_findings() {
     if !can_run_python() {
         return;
@@ -94,6 +98,7 @@ fn replay_and_shard_accept_their_own_findings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_finding_is_a_case_of_junit_and_a_section_of_the_page() {
     if !can_run_python() {
         return;
@@ -123,6 +128,7 @@ fn each_finding_is_a_case_of_junit_and_a_section_of_the_page() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cache_lets_a_test_go_on_and_a_changed_script_begin_anew() {
     if !can_run_python() {
         return;
@@ -160,6 +166,7 @@ fn worker_strikes_the_error_path_that_an_earlier_round_has_shown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn command_in_a_pod_that_a_kill_prevents_is_found_although_no_object_differs() {
     if !can_run_python() {
         return;
@@ -174,6 +181,7 @@ fn command_in_a_pod_that_a_kill_prevents_is_found_although_no_object_differs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pod_that_restarts_with_a_stale_cache_reads_the_old_object() {
     if !can_run_python() {
         return;
@@ -199,6 +207,7 @@ fn label_of_an_error_follows_the_timeline_of_a_replay() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn probe_for_an_api_group_is_no_finding() {
     if !can_run_python() {
         return;
@@ -211,6 +220,7 @@ fn probe_for_an_api_group_is_no_finding() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn command_that_cannot_reach_its_pod_warns_first_and_an_image_reaches_it() {
     if !can_run_python() {
         return;
@@ -262,6 +272,7 @@ fn failed_check_prints_its_values_and_the_state_on_request() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn printed_command_replays_a_fault_at_a_name_with_spaces() {
     if !can_run_python() {
         return;

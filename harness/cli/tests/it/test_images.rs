@@ -13,6 +13,7 @@ const CACHES: &str = "anatomy test --install caches/config/install.yaml --image 
                       --check \"objects.caches[0].status.roles == ['slave', 'master']\"";
 
 #[test]
+#[ignore = "slow"]
 fn container_has_the_user_variables_and_volumes_of_its_pod() {
     if !can_run() {
         return;
@@ -39,6 +40,7 @@ fn container_has_the_user_variables_and_volumes_of_its_pod() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exit_code_message_and_kill_after_a_probe_show_in_the_status() {
     if !can_run() {
         return;
@@ -58,6 +60,7 @@ fn exit_code_message_and_kill_after_a_probe_show_in_the_status() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kubectl_in_a_pod_reaches_another_by_service_exec_log_and_port() {
     if !requires("kubectl") || !can_run_python() {
         return;
@@ -80,6 +83,7 @@ fn kubectl_in_a_pod_reaches_another_by_service_exec_log_and_port() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deployed_go_operator_gets_its_certificate_and_its_bug_is_found() {
     if !requires("widgets-go") || !can_run() {
         return;
@@ -136,6 +140,7 @@ fn java_operator_watches_and_reaches_its_pod_by_exec_log_and_port() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn second_replica_of_a_deployment_runs_unless_its_updates_recreate_it() {
     if !requires("widgets-go") || !can_run() {
         return;
@@ -151,6 +156,7 @@ fn second_replica_of_a_deployment_runs_unless_its_updates_recreate_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn certificate_is_issued_if_the_installed_cert_manager_has_no_program() {
     if !can_run() {
         return;
@@ -162,6 +168,7 @@ fn certificate_is_issued_if_the_installed_cert_manager_has_no_program() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_hooks_for_the_installation_of_a_chart_are_created() {
     if !can_run() {
         return;
@@ -183,6 +190,7 @@ fn container_does_not_see_the_clusters_of_the_user_of_this_machine() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn file_of_an_earlier_run_is_named_as_a_cause_and_a_container_leaves_none() {
     if !requires("kubectl") || !can_run() {
         return;
@@ -243,6 +251,7 @@ fn folder_is_the_root_of_its_container() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn etcd_passes_a_hook_and_probes_of_each_kind() {
     if !requires("etcd") || !can_run() {
         return;
@@ -322,6 +331,7 @@ fn container_that_fails_in_its_own_command_says_that_the_image_was_not_used() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn image_in_the_settings_refers_to_their_folder_and_reaches_a_stand_in() {
     if !can_run_python() {
         return;

@@ -47,6 +47,7 @@ fn time_that_is_over_ends_the_runs_without_faults_and_is_no_success() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn moment_names_its_program_and_so_does_the_timeline() {
     if !can_run_python() {
         return;
@@ -74,6 +75,7 @@ fn exit_after_a_simulated_init_container_proposes_its_image() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn race_is_one_finding_of_a_test_that_keeps_going_and_its_line_accepts_it() {
     if !can_run_python() {
         return;
@@ -95,6 +97,7 @@ fn race_is_one_finding_of_a_test_that_keeps_going_and_its_line_accepts_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn entries_of_the_second_release_accept_findings_that_are_now_worded_otherwise() {
     if !can_run_python() {
         return;

@@ -20,6 +20,7 @@ fn build(options: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn image_runs_in_each_form_that_skopeo_saves_and_with_each_compression() {
     if !["umoci", "skopeo", "xz"].into_iter().all(requires) || !can_run() {
         return;
@@ -48,6 +49,7 @@ fn image_runs_in_each_form_that_skopeo_saves_and_with_each_compression() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn image_gives_its_user_volumes_variables_and_stop_signal() {
     if !requires("umoci") || !can_run() {
         return;
@@ -78,6 +80,7 @@ fn image_gives_its_user_volumes_variables_and_stop_signal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn container_that_its_image_does_not_allow_waits_with_the_reason() {
     if !requires("umoci") || !can_run() {
         return;

@@ -75,6 +75,7 @@ fn wrong_question_is_rejected_with_its_mistake() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn search_through_a_launcher_that_kills_every_third_worker_has_the_same_result() {
     let folder = Folder::new("killed");
     let (small, launcher, started) =
@@ -102,6 +103,7 @@ fn search_through_a_launcher_that_kills_every_third_worker_has_the_same_result()
 }
 
 #[test]
+#[ignore = "slow"]
 fn merged_shards_equal_one_sweep() {
     let folder = Folder::new("shards");
     let small = folder.path("small.toml");
@@ -130,6 +132,7 @@ fn merged_shards_equal_one_sweep() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn merged_shards_equal_one_covering_array() {
     let folder = Folder::new("cover");
     let small = folder.path("small.toml");

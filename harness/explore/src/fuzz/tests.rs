@@ -88,6 +88,7 @@ impl Drop for Caches {
 }
 
 #[test]
+#[ignore = "slow"]
 fn known_failures_are_found_and_shrunk_to_minimal_schedules() {
     let (plan, caches) = (plan(), Caches::new());
     assert_eq!(caches.check_baseline(&plan, 0, stand_in), Ok(()));

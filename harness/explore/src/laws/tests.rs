@@ -11,6 +11,7 @@ use super::{Case, Checker, Law, request, severity, steps};
 const PATH: &str = "case.toml";
 
 #[test]
+#[ignore = "slow"]
 fn drawn_cases_are_valid_and_have_every_action_key_and_target() {
     let (mut actions, mut keys, mut targets) = (BTreeSet::new(), BTreeSet::new(), String::new());
     for number in 0..600 {

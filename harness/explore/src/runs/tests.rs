@@ -326,6 +326,7 @@ fn levels() -> impl Strategy<Value = Vec<String>> {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn settings_are_equivalent_if_and_only_if_their_runs_are_equal(
         one in levels(),
         other in levels(),

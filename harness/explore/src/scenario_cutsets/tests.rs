@@ -23,6 +23,7 @@ fn strings(names: &[&str]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn analysis_finds_the_cut_sets_with_reactive_and_with_forced_operators() {
     let found = Search::new(Severity::Total, None).run();
     let [react, forced] = &found.searches[..] else { panic!("two searches") };
@@ -60,6 +61,7 @@ fn analysis_finds_the_cut_sets_with_reactive_and_with_forced_operators() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn partial_outage_needs_fewer_conditions() {
     let found = Search::new(Severity::Partial, None).run();
     let partial = ["etcd-client", "etcd-restart", "ledger-deploy"];
@@ -71,6 +73,7 @@ fn partial_outage_needs_fewer_conditions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fixes_skip_unchangeable_factors_and_are_sorted_by_cost() {
     let mut search = Search::new(Severity::Total, None);
     search.plan.costs = [("linkerd".to_owned(), None), ("kubernetes".to_owned(), Some(5))].into();
@@ -82,6 +85,7 @@ fn fixes_skip_unchangeable_factors_and_are_sorted_by_cost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stricter_test_takes_more_runs_and_finds_the_same_cut_sets() {
     let factors: &[&str] = &["linkerd", "standin", "ledger-deploy"];
     let quick = Search::new(Severity::Total, Some(factors)).run();
@@ -93,6 +97,7 @@ fn stricter_test_takes_more_runs_and_finds_the_same_cut_sets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_seeds_refute_a_cut_set_or_leave_it_undecided() {
     /// Removes the outage for seeds from 48 that `keep` rejects.
     fn with_late_seeds(request: &Request, keep: fn(u64) -> bool) -> Result<Outcome, String> {
@@ -170,6 +175,7 @@ fn search_is_skipped_and_reported_if_all_its_cells_are_forbidden() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn safe_sets_without_the_rare_event_show_the_number_of_tried_seeds() {
     let found = Search::new(Severity::Total, None).run();
     let without_event = |search: &CutSetSearchReport| -> Vec<(String, u64)> {

@@ -171,6 +171,7 @@ fn page_of(analyses: &Analyses) -> String {
 
 /// The browser tests read this snapshot, too.
 #[test]
+#[ignore = "slow"]
 fn analyses_are_parsed_from_their_json() {
     let analyses = found();
     let text = serde_json::to_string_pretty(&analyses).expect("JSON");

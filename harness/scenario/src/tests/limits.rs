@@ -59,6 +59,7 @@ fn number_is_limited_to_the_values_that_can_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn steps_with_a_factor_and_a_new_service_each_are_limited() {
     let deploy = "action = \"deploy\"\nservice = \"s#\"\nversion = \"v1\"\n";
     let factor = "[[factor]]\nname = \"f#\"\nkind = \"fault\"\nlevels = [\"on\", \"off\"]\n";

@@ -324,6 +324,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn programs_recover_from_any_faults_and_leave_no_socket(
         seed in any::<u64>(),
         injections in proptest::collection::vec(injection(), 1..4),

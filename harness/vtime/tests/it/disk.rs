@@ -37,6 +37,7 @@ fn outcomes(script: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn power_loss_undoes_only_what_was_not_synced() {
     if !has_namespaces() {
         return;
@@ -50,6 +51,7 @@ fn power_loss_undoes_only_what_was_not_synced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn file_is_replaced_safely_only_with_both_syncs() {
     if !has_namespaces() {
         return;

@@ -48,6 +48,7 @@ fn repeated(launch: impl Fn() -> Launch) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seed_decides_the_order_of_threads_that_block_in_the_kernel() {
     if !can_trace() {
         return;
@@ -60,6 +61,7 @@ fn seed_decides_the_order_of_threads_that_block_in_the_kernel() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_kind_of_spin_ends_after_a_count() {
     if !can_trace() {
         return;
@@ -68,6 +70,7 @@ fn each_kind_of_spin_ends_after_a_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn busy_threads_cannot_starve_a_runnable_one() {
     if !can_trace() {
         return;

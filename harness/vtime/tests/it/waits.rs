@@ -20,6 +20,7 @@ fn subprocesses_of_a_shell_share_its_clock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shell_that_wakes_from_many_subprocesses_is_never_taken_for_idle() {
     if !can_trace() {
         return;

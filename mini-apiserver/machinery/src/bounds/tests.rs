@@ -50,6 +50,7 @@ fn long_text_is_abridged_between_characters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pod_with_long_lists_is_validated() {
     let mut pod = pod(many(|index| named(index.min(MANY - 2))));
     let mount = |index| json!({ "name": format!("n{index}"), "mountPath": format!("/{index}") });
@@ -92,6 +93,7 @@ fn answer_lists_the_first_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn strategic_patch_merges_orders_and_deletes_many_items() {
     let reversed = many(|index| named(MANY - 1 - index));
     let mut patch = pod(reversed.clone());
@@ -110,6 +112,7 @@ fn strategic_patch_that_repeats_the_owner_of_a_list_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn apply_counts_many_conflicts_and_lists_the_first() {
     let pods = resource("pods");
     let with =

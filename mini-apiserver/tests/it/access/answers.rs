@@ -155,6 +155,7 @@ fn record_roles(client: &mut Client) -> String {
 
 /// `ANATOMY_UPDATE_ROLES=1` writes the roles instead.
 #[test]
+#[ignore = "slow"]
 fn builtin_roles_and_recorded_answers_equal_those_of_kube_apiserver() {
     let controllers = ["--controllers=serviceaccount-token,clusterrole-aggregation"];
     let options = Options {

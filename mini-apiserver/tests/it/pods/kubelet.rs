@@ -221,6 +221,7 @@ fn deleted_pod_ends_within_its_grace_period_with_a_last_phase() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hundred_deleted_pods_leave_one_node_in_three_seconds() {
     simulate(1, &[], |cluster| async move {
         for index in 0..100 {

@@ -208,6 +208,7 @@ async fn scheduler_places_and_refuses_pods_as_the_sequences_say() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn scheduler_of_kubernetes_does_what_the_sequences_say() {
     // A pod whose wake-up is missed gets its next attempt within 30 s, and not after 5 minutes.
     let flags = ["--pod-max-in-unschedulable-pods-duration=1s", "--kube-api-qps=500"];

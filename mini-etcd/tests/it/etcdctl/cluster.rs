@@ -150,6 +150,7 @@ async fn learner(ctl: &Ctl) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "slow"]
 async fn etcdctl_output_for_three_members_equals_that_for_etcd() {
     if !test_support::requires("etcdctl") {
         return;

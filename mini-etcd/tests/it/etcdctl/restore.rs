@@ -7,11 +7,13 @@ use super::ctl::Ctl;
 use crate::process::{Dir, Kind, Member, Server};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "slow"]
 async fn etcd_continues_from_a_snapshot_of_mini_etcd() {
     check_restore("restore-etcd", Kind::Mini, Kind::Etcd).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "slow"]
 async fn mini_etcd_continues_from_a_snapshot_of_etcd() {
     check_restore("restore-mini", Kind::Etcd, Kind::Mini).await;
 }

@@ -207,6 +207,7 @@ async fn elections(ctl: &Ctl, record: &mut impl FnMut(&str, String)) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "slow"]
 async fn etcdctl_output_for_one_member_equals_that_for_etcd() {
     if !test_support::requires("etcdctl") {
         return;

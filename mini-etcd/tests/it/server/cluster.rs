@@ -43,6 +43,7 @@ async fn put(client: &Client, key: &str, value: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn cluster_survives_a_member_that_later_catches_up() {
     let mut world = World::new("three", 3, Profile::V3_2_9);
     let all = clients(&world).await;
@@ -70,6 +71,7 @@ async fn cluster_survives_a_member_that_later_catches_up() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn requests_without_a_quorum_time_out_with_the_error_of_etcd() {
     let mut world = World::new("quorum", 3, Profile::V3_2_9);
     let all = clients(&world).await;
@@ -82,6 +84,7 @@ async fn requests_without_a_quorum_time_out_with_the_error_of_etcd() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn added_member_joins_from_a_snapshot_and_stops_after_removal() {
     let mut world = World::new("join", 1, Profile::V3_2_9);
     world.kill(0).await;

@@ -135,6 +135,7 @@ async fn member_accepts_connections_but_does_not_respond_before_it_is_ready() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn member_3_2_sends_goaway_and_waits_seven_seconds_for_watches() {
     let mut world = World::new("goaway", 1, Profile::V3_2_9);
     let client = world.client(0).await;

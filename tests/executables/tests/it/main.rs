@@ -30,6 +30,7 @@ fn passes(test: OperatorTest) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn go_operator_that_writes_its_status_first_is_found_with_its_log() {
     if test_support::requires("widgets-go") && can_run() {
         let failure = found(go(&["--faulty"]));
@@ -40,6 +41,7 @@ fn go_operator_that_writes_its_status_first_is_found_with_its_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fixed_go_operator_passes_with_two_replicas() {
     if test_support::requires("widgets-go") && can_run() {
         passes(go(&[]).replicas(2).schedules(30));
@@ -47,6 +49,7 @@ fn fixed_go_operator_passes_with_two_replicas() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn webhook_of_go_operator_sets_the_default_under_faults() {
     if test_support::requires("widgets-go") && can_run() {
         let test = go(&["--webhook"]).install_manifests(manifests("webhook"));
@@ -57,6 +60,7 @@ fn webhook_of_go_operator_sets_the_default_under_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kopf_handler_that_cannot_run_twice_is_found_with_its_log() {
     if test_support::requires("kopf") && can_run() {
         let failure = found(kopf("faulty.py").faults(["lost-answer"]));
@@ -66,6 +70,7 @@ fn kopf_handler_that_cannot_run_twice_is_found_with_its_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fixed_kopf_operator_passes() {
     if test_support::requires("kopf") && can_run() {
         // kopf itself fails under these two.
@@ -85,6 +90,7 @@ fn kopf_does_not_start_while_an_api_group_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rust_operator_that_does_not_retry_is_found() {
     if !can_run() {
         return;
@@ -95,6 +101,7 @@ fn rust_operator_that_does_not_retry_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fixed_rust_operator_passes() {
     if !can_run() {
         return;

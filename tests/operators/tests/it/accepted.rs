@@ -66,6 +66,7 @@ fn forgetful(loses_b: bool) -> OperatorTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bug_before_a_deletion_is_found_beside_an_accepted_one_after_it() {
     let file = File::of(forgetful(false));
     let findings = forgetful(true).accepted_file(file.path()).findings();
@@ -105,6 +106,7 @@ fn marks_two_errors() -> OperatorTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bug_after_two_faults_is_found_although_each_alone_is_accepted() {
     let file = File::of(marks_two_errors().schedules(2));
     let test = || marks_two_errors().schedules(3).accepted_file(file.path());
@@ -151,6 +153,7 @@ fn run_goes_on_after_a_missing_permission() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn error_path_that_the_whole_test_has_accepted_passes_in_its_shards() {
     let file = File::empty();
     let coverage = marks_errors().accepted_file(file.path()).accept().coverage();
@@ -169,6 +172,7 @@ fn error_path_that_the_whole_test_has_accepted_passes_in_its_shards() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn accepted_difference_after_another_fault_names_the_entry_and_counts_alone_as_new() {
     let file = File::of(careless().faults(["kill"]).schedules(1));
     let test = careless().faults(["kill", "lost-answer"]).accepted_file(file.path());

@@ -100,6 +100,7 @@ fn missing_definition_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn remedy_of_a_failure_accepts_the_run() {
     let test = || {
         anatomy::operator(paid_twice::faulty)

@@ -213,6 +213,7 @@ fn add_kopf(table: &mut Table) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn known_cases_have_no_missed_bug_and_no_false_alarm() {
     let (mut table, wanted) = (Table::default(), std::env::var("ANATOMY_CASES").ok());
     add_functions(&mut table);

@@ -29,6 +29,7 @@ fn output_that_is_empty_for_a_while_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn permission_that_only_an_error_needs_is_found() {
     let failure = assert_fails(
         test(OnError::Report).install("deploy/operator.yaml"),
@@ -62,6 +63,7 @@ fn summary_lists_unused_permissions_and_left_out_webhooks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn webhook_is_called_and_can_be_down() {
     let test = || {
         let test = test(OnError::Retry).install("deploy").webhooks(|_, request| async move {

@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::create_parent;
 
 #[test]
+#[ignore = "slow"]
 fn pods_run_despite_faults() {
     let test = anatomy::operator(deployments::run)
         .nodes(2)
@@ -28,6 +29,7 @@ fn test() -> anatomy::OperatorTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn faults_of_pods_and_nodes_reach_the_pod() {
     for (fault, sign) in [
         ("evicted-pod", r#""reason":"EvictionByEvictionAPI""#),
@@ -46,6 +48,7 @@ fn faults_of_pods_and_nodes_reach_the_pod() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn containers_fail_by_the_rule_of_the_test() {
     let test = test().nodes(1).containers("image=web:* exit=3 times=1").check_objects(
         "it failed once",

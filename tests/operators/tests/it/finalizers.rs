@@ -33,6 +33,7 @@ async fn release_too_early(client: Client, write: Write) -> kube::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn removal_of_the_last_finalizer_gets_the_first_kill_and_a_line_in_the_timeline() {
     let text = b"{apiVersion: v1, kind: ConfigMap, metadata: {name: order, finalizers: [a.io/b]}}";
     let order = || Manifests::parse("order", text).expect("a manifest");

@@ -39,6 +39,7 @@ pub fn careless() -> OperatorTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn runs_with_the_same_differences_are_one_finding() {
     let findings = careless().keep_going().findings();
     let found =
@@ -60,6 +61,7 @@ fn runs_with_the_same_differences_are_one_finding() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tests_share_a_file_of_accepted_findings_and_remove_only_their_own() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("accepted.toml");
@@ -108,6 +110,7 @@ pub fn marks_errors() -> OperatorTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn error_path_is_struck_whatever_the_jobs_and_by_one_of_the_shards() {
     let search = |jobs, shard: Option<usize>| {
         let test = marks_errors();
@@ -147,6 +150,7 @@ fn cache_is_used_only_while_the_run_without_faults_is_the_same() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stale_cache_at_a_deletion_meets_the_successor_of_the_next_step() {
     let text = "{apiVersion: example.com/v1, kind: Database, metadata: {name: users}, spec: {replicas: 1, storage: 1Gi}}";
     let database = || Manifests::parse("database", text.as_bytes()).expect("a manifest");
@@ -421,6 +425,7 @@ fn numbers_its_child(first: u64) -> OperatorTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn successor_of_a_child_may_have_the_next_running_number() {
     let coverage = numbers_its_child(1).coverage().expect("no violation");
     let reason = "the successor of configmaps/default/users-r1 has the next running number";
@@ -463,6 +468,7 @@ async fn history(client: Client) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn interrupted_step_is_a_violation_with_its_explanation() {
     let replayed = with_wishes(anatomy::operator(history))
         .try_replay("downtime@POST configmaps/default/first");

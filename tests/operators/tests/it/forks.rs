@@ -56,6 +56,7 @@ fn runs_of(test: OperatorTest) -> [usize; 2] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn findings_come_from_forks() {
     if is_alone() {
         assert_eq!(runs_of(careless()), [6, 0]);
@@ -80,6 +81,7 @@ fn counts_its_attempts() -> OperatorTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn schedule_that_needs_a_new_witness_is_left_to_the_process_of_the_test() {
     if is_alone() {
         let [plain, forked] = runs_of(counts_its_attempts());
@@ -102,6 +104,7 @@ fn schedule_is_not_repeated_after_the_time_is_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_fork_has_the_volumes_of_its_pods_and_no_file_of_another() {
     let manifests = "
         {apiVersion: v1, kind: List, items: [

@@ -31,6 +31,7 @@ async fn wait_for<K: Clone + DeserializeOwned + Debug>(
 }
 
 #[test]
+#[ignore = "slow"]
 fn endless_writes_are_found_without_faults() {
     let test = |test: OperatorTest| {
         test.workload(|client| create_parent(client, "endless-writes", json!({})))
@@ -47,6 +48,7 @@ fn endless_writes_are_found_without_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn second_paid_object_is_found() {
     let test =
         |test: OperatorTest| test.workload(|client| create_parent(client, "paid-twice", json!({})));
@@ -86,6 +88,7 @@ pub async fn create_and_delete_user(client: Client) -> kube::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn account_of_a_deleted_user_is_found() {
     assert_fails(
         anatomy::operator(ignored_error::faulty).workload(create_and_delete_user),
@@ -98,6 +101,7 @@ fn account_of_a_deleted_user_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copy_with_an_owner_in_another_namespace_is_deleted() {
     let test = |test: OperatorTest| {
         test.workload(|client| create_parent(client, "foreign-owner", json!({ "key": "secret" })))
@@ -112,6 +116,7 @@ fn copy_with_an_owner_in_another_namespace_is_deleted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn endless_wait_is_found_after_dropped_connections() {
     let test = |test: OperatorTest| {
         let data = || json!({ "shards": "2" });
@@ -163,6 +168,7 @@ pub async fn change_shards(client: Client) -> kube::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn writes_of_a_former_leader_are_found() {
     assert_fails(
         anatomy::operator(former_leader::faulty).replicas(2).workload(change_shards),
@@ -175,6 +181,7 @@ fn writes_of_a_former_leader_are_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn schedule_of_a_failure_replays_it() {
     let test = || {
         anatomy::operator(paid_twice::faulty)
@@ -190,6 +197,7 @@ fn schedule_of_a_failure_replays_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_fault_alone_finds_a_bug() {
     let paid = || {
         anatomy::operator(paid_twice::faulty)

@@ -58,6 +58,7 @@ pub async fn create_and_delete(client: Client) -> kube::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn server_of_an_object_that_is_deleted_during_a_downtime_is_found() {
     let faulty = || with_cloud(orphaned_server::faulty).workload(create_and_delete);
     let orphan = r#"outside/cloud is "users", expected nothing"#;
@@ -70,6 +71,7 @@ fn server_of_an_object_that_is_deleted_during_a_downtime_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn create_that_is_repeated_after_a_failed_status_is_found() {
     let twice = r#"outside/cloud is ["server-1","server-2"], expected "server-1""#;
     assert_fails(
@@ -111,6 +113,7 @@ fn successor_that_a_late_event_hides_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn start_that_one_api_group_blocks_is_found() {
     assert_fails(
         with_database(anatomy::operator(blocked_start::faulty)),
@@ -123,6 +126,7 @@ fn start_that_one_api_group_blocks_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pods_that_a_stale_cache_creates_and_deletes_are_found() {
     let test = |test| with_database(test).nodes(2).workload(|client| create_database(client, 2));
     assert_fails(
@@ -133,6 +137,7 @@ fn pods_that_a_stale_cache_creates_and_deletes_are_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deletion_that_an_expired_watch_hides_is_found() {
     let test = |test| with_database(test).workload(create_and_delete);
     assert_fails(

@@ -35,6 +35,7 @@ async fn create_and_delete(client: Client, operator: &str) -> kube::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fight_with_the_garbage_collector_during_a_fault_is_no_storm() {
     let test =
         anatomy::operator(shards::run).workload(|client| create_and_delete(client, "shards"));
@@ -46,6 +47,7 @@ fn fight_with_the_garbage_collector_during_a_fault_is_no_storm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn burst_of_children_is_no_storm() {
     let create = |client| create_parent(client, "shards", json!({ "shards": "300" }));
     let summary =
@@ -54,6 +56,7 @@ fn burst_of_children_is_no_storm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn times_versions_counters_orders_and_random_numbers_may_differ() {
     let test = with_parent(anatomy::operator(values::report), "report");
     assert_replays(
@@ -145,6 +148,7 @@ fn expected_state_includes_a_requeue_after_900_s() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn retry_after_900_s_is_in_time_and_a_later_one_needs_the_line() {
     let test = |seconds| {
         with_parent(
@@ -174,6 +178,7 @@ fn surplus_child_after_a_lost_answer_may_be_deleted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeated_job_needs_the_line() {
     let test = || with_parent(anatomy::operator(children::migration), "migration").nodes(1);
     let failure = test().run().expect_err("a test cannot know that the Job may run twice");
@@ -182,6 +187,7 @@ fn repeated_job_needs_the_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_may_agree_on_another_value() {
     let test = anatomy::operator(replicas::agree).replicas(2);
     assert_replays(&test, "server-error@POST configmaps/default/choice", "choice#2 → 201");

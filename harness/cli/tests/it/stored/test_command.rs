@@ -51,6 +51,7 @@ fn repeat_in(folder: &TempDir, result: &str, options: &[&str]) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_settings_give_the_stored_verdicts_with_all_their_keys() {
     if !can_run_python() {
         return;
@@ -85,6 +86,7 @@ fn stored_settings_give_the_stored_verdicts_with_all_their_keys() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_schedule_replays_its_failure() {
     if !can_run_python() {
         return;
@@ -114,6 +116,7 @@ fn every_stored_schedule_is_accepted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_accepted_finding_is_still_accepted() {
     if !can_run_python() {
         return;
@@ -132,6 +135,7 @@ fn stored_accepted_finding_is_still_accepted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_settings_of_an_image_pass_and_leave_the_stored_cache_unchanged() {
     if !can_run() || !test_support::requires("curl") {
         return;

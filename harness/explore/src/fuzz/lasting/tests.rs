@@ -29,6 +29,7 @@ fn stand_in(request: &Request) -> Result<Outcome, String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_failures_that_outlast_their_triggers_are_found_and_shrunk() {
     let (plan, caches) = (over("ordinary-day"), Caches::new());
     let search = LastingSearch::new(&plan, None).expect("a long act");

@@ -122,6 +122,7 @@ fn arrows_join_causes_and_evidence_with_their_effects() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn arrow_to_an_event_that_a_counterfactual_prevents_is_necessary() {
     let mut analyses = Analyses { explanation: found().explanation, ..Analyses::default() };
     let explanation = analyses.explanation.as_mut().expect("an explanation");

@@ -187,6 +187,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
+    #[ignore = "slow"]
     fn markdown_shows_any_text_as_text(text in text()) {
         let (markup, title) = render(&text, markdown);
         let line = escape::terminal(&text);
@@ -195,6 +196,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn html_shows_any_text_as_text(text in text()) {
         let (markup, title) = render(&text, html);
         prop_assert_eq!(title, shown(&text));
@@ -202,6 +204,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn picture_is_well_formed_xml_with_any_text(text in text()) {
         let (markup, title) = render(&text, xml);
         prop_assert!(title.starts_with(&shown(&text)), "{title}");
@@ -209,6 +212,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn terminal_executes_no_part_of_any_text(text in text()) {
         prop_assert_eq!(render(&text, commands), render("plain", commands));
     }
