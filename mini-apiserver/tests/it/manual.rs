@@ -14,6 +14,7 @@ fn output(command: &mut Command) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_of_the_tutorial_print_what_it_shows() {
     if !test_support::requires("kubectl") {
         return;

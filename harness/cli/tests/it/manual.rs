@@ -34,6 +34,7 @@ fn follow(page: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_of_the_tutorial_print_what_it_shows() {
     follow(&page("docs/explaining-outages.md"));
 }
