@@ -8,9 +8,10 @@ use std::fmt;
 
 use harness_env::WallTime;
 
+use super::settings::step_switch;
 use super::spelling::keyword;
 use super::step::SWITCH_PREFIX;
-use super::{Act, Scenario, Settings, Step, known_names, step_switch, suggest};
+use super::{Act, Scenario, Settings, Step, known_names, suggest};
 
 mod time;
 

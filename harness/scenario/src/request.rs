@@ -64,7 +64,6 @@ impl Request {
 pub type Runner = fn(&Request) -> Result<Outcome, String>;
 
 /// Why a run has no outcome.
-#[doc(hidden)]
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// A real program cannot run. That is wrong use.

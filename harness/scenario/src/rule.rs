@@ -6,7 +6,6 @@ use std::time::Duration;
 use crate::{Action, Scenario, describe_duration, placeholder};
 
 /// The variables of every expression. With `for-each` there is also `it`, and in `until` also `was`.
-#[doc(hidden)]
 pub const RULE_VARIABLES: [&str; 6] =
     ["objects", "journeys", "services", "containers", "machines", "etcd"];
 

@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::calendar::Calendar;
 use crate::client::Client;
-use crate::commands::Commands;
-use crate::constraint::Constraint;
-use crate::factor::{Factor, Number};
-use crate::manifests::Manifests;
+use crate::internal::commands::Commands;
+use crate::internal::manifests::Manifests;
 use crate::recorded_incident::{RecordedPhase, Reference};
+use crate::settings::constraint::Constraint;
+use crate::settings::factor::{Factor, Number};
 use crate::settings::{Setting, Settings};
 use crate::step::{Act, Step};
 use crate::system::SystemKind;
+use crate::time::calendar::Calendar;
 use crate::{built_in, known_names, placeholder, platform};
 
 /// A checked scenario.
@@ -233,7 +233,7 @@ impl Scenario {
     /// Whether a target can be the holder of a Lease, at any level of its factor.
     #[doc(hidden)]
     pub fn names_lease_holder(&self) -> bool {
-        let is_holder = |text: &str| text.contains(crate::target::HOLDER);
+        let is_holder = |text: &str| text.contains(crate::action::target::HOLDER);
         let mut actions = self.steps().map(|it| it.action.clone());
         actions.any(|mut action| action.targets_mut().iter().any(|it| is_holder(it.text())))
             || self.factors.iter().flat_map(|it| &it.levels).any(|it| is_holder(it))

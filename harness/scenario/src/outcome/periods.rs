@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::buckets::{MINUTE, WIDTH};
-use crate::lists::shorten;
+use crate::internal::lists::shorten;
 use crate::{Calendar, describe_duration};
 
 /// The number of periods that a description lists.

@@ -11,10 +11,11 @@ use super::limits::SERVICES_MAX;
 use super::values::{Named, distinct, duration, label, time_text, within};
 use super::{action, rule};
 use crate::error::{Problem, not_among, problem};
-use crate::factor::{Factor, Kind};
+use crate::settings::factor::{Factor, Kind};
+use crate::settings::step_time;
 use crate::{
     Act, Action, ActionKind, Calendar, End, FaultAction, Repeat, Service, Step, Symptom,
-    SystemKind, known_names, parse_duration, placeholder, step_time,
+    SystemKind, known_names, parse_duration, placeholder,
 };
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -245,7 +246,7 @@ fn check_arguments(file: &file::Step, action: &Action, members_min: u32) -> Resu
     }
     if let (Action::EtcdUpgrade { version }, Some(written)) = (action, &file.version) {
         let versions = known_names::levels("etcd").unwrap_or_default();
-        let versions = [versions, &[crate::given_programs::NEXT]].concat();
+        let versions = [versions, &[crate::settings::given_programs::NEXT]].concat();
         if !versions.contains(&version.as_str()) {
             return Err(not_among(written.span(), "the version of etcd", version, versions));
         }

@@ -10,8 +10,8 @@ use toml::{Spanned, Table, Value};
 
 use super::file::File;
 use super::values::{distinct, duration, label, unique, within};
-use crate::commands::{self, CLIENTS, Check, Client, Command, Commands, Machine, Points};
 use crate::error::{Problem, not_among, problem};
+use crate::internal::commands::{self, CLIENTS, Check, Client, Command, Commands, Machine, Points};
 use crate::{SystemKind, known_names, tables};
 
 /// The most machines, and the most clients with a command. Each is a real process.

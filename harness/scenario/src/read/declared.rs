@@ -8,9 +8,9 @@ use super::file::File;
 use super::inventory::{Inventory, Reach};
 use super::target;
 use super::values::{Named, distinct};
-use crate::commands::{CLIENTS, Commands, DeclaredFault, Role};
 use crate::error::{Problem, not_among, problem};
-use crate::reference::one_of;
+use crate::internal::commands::{CLIENTS, Commands, DeclaredFault, Role};
+use crate::internal::reference::one_of;
 use crate::{ActionKind, Factor, FaultAction, ResolvedTarget, Target, placeholder, tables};
 
 /// The actions that a `[[fault]]` can have.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::file::File;
-use crate::commands::Commands;
-use crate::manifests::Manifests;
+use crate::internal::commands::Commands;
+use crate::internal::manifests::Manifests;
 use crate::platform::Platform;
 use crate::{ActionClass, ActionKind, Number, SystemKind, known_names, placeholder};
 

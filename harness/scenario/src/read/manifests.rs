@@ -11,12 +11,12 @@ use toml::Spanned;
 use super::arguments::Arguments;
 use super::file::{File, WrittenManifest};
 use super::texts::Text;
+use crate::action::object::describe_object;
 use crate::error::{Problem, not_among, problem};
-use crate::manifests::{
+use crate::internal::manifests::{
     ApiResource, ImageProgram, InstalledWorkload, Manifests, has_foreign_address,
     is_made_by_cluster,
 };
-use crate::object_action::describe_object;
 use crate::{ObjectAction, Selection, SystemKind, placeholder};
 
 /// The words between the name of an object and the reason why it is left out.

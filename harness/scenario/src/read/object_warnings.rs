@@ -8,7 +8,7 @@ use std::ops::Range;
 use serde_json::Value;
 
 use super::file::File;
-use crate::manifests::{Services, port_warnings, text};
+use crate::internal::manifests::{Services, port_warnings, text};
 use crate::{Action, ObjectAction, Scenario, describe_object, placeholder, suggest};
 
 /// The kinds whose objects no controller of the cluster creates in the namespaces of manifests.

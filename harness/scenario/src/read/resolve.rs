@@ -18,8 +18,8 @@ use super::{
     acts, client, commands, constraint, limits, manifests, number, platform, rule, services,
 };
 use crate::error::{Error, Problem, not_among, problem};
-use crate::factor::Factor;
 use crate::platform::Platform;
+use crate::settings::factor::Factor;
 use crate::{
     Act, Action, Calendar, Cluster, EntryPoint, Journey, RareEvent, RecordedPhase, Reference,
     Scenario, Service, Settings, SystemKind, Workload, known_names, text_file,
@@ -414,7 +414,7 @@ fn check_factors(file: &File, world: SystemKind, acts: &[Act]) -> Result<(), Pro
                 let message = format!("the factor `{name}` decides nothing: no step uses it");
                 let names = known_names::COMPONENTS.iter().chain(known_names::switches(world));
                 let names: Vec<&str> = names.map(|(name, _)| *name).collect();
-                let variable = crate::commands::variable(name);
+                let variable = crate::internal::commands::variable(name);
                 let help = match file.machine.is_empty() {
                     true => format!("factors without a step: {}", names.join(", ")),
                     false => format!(

@@ -6,8 +6,8 @@ use toml::Spanned;
 
 use super::inventory::{Inventory, Reach};
 use super::values::Named;
+use crate::action::target::with_level;
 use crate::error::{Problem, not_among, problem};
-use crate::target::with_level;
 use crate::{Factor, Programs, ResolvedTarget, SystemKind, Target, placeholder};
 
 const FORMS: &str = "\"all\", \"all members\", \"zone NAME\", \"the largest zone\", \"member N\", \

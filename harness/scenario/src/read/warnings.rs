@@ -9,7 +9,7 @@ use super::document::Document;
 use super::file::{File, WrittenKeys};
 use super::services::CALLS;
 use super::{object_warnings, rule};
-use crate::manifests::PROBES;
+use crate::internal::manifests::PROBES;
 use crate::platform::{Profile, Role, Schema};
 use crate::{Action, Scenario, Source, escape, placeholder, text_file};
 

@@ -3,7 +3,8 @@
 use harness_env::WallTime;
 
 use super::Mistake;
-use crate::{Act, Scenario, format_duration, step_time};
+use crate::settings::step_time;
+use crate::{Act, Scenario, format_duration};
 
 /// Parses an instant. A clock time that several acts contain means that of the main act.
 pub(super) fn parse(scenario: &Scenario, written: &str) -> Result<WallTime, Mistake> {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use toml::Value;
 
-use crate::action_kind::ActionKind;
-use crate::duration::format_duration;
+use crate::action::kind::ActionKind;
+use crate::time::duration::format_duration;
 
 /// The kind of an action, and a value for each of its keys. `None` is an optional argument without a
 /// value.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::manifests::InstalledWorkload;
+use crate::internal::manifests::InstalledWorkload;
 use crate::outcome::TimelineEntry;
 use crate::platform::{Profile, Role, Schema};
 use crate::{Action, ChangeAction, Journey, ObjectAction, Scenario, Settings};
@@ -86,12 +86,6 @@ impl Calls {
         let reaches =
             |name: &&str| needs.contains(*name) || self.is_shared.get(*name) != Some(&false);
         services.is_empty() || services.iter().any(reaches)
-    }
-
-    /// Whether two services are the same, or can reach one journey.
-    pub fn are_related(&self, one: &str, other: &str) -> bool {
-        let has_both = |it: &String| self.can_reach(&[one], it) && self.can_reach(&[other], it);
-        one == other || self.needs.keys().any(has_both)
     }
 
     /// Returns the service of a pod. The name of a pod begins with that of its owner.

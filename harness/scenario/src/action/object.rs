@@ -3,9 +3,9 @@
 use apimachinery::manifest;
 use serde_json::Value;
 
-use crate::action_kind::ActionKind as Kind;
-use crate::lists::shorten;
-use crate::notation::{Parts, text};
+use crate::action::kind::ActionKind as Kind;
+use crate::action::notation::{Parts, text};
+use crate::internal::lists::shorten;
 use crate::placeholder;
 
 /// The objects that a sentence names before it counts the others.
@@ -51,7 +51,6 @@ impl Selection {
 }
 
 /// Returns an object as `kubectl` names it: `deployment/web`.
-#[doc(hidden)]
 pub fn describe_object(object: &Value) -> String {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     format!("{}/{name}", object["kind"].as_str().unwrap_or_default().to_lowercase())

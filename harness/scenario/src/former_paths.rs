@@ -1,8 +1,15 @@
-//! The names that methods and variants had in the first release. Programs still use them.
+//! Compatibility aliases: the paths and names that items had in earlier releases.
 
 #![expect(non_upper_case_globals, reason = "constants stand in for renamed variants")]
 
-use super::{RolloutMode, Scenario, Setting, Settings, Step, StepTrigger, SystemKind};
+use crate::{RolloutMode, Scenario, Setting, Settings, Step, StepTrigger, SystemKind};
+
+pub use crate::escape::shell as quoted;
+#[doc(hidden)]
+pub use crate::internal::{
+    ActionClass, ActionKind, Calls, Hop, RULE_VARIABLES, RunError, commands, describe_object,
+    given_programs, lists, manifests, reference,
+};
 
 #[doc(hidden)]
 impl Settings {

@@ -35,12 +35,10 @@ pub struct Manifests {
     /// A sentence on each object that is left out or has no behaviour.
     pub warnings: Vec<String>,
     /// The requests to real programs, by the name of their journey.
-    #[doc(hidden)]
     pub requests: BTreeMap<String, JourneyRequest>,
 }
 
 /// The keys `method` and `url` of a journey.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JourneyRequest {
     /// In upper case.
@@ -50,7 +48,6 @@ pub struct JourneyRequest {
 }
 
 /// The parts of a URL of plain HTTP.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Url {
     /// With the port, if the URL has one.

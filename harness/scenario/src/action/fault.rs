@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::action_kind::{ActionClass, ActionKind as Kind};
-use crate::notation::{Parts, length, number, text};
-use crate::target::Target;
+use crate::action::kind::{ActionClass, ActionKind as Kind};
+use crate::action::notation::{Parts, length, number, text};
+use crate::action::target::Target;
 
 /// A fault, or the end of faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -146,7 +146,7 @@ impl FaultAction {
     }
 
     /// Returns how long the fault lasts; `None` if it does not end by itself.
-    pub(super) fn lasts(&self) -> Option<Duration> {
+    pub(crate) fn lasts(&self) -> Option<Duration> {
         match self {
             FaultAction::Kill(_) | FaultAction::Trap(..) | FaultAction::DropConnections(..) => {
                 Some(Duration::ZERO)

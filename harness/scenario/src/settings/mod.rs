@@ -1,4 +1,16 @@
 //! The level of every factor and the value of every number in one run.
+//!
+//! * `factor` and `constraint` describe what a scenario allows to vary.
+//! * `overrides` parses and validates `--set`.
+//! * `step_switch`, `step_time` and `given_programs` handle the settings that need no declaration:
+//!   `step.3=off`, `LEVEL@TIME` and `--program`.
+
+pub(crate) mod constraint;
+pub(crate) mod factor;
+pub mod given_programs;
+pub(crate) mod overrides;
+pub(crate) mod step_switch;
+pub(crate) mod step_time;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -46,17 +58,17 @@ impl fmt::Display for Setting {
 pub struct Settings(BTreeMap<String, Setting>);
 
 impl Settings {
-    pub(super) fn new(settings: BTreeMap<String, Setting>) -> Self {
+    pub(crate) fn new(settings: BTreeMap<String, Setting>) -> Self {
         Settings(settings)
     }
 
     /// Returns one setting.
-    pub(super) fn get(&self, name: &str) -> Option<&Setting> {
+    pub(crate) fn get(&self, name: &str) -> Option<&Setting> {
         self.0.get(name)
     }
 
     /// Sets one setting without any check.
-    pub(super) fn insert(&mut self, name: &str, setting: Setting) {
+    pub(crate) fn insert(&mut self, name: &str, setting: Setting) {
         self.0.insert(name.to_owned(), setting);
     }
 
@@ -85,7 +97,7 @@ impl Settings {
     }
 
     /// Returns the whole text of a setting that is not a number.
-    pub(super) fn text(&self, name: &str) -> Option<&str> {
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
         match self.0.get(name) {
             Some(Setting::Level(text)) => Some(text),
             _ => None,
@@ -93,7 +105,7 @@ impl Settings {
     }
 
     /// Sets or removes a text without any check.
-    pub(super) fn replace_text(&mut self, name: &str, text: Option<String>) {
+    pub(crate) fn replace_text(&mut self, name: &str, text: Option<String>) {
         match text {
             Some(text) => self.0.insert(name.to_owned(), Setting::Level(text)),
             None => self.0.remove(name),
@@ -107,7 +119,7 @@ impl Settings {
 }
 
 /// Splits `LEVEL@TIME`.
-pub(super) fn split_level_time(level: &str) -> (&str, Option<&str>) {
+pub(crate) fn split_level_time(level: &str) -> (&str, Option<&str>) {
     match level.split_once('@') {
         Some((level, time)) => (level, Some(time)),
         None => (level, None),

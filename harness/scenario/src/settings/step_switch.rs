@@ -3,8 +3,8 @@
 //! Every step has such a switch, with or without a factor. No factor can have a dot in its name.
 //! Settings contain a switch only while it is off, so it changes no key of a stored run.
 
-use super::step::SWITCH_PREFIX;
-use super::{Act, Scenario, Step};
+use crate::step::SWITCH_PREFIX;
+use crate::{Act, Scenario, Step};
 
 impl Scenario {
     /// Returns the step with the switch `name`, and its act.
@@ -17,7 +17,7 @@ impl Scenario {
 
 /// Returns the name of a switch and whether `level` is off. An error has a message and the allowed
 /// values.
-pub(super) fn read(
+pub(crate) fn read(
     scenario: &Scenario,
     name: &str,
     level: &str,
@@ -35,7 +35,7 @@ pub(super) fn read(
 
 #[cfg(test)]
 mod tests {
-    use super::super::{StepTrigger, find};
+    use crate::{StepTrigger, find};
 
     #[test]
     fn switch_leaves_out_one_step_and_is_a_setting_only_while_off() {

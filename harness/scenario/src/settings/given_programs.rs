@@ -19,7 +19,6 @@ pub const ETCD: &str = "etcd";
 /// The version of an upgrade that only a real program has.
 pub const NEXT: &str = "next";
 /// The name of the folder with the programs of the masters.
-#[doc(hidden)]
 pub const KUBERNETES: &str = "kubernetes";
 const MASTER_PROGRAMS: [&str; 3] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 const HASH_DIGITS: usize = 16;

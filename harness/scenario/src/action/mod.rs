@@ -1,19 +1,30 @@
-//! The action of a step, and its notation in scenario files.
+//! What a step does, and how a scenario file writes it.
 //!
-//! `parts` is the inverse of reading a step: analyses that generate steps write them with
-//! [`Action::to_table`].
+//! * `kind` is the table of all actions, with their keywords and keys.
+//! * `fault`, `change`, `object` and `etcdctl` hold the arguments of each group of actions.
+//! * `target` and `programs` select the machines and processes that an action applies to.
+//! * `notation` converts arguments back to TOML, for analyses that generate steps.
+
+pub(crate) mod change;
+pub(crate) mod etcdctl;
+pub(crate) mod fault;
+pub(crate) mod kind;
+mod notation;
+pub(crate) mod object;
+pub(crate) mod programs;
+pub(crate) mod target;
 
 use std::time::Duration;
 
 use toml::{Table, Value};
 
-use crate::action_kind::ActionKind as Kind;
-use crate::change_action::ChangeAction;
-use crate::etcdctl_action::EtcdctlAction;
-use crate::fault_action::FaultAction;
-use crate::notation::{Parts, length, number, text};
-use crate::object_action::ObjectAction;
-use crate::target::Target;
+use crate::action::change::ChangeAction;
+use crate::action::etcdctl::EtcdctlAction;
+use crate::action::fault::FaultAction;
+use crate::action::kind::ActionKind as Kind;
+use crate::action::notation::{Parts, length, number, text};
+use crate::action::object::ObjectAction;
+use crate::action::target::Target;
 
 /// An operation of an operator, or a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,7 +138,7 @@ impl Action {
     }
 
     /// Returns the arguments other than targets that can have placeholders.
-    pub(super) fn texts_mut(&mut self) -> Vec<&mut String> {
+    pub(crate) fn texts_mut(&mut self) -> Vec<&mut String> {
         match self {
             Action::Deploy { service, version, .. } => vec![service, version],
             Action::Rollback { service }

@@ -1,8 +1,8 @@
 //! Commands that an operator runs with `etcdctl`, if only etcd is simulated.
 
-use crate::action_kind::ActionKind as Kind;
-use crate::notation::{Parts, text};
-use crate::target::Target;
+use crate::action::kind::ActionKind as Kind;
+use crate::action::notation::{Parts, text};
+use crate::action::target::Target;
 
 /// An `etcdctl` command.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,11 +1,10 @@
 //! Settings that differ from the defaults of their scenario, as `--set` gives them.
 
+use super::{given_programs, step_switch, step_time};
 use crate::settings::{Setting, Settings, split_level_time};
 use crate::spelling::keyword;
 use crate::step::SWITCH_PREFIX;
-use crate::{
-    Scenario, escape, given_programs, known_names, recipe, step_switch, step_time, suggest,
-};
+use crate::{Scenario, escape, known_names, recipe, suggest};
 
 /// An invalid override.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]

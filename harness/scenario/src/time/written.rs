@@ -3,7 +3,7 @@
 use jiff::civil::{Date, Time};
 use jiff::tz::Offset;
 
-use super::duration::scale;
+use crate::time::duration::scale;
 
 /// A date, a clock time, or both. A date alone has the time midnight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
 
-use super::written_time::WrittenTime;
+use crate::time::written::WrittenTime;
 
 /// The years of a scenario. The simulated clocks count nanoseconds since 1970 in 63 bits, and
 /// the machines start before the first act.
@@ -102,7 +102,7 @@ impl Calendar {
 
     /// Returns the moment of a written time. Without a date it is on the date of `day`, and without
     /// an offset it has the local one.
-    pub(super) fn moment(&self, written: &str, day: WallTime) -> Result<WallTime, String> {
+    pub(crate) fn moment(&self, written: &str, day: WallTime) -> Result<WallTime, String> {
         let written = WrittenTime::parse(written).ok_or(EXPECTED)?;
         if self.is_offset_assumed && written.offset.is_some_and(|offset| offset != Offset::UTC) {
             return Err("this time has an offset from UTC, so `time-zero` needs one too".to_owned());

@@ -5,14 +5,14 @@
 
 use std::time::Duration;
 
-use super::{Act, Calendar, Scenario, Settings, Step, parse_duration};
+use crate::{Act, Calendar, Scenario, Settings, Step, parse_duration};
 
 fn first_step<'a>(act: &'a Act, factor: &str) -> Option<&'a Step> {
     act.steps.iter().find(|step| step.factor.as_deref() == Some(factor))
 }
 
 /// Parses a clock time or an offset. Returns the duration from the beginning of the act.
-pub(super) fn parse(calendar: &Calendar, act: &Act, time: &str) -> Option<Duration> {
+pub(crate) fn parse(calendar: &Calendar, act: &Act, time: &str) -> Option<Duration> {
     if let Some(offset) = time.trim_start().strip_prefix('+') {
         return parse_duration(offset);
     }
@@ -25,7 +25,7 @@ pub(super) fn parse(calendar: &Calendar, act: &Act, time: &str) -> Option<Durati
 }
 
 /// Checks a time for the steps of a factor. An error has a message and the allowed values.
-pub(super) fn check(scenario: &Scenario, factor: &str, time: &str) -> Result<(), (String, String)> {
+pub(crate) fn check(scenario: &Scenario, factor: &str, time: &str) -> Result<(), (String, String)> {
     let mut acts = scenario.acts.iter().filter(|act| first_step(act, factor).is_some());
     let (Some(act), None) = (acts.next(), acts.next()) else {
         let message = format!("`{factor}` has no steps, or steps in several acts");
@@ -56,8 +56,8 @@ impl Scenario {
 
 #[cfg(test)]
 mod tests {
-    use super::super::find;
     use super::*;
+    use crate::find;
 
     fn set(given: &str) -> Result<(Scenario, Settings), String> {
         let scenario = find("monzo-2017").expect("a valid built-in scenario");

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use crate::action::programs::Programs;
 use crate::placeholder;
-use crate::programs::Programs;
 use crate::settings::Settings;
 
 /// The text that selects machines. It can contain a factor in braces, which stands for its level.
@@ -65,7 +65,7 @@ impl ResolvedTarget {
         }
     }
 
-    pub(super) fn parse_one(text: &str, zones: &[String]) -> Option<Self> {
+    pub(crate) fn parse_one(text: &str, zones: &[String]) -> Option<Self> {
         if let Some(lease) = text.strip_prefix(HOLDER) {
             let (namespace, name) = lease.split_once('/').unwrap_or(("kube-system", lease));
             let is_allowed = |it: char| it.is_ascii_alphanumeric() || "-.".contains(it);
@@ -169,7 +169,7 @@ impl From<ResolvedTarget> for Target {
 
 impl Target {
     /// Returns the target with this text, which the caller checks.
-    pub(super) fn unchecked(text: String) -> Self {
+    pub(crate) fn unchecked(text: String) -> Self {
         Target(text)
     }
 
@@ -210,7 +210,7 @@ impl Target {
     }
 
     /// Replaces the placeholders.
-    pub(super) fn bind(
+    pub(crate) fn bind(
         &mut self,
         scenario: &crate::Scenario,
         value: &mut dyn FnMut(&str) -> Result<String, String>,
@@ -242,6 +242,6 @@ impl Target {
     }
 }
 
-pub(super) fn with_level(text: &str, factor: &str, level: &str) -> String {
+pub(crate) fn with_level(text: &str, factor: &str, level: &str) -> String {
     text.replace(&format!("{{{factor}}}"), level)
 }

@@ -101,12 +101,12 @@ macro_rules! tables {
             $field_visibility $field: $type,
         )*}
 
-        impl $crate::reference::Described for $name {
-            fn schema() -> $crate::reference::Value {
+        impl $crate::internal::reference::Described for $name {
+            fn schema() -> $crate::internal::reference::Value {
                 let has_defaults = [$(stringify!($($attribute)*)),*]
                     .iter()
                     .any(|it| it.starts_with("serde") && it.contains("default"));
-                $crate::reference::table([$($crate::reference::field::<$type>(
+                $crate::internal::reference::table([$($crate::internal::reference::field::<$type>(
                     stringify!($field),
                     &[$($doc),*],
                     &[$($((stringify!($word), concat!($($text)?))),*)?],

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use toml::{Table, Value};
 
-use crate::action_kind::ActionKind as Kind;
-use crate::notation::{Parts, length, text};
+use crate::action::kind::ActionKind as Kind;
+use crate::action::notation::{Parts, length, text};
+use crate::action::target::Target;
 use crate::platform::Keys;
-use crate::target::Target;
 
 /// A planned change.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,0 +1,20 @@
+//! Items that only other crates in this workspace use. They are not part of the public API.
+//!
+//! * `calls`: the call graph between journeys and services.
+//! * `commands`: the machines, clients and checks that run real binaries.
+//! * `manifests`: a scenario's Kubernetes objects.
+//! * `reference`: JSON Schemas, generated from the types that read TOML files.
+//! * `lists`: order-preserving list helpers.
+
+mod calls;
+pub mod commands;
+pub mod lists;
+pub mod manifests;
+pub mod reference;
+
+pub use self::calls::{Calls, Hop};
+pub use crate::action::kind::{ActionClass, ActionKind};
+pub use crate::action::object::describe_object;
+pub use crate::request::RunError;
+pub use crate::rule::RULE_VARIABLES;
+pub use crate::settings::given_programs;
