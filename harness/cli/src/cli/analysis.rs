@@ -139,9 +139,6 @@ pub fn rate(requested: &str, new_runs: u64, seconds: f64) -> String {
     format!("{requested}, {new_runs} new {runs} in {took}: {rate:.1} runs a minute\n")
 }
 
-/// Seconds between two lines of progress if standard error is not a terminal.
-pub const LINE_INTERVAL: f64 = 60.0;
-
 /// Shows progress as a bar on a terminal and as lines elsewhere.
 #[derive(Default)]
 pub struct Bar(Lock<State>);
@@ -196,7 +193,7 @@ impl ProgressReporter for Bar {
             bar.set_message(text.clone());
             release_hint::print_if_due(bar, seconds);
         }
-        if seconds - state.last_line > LINE_INTERVAL && !std::io::stderr().is_terminal() {
+        if seconds - state.last_line > output::LINE_INTERVAL && !std::io::stderr().is_terminal() {
             output::print_message(&format!("{text}\n"));
             state.last_line = seconds;
         }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use clap::{Command, CommandFactory};
 
-use super::args::Cli;
+use super::commands::Cli;
 use super::programs;
 
 /// The commands under their headings.

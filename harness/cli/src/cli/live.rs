@@ -15,8 +15,8 @@ use std::time::Duration;
 use harness_env::Lock;
 use indicatif::{ProgressBar, ProgressState, ProgressStyle};
 
-use super::analysis::{Clock, LINE_INTERVAL};
-use super::output;
+use super::analysis::Clock;
+use super::output::{self, LINE_INTERVAL};
 use super::run_cost::{ExpectedTimes, RunCost};
 use harness_report::terminal::{Paint, WIDTH, duration};
 use harness_scenario::{Calendar, Progress, Request, escape};

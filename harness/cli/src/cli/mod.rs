@@ -5,58 +5,41 @@
 //! Progress and messages go to standard error, results to standard output.
 
 mod analysis;
-mod answer;
 mod args;
-mod check;
-mod compare;
-mod completions;
-mod cover;
-mod cutsets;
+mod commands;
 mod digest_store;
 mod engine;
 mod error;
-mod explain;
-mod export;
-mod fuzz;
 mod help;
 mod json;
-mod list;
 mod live;
-mod merge;
-mod new;
-mod odds;
 mod output;
 mod programs;
 mod recorded_run;
 #[cfg(test)]
 mod reference;
 mod release_hint;
-mod replay;
-mod report;
 mod request;
-mod run;
 mod run_cost;
-mod schema;
 mod search_luck;
-mod sweep;
-mod sweep_cells;
-mod test;
 #[cfg(test)]
 mod tests;
 pub mod value_parsers;
-mod verify;
 
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
 use clap::Parser;
 
-use args::{Cli, Command, WorkerArgs};
+use args::WorkerArgs;
+use commands::{
+    Cli, Command, answer, check, compare, completions, cover, cutsets, explain, export, fuzz, list,
+    merge, new, replay, report, run, schema, sweep, test, verify,
+};
 use engine::{CannotRun, Engine, Runner};
 use error::CliError;
 
-/// The name of [`value_parsers`] in the first release.
-pub use value_parsers as seeds;
+pub use crate::former_paths::in_cli::*;
 
 /// Runs the program with the arguments of the process. `runner` executes a run in this process.
 pub fn main(runner: harness_scenario::Runner) -> ExitCode {
@@ -92,7 +75,7 @@ fn dispatch(
     let cannot_run = CannotRun::default();
     let engine = |args: &WorkerArgs| engine(args, cannot_run.clone());
     let workers = |args: &WorkerArgs| engine(args).execute;
-    let command = match programs::parse(&arguments)?.command {
+    let command = match programs::parse(help::command(), &arguments)?.command {
         Some(command) => command,
         None => Cli::try_parse_from(["anatomy", "run"])?.command.expect("a subcommand was given"),
     };
@@ -116,7 +99,7 @@ fn dispatch(
         Command::Explain(args) => explain::run(&args, &engine(&args.analysis.workers)),
         Command::Cutsets(args) => cutsets::run(&args, engine(&args.analysis.workers)),
         Command::Compare(args) => compare::run(&args, engine(&args.analysis.workers)),
-        Command::Fuzz(args) if args.odds => odds::run(&args, &engine(&args.analysis.workers)),
+        Command::Fuzz(args) if args.odds => fuzz::odds::run(&args, &engine(&args.analysis.workers)),
         Command::Fuzz(args) => fuzz::run(&args, &workers(&args.analysis.workers)),
         Command::Cover(args) => cover::run(&args, &engine(&args.analysis.workers)),
         Command::Report(args) => report::report(&args, runner),

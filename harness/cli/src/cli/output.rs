@@ -10,6 +10,9 @@ use std::time::Duration;
 use harness_scenario::escape;
 use indicatif::{ProgressBar, ProgressStyle};
 
+/// Seconds between two lines of progress if standard error is not a terminal.
+pub const LINE_INTERVAL: f64 = 60.0;
+
 /// Writes a result to standard output.
 pub fn print_result(text: &str) {
     let _ = anstream::stdout().write_all(text.as_bytes());
@@ -41,7 +44,7 @@ pub fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 pub fn bar(len: usize, message: &str) -> ProgressBar {
     let bar = styled_bar(len, message, "{msg} {wide_bar} {pos}/{len} · {per_sec:1} · {eta} left");
     if !std::io::stderr().is_terminal() {
-        let interval = Duration::from_secs_f64(super::analysis::LINE_INTERVAL);
+        let interval = Duration::from_secs_f64(LINE_INTERVAL);
         follow(&bar, format!("{message}: "), len, interval, |line| print_message(&line));
     }
     bar

@@ -4,14 +4,15 @@ use std::ffi::OsString;
 
 use clap::{Arg, ArgAction, ArgMatches, FromArgMatches};
 
-use super::args::{Cli, Command, ExportCommand};
+use super::commands::export::args::ExportCommand;
+use super::commands::{Cli, Command};
 use harness_scenario::given_programs::PREFIX;
 
 const OPTION: &str = "program";
 
 /// Parses the command line.
-pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
-    let matches = super::help::command().try_get_matches_from(arguments)?;
+pub fn parse(command: clap::Command, arguments: &[OsString]) -> Result<Cli, clap::Error> {
+    let matches = command.try_get_matches_from(arguments)?;
     let mut cli = Cli::from_arg_matches(&matches)?;
     if let Some(settings) = cli.command.as_mut().and_then(settings) {
         settings.extend(given(&matches).map(|program| format!("{PREFIX}{program}")));

@@ -6,8 +6,7 @@ use std::sync::Once;
 
 use indicatif::ProgressBar;
 
-use super::analysis::LINE_INTERVAL;
-use super::output;
+use super::output::{self, LINE_INTERVAL};
 
 const TEXT: &str =
     "this build is not fully optimised; long searches are faster with `cargo run --release`";

@@ -10,6 +10,12 @@ use harness_scenario::{self as scenario, given_programs, suggest};
 use harness_scenario::{Request, Scenario, Settings};
 use harness_world as world;
 
+/// Returns whether machines or pods of a run have real programs.
+pub fn runs_real_programs(request: &Request) -> bool {
+    let scenario = &request.scenario;
+    scenario.has_real_programs(&request.settings) || !scenario.manifests.images.is_empty()
+}
+
 /// Finds a scenario by name or path, and warns of its keys that cannot act.
 pub fn scenario(name: &str) -> Result<Arc<Scenario>, CliError> {
     let source = scenario::source(name)?;

@@ -1,15 +1,11 @@
-//! The options `--search-luck` and `--search-seed`.
+//! The `--search-luck` option, which several commands share.
 
-use super::analysis::{self, Bar, Clock};
-use super::args::RunArgs;
 use super::engine::Engine;
 use super::error::CliError;
-use super::{output, request};
-use harness_explore::runs::{RunCache, luck_search, seed_search};
-use harness_scenario::{RareEvent, Request, Scenario, Settings, escape};
+use harness_scenario::{RareEvent, Scenario};
 
 /// Returns the rare event whose luck `--search-luck` searches.
-fn rare_event(scenario: &Scenario) -> Result<&RareEvent, CliError> {
+pub fn rare_event(scenario: &Scenario) -> Result<&RareEvent, CliError> {
     let missing = || format!("--search-luck: `{}` has no [rare-event]", scenario.name);
     scenario.rare_event.as_ref().ok_or_else(|| CliError::Usage(missing()))
 }
@@ -22,57 +18,4 @@ pub fn apply(
 ) -> Result<Engine, CliError> {
     tries.map(|_| rare_event(scenario)).transpose()?;
     Ok(Engine { luck_tries: tries, ..engine })
-}
-
-/// Returns the settings of the first try with the rare event, and prints the number of tries.
-pub fn search(
-    args: &RunArgs,
-    request: &Request,
-    tries_max: usize,
-    engine: &Engine,
-) -> Result<Settings, CliError> {
-    let event = rare_event(&request.scenario)?;
-    let (progress, clock) = (Bar::default(), Clock::start());
-    let runs = engine.runs(open_cache(args, request)?, args.workers.jobs(), &progress);
-    let found = luck_search::search(&runs, &[(&request.settings, request.seed)], tries_max);
-    let Some(found) = found.map_err(CliError::Failed)?.remove(0) else {
-        let message = format!("the rare event occurs in none of {tries_max} tries: {}", event.doc);
-        return Err(CliError::Failed(message));
-    };
-    let is_new = |change: &&str| !request.settings.recipe_texts().any(|known| known == *change);
-    let luck = match found.settings.recipe_texts().find(is_new) {
-        Some(change) => format!("--then {}", escape::terminal(&escape::shell(change))),
-        None => "the seed's own luck".to_owned(),
-    };
-    let tries = format!("the rare event occurs in try {}, with {luck}", found.tries);
-    output::print_message(&analysis::rate(&tries, runs.stats().executed, clock.seconds()));
-    Ok(found.settings)
-}
-
-/// Returns the first seed from that of the request on with the recorded phases, and prints it.
-pub fn search_seed(
-    args: &RunArgs,
-    request: &Request,
-    tries: usize,
-    engine: &Engine,
-) -> Result<u64, CliError> {
-    if request.scenario.phases.is_empty() {
-        let name = &request.scenario.name;
-        return Err(CliError::Usage(format!("--search-seed: `{name}` has no [[phase]]")));
-    }
-    let (progress, clock) = (Bar::default(), Clock::start());
-    let runs = engine.runs(open_cache(args, request)?, args.workers.jobs(), &progress);
-    let seeds = request.seed..request.seed.saturating_add(tries as u64);
-    let missing =
-        format!("no seed from {} to {} has the recorded phases", seeds.start, seeds.end - 1);
-    let seed = seed_search::search(&runs, &request.settings, seeds)?.ok_or(missing)?;
-    let text = format!("the seed {seed} has the recorded phases");
-    output::print_message(&analysis::rate(&text, runs.stats().executed, clock.seconds()));
-    Ok(seed)
-}
-
-fn open_cache(args: &RunArgs, request: &Request) -> Result<RunCache, CliError> {
-    let folder = args.cache.clone().unwrap_or_else(|| analysis::FOLDER.into());
-    RunCache::open(&folder, &request.scenario, &request::program_hash())
-        .map_err(|error| CliError::Usage(error.to_string()))
 }

@@ -6,7 +6,7 @@ use harness_scenario::ActionKind;
 use harness_scenario::reference::{self, CURRENT, Described, REQUIRED, VALUES, Value};
 
 use super::table;
-use crate::cli::test::settings::Settings;
+use crate::cli::commands::test::settings::Settings;
 
 fn roots() -> [(&'static str, Value); 3] {
     [

@@ -1,0 +1,47 @@
+//! The arguments of `anatomy fuzz`.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::cli::args::AnalysisArgs;
+use crate::cli::value_parsers;
+use harness_scenario::outcome::Severity;
+
+#[derive(Args)]
+pub struct FuzzArgs {
+    /// The name of a built-in scenario, or the path of a file; it must be healthy without faults
+    #[arg(default_value = "ordinary-day")]
+    pub scenario: String,
+    /// The first N seeds, or those from A up to, but not including, B. Each seed generates one
+    /// schedule of faults, and is also the seed of that schedule's runs
+    #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B", default_value = "0..50",
+          value_parser = value_parsers::count_or_range)]
+    pub seeds: Range<u64>,
+    /// The severity that counts as a failure: degraded, partial, total or data-loss. A violated
+    /// invariant counts too
+    #[arg(long, value_name = "SEVERITY", default_value = "partial",
+          value_parser = value_parsers::target)]
+    pub target: Severity,
+    /// Set the level of a factor or the value of a number; `anatomy list SCENARIO` shows both. Can
+    /// be repeated
+    #[arg(long = "set", value_name = "FACTOR=LEVEL")]
+    pub set: Vec<String>,
+    /// The maximum number of runs for shrinking one failing schedule
+    #[arg(long, value_name = "N", default_value_t = 60)]
+    pub budget: usize,
+    /// Inject no faults, and estimate the probability that the scenario fails by chance alone. The
+    /// search continues the runs that come closest to a failure with other random numbers. Needs at
+    /// least 20 seeds
+    #[arg(long, conflicts_with = "budget")]
+    pub odds: bool,
+    /// Inject only faults that end, and report only failures that are still there at the end of the
+    /// run. All faults end at least DURATION before the end of the main act [default: 40 % of that
+    /// act, at least 2m]
+    #[arg(long, value_name = "DURATION", require_equals = true, conflicts_with = "odds",
+          value_parser = value_parsers::timeout)]
+    pub lasting: Option<Option<Duration>>,
+    #[command(flatten)]
+    pub analysis: AnalysisArgs,
+}

@@ -1,0 +1,107 @@
+//! `anatomy list`: lists scenarios with their acts and factors.
+
+pub mod args;
+
+use std::fmt::Write as _;
+
+use serde_json::{Value, json};
+
+use crate::cli::error::CliError;
+use crate::cli::request;
+use args::ListArgs;
+use harness_report::terminal::{Paint, wrap};
+use harness_scenario::{BUILT_IN, Scenario, escape};
+
+/// Lists one scenario, or all built-in ones.
+pub fn list(args: &ListArgs) -> Result<u8, CliError> {
+    let built_in = || BUILT_IN.iter().map(|(name, _)| *name).collect();
+    let names = args.scenario.as_ref().map_or_else(built_in, |name| vec![name.as_str()]);
+    args.json.check_summary()?;
+    let (mut page, mut all) = (String::new(), Vec::new());
+    for name in names {
+        let scenario = request::scenario(name)?;
+        describe(&mut page, &scenario);
+        all.push(summary(&scenario));
+    }
+    args.json.print_summary(&json!({ "scenarios": all }), || page)?;
+    Ok(0)
+}
+
+/// Returns the facts of [`describe`] as JSON.
+fn summary(scenario: &Scenario) -> Value {
+    let acts = scenario.acts.iter().map(|it| {
+        let starts = scenario.calendar.stamp(scenario.calendar.offset_of(it.starts));
+        json!({ "name": it.name, "starts": starts, "assumption": it.assumption, "doc": it.doc })
+    });
+    let factors = scenario.factors.iter().map(|it| {
+        let (name, kind, levels) = (&it.name, it.kind.name(), &it.levels);
+        json!({ "name": name, "kind": kind, "levels": levels, "assumption": it.assumption, "doc": it.doc })
+    });
+    let numbers = scenario.numbers.iter().map(|it| {
+        json!({ "name": it.name, "default": it.default, "min": it.min, "max": it.max, "doc": it.doc })
+    });
+    json!({
+        "name": scenario.name,
+        "title": scenario.title,
+        "summary": scenario.summary,
+        "seed": scenario.seed,
+        "acts": Vec::from_iter(acts),
+        "factors": Vec::from_iter(factors),
+        "constraints": Vec::from_iter(scenario.constraints.iter().map(ToString::to_string)),
+        "numbers": Vec::from_iter(numbers),
+    })
+}
+
+/// Describes a scenario with its acts, factors, constraints and numbers.
+pub fn describe(page: &mut String, scenario: &Scenario) {
+    let (head, dim, warn) = (Paint::HEAD, Paint::DIM, Paint::WARN);
+    let _ = writeln!(page, "{head}{}{head:#}", escape::terminal(&scenario.name));
+    for line in [&scenario.title, &scenario.summary].into_iter().flat_map(|text| wrap(text, 98)) {
+        let _ = writeln!(page, "  {line}");
+    }
+    let _ = writeln!(page, "  default seed {}", scenario.seed);
+    let _ = writeln!(page, "\n  {head}acts{head:#} (--until ACT)");
+    for act in &scenario.acts {
+        let at = scenario.calendar.offset_of(act.starts);
+        let when = format!("{} {}", scenario.calendar.date(at), scenario.calendar.minute(at));
+        let assumed = if act.assumption { " assumption" } else { "" };
+        let _ = writeln!(page, "    {:22}{when}{warn}{assumed}{warn:#}", act.name);
+        let _ = writeln!(page, "      {dim}{}{dim:#}", escape::terminal(&act.doc));
+    }
+    let _ = writeln!(
+        page,
+        "\n  {head}factors{head:#} (--set FACTOR=LEVEL; the first level is the default)"
+    );
+    for factor in &scenario.factors {
+        let levels = factor.levels.join(" | ");
+        let assumed = if factor.assumption { ", assumption" } else { "" };
+        let kind = factor.kind.name();
+        let _ = writeln!(page, "    {:22}{levels}  {warn}[{kind}{assumed}]{warn:#}", factor.name);
+        for line in wrap(&factor.doc, 92) {
+            let _ = writeln!(page, "      {dim}{line}{dim:#}");
+        }
+    }
+    if scenario.rare_event.is_some() && scenario.factors.iter().all(|it| it.name != "race") {
+        let _ = writeln!(page, "    {:22}chance | directed  {warn}[input]{warn:#}", "race");
+        let doc = "`directed` dictates the order of the calls in the race of the rare event; no analysis varies it";
+        wrap(doc, 92).iter().for_each(|line| _ = writeln!(page, "      {dim}{line}{dim:#}"));
+    }
+    if !scenario.constraints.is_empty() {
+        let _ = writeln!(page, "\n  {head}constraints{head:#} (levels that exclude each other)");
+    }
+    for constraint in &scenario.constraints {
+        let _ = writeln!(page, "    {constraint}");
+        for line in wrap(&constraint.doc, 92) {
+            let _ = writeln!(page, "      {dim}{line}{dim:#}");
+        }
+    }
+    if scenario.numbers.is_empty() {
+        return;
+    }
+    let _ = writeln!(page, "\n  {head}numbers{head:#} (--set NUMBER=VALUE)");
+    for number in &scenario.numbers {
+        let range = format!("{} ({} to {})", number.default, number.min, number.max);
+        let _ = writeln!(page, "    {:22}{range}", number.name);
+        let _ = writeln!(page, "      {dim}{}{dim:#}", escape::terminal(&number.doc));
+    }
+}

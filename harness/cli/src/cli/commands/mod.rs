@@ -1,0 +1,115 @@
+//! The subcommands. Each has a directory with its implementation and its arguments (`args.rs`).
+//!
+//! Scripts rely on the arguments, so a renamed command or option keeps its old name as an alias.
+//! The doc comments of arguments become the help and the manual's option tables.
+
+pub mod answer;
+pub mod check;
+pub mod compare;
+pub mod completions;
+pub mod cover;
+pub mod cutsets;
+pub mod explain;
+pub mod export;
+pub mod fuzz;
+pub mod list;
+pub mod merge;
+pub mod new;
+pub mod replay;
+pub mod report;
+pub mod run;
+pub mod schema;
+pub mod sweep;
+pub mod test;
+pub mod verify;
+
+use clap::{Parser, Subcommand};
+
+use check::args::CheckArgs;
+use compare::args::CompareArgs;
+use completions::args::CompletionsArgs;
+use cover::args::CoverArgs;
+use cutsets::args::CutsetsArgs;
+use explain::args::ExplainArgs;
+use export::args::ExportCommand;
+use fuzz::args::FuzzArgs;
+use list::args::ListArgs;
+use merge::args::MergeArgs;
+use new::args::NewArgs;
+use replay::args::ReplayArgs;
+use report::args::ReportArgs;
+use run::args::RunArgs;
+use schema::args::SchemaArgs;
+use sweep::args::SweepArgs;
+use test::args::TestArgs;
+use verify::args::VerifyArgs;
+
+const ANSWER_NOTES: &str = "\
+This command lets another job system execute runs. Only the key `scenario` is required:
+
+  echo '{\"scenario\": \"quiet-etcd\", \"seed\": 1, \"set\": [\"etcd=3.4\"]}' | anatomy answer
+
+The exit status is 0 for a complete outcome, and 2 if the input is wrong or the run panics. After \
+any other status, retry the run. See docs/many-machines.md.";
+
+/// Simulates a Kubernetes cluster to explain outages, and tests operators and real systems under faults.
+#[derive(Parser)]
+#[command(name = "anatomy", version, max_term_width = 100)]
+pub struct Cli {
+    #[command(subcommand)]
+    pub command: Option<Command>,
+}
+
+#[derive(Subcommand)]
+pub enum Command {
+    /// Test an unchanged Kubernetes operator, in any language, under injected faults
+    Test(Box<TestArgs>),
+    /// List the built-in scenarios with their acts, factors and levels
+    List(ListArgs),
+    /// Write a scenario file to start from
+    New(NewArgs),
+    /// Check a scenario file and its settings without running it
+    Check(CheckArgs),
+    /// Run a scenario and print what happened (the default command)
+    Run(RunArgs),
+    /// Repeat an earlier run and check that it is the same; if not, print the first different event
+    Replay(ReplayArgs),
+    /// Run a scenario with many seeds and write one line of JSON for each run
+    Sweep(SweepArgs),
+    /// Check that runs are deterministic: run each seed in two processes and compare the runs
+    Verify(VerifyArgs),
+    /// Find the single changes that would have prevented the outage of one run
+    Explain(ExplainArgs),
+    /// Find the minimal sets of conditions that cause the outage, and the fixes that prevent it
+    #[command(alias = "lattice", mut_arg("cache", |arg| arg.alias("out")))]
+    Cutsets(CutsetsArgs),
+    /// Compare responses of the on-call staff (policies) over the same seeds
+    #[command(alias = "league", mut_arg("cache", |arg| arg.alias("out")))]
+    Compare(CompareArgs),
+    /// Run a scenario with a small set of settings that contains every pair or triple of levels
+    #[command(mut_arg("cache", |arg| arg.alias("runs")))]
+    Cover(CoverArgs),
+    /// Inject random faults into a healthy scenario, and shrink each failure to the faults it needs
+    #[command(alias = "hunt", mut_arg("cache", |arg| arg.alias("out")))]
+    Fuzz(FuzzArgs),
+    /// Run a scenario and write a report as one self-contained HTML file
+    Report(ReportArgs),
+    /// Run a scenario and write the run in the format of another tool
+    #[command(subcommand)]
+    Export(ExportCommand),
+    /// Print the JSON Schema of scenario files or of anatomy.toml, for editors
+    Schema(SchemaArgs),
+    /// Print a script that completes commands and options in a shell
+    Completions(CompletionsArgs),
+    /// Join result files of `sweep` or `cover`; fail if they disagree about a run
+    Merge(MergeArgs),
+    /// Read the settings of one run as JSON from standard input, and print its outcome as JSON
+    #[command(after_help = ANSWER_NOTES)]
+    Answer,
+    /// Execute runs with a common beginning for an analysis
+    #[command(hide = true)]
+    AnswerFamily,
+    /// Execute schedules for `anatomy test --through`
+    #[command(hide = true)]
+    TestWorker,
+}

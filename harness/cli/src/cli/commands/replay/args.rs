@@ -1,0 +1,23 @@
+//! The arguments of `anatomy replay`.
+
+use clap::Args;
+
+use crate::cli::args::{JsonArgs, RunOptions};
+use crate::cli::value_parsers;
+
+#[derive(Args)]
+pub struct ReplayArgs {
+    /// The name of a built-in scenario, or the path of a file
+    pub scenario: String,
+    /// The seed of the run
+    #[arg(long, value_name = "N", value_parser = value_parsers::seed)]
+    pub seed: u64,
+    /// The digest (hash) that the run printed: 32 hexadecimal digits, or at least the first 8. It
+    /// is valid only for the build that printed it
+    #[arg(long, value_name = "DIGEST", value_parser = value_parsers::digest)]
+    pub digest: String,
+    #[command(flatten)]
+    pub options: RunOptions,
+    #[command(flatten)]
+    pub json: JsonArgs,
+}

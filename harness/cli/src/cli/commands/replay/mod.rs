@@ -1,0 +1,159 @@
+//! `anatomy replay`: repeats a run and compares its digest.
+
+pub mod args;
+
+use crate::cli::digest_store::Header;
+use crate::cli::engine::Runner;
+use crate::cli::error::CliError;
+use crate::cli::live::LiveView;
+use crate::cli::{digest_store, request};
+use args::ReplayArgs;
+use harness_explore::sweep::RunKey;
+use harness_scenario::Calendar;
+use harness_scenario::outcome::Event;
+use harness_scenario::outcome::digest_trace::TraceFile;
+use harness_scenario::{Outcome, Request, escape};
+
+/// Repeats a run and compares its digest. If it differs, prints the first event that differs from
+/// the stored trace.
+pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
+    let scenario = request::scenario(&args.scenario)?;
+    let mut request = request::request(&scenario, &args.options, Some(args.seed))?;
+    args.json.check_summary()?;
+    let stored = digest_store::find(&digest_store::folder(), &args.digest);
+    request.against = stored.iter().flatten().next().map(|file| file.trace.as_slice().into());
+    let view = LiveView::start(&mut request);
+    let outcome = runner.execute(request.clone());
+    drop(view);
+    let outcome = outcome?;
+    let is_same = outcome.digest.starts_with(&args.digest);
+    let print = |text: String| {
+        let Outcome { digest, violations, .. } = &outcome;
+        let summary = serde_json::json!({ "same": is_same, "digest": digest, "violations": violations, "text": text });
+        args.json.print_summary(&summary, || text)
+    };
+    if is_same {
+        print(format!("the same run: digest {}\n", outcome.digest))?;
+        return Ok(u8::from(!outcome.violations.is_empty()));
+    }
+    let mut page =
+        format!("a different run: digest {}, expected {}\n", outcome.digest, args.digest);
+    let key = RunKey::of(&request, &request::program_hash());
+    page += &why_different(stored, &key, &request, &outcome);
+    if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {
+        page += &format!("note: the digest trace is not stored: {error}\n");
+    }
+    print(page)?;
+    Ok(1)
+}
+
+/// Says why a run differs from the expected one, as far as the stored trace shows it.
+fn why_different(
+    stored: Result<Option<TraceFile<Header>>, String>,
+    key: &RunKey,
+    request: &Request,
+    outcome: &Outcome,
+) -> String {
+    const RULE: &str = "a digest holds only for the build that printed it";
+    let build = &key.build;
+    let header = match stored {
+        Ok(Some(file)) => file.header,
+        missing => {
+            let why = missing.err().map_or("no trace is stored for it".to_owned(), |error| {
+                format!("its trace cannot be read: {}", escape::terminal(&error))
+            });
+            return format!(
+                "the build and the inputs of the expected run are unknown: {why}\n\
+                 {RULE}: if that was not this one ({build}), the builds differ\n"
+            );
+        }
+    };
+    let mut page = different_inputs(&header, key, outcome.seed);
+    if header.key.build != *build {
+        let other = escape::terminal(&header.key.build);
+        page +=
+            &format!("the builds differ: this is {build}, the expected run had {other}\n{RULE}\n");
+    } else if let Some(why) = outcome.not_exact().filter(|_| page.is_empty()) {
+        page += &format!("the build and the settings are the same, but {why}\n");
+    } else if page.is_empty() && request::runs_real_programs(request) {
+        page += "the build and the settings are the same; real programs and their files were not compared\n\
+                 `anatomy verify` shows whether two runs differ now, and in which system call\n";
+    } else if page.is_empty() {
+        page += "the build and all inputs are the same, so determinism is broken\n";
+    }
+    page + &first_difference(&request.scenario.calendar, outcome)
+}
+
+/// Lists the inputs in which the stored run differs from this one.
+fn different_inputs(stored: &Header, key: &RunKey, seed: u64) -> String {
+    let mut page = String::new();
+    let mut differs = |input: &str, differs: bool| {
+        if differs {
+            page += &format!("the expected run had another {input}\n");
+        }
+    };
+    differs("seed", stored.seed != seed);
+    differs("scenario", (&stored.key.scenario, &stored.key.text) != (&key.scenario, &key.text));
+    differs("end (--until)", stored.key.until != key.until);
+    for (name, setting) in stored.key.settings.iter() {
+        let now = key.settings.iter().find(|(known, _)| *known == name).map(|(_, now)| now);
+        differs(&format!("setting: {name}={setting}"), now.is_none_or(|now| now != setting));
+    }
+    // The switch of a step is a setting only while it is off.
+    for (name, _) in key.settings.iter() {
+        let is_new = stored.key.settings.iter().all(|(known, _)| known != name);
+        differs(&format!("setting: no {name}"), is_new);
+    }
+    page
+}
+
+fn first_difference(calendar: &Calendar, outcome: &Outcome) -> String {
+    match &outcome.diverged {
+        Some(event) => format!("the first difference is {}\n", describe(calendar, event)),
+        None => format!(
+            "this run ends after {} events, the expected one continues\n",
+            outcome.digest_trace.len()
+        ),
+    }
+}
+
+/// Describes an event with its number, time and machine.
+pub fn describe(calendar: &Calendar, event: &Event) -> String {
+    let clock = format!("{} {}", calendar.date(event.at), calendar.time(event.at));
+    let millis = (event.at.rem_euclid(1.0) * 1000.0) as u32;
+    format!(
+        "event {} at {clock}.{millis:03} on {}",
+        event.index,
+        escape::terminal(&event.describe())
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use harness_scenario::outcome::fixtures;
+
+    #[test]
+    fn only_the_same_build_and_inputs_mean_broken_determinism() {
+        let folder = std::env::temp_dir().join(format!("anatomy-replay-{}", std::process::id()));
+        let request = fixtures::request();
+        let outcome = fixtures::outcome(&request);
+        digest_store::save(&folder, &RunKey::of(&request, "one"), &outcome).expect("a trace");
+        let why = |digest: &str, key: RunKey| {
+            why_different(digest_store::find(&folder, digest), &key, &request, &outcome)
+        };
+        let mut fewer = RunKey::of(&request, "one");
+        fewer.settings.set(&request.scenario, "step.1=off").expect("a step");
+        for (page, expected) in [
+            (why(&outcome.digest, RunKey::of(&request, "two")), "the builds differ: this is two"),
+            (why("ffffffff", RunKey::of(&request, "two")), "if that was not this one (two)"),
+            (why(&outcome.digest, fewer), "another setting: no step.1"),
+        ] {
+            assert!(page.contains(expected) && !page.contains("determinism"), "{page}");
+        }
+        assert!(
+            why(&outcome.digest, RunKey::of(&request, "one")).contains("determinism is broken")
+        );
+        std::fs::remove_dir_all(&folder).expect("the folder");
+    }
+}

@@ -1,0 +1,68 @@
+//! The arguments of `anatomy run`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::cli::args::{RunOptions, WorkerArgs};
+use crate::cli::value_parsers;
+use harness_report::export::Period;
+
+const NOTES: &str = "\
+The output ends with a verdict, which grades the run with a severity: ok, degraded, partial, \
+total or data-loss. The exit status is 0 however severe the outage is, and 1 if the run violates \
+an invariant.
+
+See docs/verdict.md for the output, and docs/what-if.md for --then and the searches.";
+
+#[derive(Args)]
+#[command(after_help = NOTES)]
+pub struct RunArgs {
+    /// The name of a built-in scenario, or the path of a file
+    #[arg(default_value = "monzo-2017")]
+    pub scenario: String,
+    /// Random seed [default: the scenario's]
+    #[arg(long, env = "ANATOMY_SEED", value_name = "N", value_parser = value_parsers::seed)]
+    pub seed: Option<u64>,
+    #[command(flatten)]
+    pub options: RunOptions,
+    /// Write the outcome as JSON to this file; `-` prints the JSON in place of the usual output
+    #[arg(long, value_name = "FILE")]
+    pub json: Option<PathBuf>,
+    /// Write every event of the run to this file, as one line of JSON each
+    #[arg(long, value_name = "FILE")]
+    pub events: Option<PathBuf>,
+    /// Write the operations that the clients print to this file, as JSON for elle-cli
+    #[arg(long, value_name = "FILE")]
+    pub history: Option<PathBuf>,
+    /// Write a report to a temporary file and open it in the browser
+    #[arg(long)]
+    pub open: bool,
+    /// Print only the verdict: the severity, the outages and their possible causes
+    #[arg(long, short)]
+    pub quiet: bool,
+    /// Print every entry of the timeline; by default, similar ones are folded into one line
+    #[arg(long, conflicts_with = "quiet")]
+    pub full_timeline: bool,
+    /// Print only the success ratio of a journey (a kind of user request). PERIOD is `worst` (its
+    /// worst ten seconds, the default), `first-minute` or `last-minute`
+    #[arg(long, value_name = "JOURNEY[@PERIOD]", conflicts_with_all = ["quiet", "json"],
+          value_parser = value_parsers::journey_period)]
+    pub success_ratio: Option<(String, Period)>,
+    /// Try other random numbers (luck) until the scenario's rare event occurs, and show that run.
+    /// The rare event is a chance event that the outage needs, such as a lost race. The search
+    /// fails after TRIES tries [default: 100]
+    #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
+          default_missing_value = "100", value_parser = value_parsers::tries, group = "search")]
+    pub search_luck: Option<usize>,
+    /// Try further seeds until the run has the scenario's recorded phases, and show that
+    /// run. The search begins at --seed, and fails after TRIES seeds [default: 1000]
+    #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
+          default_missing_value = "1000", value_parser = value_parsers::tries, group = "search")]
+    pub search_seed: Option<usize>,
+    /// The folder that stores the tries of a search [default: .anatomy]
+    #[arg(long, value_name = "DIR", requires = "search")]
+    pub cache: Option<PathBuf>,
+    #[command(flatten, next_help_heading = "Workers of a search")]
+    pub workers: WorkerArgs,
+}

@@ -1,0 +1,160 @@
+//! `anatomy run`: runs a scenario and prints its timeline and verdict.
+
+pub mod args;
+mod search;
+
+use std::io::{BufWriter, Write};
+use std::path::Path;
+use std::sync::Arc;
+
+use super::report;
+use crate::cli::args::WorkerArgs;
+use crate::cli::engine::{Engine, Runner};
+use crate::cli::error::CliError;
+use crate::cli::live::LiveView;
+use crate::cli::recorded_run::{EventLog, RecordedRun, check_writable};
+use crate::cli::{digest_store, output, request};
+use args::RunArgs;
+use harness_env::Lock;
+use harness_env::real::Replacement;
+use harness_explore::sweep::RunKey;
+use harness_report::terminal;
+use harness_scenario::outcome::Event;
+use harness_scenario::{Calendar, EventSink, Format, FormatError, suggest};
+
+/// Runs a scenario and prints its result.
+pub fn run(
+    args: &RunArgs,
+    runner: Runner,
+    engine: impl Fn(&WorkerArgs) -> Engine,
+) -> Result<u8, CliError> {
+    let scenario = request::scenario(&args.scenario)?;
+    let mut request = request::request(&scenario, &args.options, args.seed)?;
+    let journeys = scenario.workload.journeys.iter().map(|journey| journey.name.as_str());
+    if let Some((name, _)) = &args.success_ratio
+        && !journeys.clone().any(|known| known == name)
+    {
+        let help = suggest::allowed(name, journeys);
+        return Err(CliError::Usage(format!("--success-ratio: unknown journey `{name}`; {help}")));
+    }
+    let events = args.events.as_deref().map(EventFile::create).transpose()?;
+    let log = EventLog::default();
+    let sinks = events.iter().map(|file| file.sink(scenario.calendar));
+    let sinks: Vec<EventSink> = sinks.chain(args.open.then(|| log.sink())).collect();
+    if !sinks.is_empty() {
+        request.on_event = Some(Arc::new(move |event| sinks.iter().for_each(|sink| sink(event))));
+    }
+    if let Some(path) = &args.json {
+        check_writable("--json", path)?;
+        let old = path.is_file().then(|| std::fs::read_to_string(path).ok()).flatten();
+        if let Some(Err(newer @ FormatError::Newer { .. })) =
+            old.map(|old| Format::OUTCOME.of_json(&old))
+        {
+            return Err(CliError::Usage(format!("--json: {}: {newer}", path.display())));
+        }
+    }
+    if let Some(path) = &args.history {
+        if scenario.commands.clients.is_empty() || path.as_os_str() == "-" {
+            let message = "--history needs the name of a file, and a [[client]] with a `command`";
+            return Err(CliError::Usage(message.to_owned()));
+        }
+        check_writable("--history", path)?;
+    }
+    if let Some(tries) = args.search_luck {
+        request.settings = search::search(args, &request, tries, &engine(&args.workers))?;
+    }
+
+    if let Some(tries) = args.search_seed {
+        request.seed = search::search_seed(args, &request, tries, &engine(&args.workers))?;
+    }
+
+    let view = LiveView::start(&mut request);
+    let result = runner.execute(request.clone());
+    drop(view);
+    // The events of a run that fails show why.
+    let written = events.map(EventFile::finish).transpose();
+    let outcome = result?;
+    written?;
+    if let Some((path, programs)) = args.history.as_ref().zip(outcome.real_programs.as_ref()) {
+        let write = |mut file: Replacement| {
+            programs.history.write_json(&mut file).and_then(|()| file.finish())
+        };
+        Replacement::new(path)
+            .and_then(write)
+            .map_err(|error| request::unwritable("--history", path, &error))?;
+    }
+    if let Some(path) = &args.json {
+        let mut text =
+            serde_json::to_vec_pretty(&Format::OUTCOME.stamp(&outcome)).map_err(|error| {
+                CliError::Failed(format!("cannot write the outcome as JSON: {error}"))
+            })?;
+        text.push(b'\n');
+        output::write(path, &text).map_err(|error| request::unwritable("--json", path, &error))?;
+    }
+    let to_stdout = args.json.as_ref().is_some_and(|path| path.as_os_str() == "-");
+    if let Some((name, period)) = &args.success_ratio {
+        let journey = outcome.journeys.iter().find(|journey| journey.name == *name);
+        let ratio = period.success_ratio(journey.expect("an outcome has every journey"));
+        output::print_result(&format!("{ratio}\n"));
+    } else if args.quiet && !to_stdout {
+        output::print_result(&terminal::render_verdict(&scenario, &outcome));
+    } else if args.full_timeline && !to_stdout {
+        output::print_result(&terminal::render_run_in_full(&scenario, &outcome));
+    } else if !to_stdout {
+        output::print_result(&terminal::render_run(&scenario, &outcome));
+    }
+    let key = RunKey::of(&request, &request::program_hash());
+    if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {
+        output::print_message(&format!(
+            "note: the digest trace is not stored for `replay`: {error}\n"
+        ));
+    }
+    let status = u8::from(!outcome.violations.is_empty());
+    if args.open {
+        report::open(&RecordedRun { scenario, outcome, events: log.take() })?;
+    }
+    Ok(status)
+}
+
+/// A line of the file of `--events`.
+#[derive(serde::Serialize)]
+struct EventLine<'e> {
+    /// The clock time, as in RFC 3339.
+    time: String,
+    #[serde(flatten)]
+    event: &'e Event,
+}
+
+/// The file of `--events`. The first write error is kept until the end of the run.
+struct EventFile<'a> {
+    path: &'a Path,
+    file: Arc<Lock<std::io::Result<BufWriter<Replacement>>>>,
+}
+
+impl<'a> EventFile<'a> {
+    fn create(path: &'a Path) -> Result<Self, CliError> {
+        let file =
+            Replacement::new(path).map_err(|it| request::unwritable("--events", path, &it))?;
+        Ok(EventFile { path, file: Arc::new(Lock::new(Ok(BufWriter::new(file)))) })
+    }
+
+    fn sink(&self, calendar: Calendar) -> EventSink {
+        let state = Arc::clone(&self.file);
+        Arc::new(move |event| {
+            let mut state = state.lock();
+            let Ok(file) = &mut *state else { return };
+            let line = EventLine { time: calendar.stamp(event.at), event };
+            let line = serde_json::to_string(&line).map_err(std::io::Error::other);
+            if let Err(error) = line.and_then(|line| writeln!(file, "{line}")) {
+                *state = Err(error);
+            }
+        })
+    }
+
+    fn finish(self) -> Result<(), CliError> {
+        let closed = Err(std::io::ErrorKind::BrokenPipe.into());
+        let file = std::mem::replace(&mut *self.file.lock(), closed);
+        let written = file.and_then(|file| file.into_inner()?.finish());
+        written.map_err(|error| request::unwritable("--events", self.path, &error))
+    }
+}

@@ -1,0 +1,63 @@
+//! Builds the request for each cell of a sweep. All cells are checked before the first run.
+
+use std::sync::Arc;
+
+use super::args::SweepArgs;
+use crate::cli::args::RunOptions;
+use crate::cli::error::CliError;
+use crate::cli::request;
+use harness_explore::sweep::{self, NumberRange, RunKey};
+use harness_scenario::{Request, Scenario};
+
+/// The number of runs in a sweep with ranges. Their lines are kept in memory.
+const RUNS_MAX: u64 = 1_000_000;
+
+/// One combination of values.
+pub struct Cell {
+    /// The values, each after a space: ` workers=3 reaction=60`.
+    pub values: String,
+    pub request: Request,
+    pub key: RunKey,
+}
+
+/// Parses the arguments of `--range`.
+pub fn ranges(scenario: &Scenario, args: &SweepArgs) -> Result<Vec<NumberRange>, CliError> {
+    let parse = |text: &String| {
+        let wrong = |why| CliError::Usage(format!("--range {text}: {why}"));
+        let range = NumberRange::parse(scenario, text).map_err(wrong)?;
+        match args.options.set.iter().find(|given| range.is_set_by(given)) {
+            Some(given) => Err(wrong(format!("--set {given} sets the same number; remove one"))),
+            None => Ok(range),
+        }
+    };
+    args.range.iter().map(parse).collect()
+}
+
+/// Returns the cells. A sweep without ranges has one.
+pub fn cells(
+    scenario: &Arc<Scenario>,
+    ranges: &[NumberRange],
+    args: &SweepArgs,
+) -> Result<Vec<Cell>, CliError> {
+    let wrong = |why| CliError::Usage(format!("--range: {why}"));
+    let cells = sweep::cells(ranges).map_err(wrong)?;
+    let (count, seeds) = (cells.len() as u64, args.seeds.end - args.seeds.start);
+    if !ranges.is_empty() && count.saturating_mul(seeds) > RUNS_MAX {
+        return Err(wrong(format!("{count} cells × {seeds} seeds; allowed: {RUNS_MAX} runs")));
+    }
+    let without_ranges =
+        request::request(scenario, &args.options, None).err().map(|one| one.text());
+    let build = request::program_hash();
+    let cell = |set: Vec<String>| {
+        let values: String = set.iter().flat_map(|given| [" ", given]).collect();
+        let set = [args.options.set.clone(), set].concat();
+        match request::request(scenario, &RunOptions { set, ..args.options.clone() }, None) {
+            Ok(request) => Ok(Cell { values, key: RunKey::of(&request, &build), request }),
+            Err(error) if without_ranges == Some(error.text()) => Err(error),
+            Err(error) => {
+                Err(wrong(format!("with{values}: {}", error.text().trim_start_matches("--set: "))))
+            }
+        }
+    };
+    cells.into_iter().map(cell).collect()
+}

@@ -1,0 +1,102 @@
+//! `anatomy sweep`: runs a scenario with many seeds. `cells` expands `--range` into settings.
+
+pub mod args;
+mod cells;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
+
+use crate::cli::error::CliError;
+use crate::cli::value_parsers::Shard;
+use crate::cli::{output, request};
+use args::SweepArgs;
+use harness_explore::formats;
+use harness_explore::runs::Execute;
+use harness_explore::sweep::{NumberRange, RecoveryMap, RunKey, SweepLine, open_matching};
+use harness_report::terminal::{recovery_maps, summary};
+use harness_scenario::Request;
+
+/// Executes the runs that the file does not contain yet, then prints a summary or a map of all.
+pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
+    let scenario = request::scenario(&args.scenario)?;
+    let ranges = cells::ranges(&scenario, args)?;
+    let cells = cells::cells(&scenario, &ranges, args)?;
+    let names: Vec<&str> = ranges.iter().map(NumberRange::name).collect();
+    let values =
+        |key: &RunKey| Vec::from_iter(names.iter().map(|name| key.settings.number(name).to_bits()));
+    let by_values: BTreeMap<_, usize> =
+        cells.iter().map(|cell| values(&cell.key)).zip(0..).collect();
+    let cell_of =
+        |key: &RunKey| by_values.get(&values(key)).copied().filter(|n| cells[*n].key == *key);
+    args.json.check(formats::ROW)?;
+    if args.json.path.as_ref() == Some(&args.out) && !args.json.is_printed() {
+        return Err(CliError::Usage(format!(
+            "--out and --json both write to `{}`",
+            args.out.display()
+        )));
+    }
+    let mut kept = open_matching(&args.out, |key| cell_of(key).is_some())
+        .map_err(|error| CliError::Usage(error.to_string()))?;
+    // Seed by seed, so that an interrupted sweep covers the whole map.
+    let all = args.seeds.clone().flat_map(|seed| (0..cells.len()).map(move |cell| (seed, cell)));
+    let mut runs: BTreeSet<(u64, usize)> = Shard::of(args.shard, all).collect();
+    let mut lines = kept.lines;
+    lines.retain(|line| cell_of(&line.key).is_some_and(|cell| runs.remove(&(line.seed, cell))));
+    print_reused(lines.len(), kept.others);
+
+    let bar = output::bar(runs.len(), &format!("sweeping {}", scenario.name));
+    let mut failures = Vec::new();
+    let mut write_error = None;
+    let work = |(seed, n): (u64, usize)| {
+        (seed, &cells[n], execute(&Request { seed, ..cells[n].request.clone() }))
+    };
+    harness_env::run_parallel(args.workers.jobs(), runs, work, |(seed, cell, result)| {
+        output::advance(&bar);
+        match result {
+            Ok(outcome) => {
+                let line = SweepLine::of_run(&scenario, cell.key.clone(), &outcome);
+                let written = row(&line).and_then(|text| kept.file.write_all(text.as_bytes()));
+                write_error = write_error.take().or(written.err());
+                lines.push(line);
+            }
+            Err(error) => failures.push(format!("seed {seed}{}: {error}", cell.values)),
+        }
+    });
+    bar.finish_and_clear();
+
+    lines.sort_by_cached_key(|line| (cell_of(&line.key), line.seed));
+    let page = if ranges.is_empty() {
+        summary(&scenario, &lines)
+    } else {
+        let maps = RecoveryMap::all(&scenario, &lines, &names).map_err(CliError::Failed)?;
+        recovery_maps(&scenario, &maps, &lines)
+    };
+    let rows =
+        lines.iter().filter(|_| args.json.path.is_some()).map(row).collect::<Result<String, _>>();
+    args.json.print(&rows.map_err(|error| CliError::Failed(error.to_string()))?, || page)?;
+    if let Some(error) = write_error {
+        let message = format!("--out {}: some lines are missing: {error}", args.out.display());
+        return Err(CliError::Failed(message));
+    }
+    if !failures.is_empty() {
+        failures.sort();
+        let count = failures.len();
+        return Err(CliError::Failed(format!("{count} runs failed:\n{}", failures.join("\n"))));
+    }
+    Ok(u8::from(lines.iter().any(|line| !line.violations.is_empty())))
+}
+
+fn row(line: &SweepLine) -> std::io::Result<String> {
+    Ok(serde_json::to_string(&formats::ROW.stamp(line))? + "\n")
+}
+
+fn print_reused(kept: usize, others: usize) {
+    if kept > 0 {
+        output::print_message(&format!("{kept} runs are already in the file\n"));
+    }
+    if others > 0 {
+        output::print_message(&format!(
+            "ignored {others} lines of another scenario, build or setting in the file\n"
+        ));
+    }
+}

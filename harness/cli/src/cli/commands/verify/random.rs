@@ -1,0 +1,132 @@
+//! `anatomy verify --random`: checks the laws of every run on drawn scenarios.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use harness_explore::laws::{Broken, Case, Checker, Law};
+use harness_explore::runs::Execute;
+use harness_scenario::escape::{shell, terminal};
+use serde_json::json;
+
+use super::args::VerifyArgs;
+use crate::cli::error::CliError;
+use crate::cli::{output, request};
+
+/// The number of cases of each law that are shrunk. Further ones usually have the same reason.
+const SHRUNK_MAX: usize = 3;
+
+/// Checks the cases with these numbers, and saves those that break a law in the folder of `--out`.
+pub fn verify(
+    args: &VerifyArgs,
+    numbers: Range<u64>,
+    execute: &Execute<'_>,
+) -> Result<u8, CliError> {
+    let (folder, jobs) = (&args.out, args.workers.jobs());
+    let print = |text: &str| {
+        if !args.json.is_printed() {
+            output::print_result(text);
+        }
+    };
+    std::fs::create_dir_all(folder)
+        .map_err(|error| request::unwritable("--out", folder, &error))?;
+    let checker = Checker { execute, shell: &run_in_shell };
+    // The name needs quotes in the replay command.
+    let scratch = |number: u64| folder.join(format!("scenario {number}'s $copy.toml"));
+    let check = |number| {
+        let drawn =
+            || checker.check(&Case::draw(number), &scratch(number), Law::ALL[Law::ALL.len() - 1]);
+        let held = if args.stories { Ok(BTreeSet::new()) } else { drawn() };
+        let with_story = held.and_then(|mut held| {
+            let (laws, missing) = checker.check_story(number, &scratch(number))?;
+            held.extend(laws);
+            if args.stories && !missing.is_empty() {
+                let path = folder.join(format!("incomplete-{number}.toml"));
+                let _ = output::write(&path, Case::plant(number).text().as_bytes());
+                output::print_message(&format!(
+                    "{}: its story lacks {}\n",
+                    terminal(&path.to_string_lossy()),
+                    missing.join(", ")
+                ));
+            }
+            Ok(held)
+        });
+        (number, with_story)
+    };
+    let count = numbers.end - numbers.start;
+    let bar = output::bar(count as usize, "checking random scenarios");
+    let mut held: BTreeMap<Law, usize> = BTreeMap::new();
+    let mut broken: BTreeMap<Law, BTreeMap<u64, Broken>> = BTreeMap::new();
+    let add = |(number, result): (u64, Result<BTreeSet<Law>, Broken>)| {
+        output::advance(&bar);
+        match result {
+            Ok(laws) => laws.into_iter().for_each(|law| *held.entry(law).or_default() += 1),
+            Err(found) => {
+                let line = format!("scenario {number}: {}\n", terminal(&found.evidence));
+                bar.suspend(|| output::print_message(&line));
+                broken.entry(found.law).or_default().insert(number, found);
+            }
+        }
+    };
+    harness_env::run_parallel(jobs, numbers, check, add);
+    bar.finish_and_clear();
+
+    let mut page = format!("{count} random scenarios\n\n   held  broken  law\n");
+    let (mut laws, mut saved) = (Vec::new(), Vec::new());
+    for law in Law::ALL.into_iter().filter(|_| !args.stories).chain(Law::OF_STORIES) {
+        let (held, broken) =
+            (held.get(&law).unwrap_or(&0), broken.get(&law).map_or(0, BTreeMap::len));
+        let _ = writeln!(page, "{held:>7} {broken:>7}  {}", law.describe());
+        laws.push(json!({ "law": law.describe(), "held": held, "broken": broken }));
+    }
+    print(&page);
+
+    let first = broken.values().flat_map(|cases| cases.iter().take(SHRUNK_MAX));
+    let shrink = |(number, found): (&u64, &Broken)| match found.law {
+        Law::TrueStory => (*number, (Case::plant(*number), found.clone())),
+        _ => (*number, checker.shrink(Case::draw(*number), found.clone(), &scratch(*number))),
+    };
+    let mut shrunk = BTreeMap::new();
+    harness_env::run_parallel(jobs, Vec::from_iter(first), shrink, |(number, case)| {
+        shrunk.insert(number, case);
+    });
+    for (number, (case, found)) in shrunk {
+        let path = folder.join(format!("random-{number}.toml"));
+        let (law, evidence, file) = (found.law.describe(), &found.evidence, path.to_string_lossy());
+        saved.push(
+            json!({ "law": law, "evidence": evidence, "file": file, "set": case.settings() }),
+        );
+        print(&save(path, &case, &found)?);
+    }
+    args.json.print_summary(&json!({ "laws": laws, "saved": saved }), String::new)?;
+    Ok(u8::from(!broken.is_empty()))
+}
+
+/// Writes the file of a case. Returns its description with the command that runs it.
+fn save(path: PathBuf, case: &Case, found: &Broken) -> Result<String, CliError> {
+    output::write(&path, case.text().as_bytes())
+        .map_err(|error| request::unwritable("--out", &path, &error))?;
+    let set: String = case.settings().iter().map(|set| format!(" --set {}", shell(set))).collect();
+    let (evidence, path) = (terminal(&found.evidence), shell(&path.display().to_string()));
+    Ok(format!("\nbroken: {}\n  {evidence}\n  anatomy run {path}{set}\n", found.law.describe()))
+}
+
+/// Gives a command to `sh`, in which `anatomy` is this program, and returns all its output.
+fn run_in_shell(command: &str) -> String {
+    let program = format!("/proc/{}/exe", std::process::id());
+    let script = format!("anatomy() {{ {program} \"$@\"; }}\n{command}");
+    let mut shell = Command::new("sh");
+    shell.arg("-c").arg(script).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let output = shell.spawn().and_then(|shell| {
+        let _guard = harness_explore::workers::Guard::of(&shell);
+        shell.wait_with_output()
+    });
+    match output {
+        Ok(output) => {
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+        }
+        Err(error) => format!("sh: {error}"),
+    }
+}
