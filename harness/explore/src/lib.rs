@@ -22,6 +22,7 @@ pub mod fidelity;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
 pub mod formats;
+mod former_paths;
 pub mod fuzz;
 pub mod laws;
 pub mod response;
@@ -30,4 +31,5 @@ pub mod scenario_cutsets;
 pub mod sealing;
 pub mod story;
 pub mod sweep;
+mod wording;
 pub mod workers;

@@ -12,7 +12,7 @@ use super::role::Role;
 use super::{opposite_level, pinned_steps, removal};
 use crate::runs::summary::Difference;
 use crate::runs::{Extent, RunQuery, RunSummary, Runs, conditioned_seeds};
-use crate::story::phrase;
+use crate::wording::phrase;
 use harness_scenario::outcome::event_kind::{STEP_NO_EFFECT, Tone};
 use harness_scenario::outcome::{EventKind, Severity, StepOutcome, TimelineEntry};
 use harness_scenario::{Factor, Kind, Scenario};

@@ -2,8 +2,7 @@
 
 use super::but_for::{ButFor, by_impact, is_removal};
 use super::causes::Cause;
-use super::explain::Explanation;
-use super::outages::OutageCauses;
+use super::explanation::{Explanation, OutageCauses, REDUNDANCY_OPEN};
 use super::role::Role;
 use harness_scenario::{Scenario, Step, describe_duration};
 
@@ -92,7 +91,7 @@ impl Explanation {
             .iter()
             .all(|cause| !cause.tested)
             .then(|| format!("No tested removal of steps or factors prevents {target}."));
-        let open = super::REDUNDANCY_OPEN;
+        let open = REDUNDANCY_OPEN;
         none.into_iter().chain((!self.redundancy_searched).then(|| open.to_owned())).collect()
     }
 

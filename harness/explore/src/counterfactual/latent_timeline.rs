@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::latent_kind::LatentKind;
 use super::role::Role;
+pub use crate::former_paths::in_latent_timeline::*;
 use crate::runs::RunSummary;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::event_kind::{ALARM_RAISED, ETCD_LEADER, JOURNEY_FAILS};
@@ -132,9 +133,6 @@ pub fn lasting_conditions(
     all.retain(|one| one.revealed.is_some() || one.ended.is_none() || one.noticed.is_some());
     all
 }
-
-/// The former name.
-pub use lasting_conditions as latent_conditions;
 
 /// As [`untested_latent_conditions`], with the run without each of the steps of `base`.
 pub(super) fn tested_latent_conditions(

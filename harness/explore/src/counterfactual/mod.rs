@@ -14,8 +14,10 @@
 //! * [`latent_timeline`], [`latent_kind`]: the start, first effect and end of latent conditions
 
 pub mod but_for;
+mod cause_search;
 pub mod causes;
 pub mod explain;
+mod explanation;
 mod findings;
 pub mod latent_kind;
 pub mod latent_timeline;
@@ -36,11 +38,6 @@ mod cause_tests;
 pub(crate) mod tests;
 
 pub use causes::Cause;
-pub use explain::{Explanation, Plan, explain};
-pub use outages::OutageCauses;
+pub use explain::{Plan, explain};
+pub use explanation::{Explanation, OutageCauses, ViolationCauses};
 pub use role::Role;
-pub use violations::ViolationCauses;
-
-/// The limit of a list of causes whose search for redundant ones has used its budget.
-const REDUNDANCY_OPEN: &str =
-    "Not all sets of steps and factors were removed, so redundant causes may be missing.";

@@ -1,10 +1,9 @@
 //! The causes of each outage of a run. A step that comes after its beginning is none of them.
 
-use serde::{Deserialize, Serialize};
-
 use super::but_for::{ButFor, is_less, is_removal};
+use super::cause_search::{find_causes, run_without};
 use super::causes::Cause;
-use super::explain::{Explanation, find_causes, run_without};
+use super::explanation::{Explanation, OutageCauses};
 use super::removal::planned;
 use crate::runs::{Focus, RunSummary, Runs};
 use harness_scenario::Scenario;
@@ -15,42 +14,6 @@ const PROLONGED_MIN: i64 = 20;
 
 /// The causes of smaller outages than so many are tested only with the first batch of other seeds.
 const THOROUGH_MAX: usize = 2;
-
-/// One outage with its causes.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct OutageCauses {
-    /// The outage.
-    #[serde(flatten)]
-    pub outage: OutagePeriod,
-    /// The removals that prevent it, and the earlier steps that could not be removed.
-    pub causes: Vec<Cause>,
-    /// Whether the search for redundant causes was complete.
-    pub redundancy_searched: bool,
-    /// The factors that the run lacks and that prevent it, with this seed.
-    pub barriers: Vec<String>,
-    /// The steps and factors without which it lasts longer, with this seed.
-    pub ended_by: Vec<String>,
-    /// The steps and factors that are none of its causes, and without which it loses less time, with this seed.
-    #[serde(default)]
-    pub worsened_by: Vec<String>,
-}
-
-impl OutageCauses {
-    /// Returns the sentences that limit the list of causes, or explain why it is empty.
-    pub fn describe_limits(&self) -> impl Iterator<Item = &'static str> {
-        let none = "No tested removal of earlier steps or of factors prevents this outage.";
-        let open = super::REDUNDANCY_OPEN;
-        let none = self.causes.iter().all(|cause| !cause.tested).then_some(none);
-        none.into_iter().chain((!self.redundancy_searched).then_some(open))
-    }
-
-    /// Whether a factor or the switch of a step is an established cause.
-    pub fn has_cause(&self, name: &str) -> bool {
-        let established = self.causes.iter().filter(|cause| cause.is_established());
-        established.flat_map(|cause| &cause.conditions).any(|condition| condition == name)
-    }
-}
 
 /// Explains each outage of `base`, with the changes that `found` has tried.
 pub(super) fn explain_outages(

@@ -11,6 +11,7 @@ use super::plant::harm;
 use super::{Case, Checker, request};
 use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Plan, explain};
+use crate::runs::summary::is_gone;
 use crate::runs::{NoProgress, RunCache, Runs};
 use crate::story::{self, Basis};
 
@@ -97,7 +98,7 @@ impl Checker<'_> {
                             .split('(')
                             .filter_map(|it| Some(it.split_once("=off)")?.0.to_owned())),
                     );
-                    if !switches.is_empty() && !story::is_gone(failed_without(&switches)?, outage) {
+                    if !switches.is_empty() && !is_gone(failed_without(&switches)?, outage) {
                         return Err(format!(
                             "requests of that period still fail without {}: {clause}",
                             switches.join(" and ")

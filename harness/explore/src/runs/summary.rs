@@ -121,6 +121,11 @@ pub struct Difference {
     pub text: String,
 }
 
+/// Whether so few requests fail in the period of an outage that it may be said not to happen.
+pub(crate) fn is_gone(failed: u64, outage: &OutagePeriod) -> bool {
+    failed * 10 <= outage.failed
+}
+
 impl RunSummary {
     /// Summarizes an outcome. `against` is the digest and the number of events of the run to which
     /// it was compared.
@@ -193,7 +198,7 @@ impl RunSummary {
             let buckets = self.failed.get(&journey.name).into_iter().flatten();
             buckets.filter(|(start, _)| (journey.start..journey.end).contains(start)).map(|it| it.1)
         });
-        Some(failed.sum()).filter(|failed| !crate::story::is_gone(*failed, outage))
+        Some(failed.sum()).filter(|failed| !is_gone(*failed, outage))
     }
 
     /// Returns the sum of the lost seconds of all journeys.

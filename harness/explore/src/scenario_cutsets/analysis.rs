@@ -46,7 +46,7 @@ pub struct CutSetAnalysis {
 impl CutSetAnalysis {
     /// Names what counts as failure: `total`, or `the outage of pay`.
     pub fn describe_target(&self) -> String {
-        crate::story::name_target(self.target, self.outage.as_ref())
+        crate::wording::name_target(self.target, self.outage.as_ref())
     }
 }
 

@@ -106,7 +106,7 @@ impl Moment {
 impl Sealing {
     /// Names what was studied: `total`, or `the outage of pay`.
     pub fn describe_target(&self) -> String {
-        crate::story::name_target(self.target, self.outage.as_ref())
+        crate::wording::name_target(self.target, self.outage.as_ref())
     }
 
     /// Returns the last instant with a future that does not reach the severity.

@@ -1,6 +1,8 @@
 //! Tells what has ended an outage: the end of the state behind its last failures, or a step that runs have tested.
 
-use super::{Basis, Part, chain, words};
+use super::part::Part;
+use super::{chain, words};
+use crate::wording::Basis;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{ActSpan, Link};
 

@@ -1,9 +1,11 @@
 //! Tells what would have prevented the outages of a run, and what made them worse.
 
-use super::{Basis, Part, Sentence, sentence, words};
+use super::part::{Part, is_sure};
+use super::words;
 use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
+use crate::wording::{Basis, Sentence, sentence};
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, describe_duration, lists};
 
@@ -83,11 +85,6 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
         clauses.push(format!("the run does not become {} {all}", found.target.name()));
     }
     sentence(Basis::Tested, clauses.join("; "))
-}
-
-/// Whether the story may name a cause. A change before a rare event can prevent that by chance.
-pub(super) fn is_sure(cause: &Cause) -> bool {
-    cause.is_established() && !cause.rare_event_differs
 }
 
 /// Describes the removal of each cause and the addition of each barrier, the settings first and

@@ -1,10 +1,11 @@
 //! Tells the worst violation of a run: lost data before any other.
 
 use super::prevention::changes;
-use super::{Basis, Sentence, chain, sentence, words};
+use super::{chain, words};
 use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
+use crate::wording::{Basis, Sentence, sentence};
 use harness_scenario::Scenario;
 
 /// The number of steps that the story lists without a test.

@@ -3,43 +3,10 @@
 use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
 use crate::runs::RunSummary;
+use crate::wording::phrase;
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{Link, StepOutcome, TimelineEntry};
 use harness_scenario::{Action, FaultAction, Scenario, describe_duration, known_names};
-
-/// Describes an event without the error messages, addresses and counts of its log line.
-pub fn phrase(entry: &TimelineEntry) -> String {
-    let service = entry.service().unwrap_or("a service");
-    match entry.kind.as_str() {
-        kinds::QUOTA_LOST if entry.field("client").is_some() => format!(
-            "an apiserver's etcd client for {} loses its stream quota{}",
-            entry.field("client").unwrap_or_default(),
-            if entry.field("holder") == Some("lease") { " and its watch" } else { "" }
-        ),
-        kinds::ETCD_READY if entry.field("stream_limit").is_some() => {
-            "etcd begins to send its clients a limit of streams".to_owned()
-        }
-        kinds::ENDPOINTS_UPDATE_FAILED => "updates of Endpoints begin to fail".to_owned(),
-        kinds::POD_MOUNT_FAILED => format!("new pods of {service} cannot mount their volumes"),
-        kinds::NAMER_FROZEN => "an exception freezes the routes of a proxy".to_owned(),
-        kinds::NAMER_FAILED => {
-            "new proxies fail to read the Endpoints and have no routes".to_owned()
-        }
-        kinds::API_REQUEST_FAILED => format!("requests of {service} to the API fail"),
-        kinds::WEBHOOK_FAILED => "calls of the apiservers to a webhook fail".to_owned(),
-        kinds::POD_PENDING => format!("no node takes a pod of {service}"),
-        _ => {
-            let is_count =
-                |(_, rest): &(&str, &str)| rest.starts_with(|c: char| c.is_ascii_digit());
-            let text =
-                entry.text.rsplit_once(" (").filter(is_count).map_or(&*entry.text, |it| it.0);
-            match text.split_once(": ") {
-                Some((what, why)) if !entry.kind.starts_with("step.") => format!("{what} ({why})"),
-                _ => text.to_owned(),
-            }
-        }
-    }
-}
 
 /// Describes an entry as a clause: with its actor, unless its text is a whole sentence.
 pub fn clause(entry: &TimelineEntry) -> String {

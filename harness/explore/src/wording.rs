@@ -1,0 +1,89 @@
+//! Sentences and phrases that both the analyses and the story use. It imports no analysis.
+
+use serde::{Deserialize, Serialize};
+
+use harness_scenario::outcome::event_kind as kinds;
+use harness_scenario::outcome::{OutagePeriod, Severity, TimelineEntry};
+
+/// What a sentence rests on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Basis {
+    /// The run itself shows it.
+    Observed,
+    /// Runs with and without its steps and settings show it.
+    Tested,
+    /// It is an inference that no other run has tested.
+    Untested,
+}
+
+impl Basis {
+    /// Returns its mark in the output.
+    pub fn name(self) -> &'static str {
+        match self {
+            Basis::Observed => "observed",
+            Basis::Tested => "tested",
+            Basis::Untested => "not tested",
+        }
+    }
+}
+
+/// A sentence of a story.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Sentence {
+    /// The text, with its full stop.
+    pub text: String,
+    /// What it rests on.
+    pub basis: Basis,
+}
+
+/// Names the target of an analysis: `total`, or `the outage of pay`.
+pub(crate) fn name_target(severity: Severity, outage: Option<&OutagePeriod>) -> String {
+    outage.map_or(severity.name().to_owned(), |one| {
+        format!("the outage of {}", one.describe_journeys())
+    })
+}
+
+/// Capitalizes `text` and adds a full stop.
+pub(crate) fn sentence(basis: Basis, mut text: String) -> Sentence {
+    if let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    Sentence { text: text + ".", basis }
+}
+
+/// Describes an event without the error messages, addresses and counts of its log line.
+pub fn phrase(entry: &TimelineEntry) -> String {
+    let service = entry.service().unwrap_or("a service");
+    match entry.kind.as_str() {
+        kinds::QUOTA_LOST if entry.field("client").is_some() => format!(
+            "an apiserver's etcd client for {} loses its stream quota{}",
+            entry.field("client").unwrap_or_default(),
+            if entry.field("holder") == Some("lease") { " and its watch" } else { "" }
+        ),
+        kinds::ETCD_READY if entry.field("stream_limit").is_some() => {
+            "etcd begins to send its clients a limit of streams".to_owned()
+        }
+        kinds::ENDPOINTS_UPDATE_FAILED => "updates of Endpoints begin to fail".to_owned(),
+        kinds::POD_MOUNT_FAILED => format!("new pods of {service} cannot mount their volumes"),
+        kinds::NAMER_FROZEN => "an exception freezes the routes of a proxy".to_owned(),
+        kinds::NAMER_FAILED => {
+            "new proxies fail to read the Endpoints and have no routes".to_owned()
+        }
+        kinds::API_REQUEST_FAILED => format!("requests of {service} to the API fail"),
+        kinds::WEBHOOK_FAILED => "calls of the apiservers to a webhook fail".to_owned(),
+        kinds::POD_PENDING => format!("no node takes a pod of {service}"),
+        _ => {
+            let is_count =
+                |(_, rest): &(&str, &str)| rest.starts_with(|c: char| c.is_ascii_digit());
+            let text =
+                entry.text.rsplit_once(" (").filter(is_count).map_or(&*entry.text, |it| it.0);
+            match text.split_once(": ") {
+                Some((what, why)) if !entry.kind.starts_with("step.") => format!("{what} ({why})"),
+                _ => text.to_owned(),
+            }
+        }
+    }
+}
