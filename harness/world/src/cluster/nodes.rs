@@ -21,9 +21,9 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::base::topology::{Topology, Worker};
 use crate::base::unit::{SupervisedMachine, Unit, program, until_stopped};
 use crate::services::generated_objects::BANK;
+use crate::services::network::routes::KUBE_PROXY;
 use crate::services::pods::model::{NodeModel, SharedModel};
 use crate::services::pods::registry::Registry;
-use crate::services::pods::routes::KUBE_PROXY;
 use crate::services::pods::{StartedPod, StartedPods, template};
 use crate::services::simulated_images::{Images, KEEPALIVE, is_built_in};
 

@@ -9,10 +9,10 @@ use harness_sim::World;
 use mini_apiserver::rest_client::accessors::{self, items};
 
 use crate::record::telemetry::{self, Connection, Fate, Load, PodRecord};
+use crate::services::network::routes::Directory;
 use crate::services::pods::model::service_of;
 use crate::services::pods::occupants::{Occupant, RealPod};
 use crate::services::pods::real_pods::has_program;
-use crate::services::pods::routes::Directory;
 use crate::services::simulated_images::Images;
 
 /// No machine has this address, so the network loses the packets to it.

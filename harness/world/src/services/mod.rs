@@ -8,6 +8,7 @@ pub mod generated_objects;
 pub mod health_check;
 pub mod metrics;
 pub mod monitor;
+pub mod network;
 pub mod payments;
 pub mod pods;
 pub mod service;

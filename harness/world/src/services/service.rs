@@ -19,6 +19,7 @@ use harness_env::Env;
 use http::{Method, StatusCode};
 
 use super::metrics::Metrics;
+use super::network::routes::{self, Routes, ServicePort};
 use super::payments::database;
 use super::payments::payment::{Booking, Reply, Request};
 use super::pods::container::{self, Container, Spec};
@@ -26,7 +27,6 @@ use super::pods::real_call::Forwarded;
 use super::pods::real_pods::RealPods;
 use super::pods::resolver::Resolver;
 use super::pods::retries::Retries;
-use super::pods::routes::{self, Routes, ServicePort};
 use crate::base::http::{
     Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, serve, to_json,
 };

@@ -10,13 +10,13 @@ use harness_env::host::BoxFuture;
 use mini_apiserver::kubelet::Sandbox;
 
 use super::generated_objects::{Application, BANK, MESH};
+use super::network::routes::{Directory, Routes};
 use super::pods::api_use::Api;
 use super::pods::container::{self, Container, Spec};
 use super::pods::mechanisms::Mechanisms;
 use super::pods::memory::NodeMemory;
 use super::pods::modelled::Sidecars;
 use super::pods::registry::Registry;
-use super::pods::routes::{Directory, Routes};
 use super::pods::webhook::Webhooks;
 use super::pods::{dns, template};
 use super::service::{self, ServiceConfig};

@@ -16,9 +16,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::memory::{Account, NodeMemory};
 use super::modelled::Sidecars;
-use super::routes::{Routes, ServicePort, Unrouted};
 use crate::base::retry::wait;
 use crate::record::telemetry::{Load, PodRecord, Visit};
+use crate::services::network::routes::{Routes, ServicePort, Unrouted};
 
 /// `cpu.cfs_period_us`: a container can use the quota of one period at once.
 const QUOTA_PERIOD: Duration = Duration::from_millis(100);

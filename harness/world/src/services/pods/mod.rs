@@ -5,7 +5,6 @@
 //! * `api_use`: requests to the apiservers
 //! * `dns`, `webhook`: the programs of these roles
 //! * `model`, `modelled`, `registry`: the containers of manifests, and their images
-//! * `routes`, `network_policy`: kube-proxy and the network plugin, in a cluster without a mesh
 //! * `real_pods`, `occupants`, `real_call`, `name_query`: calls and look-ups at pods with real programs
 //! * `mechanisms`: which optional cluster mechanisms a scenario needs
 //! * `template`: how the keys reach a pod
@@ -18,14 +17,12 @@ pub mod memory;
 pub mod model;
 pub mod modelled;
 mod name_query;
-mod network_policy;
 pub mod occupants;
 pub mod real_call;
 pub mod real_pods;
 pub mod registry;
 pub mod resolver;
 pub mod retries;
-pub mod routes;
 pub mod template;
 pub mod webhook;
 

@@ -16,8 +16,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
 use super::container::{self, Container, OUT_OF_MEMORY, Spec};
-use super::routes::Ports;
 use crate::record::telemetry::Load;
+use crate::services::network::routes::Ports;
 use crate::services::service::{Pod, ServiceConfig};
 use crate::services::simulated_images::RoleProgram;
 

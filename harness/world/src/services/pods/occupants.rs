@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use harness_env::Lock;
 
-use super::routes::Ports;
+use crate::services::network::routes::Ports;
 
 /// A pod with a real program.
 #[derive(Clone)]

@@ -76,7 +76,7 @@ impl RealCall<'_> {
             }
             Ok(_) => trace.called(from, &Err(RequestError::Broken(to, String::new()))),
             Err(_) => {
-                super::routes::explain(trace, &result);
+                crate::services::network::routes::explain(trace, &result);
                 trace.called(from, &result);
             }
         }

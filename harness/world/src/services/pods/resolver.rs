@@ -18,9 +18,9 @@ use tokio::time::Instant;
 use super::container::Container;
 use super::name_query::{self, NO_ANSWER, NXDOMAIN};
 use super::occupants::RealPod;
-use super::routes::ServicePort;
 use crate::base::http::{Client, OutgoingRequest};
 use crate::record::telemetry::Visit;
+use crate::services::network::routes::ServicePort;
 
 /// The default of `attempts` in resolv.conf(5).
 const ATTEMPTS: usize = 2;

@@ -9,9 +9,9 @@ use harness_sim::{Fault, Process, ProcessFilter, Scope, Side};
 use super::record::Injection;
 use super::text::describe_side;
 use super::{FaultInjector, pairs, side, undirected_pairs};
+use crate::services::network::routes::KUBE_PROXY;
 use crate::services::pods::StartedPods;
 use crate::services::pods::registry::Registry;
-use crate::services::pods::routes::KUBE_PROXY;
 
 /// Whether the process with a name is one of `programs`.
 fn is_one_of(programs: &Programs, name: &str, pods: &StartedPods) -> bool {

@@ -19,11 +19,7 @@ use mini_apiserver::rest_client::{Client as ApiClient, Identity};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::mechanisms::Mechanisms;
-use super::network_policy::{self, End};
-use super::occupants::{Occupant, Occupants, RealPod};
-use super::real_call::RealCall;
-use super::real_pods::RealPods;
+use super::policy::{self, End};
 use crate::base::http::{
     Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, serve,
 };
@@ -31,6 +27,10 @@ use crate::base::topology::{Host, Topology, port};
 use crate::record::telemetry::{POLICY_DROPS, Trace};
 use crate::services::metrics::Metrics;
 use crate::services::payments::payment::Request;
+use crate::services::pods::mechanisms::Mechanisms;
+use crate::services::pods::occupants::{Occupant, Occupants, RealPod};
+use crate::services::pods::real_call::RealCall;
+use crate::services::pods::real_pods::RealPods;
 
 /// The name of the program that follows the endpoints.
 pub const KUBE_PROXY: &str = "kube-proxy";
@@ -308,7 +308,7 @@ impl Routes {
         });
         let [from, to] =
             [&source, &destination].map(|(ip, namespace, pod)| End { ip: *ip, pod, namespace });
-        network_policy::allows(&policies, from, to, ports)
+        policy::allows(&policies, from, to, ports)
     }
 
     /// Notes every second whether the worker has a ready pod of a service.
