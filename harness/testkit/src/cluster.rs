@@ -16,7 +16,7 @@ use mini_apiserver::rest_client::Error;
 use mini_etcd::client as etcd;
 use tokio::time::sleep;
 
-use crate::deployed::{Images, Pods};
+use crate::pods::{Images, Pods};
 use crate::real_plane::{RealParts, RealPlane};
 use crate::search::GATEWAY;
 

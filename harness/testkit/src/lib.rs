@@ -36,6 +36,7 @@ mod kube_client;
 mod kubernetes;
 mod operator;
 mod or_panic;
+mod pods;
 mod program;
 mod real_plane;
 #[cfg(feature = "scenarios")]

@@ -11,11 +11,11 @@ use harness_sim::Process;
 use harness_vtime::{Exit, Isolation};
 
 use super::image::{self, Image};
-use super::pods::{Images, Pods};
 use crate::StandIn;
 use crate::cluster::Cluster;
 use crate::executable::{Children, Log, outside_variable};
 use crate::operator::{Host, Hosting, Launch, Operator, workloads};
+use crate::pods::{Images, Pods};
 use crate::search::{Replicas, Settings};
 
 /// The port at which pods reach a stand-in that is a function.

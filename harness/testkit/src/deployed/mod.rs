@@ -5,10 +5,8 @@
 
 mod host;
 mod image;
-mod pods;
 
 pub use image::Image;
-pub(crate) use pods::{APISERVER_PORT, Images, Pods};
 
 use harness_env::WallTime;
 

@@ -1,70 +1,32 @@
 //! Tests Kubernetes operators.
 //!
-//! The [`search`](crate::search) executes a [`single_run`] for each schedule of faults. A [`host`] runs the operator
-//! on a [`stage`], and the [`director`] waits until the cluster is at [`rest`] in the [`end_state`] of the run without
-//! faults. Runs with other timing show which [`variation`] of that state is harmless, and [`controls`] decide
-//! about the values that differ only after a fault.
+//! * `run`: the builder, the baseline runs, and the course of one run
+//! * `checks`: the general checks
+//! * `compare`: end state comparison, and the differences that it tolerates
+//! * `inject`: Kubernetes-specific faults
+//! * `setup`: the test's definition, the operator's host, and the installation of manifests
+//! * `state`: the cluster's objects and their changes
 
-mod api;
-mod assertions;
-mod assignments;
-mod breakage;
-mod builder;
-mod case;
-mod certificates;
 mod checks;
-mod commands;
-mod connections;
-mod controls;
-mod definitions;
-mod deletions;
-mod director;
-mod end_state;
-mod excuses;
-mod faults;
-mod fields;
-mod given;
-mod hashes;
-mod health;
-mod host;
-mod installer;
-mod interference;
-mod leases;
-mod manifests;
-mod mirror;
-mod names;
-mod objects;
-mod outside;
-mod pattern;
-mod permissions;
-mod protocol;
-mod random_names;
-mod readiness;
-mod renaming;
-mod replacements;
-mod requests;
-mod rest;
-mod rewrites;
-mod single_run;
-mod stage;
-mod subject;
-mod times;
-mod tolerance;
-mod variation;
-mod webhooks;
-pub(crate) mod workloads;
-mod writes;
+mod compare;
+mod inject;
+mod run;
+mod setup;
+mod state;
 
 use std::sync::Arc;
 
 use crate::search::{Fault, Outcome, Test, test};
-pub use case::Operator;
 pub use checks::GENERAL;
-pub use connections::Connections;
-pub(crate) use host::{Host, Hosting, Launch};
-pub use manifests::Manifests;
-pub use objects::Objects;
-pub(crate) use {case::Check, mirror::CheckError, mirror::ObjectCheck};
+pub(crate) use setup::case::Check;
+pub use setup::case::Operator;
+pub use setup::connections::Connections;
+pub(crate) use setup::host::{Host, Hosting, Launch};
+pub use setup::manifests::Manifests;
+pub(crate) use setup::workloads;
+use setup::{connections, host};
+pub(crate) use state::mirror::{CheckError, ObjectCheck};
+pub use state::objects::Objects;
 
 /// A test of an operator. [`Test::test`] executes it.
 pub type OperatorTest = Test<Operator>;

@@ -1,0 +1,84 @@
+//! Checks that a living object keeps the value that the program has assigned to it, such as an address or a port.
+//!
+//! The end state cannot show a change, because the program may assign such values in any order.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use serde_json::Value;
+
+use super::rewrites::Rewritten;
+use crate::operator::checks::{self, ASSIGNMENTS};
+use crate::operator::compare::end_state::{EndState, describe};
+use crate::operator::compare::renaming::shape;
+use crate::operator::compare::tolerance::{Mask, Tolerance};
+use crate::operator::compare::variation::text;
+use crate::operator::state::fields::dotted;
+use crate::operator::state::mirror::Change;
+use crate::operator::state::names::addresses_of;
+use crate::search::{Entry, Violation};
+
+/// Describes the first change of each assigned value, by its group and its place.
+pub(crate) fn collect(
+    changes: &[Change],
+    history: &[Entry],
+    state: &EndState,
+    tolerance: &Tolerance,
+) -> BTreeMap<(String, String), String> {
+    // The program only reports the addresses that the cluster assigns.
+    let versions = changes.iter().map(|it| (&it.key, it.object())).chain(&state.objects.stored);
+    let reported: BTreeSet<_> = versions.flat_map(|(key, it)| addresses_of(key, it)).collect();
+    let names = state.names(tolerance);
+    let (mut held, mut found) = (BTreeMap::<_, Vec<Value>>::new(), BTreeMap::new());
+    for change in changes {
+        let (Some(before), Some(after)) = (&change.before, &change.after) else { continue };
+        if !change.is_by_program(history) {
+            continue;
+        }
+        let group = names.replace(&tolerance.stable_key(&change.key, after.value()));
+        let is_assigned = |place: &str, value: &Value| {
+            let value = text(value);
+            let is_address = value.parse::<IpAddr>().is_ok_and(|it| !it.is_unspecified());
+            (is_address || tolerance.mask(&group, place) == Some(Mask::Assigned))
+                && !(value.is_empty() || reported.contains(&*value) || tolerance.given.has(&value))
+        };
+        for version in [before, after] {
+            for (place, values) in version.fields(&change.key) {
+                let new =
+                    Vec::from_iter(values.iter().filter(|it| is_assigned(place, it)).cloned());
+                if new.is_empty() || tolerance.ignores_place(&group, place) {
+                    continue;
+                }
+                let holder = (&change.key, after.uid(), place);
+                let old = held.insert(holder, new.clone()).unwrap_or_default();
+                if old.iter().any(|it| !new.contains(it)) && new.iter().any(|it| !old.contains(it))
+                {
+                    let (old, new, at) = (describe(&old), describe(&new), change.at.as_secs_f64());
+                    let line = format!(
+                        "{group}: {} changes from {old} to {new} at {at:.3} s",
+                        dotted(place)
+                    );
+                    found.entry((group.clone(), place.clone())).or_insert(line);
+                }
+            }
+        }
+    }
+    found
+}
+
+/// Finds the changes that runs without faults do not have. Which of several holders has to give way can vary.
+pub(crate) fn find(
+    mut found: BTreeMap<(String, String), String>,
+    allowed: &Rewritten,
+) -> Option<Violation> {
+    let shapes = Vec::from_iter(found.keys().map(|(group, place)| shape(group, place)));
+    found.retain(|site, _| {
+        let own = shape(&site.0, &site.1);
+        let usual = allowed.iter().filter(|(group, place)| shape(group, place) == own).count();
+        !allowed.contains(site) && shapes.iter().filter(|it| **it == own).count() > usual
+    });
+    let title = "the program changes a value that it has assigned to a living object";
+    let places = found.keys().map(|(group, place)| (group.as_str(), Some(place.as_str())));
+    let violation = checks::about(ASSIGNMENTS, title, found.values().cloned().collect(), places);
+    (!found.is_empty()).then(|| violation.recent())
+}

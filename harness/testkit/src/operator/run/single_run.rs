@@ -1,0 +1,355 @@
+//! One run: a cluster, the tested program, the workload, the faults of a schedule, and the checks.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use apimachinery::Resource;
+use harness_containers::Selector;
+
+use super::director::{Director, Observed, Timing, certain_violation, find_breakdown, guard};
+use super::stage::{self, Stage};
+use super::{excuses, writes};
+use crate::cluster::ClusterConfig;
+use crate::operator::checks::rest::Rest;
+use crate::operator::checks::rewrites::{self, Rewritten};
+use crate::operator::checks::{
+    self, ASSIGNMENTS, DELETIONS, EXITS, INSTALL, LEASES, REQUESTS, WORKLOAD, WRITTEN_ONCE,
+    assignments, breakage, commands, deletions, health, leases, replacements,
+};
+use crate::operator::compare::end_state::EndState;
+use crate::operator::setup::case::{Expected, Operator};
+use crate::operator::state::given::Given;
+use crate::operator::state::mirror::Change;
+use crate::operator::state::pattern::Pattern;
+use crate::search::{Chooser, Entry, HOST, RunResult, Schedule, Settings, Violation};
+
+/// Why a run is executed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// To find the expected states.
+    First,
+    /// To see what varies without faults.
+    Variation(Timing),
+    /// To be judged.
+    Test,
+}
+
+/// What a run shows besides its result.
+#[derive(Default)]
+pub(crate) struct Evidence {
+    /// The objects when the run was judged, unless it ended earlier.
+    pub end: Option<EndState>,
+    /// Those objects, or else the ones at its end.
+    pub last: EndState,
+    /// See [`Director::before_deletion`].
+    pub before_deletion: Option<EndState>,
+    pub changes: Vec<Change>,
+    pub host_warnings: Vec<String>,
+    /// The values that the users have written.
+    pub given: Given,
+    /// The images that have programs.
+    pub programs: Vec<Selector>,
+    /// Whether the test makes containers fail, or the cluster lacks something that was asked for.
+    pub lacks_parts: bool,
+    /// The time at which each step of the workload began.
+    pub steps: Vec<Duration>,
+    /// The time at which the last fault ended.
+    pub end_of_faults: Duration,
+    /// Only the first run has these two.
+    pub observed: Option<Observed>,
+    pub periodic: BTreeSet<Pattern>,
+}
+
+/// Executes a run.
+pub(crate) fn run(
+    case: &Operator,
+    settings: &Settings,
+    schedule: &Schedule,
+    expected: &Arc<Expected>,
+    purpose: Purpose,
+) -> (RunResult, Evidence) {
+    let own = schedule.clone();
+    let played = play(case, settings, Box::new(|| own), expected, purpose, |played| played);
+    judge(case, settings, schedule, expected, purpose, played)
+}
+
+/// Simulates a run, and calls `then` on its thread.
+pub(crate) fn play<R: Send>(
+    case: &Operator,
+    settings: &Settings,
+    choose: Chooser,
+    expected: &Arc<Expected>,
+    purpose: Purpose,
+    then: impl FnOnce((RunResult, Evidence)) -> R + Send,
+) -> R {
+    let mut config =
+        settings.cluster.clone().nodes(case.nodes).allow_signals(expected.waits_for_signals);
+    config.images = match case.hosting.images(case, settings) {
+        Ok(images) => images,
+        Err(why) => return then(failure(Violation::new(HOST, why, Vec::new()))),
+    };
+    let config = stage::machines(case).fold(config, ClusterConfig::machine);
+    let stored = expected.definitions.get(&case.installed.objects, &settings.cluster);
+    let own = (Arc::new(case.clone()), settings.clone(), expected.clone());
+    let director = move |cluster| async move {
+        let (case, settings, expected) = own;
+        match Stage::new(case, cluster, choose, &stored).await {
+            Ok(stage) => direct(&stage, &settings, &expected, purpose).await,
+            Err(violation) => failure(violation),
+        }
+    };
+    config.run_then(settings.seed, director, |report| then(RunResult::complete(report)))
+}
+
+/// Judges a simulated run. That can take further ones.
+pub(crate) fn judge(
+    case: &Operator,
+    settings: &Settings,
+    schedule: &Schedule,
+    expected: &Arc<Expected>,
+    purpose: Purpose,
+    (mut run, evidence): (RunResult, Evidence),
+) -> (RunResult, Evidence) {
+    let annotate = |run: &mut RunResult| {
+        let tolerance = expected.tolerance_of_writes();
+        writes::annotate(&mut run.history, &evidence.changes, &evidence.last, &tolerance);
+        commands::annotate(&expected.commands, &mut run.history);
+    };
+    if schedule.0.is_empty() && !matches!(purpose, Purpose::Variation(_)) {
+        annotate(&mut run);
+    }
+    run.violation = verdict(case, settings, &run, &evidence, expected, purpose);
+    if run.violation.is_some() && !schedule.0.is_empty() {
+        excuses::apply(case, settings, expected, &mut run, &evidence);
+        annotate(&mut run);
+    }
+    run.state = settings.shows_state.then(|| writes::show(&evidence.last));
+    (run, evidence)
+}
+
+/// Returns the result of a run that cannot begin.
+fn failure(violation: Violation) -> (RunResult, Evidence) {
+    (RunResult { violation: Some(violation), ..RunResult::default() }, Evidence::default())
+}
+
+async fn direct(
+    stage: &Stage,
+    settings: &Settings,
+    expected: &Expected,
+    purpose: Purpose,
+) -> (RunResult, Evidence) {
+    let rest = Rest::new(settings.quiet_time, expected.tolerance.clone());
+    let (start, steps) = (Duration::ZERO, Vec::new());
+    let mut director = Director {
+        stage,
+        settings,
+        rest,
+        start,
+        end: None,
+        judged_at: None,
+        steps,
+        before_deletion: None,
+    };
+    let course = async {
+        director
+            .begin(if let Purpose::Variation(timing) = purpose { Some(timing) } else { None })
+            .await?;
+        match purpose {
+            Purpose::First => director.observe().await.map(Some),
+            _ => director.compare(expected, purpose == Purpose::Test).await.map(|()| None),
+        }
+    };
+    let is_first = purpose == Purpose::First;
+    // After a fault, the run goes on to its end: the violation may be accepted, and must hide no other.
+    let goes_on = !stage.history.lock().pending().is_empty();
+    let certain = || certain_violation(stage, expected, is_first);
+    let find_end = || find_breakdown(stage).or_else(|| if goes_on { None } else { certain() });
+    let result = tokio::select! {
+        biased;
+        why = stage.host.drive(&stage.replicas) => Err(Violation::new(HOST, why, Vec::new())),
+        violation = guard(find_end) => Err(violation),
+        result = course => match (find_end(), certain()) {
+            (Some(violation), _) => Err(violation),
+            (None, Some(violation)) => Err(result.err().into_iter().fold(violation, Violation::and)),
+            (None, None) => result,
+        },
+    };
+    let log = stage.host.finish();
+    let (observed, mut violation) = match result {
+        Ok(observed) => (observed, None),
+        Err(violation) => (None, Some(violation)),
+    };
+    let missing = missing_definitions(stage);
+    if let Some(violation) = violation.as_mut().filter(|_| is_first) {
+        violation.details.extend(missing.clone());
+        violation.details.extend(stage.host.warnings());
+    }
+    if let Some(unused) = stage.host.find_unused().filter(|_| is_first && !stage.case.is_shortened)
+    {
+        // After a failure of the program, its pods may be missing for that reason.
+        let is_silent = stage.history.lock().entries.iter().all(|it| it.request().is_none())
+            && stage.replicas.exits().is_empty();
+        match &mut violation {
+            Some(violation) if violation.check == HOST => {}
+            Some(violation) if !is_silent => violation.details.push(unused),
+            _ => violation = Some(Violation::new(HOST, unused, stage.warnings.lock().clone())),
+        }
+    }
+    let mut run =
+        RunResult { log, ..RunResult::new(&mut stage.history.lock(), &stage.replicas, violation) };
+    let (until, end_of_faults) =
+        director.judged_at.unwrap_or((Duration::MAX, stage.injector.end()));
+    let lacks_parts = !(missing.is_empty()
+        && stage.host.warnings().is_empty()
+        && settings.cluster.is_complete()
+        && settings.cluster.container_rules.is_empty());
+    run.history.retain(|entry| entry.at <= until);
+    run.log.retain(|(at, _)| *at <= until);
+    run.exits.retain(|(at, _)| *at <= until);
+    stage.mirror.lock().changes.retain(|change| change.at <= until);
+    leases::mark_locks(&mut run.history, &stage.mirror.lock().changes);
+    let answered =
+        run.history.iter().filter_map(Entry::api).flat_map(|api| api.warnings.iter().cloned());
+    run.warnings = answered
+        .chain(stage.warnings.lock().clone())
+        .chain(stage.host.warnings())
+        .chain(stage.injector.cluster().doubt())
+        .chain(missing)
+        .collect();
+    if stage.case.has(checks::ASSERTIONS) {
+        crate::operator::checks::assertions::apply(&stage.host.assertions(), until, &mut run);
+    }
+    let evidence = Evidence {
+        last: director.end.clone().unwrap_or_else(|| director.snapshot()),
+        end: director.end,
+        before_deletion: director.before_deletion,
+        host_warnings: stage.host.warnings(),
+        changes: std::mem::take(&mut stage.mirror.lock().changes),
+        given: std::mem::take(&mut stage.users.lock().given),
+        steps: director.steps,
+        end_of_faults,
+        programs: stage.pods.iter().flat_map(|it| it.runtime.selectors()).cloned().collect(),
+        lacks_parts,
+        observed,
+        periodic: director.rest.tolerance.periodic,
+    };
+    (run, evidence)
+}
+
+/// Names the resources that were asked for and that the cluster does not serve.
+fn missing_definitions(stage: &Stage) -> Vec<String> {
+    let (history, users, mirror) = (stage.history.lock(), stage.users.lock(), stage.mirror.lock());
+    let requests = history.entries.iter().filter_map(Entry::request);
+    let own =
+        requests.filter(|it| it.api.is_some() && it.status == Some(404)).map(|it| &it.resource);
+    let is_served = |resource: &str| {
+        Resource::builtin().iter().any(|builtin| builtin.qualified() == resource)
+            || mirror.objects.stored.contains_key(&format!("customresourcedefinitions/{resource}"))
+    };
+    let missing: BTreeSet<_> = own.chain(&users.not_found).filter(|it| it.contains('.')).collect();
+    let missing = missing.into_iter().filter(|resource| !is_served(resource));
+    missing
+        .map(|resource| format!("the CustomResourceDefinition {resource} is not installed"))
+        .collect()
+}
+
+/// Adds the checks of a whole history to the violation of the director, which has those of the test first.
+fn verdict(
+    case: &Operator,
+    settings: &Settings,
+    run: &RunResult,
+    evidence: &Evidence,
+    expected: &Arc<Expected>,
+    purpose: Purpose,
+) -> Option<Violation> {
+    let mut first = run.violation.clone();
+    if first.as_ref().is_some_and(|violation| [HOST, INSTALL].contains(&violation.check.as_str())) {
+        return first;
+    }
+    if purpose == Purpose::First {
+        // These explain any other failure.
+        let exit = checks::find_exit(&run.exits).filter(|_| case.has(EXITS));
+        let silence = || checks::find_silence(run).filter(|_| case.has(REQUESTS));
+        first = match (exit.or_else(silence), first) {
+            (Some(cause), Some(other)) if other.check != cause.check => Some(cause.and(other)),
+            (cause, other) => {
+                other.or(cause).or_else(|| health::find_no_reaction(case, run, evidence))
+            }
+        };
+        let causes = breakage::simulated_preparations(&evidence.last, &evidence.programs);
+        if let Some(exit) = first.as_mut().filter(|it| it.check == EXITS && !causes.is_empty()) {
+            exit.details.extend(causes);
+            exit.remedies.clear();
+        }
+    }
+    let (history, tolerance) = (&run.history, &expected.tolerance);
+    let faults: Vec<_> = history.iter().filter_map(|entry| entry.fault).collect();
+    let disturbance = faults.iter().find(|fault| fault.changes_objects());
+    let end = evidence.end.as_ref().filter(|_| !faults.is_empty() && disturbance.is_none());
+    let is_excused = |write: &Entry| {
+        tolerance.ignores_object(&write.moment.object)
+            || leases::is_harmless(write, run, &evidence.changes)
+    };
+    let find = |allowed: &Rewritten| {
+        find_damage(case, expected, history, &evidence.changes, end?, allowed)
+    };
+    let damage = find(&expected.rewritten).and_then(|damage| {
+        // Only another process can have values of its own.
+        let is_own = |it: &Entry| it.sender.process() == history[0].sender.process();
+        let has_rewrite = damage.symptoms.iter().any(|it| it.starts_with(WRITTEN_ONCE));
+        if !has_rewrite || history.iter().all(is_own) {
+            return Some(damage);
+        }
+        find(&(&expected.rewritten | &excuses::values_of_process(case, settings, expected)))
+    });
+    let others =
+        [damage, leases::find_former_holder(history, is_excused).filter(|_| case.has(LEASES))];
+    // An object that should be gone is a difference of the end state, which says enough.
+    let kept =
+        || replacements::find(&expected.replacements, &evidence.changes, history, end?, tolerance);
+    let all = first.into_iter().chain(others.into_iter().flatten());
+    let mut violation = all.reduce(Violation::and).or_else(kept)?;
+    // 0.2.0 has counted the deletion of a surplus too.
+    if let Some(end) = end {
+        let all = deletions::count(&evidence.changes, history, end, tolerance, None);
+        let former = deletions::find(&all, &expected.deletions, history, tolerance);
+        violation.excused.extend(former.into_iter().flat_map(|it| it.symptoms));
+    }
+    if violation.check == WORKLOAD && !faults.is_empty() {
+        violation.details.push(
+            "a fault can delay the operator by minutes: a step that needs the result of an earlier one has to wait for it".into(),
+        );
+    } else if let Some(fault) = disturbance {
+        violation.details.push(format!(
+            "if the program need not repair this, leave out the fault {}",
+            fault.name()
+        ));
+    }
+    Some(violation)
+}
+
+/// Finds damage that the end state does not show. `allowed` are the places that the program may overwrite.
+pub(crate) fn find_damage(
+    case: &Operator,
+    expected: &Expected,
+    history: &[Entry],
+    changes: &[Change],
+    end: &EndState,
+    allowed: &Rewritten,
+) -> Option<Violation> {
+    let tolerance = &expected.tolerance;
+    let deleted = case.has(DELETIONS).then(|| {
+        let actual = deletions::count(changes, history, end, tolerance, Some(expected));
+        deletions::find(&actual, &expected.deletions, history, tolerance)
+    });
+    let rewritten =
+        case.has(WRITTEN_ONCE).then(|| rewrites::find(changes, history, end, tolerance, allowed));
+    let reassigned = case.has(ASSIGNMENTS).then(|| {
+        assignments::find(
+            assignments::collect(changes, history, end, tolerance),
+            &expected.reassigned,
+        )
+    });
+    [deleted, rewritten, reassigned].into_iter().flatten().flatten().reduce(Violation::and)
+}

@@ -1,0 +1,370 @@
+//! The test of an operator as the search sees it: its runs without faults, and those with them.
+
+use std::sync::Arc;
+
+use super::director::Timing;
+use super::excuses;
+use super::single_run::{self, Evidence, Purpose};
+use crate::operator::checks::health::{self, Doubt};
+use crate::operator::checks::{
+    COMMANDS, RACES, RELATIONS, REPLACEMENTS, assignments, breakage, commands, deletions,
+    permissions, replacements, rewrites,
+};
+use crate::operator::compare::end_state::EndState;
+use crate::operator::compare::tolerance::Tolerance;
+use crate::operator::compare::variation;
+use crate::operator::inject::faults;
+use crate::operator::setup::case::{Expected, Operator, Step};
+use crate::operator::setup::definitions::Definitions;
+use crate::operator::setup::workloads;
+use crate::search::{
+    Chooser, Completion, Coverage, Entry, FailedRun, Failure, Fault, HOST, RunResult, Schedule,
+    Settings, Subject, Violation,
+};
+
+impl Expected {
+    /// Accepts the deletions and the repeated writes of a run without faults.
+    fn add_history(&mut self, run: &RunResult, evidence: &Evidence) {
+        let Some(end) = &evidence.end else { return };
+        let (changes, history, tolerance) = (&evidence.changes, &run.history, &self.tolerance);
+        let deleted = deletions::count(changes, history, end, tolerance, None);
+        let peaks = deletions::peaks(changes, end, tolerance);
+        for (counts, most) in [(deleted, &mut self.deletions), (peaks, &mut self.peaks)] {
+            for (group, count) in counts {
+                let allowed = most.entry(group).or_default();
+                *allowed = count.max(*allowed);
+            }
+        }
+        self.reassigned.extend(assignments::collect(changes, history, end, tolerance).into_keys());
+        self.rewritten.extend(rewrites::collect(evidence.changes.iter(), end, &self.tolerance));
+    }
+
+    fn add_flaw(&mut self, run: &mut RunResult, violation: Option<Violation>) {
+        // A race has the same broken objects.
+        if violation.is_some() && self.flaws.is_empty() {
+            run.violation = violation;
+            self.flaws.push(*Failure::without_faults(run, 2).0);
+            run.violation = None;
+        }
+    }
+
+    /// Accepts the health that differs in another run without faults, and returns the violation of that.
+    fn add_race(&mut self, end: &EndState, how: &str) -> Option<Violation> {
+        let differences = self.nearest(end).1;
+        let places = differences.iter().filter_map(|it| Some((it, breakage::racy_place(it)?)));
+        self.tolerance.racy.extend(places.map(|(it, place)| (it.group.clone(), place.to_owned())));
+        breakage::find_race(&differences, how)
+    }
+}
+
+impl Operator {
+    /// Says in the violation of [`Operator::before_deletion`] where its workload ends.
+    fn name_end_of(&self, violation: &mut Violation) {
+        const START: &str = "in this run, the workload ends before the deletion of its step";
+        if !violation.details.iter().any(|line| line.starts_with(START)) {
+            violation.details.push(format!("{START} {}", self.workload.len() + 1));
+        }
+    }
+
+    fn name_end(&self, mut run: RunResult) -> RunResult {
+        // A result without any request is not that of a run.
+        if !run.history.is_empty() {
+            run.violation.iter_mut().for_each(|it| self.name_end_of(it));
+        }
+        run
+    }
+
+    /// Adds to the violation of a longer run what its deletion has hidden. An accepted finding would hide that too.
+    fn add_earlier(&self, own: Violation, mut earlier: Violation) -> Violation {
+        if earlier.symptoms.is_subset(&own.symptoms) {
+            return own;
+        }
+        earlier.details.retain(|line| own.details.iter().all(|it| it.trim() != line.trim()));
+        let step = self.workload.len() + 1;
+        earlier.title = format!("without the deletion of step {step}, {}", earlier.title);
+        own.and(earlier)
+    }
+
+    /// Returns whether a longer run has had the end of this test before its deletion, which saves a run.
+    fn has_passed_within(&self, run: &RunResult, evidence: &Evidence, expected: &Expected) -> bool {
+        // Only a judgement reads the state of a stand-in.
+        let is_whole = self.outside.is_empty() && self.last_deletion().is_none();
+        let Some(state) = evidence.before_deletion.as_ref().filter(|_| is_whole) else {
+            return false;
+        };
+        let until = evidence.steps[self.workload.len()];
+        let history = &run.history[..run.history.partition_point(|it| it.at < until)];
+        let changes = &evidence.changes[..evidence.changes.partition_point(|it| it.at < until)];
+        expected.nearest(state).1.is_empty()
+            && commands::find_lost(&expected.commands, history).is_none()
+            && replacements::find(
+                &expected.replacements,
+                changes,
+                history,
+                state,
+                &expected.tolerance,
+            )
+            .is_none()
+            && single_run::find_damage(self, expected, history, changes, state, &expected.rewritten)
+                .is_none()
+    }
+
+    /// Adds to a judged run what the test without its last deletion shows.
+    fn complete(
+        &self,
+        settings: &Settings,
+        schedule: &Schedule,
+        expected: &Arc<Expected>,
+        (mut run, evidence): (RunResult, Evidence),
+    ) -> RunResult {
+        run.used_permissions = permissions::used(&expected.permissions, &run.history);
+        let deletion = self.last_deletion().and_then(|step| evidence.steps.get(step));
+        let is_early = |entry: &Entry| entry.fault.is_some() && Some(&entry.at) < deletion;
+        if run.violation.as_ref().is_none_or(|it| it.check != HOST)
+            && run.history.iter().any(is_early)
+            && let Some((shorter, expected)) =
+                self.before_deletion().zip(expected.before_deletion.as_ref())
+            && !shorter.has_passed_within(&run, &evidence, expected)
+            && (run.violation.is_some() || settings.deadline.allows_run())
+        {
+            // A run that has failed is a finding, whatever the shorter one shows.
+            let settings =
+                &if run.violation.is_some() { settings.within(None) } else { settings.clone() };
+            let other = shorter.run(settings, schedule, expected);
+            match (run.violation.take(), &other.violation) {
+                (Some(own), Some(earlier)) if earlier.check != HOST => {
+                    run.violation = Some(shorter.add_earlier(own, earlier.clone()));
+                }
+                (_, Some(_)) => return shorter.name_end(other),
+                (own, None) => run.violation = own,
+            }
+            run.simulated += other.simulated;
+            run.tolerated = run.tolerated.or(other.tolerated);
+            run.used_permissions.extend(other.used_permissions);
+        }
+        run
+    }
+
+    fn run_without_faults(
+        &self,
+        settings: &Settings,
+        expected: &Expected,
+        purpose: Purpose,
+    ) -> (RunResult, Evidence) {
+        single_run::run(self, settings, &Schedule::default(), &Arc::new(expected.clone()), purpose)
+    }
+
+    fn learn_with(
+        &self,
+        settings: &Settings,
+        definitions: Definitions,
+    ) -> Result<Expected, Box<RunResult>> {
+        let tolerance = Tolerance {
+            ignored: self.ignored.clone(),
+            date: settings.cluster.date.map(|date| date.0),
+            skips_relations: !self.has(RELATIONS),
+            ..Tolerance::default()
+        };
+        let mut expected = Expected { tolerance, definitions, ..Expected::default() };
+        let (mut run, mut first) = self.run_without_faults(settings, &expected, Purpose::First);
+        if run
+            .violation
+            .as_ref()
+            .is_some_and(|it| it.check == HOST && it.title.contains("in the simulator"))
+        {
+            // Only a backtrace can tell the wait for a signal from other refused calls, and it may lack names.
+            expected.waits_for_signals = true;
+            (run, first) = self.run_without_faults(settings, &expected, Purpose::First);
+        }
+        let Some(observed) = first.observed.take().filter(|_| run.violation.is_none()) else {
+            return Err(Box::new(run));
+        };
+        (expected.states, expected.at, expected.span) =
+            (observed.states, observed.at, observed.span);
+        expected.tolerance.periodic = first.periodic.clone();
+        expected.tolerance.given = std::mem::take(&mut first.given);
+        let account = self.account().ok().flatten();
+        expected.permissions = account
+            .map(|it| permissions::granted(&self.installed.objects, &it))
+            .unwrap_or_default();
+        expected.doubts = health::find_doubts(self, &run, &first);
+        let mut commands = commands::collect(&run.history);
+        let (mut runs, mut usual) = (vec![(run, first)], 1);
+        for (number, timing) in (1..).zip([Timing::Usual, Timing::Slow, Timing::Late]) {
+            settings.check_time()?;
+            let settings =
+                Settings { seed: settings.seed.wrapping_add(number), ..settings.clone() };
+            let (mut run, evidence) =
+                self.run_without_faults(&settings, &expected, Purpose::Variation(timing));
+            // A slow program can lose a command by its bug.
+            if timing != Timing::Slow {
+                let own = commands::collect(&run.history);
+                commands.retain(|command, _| own.contains_key(command));
+            }
+            let Some(end) = evidence.end.as_ref().filter(|_| run.violation.is_none()) else {
+                continue;
+            };
+            let nearest = expected.nearest(end).0.clone();
+            if timing == Timing::Usual {
+                variation::learn_random(&mut expected.tolerance, &nearest, end);
+            }
+            // A late start is a fault, whose harm the search finds.
+            if timing != Timing::Late || !self.has(RACES) {
+                let how = match timing {
+                    Timing::Usual => format!("with the seed {}", settings.seed),
+                    _ => "if requests are slow".to_owned(),
+                };
+                let race = expected.add_race(end, &how);
+                expected.add_flaw(&mut run, race.filter(|_| self.has(RACES)));
+            }
+            if timing != Timing::Usual || !expected.tolerance.racy.is_empty() {
+                variation::learn_timing(&mut expected.tolerance, &nearest, end);
+            }
+            // A slow program is the one that acts on an old cache, so its deletions can be the bug.
+            if timing != Timing::Slow && expected.nearest(end).1.is_empty() {
+                usual += usize::from(timing == Timing::Usual);
+                runs.push((run, evidence));
+            }
+        }
+        runs.iter().for_each(|(run, evidence)| expected.add_history(run, evidence));
+        let broken = breakage::find_broken(self, &runs[0].0, &runs[0].1);
+        expected.add_flaw(&mut runs[0].0, broken);
+        if let [one, two] = &runs[..usual]
+            && self.has(REPLACEMENTS)
+        {
+            let [mut one, two] = [one, two].map(|(run, it)| {
+                replacements::collect(&it.changes, &run.history, &it.last, &expected.tolerance)
+            });
+            one.retain(|it| two.contains(it));
+            expected.replacements = one;
+        }
+        if self.hosting.is_deployed() && self.has(COMMANDS) {
+            expected.commands = commands;
+        }
+        expected.revised = excuses::revised_later(&runs[0].0, &runs[0].1, &expected);
+        if let Some(shorter) = self.before_deletion() {
+            settings.check_time()?;
+            let learned = shorter
+                .learn_with(settings, expected.definitions.clone())
+                .map_err(|run| shorter.name_end(*run))?;
+            // The deletion has removed the objects with their conditions.
+            let is_new = |it: &&Doubt| expected.doubts.iter().all(|own| own.kind != it.kind);
+            let doubts: Vec<_> = learned.doubts.iter().filter(is_new).cloned().collect();
+            expected.doubts.extend(doubts);
+            if expected.flaws.is_empty() {
+                expected.flaws.clone_from(&learned.flaws);
+                expected.flaws.iter_mut().for_each(|it| shorter.name_end_of(&mut it.violation));
+            }
+            expected.before_deletion = Some(Arc::new(learned));
+        }
+        Ok(expected)
+    }
+}
+
+impl Subject for Operator {
+    type Expected = Expected;
+
+    fn learn(&self, settings: &Settings) -> Result<Expected, Box<RunResult>> {
+        self.learn_with(settings, Definitions::default())
+    }
+
+    fn run(&self, settings: &Settings, schedule: &Schedule, expected: &Arc<Expected>) -> RunResult {
+        let judged = single_run::run(self, settings, schedule, expected, Purpose::Test);
+        self.complete(settings, schedule, expected, judged)
+    }
+
+    fn install(
+        &self,
+        settings: &Settings,
+        expected: &Arc<Expected>,
+        choose: Chooser,
+        then: &(dyn Fn(Completion<'_>) + Sync),
+    ) {
+        // A copy would share the real programs of the cluster, or the descriptors of tokio's driver.
+        if settings.cluster.real.has_programs() || expected.waits_for_signals {
+            return;
+        }
+        single_run::play(self, settings, choose, expected, Purpose::Test, |played| {
+            then(Box::new(|settings, schedule| {
+                let judged =
+                    single_run::judge(self, settings, schedule, expected, Purpose::Test, played);
+                self.complete(settings, schedule, expected, judged)
+            }));
+        });
+    }
+
+    fn allows(&self, fault: Fault) -> bool {
+        match fault {
+            Fault::SecondReplica if self.hosting.is_deployed() => self
+                .installed
+                .objects
+                .iter()
+                .any(|it| it["kind"] == "Deployment" && workloads::surges(it)),
+            Fault::SecondReplica => self.replicas == 1,
+            Fault::Terminate => self.hosting.is_real(),
+            Fault::LostEtcdLeader | Fault::LostEtcdZone => false,
+            _ => true,
+        }
+    }
+
+    fn faults(&self, settings: &Settings, history: &[Entry]) -> Vec<Vec<Fault>> {
+        let (nodes, has_webhooks, is_chosen) =
+            (self.nodes, self.has_webhooks(), settings.has_chosen_faults);
+        faults::offer(history, &faults::Setting { nodes, has_webhooks, is_chosen })
+    }
+
+    fn describe(&self, expected: &Expected, coverage: &mut Coverage) {
+        coverage.summary.random = expected.tolerance.describe_random();
+        coverage.unused_permissions =
+            expected.permissions.iter().map(|it| it.name.clone()).collect();
+        coverage.varying = expected.tolerance.describe_varying();
+        let earlier = std::iter::successors(Some(expected), |it| it.before_deletion.as_deref());
+        coverage.values = earlier.flat_map(|it| it.tolerance.values.clone()).collect();
+    }
+
+    fn flaws(&self, expected: &Expected) -> Vec<Failure> {
+        expected.flaws.iter().map(FailedRun::to_failure).collect()
+    }
+
+    fn doubts(&self, expected: &Expected) -> Vec<String> {
+        expected.doubts.iter().map(|it| it.text.clone()).collect()
+    }
+
+    fn identity(&self) -> String {
+        let steps = self.workload.iter().map(|step| match step {
+            Step::Function(_) => ("function", &[][..]),
+            Step::Apply(manifests) => ("apply", &manifests.objects[..]),
+            Step::Delete(manifests) => ("delete", &manifests.objects[..]),
+        });
+        let checks = self.checks.iter().map(|it| &it.0).chain(self.always.iter().map(|it| &it.0));
+        let names = checks.chain(self.outside.iter().map(|it| &it.name));
+        let Operator { replicas, nodes, account, ignored, skipped, installed, client, .. } = self;
+        let parts = (Vec::from_iter(steps), Vec::from_iter(names), &installed.objects);
+        serde_json::json!([
+            parts,
+            replicas,
+            nodes,
+            account,
+            ignored,
+            skipped,
+            format!("{client:?}")
+        ])
+        .to_string()
+    }
+
+    fn has_exact_digest(&self) -> bool {
+        !self.hosting.is_real()
+    }
+
+    fn keeps_files(&self) -> bool {
+        self.hosting.is_real() && !self.hosting.is_deployed()
+    }
+
+    fn can_skip_checks(&self) -> bool {
+        true
+    }
+
+    fn has_check(&self, name: &str) -> bool {
+        self.has(name)
+    }
+}

@@ -1,0 +1,94 @@
+//! The requests of the test itself: as the installer, as a user, or as another client.
+
+use std::fmt;
+
+use http::request::Builder;
+use http::{HeaderMap, Method, Request, header};
+use serde_json::Value;
+
+use crate::service::HttpService;
+
+pub(crate) use mini_apiserver::rest_client::accessors::text;
+
+/// A client with all permissions.
+#[derive(Clone)]
+pub(crate) struct Api(pub HttpService);
+
+/// The failure of a request.
+#[derive(Debug)]
+pub(crate) struct Refusal {
+    /// The status of the answer, if there was one.
+    pub status: Option<u16>,
+    pub message: String,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+type Answer = Result<Value, Refusal>;
+
+impl Api {
+    pub async fn get(&self, path: &str) -> Answer {
+        self.send(Method::GET, path, "json", &Value::Null).await
+    }
+
+    pub async fn create(&self, collection: &str, object: &Value) -> Answer {
+        self.send(Method::POST, collection, "json", object).await
+    }
+
+    /// Creates an object as the sender of a request with these headers.
+    pub async fn create_as(&self, sender: &HeaderMap, collection: &str, object: &Value) -> Answer {
+        let identity = sender.iter().filter(|(name, _)| {
+            *name == header::AUTHORIZATION || name.as_str().starts_with("impersonate-")
+        });
+        let request = identity.fold(Request::builder(), |it, (name, value)| it.header(name, value));
+        self.finish(request.method(Method::POST), collection, "json", object).await
+    }
+
+    pub async fn delete(&self, path: &str) -> Answer {
+        self.send(Method::DELETE, path, "json", &Value::Null).await
+    }
+
+    /// Sends a JSON patch if `patch` is a list, and a merge patch otherwise.
+    pub async fn patch(&self, path: &str, patch: &Value) -> Answer {
+        let format = if patch.is_array() { "json-patch+json" } else { "merge-patch+json" };
+        self.send(Method::PATCH, path, format, patch).await
+    }
+
+    /// Creates or changes an object as `kubectl apply --server-side --force-conflicts` does.
+    pub async fn apply(&self, path: &str, object: &Value) -> Answer {
+        let path = format!("{path}?fieldManager=kubectl&force=true&fieldValidation=Strict");
+        self.send(Method::PATCH, &path, "apply-patch+yaml", object).await
+    }
+
+    async fn send(&self, method: Method, path: &str, format: &str, body: &Value) -> Answer {
+        self.finish(Request::builder().method(method), path, format, body).await
+    }
+
+    async fn finish(&self, request: Builder, path: &str, format: &str, body: &Value) -> Answer {
+        let failed = |error: &dyn fmt::Display| Refusal {
+            status: None,
+            message: format!("{path}: {error}"),
+        };
+        let request = request.uri(crate::text::one_word(path));
+        let request = request.header(header::CONTENT_TYPE, format!("application/{format}"));
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        let request = request.body(body).map_err(|error| failed(&error))?;
+        let response = self.0.send(request).await.map_err(|error| failed(&error))?;
+        let answer = apimachinery::json_text::decode(response.body());
+        if response.status().is_success() {
+            return answer.map_err(|error| failed(&error));
+        }
+        let message = answer.ok().and_then(|status| status["message"].as_str().map(str::to_owned));
+        let message = message.unwrap_or_else(|| format!("{path}: status {}", response.status()));
+        Err(Refusal { status: Some(response.status().as_u16()), message })
+    }
+}
+
+/// Returns the items of a list; none for any other value.
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}

@@ -1,0 +1,157 @@
+//! How the tested operator runs. Faults, checks and reports are the same for every host.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use harness_sim::{Process, World};
+
+use super::case::Operator;
+use super::connections::{Connections, Program};
+use super::webhooks::Webhooks;
+use crate::cluster::Cluster;
+use crate::pods::Images;
+use crate::search::{Launcher, Replicas, Sender, Settings, Signal};
+use crate::service::{ClientSettings, Stamp};
+
+/// A way to run an operator.
+pub(crate) trait Hosting: Send + Sync {
+    /// Prepares a run, in the director's task and after the installation. An error fails the run.
+    fn begin(&self, cluster: &Cluster, case: &Operator) -> Result<Arc<dyn Host>, String>;
+
+    /// Returns whether the installed workloads run the operator. Then no [`Host::start`] is called.
+    fn is_deployed(&self) -> bool {
+        false
+    }
+
+    /// Returns what the kubelets start for such an operator. An error fails the run.
+    fn images(&self, _: &Operator, _: &Settings) -> Result<Option<Images>, String> {
+        Ok(None)
+    }
+
+    /// Returns whether the operator is a real program. [`Signal::Terminate`] then reaches it, and it listens for the
+    /// webhooks of its manifests itself. Two runs of a schedule can differ in their packets, so their requests are compared.
+    fn is_real(&self) -> bool {
+        true
+    }
+}
+
+/// The operator's side of one run.
+pub(crate) trait Host: Send + Sync {
+    /// Starts the simulated process that stands for the program. Its end is the program's exit.
+    fn start(&self, launch: Launch) -> Process;
+
+    /// Runs in the director's own task until the end of the run. If it returns, the run fails with that sentence.
+    fn drive<'a>(&'a self, _: &'a Replicas) -> LocalBoxFuture<'a, String> {
+        Box::pin(std::future::pending())
+    }
+
+    /// Notes what a fault does to the simulated process. Any process can call this.
+    fn signal(&self, _replica: usize, _: Signal) {}
+
+    /// Returns when the program wrote its latest bytes on the connection from this address. It is only asked for
+    /// requests without the header of [`Sender`].
+    fn sent(&self, _from: SocketAddr) -> Option<Duration> {
+        None
+    }
+
+    /// Starts a stand-in of the host: a simulated process that serves HTTP on `port` of `machine`.
+    fn start_outside(&self, _name: &str, _machine: &str, _port: u16) -> Option<Process> {
+        None
+    }
+
+    /// Lets pods reach the outside systems of a launch.
+    fn reach_outside(&self, _: &Launch) {}
+
+    /// Returns a sentence on a part of the test that the run has not used.
+    fn find_unused(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns what has differed from a real cluster.
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the assertions that the programs have reported.
+    fn assertions(&self) -> harness_containers::Assertions {
+        Default::default()
+    }
+
+    /// Ends the run, in the director's task. Returns the program's log.
+    fn finish(&self) -> Vec<(Duration, String)> {
+        Vec::new()
+    }
+}
+
+/// A start of the program.
+#[derive(Clone)]
+pub(crate) struct Launch {
+    pub replica: usize,
+    pub machine: String,
+    /// The number of earlier processes of the replica.
+    pub incarnation: u64,
+    /// The gateway to the apiserver. It speaks plain HTTP and adds the credentials.
+    pub apiserver: SocketAddr,
+    /// The namespace of the service account.
+    pub namespace: String,
+    /// The gateway to each outside system.
+    pub outside: Vec<(String, SocketAddr)>,
+    /// Where the program has to serve its webhooks, if its manifests have any.
+    pub webhooks: Option<Webhooks>,
+    /// The settings of clients that the test builds for the program.
+    pub client: ClientSettings,
+}
+
+/// A host with the first launch of each replica.
+pub(crate) struct Launches(pub Arc<dyn Host>, pub Vec<Launch>);
+
+impl Launcher for Launches {
+    fn start(&self, replica: usize, _: &str, incarnation: u64) -> Process {
+        self.0.start(Launch { incarnation, ..self.1[replica].clone() })
+    }
+
+    fn signal(&self, replica: usize, signal: Signal) {
+        self.0.signal(replica, signal);
+    }
+
+    fn sent(&self, from: SocketAddr) -> Option<Duration> {
+        self.0.sent(from)
+    }
+}
+
+/// An operator that is an async function. It runs inside the simulator.
+pub(crate) struct Function(pub Program);
+
+impl Hosting for Function {
+    fn begin(&self, cluster: &Cluster, _: &Operator) -> Result<Arc<dyn Host>, String> {
+        Ok(Arc::new(FunctionHost(cluster.world(), self.0.clone())))
+    }
+
+    fn is_real(&self) -> bool {
+        false
+    }
+}
+
+struct FunctionHost(World, Program);
+
+impl Host for FunctionHost {
+    fn start(&self, launch: Launch) -> Process {
+        let (world, program) = (self.0, self.1.clone());
+        world.start(&launch.machine.clone(), "operator", move |env| {
+            program(launch.connections(world, env))
+        })
+    }
+}
+
+impl Launch {
+    /// Returns the servers for a function that runs as this process.
+    pub fn connections(self, world: World, env: harness_env::Env) -> Connections {
+        let Launch { replica, incarnation, apiserver, namespace, outside, client, .. } = self;
+        let stamp: Stamp = Arc::new(move |headers| {
+            Sender { replica, incarnation, sent: world.now() }.write(headers)
+        });
+        Connections { env, apiserver, namespace, outside, settings: client, stamp: Some(stamp) }
+    }
+}

@@ -1,0 +1,13 @@
+//! The cluster's objects, as an operator test sees them.
+//!
+//! [`mirror`] follows every write and keeps the current [`objects`]. [`fields`] flattens an object, with
+//! placeholders for the [`names`] and [`times`] that differ between runs. A [`pattern`] selects objects or
+//! fields, and [`given`] records the values that users wrote.
+
+pub(crate) mod fields;
+pub(crate) mod given;
+pub(crate) mod mirror;
+pub(crate) mod names;
+pub(crate) mod objects;
+pub(crate) mod pattern;
+pub(crate) mod times;
