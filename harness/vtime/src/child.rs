@@ -1,6 +1,5 @@
 //! A running program.
 
-use std::fmt;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::process::CommandExt;
@@ -11,14 +10,15 @@ use rustix::process::{self, Signal};
 use tempfile::TempDir;
 
 use crate::clock::Clock;
+use crate::container::{Interior, Site};
 use crate::error::{Context, Error};
 use crate::event::{Connection, Event};
+use crate::exit::Exit;
 use crate::kernel;
 use crate::loopback::Loopback;
 use crate::output::Output;
 use crate::points::Trap;
 use crate::scheduler::Scheduler;
-use crate::site::{Interior, Site};
 use crate::sockets::{Interface, Member};
 
 /// The capacity of a pipe, so that one read empties it.
@@ -56,25 +56,6 @@ pub struct Rest {
     /// The [trap](Child::set_trap) that has sprung since the last rest, with the whole name of its function and the
     /// number of the entry of that function.
     pub sprung: Option<Trap>,
-}
-
-/// The end of a process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Exit {
-    /// It has exited with this status.
-    Status(i32),
-    /// This signal has killed it.
-    Signal(i32),
-}
-
-impl fmt::Display for Exit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Exit::Status(status) => write!(f, "exit status {status}"),
-            Exit::Signal(libc::SIGSYS) => f.write_str("signal SIGSYS: is it built for x86-64?"),
-            Exit::Signal(signal) => write!(f, "signal {signal}"),
-        }
-    }
 }
 
 impl Child {
@@ -155,7 +136,7 @@ impl Child {
     /// Notes that the terminal can have sent a signal.
     #[doc(hidden)]
     pub fn expect_signal(&mut self) {
-        self.scheduler.note_signal();
+        self.scheduler.signals.note_sent();
     }
 
     /// Returns the lines that no [`Rest`] has had, after an error.
@@ -206,7 +187,7 @@ impl Child {
     /// # Panics
     /// If it is not from 1 to 31, or from 34 to 64.
     pub fn signal(&mut self, number: i32) {
-        self.scheduler.signals.push_back(kernel::signal(number).expect("a signal"));
+        self.scheduler.signals.queued.push_back(kernel::signal(number).expect("a signal"));
     }
 }
 

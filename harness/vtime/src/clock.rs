@@ -5,6 +5,8 @@ use std::time::Duration;
 /// The monotonic clock at the time zero. Programs subtract durations from it. It is small enough for Python, whose
 /// `float` has to resolve a nanosecond.
 pub(crate) const UPTIME: Duration = Duration::from_secs(100_000);
+/// Longer waits have no deadline.
+pub(crate) const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// A moment of virtual time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -16,6 +18,16 @@ pub struct Clock {
 }
 
 impl Clock {
+    /// Returns the deadline of a timeout that starts now.
+    pub(crate) fn after(self, limit: Option<Duration>) -> Option<Duration> {
+        limit.filter(|limit| *limit < FOREVER).map(|limit| self.elapsed + limit)
+    }
+
+    /// Returns the deadline at which clock `id` shows `time`.
+    pub(crate) fn at(self, id: i32, time: Option<Duration>) -> Option<Duration> {
+        self.after(Some(time?.saturating_sub(self.read(id)?)))
+    }
+
     /// Returns the reading of a clock of `clock_gettime(2)`, or `None` for a clock of CPU time.
     pub(crate) fn read(self, id: i32) -> Option<Duration> {
         match id {

@@ -11,10 +11,11 @@ use harness_sim::World;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::child::{Child, Exit, Rest};
+use crate::child::{Child, Rest};
 use crate::clock::Clock;
 use crate::error::Error;
 use crate::event::Event;
+use crate::exit::Exit;
 use crate::launch::Launch;
 
 /// The time between two runs of a program that nothing wakes.

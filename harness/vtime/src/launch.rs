@@ -17,15 +17,14 @@ use tempfile::TempDir;
 
 use crate::calls;
 use crate::child::{BUFFER_SIZE, Child, Life};
+use crate::container::{Groups, Interior, Root, Shared, Site, mount_failure};
 use crate::disk::Disk;
 use crate::error::{Context, Error, Requirement};
 use crate::kernel::{self, Namespaces, Plan, Spawned, Stage};
 use crate::loopback::Loopback;
 use crate::output::Output;
 use crate::points::Points;
-use crate::root::Root;
-use crate::scheduler::{Groups, JOURNAL_VARIABLE, Journal, Scheduler, Settings, Shared};
-use crate::site::{Interior, Site, mount_failure};
+use crate::scheduler::{JOURNAL_VARIABLE, Journal, Scheduler, Settings};
 use crate::vdso::Patch;
 
 /// The private folder in namespaces. It hides the sockets of the machine's services, and `/var/run` leads to it.

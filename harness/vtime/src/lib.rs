@@ -27,19 +27,18 @@
 
 #![deny(unsafe_code)]
 
-mod base;
 mod calls;
 mod child;
 mod clock;
+mod container;
 mod disk;
 mod driver;
 mod error;
 mod event;
-mod files;
+mod exit;
 mod go;
 #[allow(unsafe_code, reason = "system calls that no library wraps")]
 mod kernel;
-mod kernel_settings;
 mod launch;
 mod libraries;
 mod loopback;
@@ -47,29 +46,26 @@ mod output;
 mod points;
 mod probe;
 mod process;
-mod root;
 mod scheduler;
-mod site;
 mod sockets;
-mod store;
 mod task;
 mod vdso;
 
-pub use base::Base;
-pub use child::{Child, Exit, Rest};
+pub use child::{Child, Rest};
 pub use clock::Clock;
+#[doc(hidden)]
+pub use container::Groups;
+pub use container::{Base, Interior, Root, Store};
 pub use disk::{Disk, Loss};
 #[doc(hidden)]
 pub use driver::Host;
 pub use error::Error;
 pub use event::{Connection, Event};
+pub use exit::Exit;
 pub use kernel::open_terminal;
 pub use launch::{Isolation, Launch};
 pub use points::{Points, Trap};
 pub use probe::probe;
-pub use root::Root;
 #[doc(hidden)]
-pub use scheduler::{ASSERTIONS, Groups};
-pub use site::Interior;
+pub use scheduler::ASSERTIONS;
 pub use sockets::{Directory, Interface, Network, Record};
-pub use store::Store;

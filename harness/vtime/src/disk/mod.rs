@@ -28,9 +28,8 @@ use harness_env::{Env, Lock, Tasks};
 use rustix::fs::{FileType, Stat};
 use rustix::io::Errno;
 
-use crate::files::FOLDER_MODE;
-use crate::root::Root;
-use crate::store::Store;
+use crate::container::files::FOLDER_MODE;
+use crate::container::{Root, Store};
 use content::Content;
 use files::Finder;
 use mapping::Mapping;

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::Moment;
-use crate::files::set_mode;
+use crate::container::files::set_mode;
 
 /// A call that changes names. The paths are those on the disk.
 pub(crate) enum Change {

@@ -6,7 +6,7 @@ use std::ffi::{c_int, c_long};
 use std::io;
 
 use super::Notification;
-use crate::child::Exit;
+use crate::exit::Exit;
 
 // From linux/ptrace.h and asm/ptrace-abi.h. `libc` has some of them only for x86-64.
 const GET_REGISTERS: c_int = 12;

@@ -93,7 +93,7 @@ impl Scheduler {
     pub(super) fn note_end(&mut self, is_alone: bool) {
         match is_alone {
             true => self.wake_changed_futexes(),
-            false => self.note_signal(),
+            false => self.signals.note_sent(),
         }
     }
 
@@ -107,8 +107,7 @@ impl Scheduler {
 
     /// Returns whether a thread can have woken or got a signal since the last census.
     pub(super) fn needs_census(&self) -> bool {
-        self.is_disturbed
-            || self.addressee.is_some()
+        self.signals.may_affect_any()
             || has_copies()
             || self.threads.iter().any(Thread::sleeps_lightly)
     }
@@ -117,7 +116,7 @@ impl Scheduler {
     pub(super) fn take_census(&mut self) -> bool {
         let (mut is_quiet, mut is_changing) = (true, has_copies());
         for thread in &mut self.threads {
-            let is_disturbed = self.is_disturbed || self.addressee == Some(thread.task.tid);
+            let is_disturbed = self.signals.may_affect(thread.task.tid);
             if is_disturbed {
                 thread.has_no_signal.store(false, Relaxed);
             }
@@ -146,11 +145,8 @@ impl Scheduler {
         }
         if is_quiet && is_changing {
             await_stop(PATIENCE_MIN / 4);
-        } else if is_quiet {
-            self.addressee = None;
-            if std::mem::take(&mut self.is_disturbed) {
-                self.wake_changed_futexes();
-            }
+        } else if is_quiet && self.signals.end_census() {
+            self.wake_changed_futexes();
         }
         is_quiet && !is_changing
     }

@@ -52,7 +52,7 @@ impl Scheduler {
             return true;
         }
         // An endless loop must still reach the CPU time limit, although the clock now advances.
-        self.watch.spins_until = self.watch.spins_until.max(deadline);
+        self.watchdog.spins_until = self.watchdog.spins_until.max(deadline);
         self.observe_changes();
         match self.threads[index].state {
             State::Calling(_) => self.park(index, call, Wait::Preempted(call), deadline),

@@ -118,7 +118,7 @@ impl Scheduler {
         if let Some(status) = thread.task.status() {
             thread.state = State::Blocked(status);
         }
-        self.note_signal();
+        self.signals.note_sent();
     }
 
     /// Handles the end of a call.

@@ -9,9 +9,9 @@ use std::time::Duration;
 use super::Scheduler;
 use super::census::PATIENCE_MIN;
 use super::thread::{Parked, State, Thread, Wait};
-use crate::child::Exit;
 use crate::clock::real_time;
 use crate::error::{Context, Error, Requirement};
+use crate::exit::Exit;
 use crate::kernel::{Notification, Reply, Stop, Tracee, await_stop};
 use crate::process::Process;
 use crate::task::Task;
@@ -139,7 +139,7 @@ impl Scheduler {
         let over = || Wait::Over(Reply::Continue);
         self.hold(creator, if is_suspended { Wait::Child(tid) } else { over() }, None);
         if tid <= 0 || matches!(Tracee(tid).wait(), Stop::Ended(_)) {
-            self.note_signal();
+            self.signals.note_sent();
             self.end_suspension(tid);
             return Ok(());
         }
@@ -167,10 +167,12 @@ impl Scheduler {
     fn begin_program(&mut self, index: usize) -> Result<(), Error> {
         let (pid, words) = (self.threads[index].pid, self.words(index));
         // `exec` has ended the other threads. If one of them has called it, that now has the number of the first.
-        self.is_disturbed |= self.threads.iter().filter(|it| it.pid == pid).count() > 1;
+        if self.threads.iter().filter(|it| it.pid == pid).count() > 1 {
+            self.signals.disturb();
+        }
         (self.threads[index].is_leaving, self.threads[index].followed) = (false, None);
         self.end_suspension(pid);
-        self.remove_timers(pid, false);
+        self.timers.remove_owned(pid, false);
         let process = self.processes.get_mut(&pid).expect("a thread has a process");
         let result = process.attach(pid, &self.settings.patch, &words);
         process.replace_counter(|| self.random.u32(..).into());
@@ -210,7 +212,7 @@ impl Scheduler {
         self.end_suspension(task.tid);
         if self.threads.iter().all(|thread| thread.pid != pid) {
             self.processes.remove(&pid);
-            self.remove_timers(pid, true);
+            self.timers.remove_owned(pid, true);
             return self.note_end(false);
         }
         if let Some(leader) =

@@ -44,7 +44,7 @@ impl Scheduler {
         let running = self.threads.iter().position(|it| it.is_running() && it.followed.is_none());
         let Some(index) = running.filter(|_| self.is_traced) else { return Ok(()) };
         let can_preempt = self.threads.iter().filter(|it| !it.is_blocked()).count() > 1
-            || self.timers.values().any(|timer| timer.due.is_some());
+            || self.timers.next_deadline().is_some();
         let thread = &mut self.threads[index];
         thread.haste = 0;
         let (cpu_time, faults) = thread.task.usage();
@@ -81,7 +81,7 @@ impl Scheduler {
             }
         }
         let end = self.clock.elapsed + LONG_SLEEP;
-        self.watch.spins_until = Some(end);
+        self.watchdog.spins_until = Some(end);
         self.hold(index, Wait::Pause(Reply::Continue), Some(end));
         Ok(())
     }

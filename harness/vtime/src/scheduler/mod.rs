@@ -1,77 +1,57 @@
 //! Runs the threads of a program one at a time, until all of them wait.
 //!
-//! The current thread runs until a call parks it. The next one is then chosen from a queue, and only after every
-//! other thread is known to wait (`census`). No other thread runs its own code meanwhile: a read or a write that would
-//! block parks its thread (`transfers`), a thread that does block in the kernel stops when it wakes (`followed`), and so
-//! does a new one (`life`). A thread that polls lets time pass after a count (`spins`, `loops`), and a busy thread
-//! cannot starve the others (`fairness`).
+//! The current thread runs until a call parks it. The next one is chosen only after every other thread is known to
+//! wait (`census`), so no two threads ever run their own code at once.
+//!
+//! * `dispatch` hands each call to `syscalls`, and `waits` picks the next `thread`. `followed` calls run in the kernel.
+//! * `life` tracks thread creation and exit. `timers` and `signals` hold the state of asynchronous wake-ups.
+//! * `spins`, `loops`, `fairness` and `points` preempt a busy thread, and the `watchdog` ends a stuck run.
+//! * `journal` logs calls, and `reports` collects the program's assertions.
 
 mod census;
-mod dates;
-mod descriptors;
 mod dispatch;
 mod fairness;
-mod files;
 mod followed;
-mod futex;
-mod inputs;
 mod journal;
 mod life;
 mod loops;
-mod owners;
 mod points;
-mod random;
 mod reports;
 mod signals;
-mod sockets;
 mod spins;
+mod syscalls;
 mod thread;
 mod timers;
-mod transfers;
-mod usage;
 mod waits;
-mod watch;
+mod watchdog;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
-use harness_env::Lock;
 use rustix::io::Errno;
-use rustix::process::{Signal, pidfd_send_signal};
+use rustix::process::pidfd_send_signal;
 
-use crate::child::Exit;
+use self::syscalls::{Device, Direction};
 use crate::clock::Clock;
+use crate::container::Shared;
 use crate::disk::Disk;
 use crate::error::{Context, Error, Requirement};
+use crate::exit::Exit;
 use crate::kernel::{Listener, Reply};
 use crate::points::{Points, Trap};
 use crate::process::Process;
 use crate::sockets::Member;
 use crate::vdso::{self, Patch};
-pub(crate) use dates::Dates;
 use fairness::Fairness;
 pub(crate) use journal::{Journal, VARIABLE as JOURNAL_VARIABLE};
-pub use owners::Groups;
 use points::Preemption;
-use random::Device;
 pub use reports::ASSERTIONS;
-use sockets::Direction;
+use signals::Signals;
 use thread::{Parked, State, Thread};
-use timers::Timer;
-use watch::Watch;
-
-/// What a container shares with its commands.
-#[derive(Clone, Default)]
-pub(crate) struct Shared {
-    pub hostname: String,
-    pub dates: Dates,
-    pub groups: Groups,
-    /// The threads of the commands.
-    pub guests: Arc<Lock<BTreeSet<i32>>>,
-}
+use timers::Timers;
+use watchdog::Watchdog;
 
 /// The settings of a [`Scheduler`].
 pub(crate) struct Settings {
@@ -118,21 +98,13 @@ pub(crate) struct Scheduler {
     /// The end of the first process, and the fault for which we have killed it.
     pub exit: Option<Exit>,
     crash: Option<i32>,
-    /// Whether a signal or the end of a thread may have ended waits since the last census.
-    is_disturbed: bool,
-    /// The same for a signal to one thread.
-    addressee: Option<i32>,
-    watch: Watch,
+    watchdog: Watchdog,
     /// The first reason why another run can differ.
     pub doubt: Option<&'static str>,
-    /// Whether a thread has run at this moment, and whether a signal was sent.
+    /// Whether a thread has run at this moment.
     has_run: bool,
-    has_signalled: bool,
-    /// The signals from outside that the first process has yet to get.
-    pub signals: VecDeque<Signal>,
-    has_signalfd: bool,
-    timers: BTreeMap<i32, Timer>,
-    next_timer: i32,
+    pub signals: Signals,
+    timers: Timers,
     /// The time limits of sockets, by their inodes.
     time_limits: BTreeMap<(u64, Direction), Duration>,
     devices: Vec<Device>,
@@ -175,16 +147,11 @@ impl Scheduler {
             exit: None,
             crash: None,
             changes: Vec::new(),
-            is_disturbed: false,
-            addressee: None,
-            watch: Watch::new(),
+            watchdog: Watchdog::new(),
             doubt: None,
             has_run: false,
-            has_signalled: false,
-            signals: VecDeque::new(),
-            has_signalfd: false,
-            timers: BTreeMap::new(),
-            next_timer: timers::FIRST,
+            signals: Signals::default(),
+            timers: Timers::default(),
             time_limits: BTreeMap::new(),
             devices: Vec::new(),
             reports: BTreeMap::new(),
@@ -198,7 +165,7 @@ impl Scheduler {
     pub fn set_clock(&mut self, mut clock: Clock) {
         clock.wall += self.member.as_ref().map_or(Duration::ZERO, |member| member.skew);
         self.settings.disk.iter().for_each(|disk| disk.set_time(clock.elapsed));
-        self.watch.renew(clock.elapsed);
+        self.watchdog.renew(clock.elapsed);
         if !self.is_traced {
             self.processes.values_mut().for_each(|process| process.began = clock.elapsed);
         }
@@ -212,12 +179,15 @@ impl Scheduler {
         }
         if let Some(member) = &self.member {
             member.pump();
-            self.is_disturbed |= member.has_missed_signals();
+            if member.has_missed_signals() {
+                self.signals.disturb();
+            }
         }
         // The end of a container ends its commands.
         let guests = self.settings.shared.guests.lock();
-        self.is_disturbed |=
-            self.settings.is_guest && self.threads.iter().any(|it| !guests.contains(&it.task.tid));
+        if self.settings.is_guest && self.threads.iter().any(|it| !guests.contains(&it.task.tid)) {
+            self.signals.disturb();
+        }
     }
 
     pub fn shared(&self) -> Shared {
@@ -231,8 +201,8 @@ impl Scheduler {
 
     /// Ends a moment.
     pub fn end_moment(&mut self) {
-        let [has_run, has_signalled] =
-            [&mut self.has_run, &mut self.has_signalled].map(std::mem::take);
+        let (has_run, has_signalled) =
+            (std::mem::take(&mut self.has_run), self.signals.take_sent());
         if let Some(member) = &mut self.member {
             member.rest(has_run, has_signalled);
         }
@@ -246,8 +216,7 @@ impl Scheduler {
     }
 
     fn next_deadline(&self) -> Option<Duration> {
-        let timers = self.timers.values().filter_map(|timer| timer.due);
-        self.threads.iter().filter_map(Thread::deadline).chain(timers).min()
+        self.threads.iter().filter_map(Thread::deadline).chain(self.timers.next_deadline()).min()
     }
 
     /// Moves the deadlines that were given as times of the wall clock, after that has jumped.
@@ -256,8 +225,7 @@ impl Scheduler {
             State::Parked(parked) if parked.follows_wall() => parked.deadline.as_mut(),
             _ => None,
         });
-        let timers = self.timers.values_mut().filter(|timer| timer.follows_wall);
-        for deadline in waits.chain(timers.filter_map(|timer| timer.due.as_mut())) {
+        for deadline in waits.chain(self.timers.wall_deadlines()) {
             let (later, earlier) =
                 (before.wall + self.clock.elapsed, self.clock.wall + before.elapsed);
             *deadline = (*deadline + later).saturating_sub(earlier);
@@ -280,9 +248,9 @@ impl Scheduler {
                 if self.admit_call(index) {
                     self.dispatch(index)?;
                 }
-            } else if let Some(signal) = self.signals.pop_front() {
+            } else if let Some(signal) = self.signals.queued.pop_front() {
                 let _ = pidfd_send_signal(&self.root, signal);
-                self.note_signal();
+                self.signals.note_sent();
             } else if self.expire_timer()? {
                 continue;
             } else if let Some((index, cause)) = self.choose() {

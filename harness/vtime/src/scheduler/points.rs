@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Scheduler;
-use super::dispatch::{CONTINUE, Effect};
+use super::syscalls::{CONTINUE, Effect};
 use super::thread::Wait;
 use crate::calls::Call;
 use crate::go::is_selected;
@@ -83,7 +83,7 @@ impl Scheduler {
         if sprung.is_none() && pause.is_none() {
             return self.release(index, Reply::Return(0));
         }
-        self.park(index, call, Wait::Point, self.after(pause.filter(|_| sprung.is_none())));
+        self.park(index, call, Wait::Point, self.clock.after(pause.filter(|_| sprung.is_none())));
         if sprung.is_some() {
             self.sprung = sprung;
             self.set_trap(None);
@@ -109,7 +109,7 @@ impl Scheduler {
             polls if polls <= POLLS_PER_TURN * TURNS_MAX => {
                 Some(Effect::Park(Wait::Yield(Reply::Return(0)), None))
             }
-            _ => Some(Effect::Park(Wait::Pause(Reply::Return(0)), self.after(Some(SLEEP)))),
+            _ => Some(Effect::Park(Wait::Pause(Reply::Return(0)), self.clock.after(Some(SLEEP)))),
         }
     }
 

@@ -12,7 +12,7 @@ use rustix::fs::{MemfdFlags, OFlags, fcntl_setfl, memfd_create};
 use rustix::io::Errno;
 
 use super::Scheduler;
-use super::dispatch::Effect;
+use super::syscalls::Effect;
 use crate::calls::Call;
 
 /// The variable that lets a program report its assertions, and its value.

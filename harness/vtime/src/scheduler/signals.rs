@@ -3,8 +3,11 @@
 //! A signal ends a call that we have not received yet with `EINTR`, whatever the call. So signals arrive only while
 //! every other thread waits: the sender stops after its call, and `SIGCHLD` follows our own look at an ended process.
 
-use super::Scheduler;
-use crate::calls::Call;
+use std::collections::VecDeque;
+
+use rustix::process::Signal;
+
+use crate::task::Status;
 
 /// The signals that have no effect without a handler.
 const HARMLESS: u64 = bit(libc::SIGCHLD) | bit(libc::SIGURG) | bit(libc::SIGWINCH);
@@ -13,34 +16,61 @@ pub(super) const fn bit(signal: i32) -> u64 {
     1 << (signal - 1)
 }
 
-impl Scheduler {
-    /// Notes the end of a call that [sends a signal](Call::sends_signal).
-    pub(super) fn note_sent_signal(&mut self, index: usize, call: Call, arguments: [u64; 6]) {
-        let [process, number, signal, ..] = arguments.map(|argument| argument as i32);
-        // Go and the JVM often signal a thread of their own, which changes nothing for the others.
-        let is_own = call == Call::tgkill
-            && process == self.process(index).number
-            && ![libc::SIGKILL, libc::SIGCONT].contains(&signal);
-        let pid = self.threads[index].pid;
-        match self.threads.iter().find(|it| is_own && (it.pid, it.number) == (pid, number)) {
-            Some(addressee) => self.addressee = Some(addressee.task.tid),
-            None => self.note_signal(),
-        }
+/// Signals in flight.
+#[derive(Default)]
+pub(crate) struct Signals {
+    /// Signals from outside that the first process has yet to get.
+    pub queued: VecDeque<Signal>,
+    /// Whether the program has ever created a `signalfd`.
+    pub has_signalfd: bool,
+    /// Whether a signal or a thread's exit may have ended any wait since the last census.
+    is_disturbed: bool,
+    /// The target of a thread-directed signal since the last census.
+    addressee: Option<i32>,
+    /// Whether a signal was sent at this moment.
+    was_sent: bool,
+}
+
+impl Signals {
+    /// Records a signal that may reach any thread, including those of other programs in the container.
+    pub fn note_sent(&mut self) {
+        (self.is_disturbed, self.was_sent) = (true, true);
     }
 
-    /// Notes that any thread may get a signal.
-    pub fn note_signal(&mut self) {
-        (self.is_disturbed, self.has_signalled) = (true, true);
+    /// Records a signal that can reach only one thread.
+    pub fn note_sent_to(&mut self, tid: i32) {
+        self.addressee = Some(tid);
     }
 
-    /// Returns whether Linux would have dropped the pending signals of a thread. It keeps them for a traced one.
-    pub(super) fn has_only_ignored_signals(&self, index: usize) -> bool {
-        let Some(status) = self.threads[index].task.status() else { return false };
-        let without_effect = match self.process(index).number {
-            1 => !(bit(libc::SIGKILL) | bit(libc::SIGSTOP)),
-            _ => HARMLESS,
-        };
-        let due = status.pending & !status.blocked;
-        due != 0 && due & !(status.ignored | without_effect & !status.caught) == 0
+    /// Makes the next census check every thread.
+    pub fn disturb(&mut self) {
+        self.is_disturbed = true;
     }
+
+    pub fn may_affect(&self, tid: i32) -> bool {
+        self.is_disturbed || self.addressee == Some(tid)
+    }
+
+    pub fn may_affect_any(&self) -> bool {
+        self.is_disturbed || self.addressee.is_some()
+    }
+
+    /// Records that all threads still wait. Returns whether the census had to check every thread.
+    pub fn end_census(&mut self) -> bool {
+        self.addressee = None;
+        std::mem::take(&mut self.is_disturbed)
+    }
+
+    /// Returns whether a signal was sent since the last call.
+    pub fn take_sent(&mut self) -> bool {
+        std::mem::take(&mut self.was_sent)
+    }
+}
+
+/// Returns whether Linux would have dropped a thread's pending signals. It keeps them for a traced thread.
+pub(super) fn are_all_ignored(status: Status, is_init: bool) -> bool {
+    let without_effect =
+        if is_init { !(bit(libc::SIGKILL) | bit(libc::SIGSTOP)) } else { HARMLESS };
+    let due = status.pending & !status.blocked;
+    due != 0 && due & !(status.ignored | without_effect & !status.caught) == 0
 }

@@ -4,9 +4,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use super::descriptors::Descriptors;
 use super::loops::Slice;
 use super::spins::Strain;
+use super::syscalls::Descriptors;
 use crate::clock::is_wall;
 use crate::disk::Synced;
 use crate::kernel::{Notification, Reply, Tracee};

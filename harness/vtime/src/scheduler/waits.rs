@@ -9,9 +9,10 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 use super::Scheduler;
-use super::descriptors::Descriptors;
-use super::dispatch::{FOREVER, NANOS};
+use super::signals::are_all_ignored;
+use super::syscalls::{Descriptors, NANOS};
 use super::thread::{Parked, State, Wait};
+use crate::clock::FOREVER;
 use crate::error::Error;
 use crate::kernel::{Notification, Reply};
 
@@ -153,6 +154,11 @@ impl Scheduler {
             (reply == Err(RESTART_WITH_DEADLINE)).then_some((call, deadline));
         self.release(index, reply.unwrap_or_else(Reply::Fail));
         Ok(())
+    }
+
+    pub(super) fn has_only_ignored_signals(&self, index: usize) -> bool {
+        let is_init = self.process(index).number == 1;
+        self.threads[index].task.status().is_some_and(|it| are_all_ignored(it, is_init))
     }
 
     /// Returns how a signal ends a wait, if one does.

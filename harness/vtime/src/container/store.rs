@@ -12,9 +12,10 @@ use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use super::dates::Dates;
+use super::files;
 use crate::error::{Context, Error, Requirement};
-use crate::scheduler::Dates;
-use crate::{files, kernel};
+use crate::kernel;
 
 /// The descriptors of [`kernel::create_store`]. A process has only one file system, because a container can
 /// mount only from the namespace that it is made of.

@@ -1,91 +1,23 @@
-//! The times of files.
-//!
-//! The kernel gives a file the real time of each change. We replace each such time, in the result of `stat`, by the
-//! virtual time at which we have first seen it. Times from before this process began, and those that a program has
-//! set, stay as they are, and the kernel answers for a file that has no other.
+//! `stat` and the calls that change a file's timestamps. [`Dates`](crate::container::dates::Dates) maps them to virtual time.
 
-use std::collections::BTreeMap;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
-use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use harness_env::Lock;
 use rustix::fs::{AtFlags, Mode, OFlags, Stat};
 use rustix::io::Errno;
-use rustix::time::{ClockId, clock_gettime};
 
-use super::Scheduler;
-use super::dispatch::{CONTINUE, DONE, Effect};
-use super::spins::ATTEMPT;
+use super::{CONTINUE, DONE, Effect};
 use crate::calls::Call;
+use crate::container::dates::{Kind, is_recent};
 use crate::kernel::{Reply, stat_words, statx_words};
-use crate::task::age_of_this_process;
-
-/// The real time at which this process began, or a little earlier.
-static BEGINNING: LazyLock<Duration> =
-    LazyLock::new(|| real_date().saturating_sub(age_of_this_process()));
-
-/// The times of a file. Reads change none of them, as with `noatime`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
-    Modified,
-    Changed,
-    Created,
-}
-
-/// The device, the inode and one of its times.
-type Key = ([u64; 2], Kind);
-
-/// The real time, once we have seen it, and the virtual one that replaces it.
-type Date = (Option<Duration>, Duration);
-
-/// The times of the files of a run. Clones share them.
-#[derive(Clone, Debug)]
-pub(crate) struct Dates(Arc<Lock<BTreeMap<Key, Date>>>);
-
-impl Default for Dates {
-    fn default() -> Self {
-        // A later fork of this process would find its own age.
-        LazyLock::force(&BEGINNING);
-        Dates(Arc::default())
-    }
-}
-
-impl Dates {
-    /// Hides that we have changed a file, as a fault of its medium changes no time.
-    pub fn conceal_change(&self, inode: [u64; 2]) {
-        let mut dates = self.0.lock();
-        for kind in [Kind::Modified, Kind::Changed] {
-            dates.entry((inode, kind)).and_modify(|(real, _)| *real = None);
-        }
-    }
-
-    /// Returns the time that a program sees for a real one.
-    fn translate(&self, key: Key, real: Duration, now: Duration) -> Duration {
-        if real < *BEGINNING || real > real_date() {
-            return real;
-        }
-        let mut dates = self.0.lock();
-        let (known, date) = dates.entry(key).or_insert((None, now));
-        if known.replace(real).is_some_and(|known| known != real) {
-            *date = now;
-        }
-        *date
-    }
-}
-
-fn real_date() -> Duration {
-    clock_gettime(ClockId::Realtime).try_into().unwrap_or_default()
-}
+use crate::scheduler::Scheduler;
+use crate::scheduler::spins::ATTEMPT;
 
 impl Scheduler {
     /// Notes that a file is about to be written.
     pub(super) fn note_write(&self, file: &Stat) {
-        let (mut dates, inode, now) =
-            (self.settings.shared.dates.0.lock(), [file.st_dev, file.st_ino], self.clock.wall);
-        dates.extend([Kind::Modified, Kind::Changed].map(|kind| ((inode, kind), (None, now))));
-        dates.entry((inode, Kind::Created)).or_insert((None, now));
+        self.settings.shared.dates.note_write([file.st_dev, file.st_ino], self.clock.wall);
     }
 
     /// Notes the files that a call is about to create, remove, rename or touch.
@@ -121,7 +53,7 @@ impl Scheduler {
     }
 
     /// Looks at the files that the last call has changed, before the clock moves.
-    pub(super) fn observe_changes(&mut self) {
+    pub(in crate::scheduler) fn observe_changes(&mut self) {
         for (folder, name) in std::mem::take(&mut self.changes) {
             let files =
                 [rustix::fs::fstat(&folder), rustix::fs::statat(&folder, name, AtFlags::empty())];
@@ -235,7 +167,7 @@ impl Scheduler {
                 [words[place], words[place + 1]] = [date.as_secs(), date.subsec_nanos().into()];
             }
         }
-        if (*BEGINNING..=real_date()).contains(&time(access)) {
+        if is_recent(time(access)) {
             words.copy_within(modified..modified + 2, access);
         }
         before != words

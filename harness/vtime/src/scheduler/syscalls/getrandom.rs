@@ -7,9 +7,9 @@ use std::os::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SendFlags, SocketFlags, SocketType, sockopt};
 
-use super::Scheduler;
-use super::dispatch::Effect;
+use super::Effect;
 use crate::kernel::Reply;
+use crate::scheduler::Scheduler;
 
 /// The most bytes that one `getrandom` returns.
 const RANDOM_MAX: u64 = 1 << 20;
@@ -18,7 +18,7 @@ const CHUNK_SIZE: usize = 16 * 1024;
 const BUFFER_SIZE: usize = 32 * 1024;
 
 /// An open device.
-pub(super) struct Device {
+pub(in crate::scheduler) struct Device {
     ours: OwnedFd,
     random: fastrand::Rng,
     /// The bytes that come next.
@@ -60,7 +60,7 @@ impl Scheduler {
         Ok(Effect::Reply(Reply::Return(length as i64)))
     }
 
-    pub(super) fn write_random(
+    pub(in crate::scheduler) fn write_random(
         &mut self,
         index: usize,
         address: u64,
@@ -83,7 +83,7 @@ impl Scheduler {
     }
 
     /// Replaces the bytes that the program has read. Returns whether that can have woken it.
-    pub(super) fn fill_devices(&mut self) -> bool {
+    pub(in crate::scheduler) fn fill_devices(&mut self) -> bool {
         let mut has_added = false;
         self.devices.retain_mut(|device| {
             let result = device.fill();

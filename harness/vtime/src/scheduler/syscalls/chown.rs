@@ -1,24 +1,13 @@
 //! Groups and `chown` in a container. The kernel gives it one user and one group, so we answer for the others.
 
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::path::PathBuf;
 
 use rustix::io::Errno;
 
-use super::Scheduler;
-use super::dispatch::{CONTINUE, DONE, Effect};
+use super::{CONTINUE, DONE, Effect};
 use crate::kernel::Reply;
 use crate::process::Process;
-
-/// The groups that a container sees besides its own.
-#[doc(hidden)]
-#[derive(Clone, Debug, Default)]
-pub struct Groups {
-    /// The supplementary groups of its processes, in ascending order.
-    pub members: Vec<u32>,
-    /// The places of its volumes, each with the group that all of its files have, if there is one.
-    pub volumes: Vec<(PathBuf, Option<u32>)>,
-}
+use crate::scheduler::Scheduler;
 
 impl Scheduler {
     /// Executes `getgroups`.

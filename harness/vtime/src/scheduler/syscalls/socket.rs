@@ -6,17 +6,17 @@ use rustix::event::PollFlags;
 use rustix::fs::{FileType, fstat};
 use rustix::io::Errno;
 
-use super::Scheduler;
-use super::descriptors::Descriptors;
-use super::dispatch::{CONTINUE, DONE, Effect, MICROS, TIME_SIZE};
-use super::thread::Wait;
+use super::poll::Descriptors;
+use super::{CONTINUE, DONE, Effect, MICROS, TIME_SIZE};
 use crate::calls::{Call, RECEIVE_TIMEOUTS, SEND_TIMEOUTS};
 use crate::kernel::Reply;
+use crate::scheduler::Scheduler;
+use crate::scheduler::thread::Wait;
 use crate::sockets::Outcome;
 
 /// The direction that a time limit applies to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Direction {
+pub(in crate::scheduler) enum Direction {
     Receive,
     Send,
 }
@@ -64,7 +64,7 @@ impl Scheduler {
                     _ if call == Call::connect => (Direction::Send, Errno::INPROGRESS),
                     _ => (Direction::Send, Errno::AGAIN),
                 };
-                let deadline = self.after(self.time_limit(fstat(&copy)?.st_ino, direction));
+                let deadline = self.clock.after(self.time_limit(fstat(&copy)?.st_ino, direction));
                 Effect::Park(
                     Wait::Descriptors(Descriptors::transfer(
                         descriptor, copy, events, on_timeout, true,

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use super::Scheduler;
-use super::dispatch::{CONTINUE, DONE, Effect, MICROS, NANOS};
-use super::spins::ATTEMPT;
+use super::{CONTINUE, DONE, Effect, MICROS, NANOS};
 use crate::calls::Call;
 use crate::clock::UPTIME;
 use crate::kernel::Reply;
+use crate::scheduler::Scheduler;
+use crate::scheduler::spins::ATTEMPT;
 
 /// The memory of the machine, its free part, and that of each process, in bytes.
 pub(super) const MEMORY: u64 = 16 << 30;
@@ -150,14 +150,19 @@ impl Scheduler {
     }
 
     /// Replaces the usage of a child, which a wait has written to an address.
-    pub(super) fn revise_usage(&self, index: usize, address: u64, result: i64) {
+    pub(in crate::scheduler) fn revise_usage(&self, index: usize, address: u64, result: i64) {
         if result >= 0 {
             let _ = self.process(index).write_words(address, usage(FIRST_CPU_TIME));
         }
     }
 
     /// Replaces the space and the identity of a file system, which `statfs` has written to an address.
-    pub(super) fn revise_space(&self, index: usize, call: Call, [file, address, ..]: [u64; 6]) {
+    pub(in crate::scheduler) fn revise_space(
+        &self,
+        index: usize,
+        call: Call,
+        [file, address, ..]: [u64; 6],
+    ) {
         let process = self.process(index);
         let Ok(mut words) = process.read_words::<8>(address) else { return };
         // The type and the size of a block come first, and the identity last. /proc has no blocks.
@@ -178,7 +183,7 @@ impl Scheduler {
     }
 
     /// Executes `rdtsc` for a thread that has got `SIGSEGV`. Returns whether that was the cause.
-    pub(super) fn read_counter(&mut self, index: usize) -> bool {
+    pub(in crate::scheduler) fn read_counter(&mut self, index: usize) -> bool {
         let (tracee, mut code) = (self.threads[index].tracee(), [0; 3]);
         let mut registers = tracee.registers();
         let _ = self.process(index).read(registers.rip, &mut code);

@@ -16,7 +16,7 @@ const REAL_TIME_FACTOR: u32 = 10;
 const STUCK_LIMIT: Duration = Duration::from_secs(45);
 
 /// The progress of one moment, or of all moments of a loop without calls.
-pub(super) struct Watch {
+pub(super) struct Watchdog {
     began: Duration,
     next_look: Duration,
     /// The moment until which a thread in such a loop sleeps.
@@ -27,10 +27,10 @@ pub(super) struct Watch {
     idle: Duration,
 }
 
-impl Watch {
+impl Watchdog {
     pub fn new() -> Self {
         let began = real_time();
-        Watch {
+        Watchdog {
             began,
             next_look: began + INTERVAL,
             spins_until: None,
@@ -42,33 +42,33 @@ impl Watch {
     /// Begins to watch the moment `now`, unless that belongs to a loop.
     pub fn renew(&mut self, now: Duration) {
         if self.spins_until.is_none_or(|until| until + LATENESS < now) {
-            *self = Watch::new();
+            *self = Watchdog::new();
         }
     }
 }
 
 impl Scheduler {
     pub(super) fn check_progress(&mut self) -> Result<(), Error> {
-        let (now, watch) = (real_time(), &mut self.watch);
-        if now < watch.next_look {
+        let (now, watchdog) = (real_time(), &mut self.watchdog);
+        if now < watchdog.next_look {
             return Ok(());
         }
         // If this process was suspended, the time does not count.
-        watch.began += (now - watch.next_look).saturating_sub(INTERVAL);
-        watch.next_look = now + INTERVAL;
+        watchdog.began += (now - watchdog.next_look).saturating_sub(INTERVAL);
+        watchdog.next_look = now + INTERVAL;
         let total: Duration = self.processes.values().map(Process::cpu_time).sum();
-        let [first, last] = watch.cpu_time.get_or_insert([total; 2]);
-        watch.idle = if std::mem::replace(last, total) == total {
-            watch.idle + INTERVAL
+        let [first, last] = watchdog.cpu_time.get_or_insert([total; 2]);
+        watchdog.idle = if std::mem::replace(last, total) == total {
+            watchdog.idle + INTERVAL
         } else {
             Duration::ZERO
         };
         let limit = self.settings.busy_limit;
         if total.saturating_sub(*first) >= limit
-            || now - watch.began >= limit.saturating_mul(REAL_TIME_FACTOR)
+            || now - watchdog.began >= limit.saturating_mul(REAL_TIME_FACTOR)
         {
             Err(Error::Busy { program: self.busy_program(), time: limit })
-        } else if watch.idle >= STUCK_LIMIT {
+        } else if watchdog.idle >= STUCK_LIMIT {
             let seconds = STUCK_LIMIT.as_secs();
             Err(self.unfollowed(&format!("has waited in the kernel for {seconds} s of real time")))
         } else {

@@ -10,13 +10,13 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
 use rustix::io::Errno;
 
-use super::Scheduler;
-use super::dispatch::{CONTINUE, Effect, MICROS, NANOS, SIGNAL_SET_SIZE};
-use super::spins::EXPIRED;
-use super::thread::Wait;
-use super::waits::{Cause, RESTART, RESTART_WITH_DEADLINE, RESTART_WITHOUT_HANDLER};
+use super::{CONTINUE, Effect, MICROS, NANOS, SIGNAL_SET_SIZE};
 use crate::calls::Call;
 use crate::kernel::Reply;
+use crate::scheduler::Scheduler;
+use crate::scheduler::spins::EXPIRED;
+use crate::scheduler::thread::Wait;
+use crate::scheduler::waits::{Cause, RESTART, RESTART_WITH_DEADLINE, RESTART_WITHOUT_HANDLER};
 
 /// The size of a `struct pollfd`, and the offset of its result.
 const POLLFD_SIZE: usize = 8;
@@ -28,7 +28,7 @@ const ALWAYS: PollFlags = PollFlags::ERR.union(PollFlags::HUP).union(PollFlags::
 const UNBLOCKABLE: u64 = 1 << (libc::SIGKILL - 1) | 1 << (libc::SIGSTOP - 1);
 
 /// A wait for descriptors.
-pub(super) struct Descriptors {
+pub(in crate::scheduler) struct Descriptors {
     interests: Vec<Interest>,
     form: Form,
     /// The address at which the call writes the time that is left, and the unit of its fraction.
@@ -181,7 +181,7 @@ impl Scheduler {
     }
 
     /// Returns the threads of which a descriptor is ready.
-    pub(super) fn ready_descriptors(&self) -> Vec<usize> {
+    pub(in crate::scheduler) fn ready_descriptors(&self) -> Vec<usize> {
         let (mut ready, mut fds, mut owners) = (Vec::new(), Vec::new(), Vec::new());
         for (index, parked) in self.parked() {
             let Wait::Descriptors(wait) = &parked.wait else { continue };
@@ -204,7 +204,7 @@ impl Scheduler {
     }
 
     /// Writes the results of a wait, and returns the end of its call.
-    pub(super) fn end_descriptors(
+    pub(in crate::scheduler) fn end_descriptors(
         &self,
         index: usize,
         wait: &Descriptors,
@@ -278,7 +278,7 @@ impl Scheduler {
 
     /// Returns the pending signals of a thread, if the program has a `signalfd`.
     fn signals_to_read(&self, index: usize) -> u64 {
-        let status = self.has_signalfd.then(|| self.threads[index].pending()).flatten();
+        let status = self.signals.has_signalfd.then(|| self.threads[index].pending()).flatten();
         status.map_or(0, |status| status.pending)
     }
 
@@ -327,7 +327,7 @@ impl Scheduler {
         let blocked = (mask != 0).then(|| process.read_words(mask)).transpose()?;
         let blocked = blocked.map(|[set]| set & !UNBLOCKABLE);
         let wait = Wait::Descriptors(Descriptors { interests, form, left, blocked });
-        Ok(Effect::Park(wait, self.after(limit)))
+        Ok(Effect::Park(wait, self.clock.after(limit)))
     }
 }
 

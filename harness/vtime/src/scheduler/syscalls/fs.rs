@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use rustix::fs::{OFlags, SeekFrom};
 use rustix::io::Errno;
 
-use super::Scheduler;
-use super::dispatch::{CONTINUE, DONE, Effect};
-use super::thread::Wait;
+use super::{CONTINUE, DONE, Effect};
 use crate::calls::Call;
 use crate::disk::{Change, Disk, Opened, Scope};
 use crate::process::Process;
+use crate::scheduler::Scheduler;
+use crate::scheduler::thread::Wait;
 use crate::sockets::Member;
 use crate::task::Task;
 
@@ -59,7 +59,12 @@ struct Access<'a> {
 
 impl Scheduler {
     /// Executes a call that [is about files](Call::is_about_files).
-    pub(super) fn file(&self, index: usize, call: Call, words: [u64; 6]) -> Result<Effect, Errno> {
+    pub(in crate::scheduler) fn file(
+        &self,
+        index: usize,
+        call: Call,
+        words: [u64; 6],
+    ) -> Result<Effect, Errno> {
         let Some(access) = self.access(index) else { return Ok(CONTINUE) };
         if call == Call::io_submit {
             access.disk.note_unfollowed(format!("{} uses io_submit", access.process.name()));

@@ -11,15 +11,15 @@ use rustix::io::Errno;
 use rustix::net::SocketType;
 use rustix::net::sockopt::{socket_acceptconn, socket_type};
 
-use super::Scheduler;
-use super::descriptors::{Descriptors, poll_now};
-use super::dispatch::{CONTINUE, Effect};
-use super::sockets::Direction;
-use super::spins::{ATTEMPT, PEEK};
-use super::thread::Wait;
+use super::poll::{Descriptors, poll_now};
+use super::socket::Direction;
+use super::{CONTINUE, Effect};
 use crate::calls::Call;
 use crate::kernel::Reply;
 use crate::process::Process;
+use crate::scheduler::Scheduler;
+use crate::scheduler::spins::{ATTEMPT, PEEK};
+use crate::scheduler::thread::Wait;
 
 /// A write of at most this size fits into a pipe or a socket that is writable.
 const SMALL: u64 = libc::PIPE_BUF as u64;
@@ -76,7 +76,7 @@ impl Scheduler {
             return Ok(CONTINUE);
         }
         let status = fstat(&copy)?;
-        let deadline = self.after(self.time_limit(status.st_ino, Direction::Receive));
+        let deadline = self.clock.after(self.time_limit(status.st_ino, Direction::Receive));
         let blocks = match FileType::from_raw_mode(status.st_mode) {
             _ if waits_for_all => return Ok(Effect::Follow(deadline)),
             _ if matches!(call, Call::read | Call::readv) && size == 0 => false,
@@ -145,7 +145,7 @@ impl Scheduler {
         if written == 0 && (fits || size == 0 || ready.intersects(FAILED)) {
             return Ok(passes);
         }
-        let deadline = self.after(self.time_limit(status.st_ino, Direction::Send));
+        let deadline = self.clock.after(self.time_limit(status.st_ino, Direction::Send));
         if !is_stream || !is_plain || flags & libc::MSG_OOB != 0 {
             return Ok(Effect::Follow(deadline));
         }

@@ -1,4 +1,4 @@
-//! The files that would show the real machine. An `open` of one gets a file in memory, with the values of `usage`.
+//! The files that would show the real machine. An `open` of one gets a file in memory, with the values of `sysinfo`.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -8,10 +8,10 @@ use std::time::Duration;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::Errno;
 
-use super::Scheduler;
-use super::dispatch::{CONTINUE, Effect};
-use super::usage::{FREE_MEMORY, GIGAHERTZ, MEMORY, RESIDENT, cpu_time, ticks};
+use super::sysinfo::{FREE_MEMORY, GIGAHERTZ, MEMORY, RESIDENT, cpu_time, ticks};
+use super::{CONTINUE, Effect};
 use crate::clock::UPTIME;
+use crate::scheduler::Scheduler;
 
 const PAGE_SIZE: u64 = 4096;
 /// The names of those files that programs open relative to a folder.

@@ -8,8 +8,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::OnceLock;
 
-use crate::files::{self, FOLDER_MODE};
-use crate::store::Store;
+use super::files::{self, FOLDER_MODE};
+use super::store::Store;
 
 /// The folders that are copied.
 pub(crate) const FOLDERS: [&str; 2] = ["/proc/sys", "/sys/kernel/mm/transparent_hugepage"];

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process;
 
-use crate::store::Store;
+use super::store::Store;
 
 /// The folders that each container has for itself.
 const OWN: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
@@ -195,7 +195,7 @@ fn folder_is_closed_if_neither_its_group_nor_others_may_enter_it() -> io::Result
         [("", 0o755), ("own", 0o700), ("group", 0o750), ("open", 0o755), ("open/own", 0o700)];
     for (name, mode) in modes {
         let path = top.path().join(name);
-        fs::create_dir_all(&path).and_then(|()| crate::files::set_mode(&path, mode))?;
+        fs::create_dir_all(&path).and_then(|()| crate::container::files::set_mode(&path, mode))?;
     }
     let (user, group) = top.path().metadata().map(|it| (it.uid(), it.gid()))?;
     let find = |user, groups: &[u32], levels| {

@@ -7,10 +7,10 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::root::Root;
+use super::shared::Shared;
 use crate::error::{Context, Error, Requirement};
 use crate::kernel::{Container, NewContainer};
-use crate::root::Root;
-use crate::scheduler::Shared;
 
 /// The namespaces of a running container, for [`Launch::inside`](crate::Launch::inside).
 #[derive(Clone)]

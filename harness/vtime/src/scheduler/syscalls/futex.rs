@@ -2,10 +2,10 @@
 
 use rustix::io::Errno;
 
-use super::Scheduler;
-use super::dispatch::{CONTINUE, Effect, NANOS};
-use super::thread::{Futex, Parked, State, Wait};
+use super::{CONTINUE, Effect, NANOS};
 use crate::kernel::Reply;
+use crate::scheduler::Scheduler;
+use crate::scheduler::thread::{Futex, Parked, State, Wait};
 
 const ANY: u32 = u32::MAX;
 
@@ -30,9 +30,9 @@ impl Scheduler {
                 let time = process.read_time(limit, NANOS)?;
                 expect(value)?;
                 let deadline = match (has_mask, operation & libc::FUTEX_CLOCK_REALTIME) {
-                    (false, _) => self.after(time),
-                    (true, 0) => self.at(libc::CLOCK_MONOTONIC, time),
-                    (true, _) => self.at(libc::CLOCK_REALTIME, time),
+                    (false, _) => self.clock.after(time),
+                    (true, 0) => self.clock.at(libc::CLOCK_MONOTONIC, time),
+                    (true, _) => self.clock.at(libc::CLOCK_REALTIME, time),
                 };
                 let futex = Futex { address, mask, shared: is_shared.then_some(value) };
                 return Ok(Effect::Park(Wait::Futex(futex), deadline));
@@ -70,7 +70,7 @@ impl Scheduler {
     }
 
     /// Wakes the threads whose shared futex the kernel has changed. It does so when a thread ends.
-    pub(super) fn wake_changed_futexes(&mut self) {
+    pub(in crate::scheduler) fn wake_changed_futexes(&mut self) {
         self.wake_where(u32::MAX, |this, pid, futex| {
             futex.shared.is_some_and(|it| this.processes[&pid].read_u32(futex.address) != Ok(it))
         });

@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 use rustix::io::Errno;
 
-use crate::base::{Base, Part};
-use crate::files::{self, FOLDER_MODE};
+use super::base::{Base, Part};
+use super::files::{self, FOLDER_MODE};
+use super::kernel_settings;
+use super::store::Store;
 use crate::kernel::{Mount, MountKind};
-use crate::kernel_settings;
-use crate::store::Store;
 
 /// The folder in which [`Root::keep_base`] shows the base.
 const KEPT: &str = "/.machine";

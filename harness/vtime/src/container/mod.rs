@@ -1,0 +1,23 @@
+//! A container's file system and namespaces.
+//!
+//! * `site`: the namespaces that a program starts in, new or already running.
+//! * `root`: the mount tree, built from a `base` image and a private copy of the `kernel_settings`.
+//! * `store`: the in-memory file system that holds all container `files`, and their virtual `dates`.
+//! * `shared`: state that the container shares with its commands.
+
+mod base;
+pub(crate) mod dates;
+pub(crate) mod files;
+mod kernel_settings;
+mod root;
+mod shared;
+mod site;
+mod store;
+
+pub use base::Base;
+pub use root::Root;
+pub use shared::Groups;
+pub(crate) use shared::Shared;
+pub use site::Interior;
+pub(crate) use site::{Site, mount_failure};
+pub use store::Store;

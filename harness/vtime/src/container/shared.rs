@@ -1,0 +1,29 @@
+//! State that a container's main program shares with the commands that run inside it.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use harness_env::Lock;
+
+use super::dates::Dates;
+
+/// What a container shares with its commands.
+#[derive(Clone, Default)]
+pub(crate) struct Shared {
+    pub hostname: String,
+    pub dates: Dates,
+    pub groups: Groups,
+    /// The threads of the commands.
+    pub guests: Arc<Lock<BTreeSet<i32>>>,
+}
+
+/// The groups that a container sees besides its own.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Groups {
+    /// The supplementary groups of its processes, in ascending order.
+    pub members: Vec<u32>,
+    /// The places of its volumes, each with the group that all of its files have, if there is one.
+    pub volumes: Vec<(PathBuf, Option<u32>)>,
+}
