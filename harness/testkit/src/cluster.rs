@@ -237,7 +237,7 @@ impl Cluster {
     /// Starts them when the apiserver is ready, because a controller-manager without an election gives up after 10 s.
     async fn start_real_clients(&self, real: &Arc<RealPlane>, parts: &RealParts) {
         if let Ok(Some(pods)) = &self.pods {
-            let gateway = SocketAddr::new(self.world.ip(GATEWAY), crate::deployed::APISERVER_PORT);
+            let gateway = SocketAddr::new(self.world.ip(GATEWAY), crate::pods::APISERVER_PORT);
             pods.runtime.redirect(SocketAddr::new(self.apiserver().ip(), SECURE_PORT), gateway);
         }
         self.wait_until_ready(self.apiserver(), false).await;
