@@ -75,5 +75,5 @@ pub mod internal {
     #[cfg(feature = "kube")]
     pub use crate::kubernetes::kube_client::kube_client_with;
     pub use crate::kubernetes::layout::*;
-    pub use crate::seeds::ignored_flag;
+    pub use crate::seeds::{ignored_flag, number_from_env};
 }

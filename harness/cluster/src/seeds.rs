@@ -105,12 +105,18 @@ fn or_panic<T>(result: Result<T, Failure>) -> T {
     }
 }
 
-fn number_from_env<T: FromStr<Err = std::num::ParseIntError>>(name: &str) -> Option<T> {
+/// Reads a number from an environment variable. An empty variable counts as unset.
+///
+/// # Panics
+/// If the value is invalid.
+#[track_caller]
+pub fn number_from_env<T: FromStr<Err = std::num::ParseIntError>>(name: &str) -> Option<T> {
     match env::var(name).as_deref().map(str::trim) {
         Ok("") | Err(VarError::NotPresent) => None,
-        Ok(text) => {
-            Some(text.parse().unwrap_or_else(|error| panic!("invalid {name}={text}: {error}")))
-        }
+        Ok(text) => match text.parse() {
+            Ok(number) => Some(number),
+            Err(error) => panic!("invalid {name}={text}: {error}"),
+        },
         Err(error) => panic!("invalid {name}: {error}"),
     }
 }

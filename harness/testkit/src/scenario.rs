@@ -5,6 +5,7 @@ mod outcome;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
+use anatomy_cluster::internal::number_from_env;
 use harness_scenario::{Request, Scenario};
 
 use crate::or_panic::OrPanic;
@@ -74,7 +75,7 @@ impl ScenarioTest {
     /// checker finds a violation, such as a lost write.
     #[track_caller]
     pub fn run(self) -> ScenarioOutcome {
-        let request = self.request().or_panic();
+        let request = self.request(number_from_env("ANATOMY_SEED").or(self.seed)).or_panic();
         let (name, seed) = (&request.scenario.found_by, request.seed);
         eprintln!("running {name} with ANATOMY_SEED={seed}");
         let run = harness_world::run(&request).map_err(|why| format!("cannot run {name}: {why}"));
@@ -86,7 +87,7 @@ impl ScenarioTest {
         outcome
     }
 
-    fn request(&self) -> Result<Request, Box<dyn Error>> {
+    fn request(&self, seed: Option<u64>) -> Result<Request, Box<dyn Error>> {
         let scenario = load(&self.name.to_string_lossy())?;
         let mut settings = scenario.defaults();
         for given in &self.settings {
@@ -97,7 +98,7 @@ impl ScenarioTest {
         if let Some(constraint) = scenario.forbidden(&settings) {
             return Err(format!("`{}` forbids {}", scenario.name, constraint.describe()).into());
         }
-        let seed = seed_from_env()?.or(self.seed).unwrap_or(scenario.seed);
+        let seed = seed.unwrap_or(scenario.seed);
         Ok(Request::new(scenario.into(), settings, seed))
     }
 }
@@ -119,11 +120,4 @@ fn load(name: &str) -> Result<Scenario, harness_scenario::FindError> {
         eprintln!("warning: {name} does not exist; using the built-in `{}`", scenario.name);
     }
     Ok(scenario)
-}
-
-fn seed_from_env() -> Result<Option<u64>, String> {
-    match std::env::var_os("ANATOMY_SEED").unwrap_or_default().to_string_lossy().trim() {
-        "" => Ok(None),
-        text => text.parse().map(Some).map_err(|why| format!("invalid ANATOMY_SEED={text}: {why}")),
-    }
 }
