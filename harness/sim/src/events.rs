@@ -3,6 +3,9 @@
 //! Events from DEBUG up enter the digest, but only those of this project's crates (targets
 //! `mini_*`, `harness_*`, `anatomy*`): events of libraries can change with every release.
 //! [`crate::logs`] handles the user's events.
+//!
+//! Fields named `meta.*` repeat parts of the message as data. They are recorded, but neither hashed
+//! nor printed, so adding one changes no digest.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -14,7 +17,7 @@ use tracing::{Level, Metadata, Subscriber, span};
 use tracing_subscriber::layer::{Context, Layer};
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::record::{Event, StepDescription, StepTime};
+use crate::record::{Event, StepDescription, StepTime, without_meta};
 use crate::state::with_state;
 use crate::{current, logs};
 
@@ -101,7 +104,7 @@ fn record(level: &Level, fields: Fields) {
             bytes.extend_from_slice(part.as_bytes());
             bytes.push(0);
         }
-        for (name, value) in &fields.others {
+        for (name, value) in without_meta(&fields.others) {
             bytes.extend_from_slice(name.as_bytes());
             bytes.push(b'=');
             bytes.extend_from_slice(value.as_bytes());
@@ -113,7 +116,7 @@ fn record(level: &Level, fields: Fields) {
         };
         state.record.step(digest, &bytes, StepTime { at, wall }, || {
             let mut text = fields.message.clone();
-            for (name, value) in fields.others.iter().filter(|(_, value)| !value.is_empty()) {
+            for (name, value) in without_meta(&fields.others).filter(|it| !it.1.is_empty()) {
                 let _ = write!(text, " {name}={value}");
             }
             let (machine, process) = (machine_name.clone(), process_name.clone());

@@ -79,11 +79,14 @@ pub(crate) fn end_process(id: ProcessId, exit: Exit) {
     .unwrap_or_default();
     if let Exit::Crashed(message) | Exit::Unsupported(message) = &exit {
         current::as_world(|| {
+            let summary = format!("{name} on {machine_name} crashed");
             tracing::info!(
                 kind = "process.crashed",
                 on = %machine_name,
                 process = %name,
-                "{name} on {machine_name} crashed: {message}"
+                meta.summary = summary,
+                meta.detail = %message,
+                "{summary}: {message}"
             );
         });
     }

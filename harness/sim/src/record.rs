@@ -80,6 +80,13 @@ pub struct Event {
     pub process_id: Option<usize>,
 }
 
+/// Returns the fields that are hashed and printed: all except `meta.*`.
+pub(crate) fn without_meta(
+    fields: &BTreeMap<String, String>,
+) -> impl Iterator<Item = (&String, &String)> {
+    fields.iter().filter(|(name, _)| !name.starts_with("meta."))
+}
+
 impl fmt::Display for Event {
     /// Writes a log line with the virtual time, the level and the machine.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -92,7 +99,7 @@ impl fmt::Display for Event {
         if !self.kind.is_empty() {
             write!(f, " kind={}", self.kind)?;
         }
-        self.fields.iter().try_for_each(|(name, value)| write!(f, " {name}={value}"))
+        without_meta(&self.fields).try_for_each(|(name, value)| write!(f, " {name}={value}"))
     }
 }
 

@@ -91,13 +91,17 @@ impl AddrConn {
                         && !dialler.generation.retries_handshake(why.kind()) =>
                 {
                     self.set(State::TransientFailure);
+                    let summary = format!(
+                        "the etcd client for {} abandons {} after a failed TLS handshake",
+                        dialler.name, self.endpoint
+                    );
                     tracing::info!(
                         kind = "etcd-client.endpoint.abandoned",
                         client = %dialler.name,
                         endpoint = %self.endpoint,
-                        "the etcd client for {} abandons {} after a failed TLS handshake: {why}",
-                        dialler.name,
-                        self.endpoint
+                        meta.summary = summary,
+                        meta.detail = %why,
+                        "{summary}: {why}"
                     );
                     return;
                 }

@@ -166,23 +166,32 @@ impl Quota {
                     }
                     _ => ("watch", "the watch took the last token"),
                 };
+                let summary =
+                    format!("the etcd client for {client} lost its stream quota at {endpoint}");
                 tracing::info!(
                     kind = "etcd-client.quota.lost",
                     client = %client,
                     endpoint = %endpoint,
                     field = stranded,
                     holder,
-                    "the etcd client for {client} lost its stream quota at {endpoint}: \
-                     {taken}, {stranded} are stranded"
+                    meta.summary = summary,
+                    "{summary}: {taken}, {stranded} are stranded"
                 );
             }
-            Notice::Recovered => tracing::info!(
-                kind = "etcd-client.quota.recovered",
-                client = %client,
-                endpoint = %endpoint,
-                why,
-                "the etcd client for {client} recovered its stream quota at {endpoint}: {why}"
-            ),
+            Notice::Recovered => {
+                let summary = format!(
+                    "the etcd client for {client} recovered its stream quota at {endpoint}"
+                );
+                tracing::info!(
+                    kind = "etcd-client.quota.recovered",
+                    client = %client,
+                    endpoint = %endpoint,
+                    why,
+                    meta.summary = summary,
+                    meta.detail = why,
+                    "{summary}: {why}"
+                );
+            }
         }
     }
 }

@@ -60,11 +60,17 @@ impl Race {
                     if direction == Direction::Once {
                         self.direct(client, None);
                     }
+                    let summary = format!(
+                        "two calls of the etcd client for {client} overlap before it reopens its \
+                         lease stream"
+                    );
+                    let detail = "an input of the scenario";
                     tracing::info!(
                         kind = "etcd-client.race.directed",
                         client,
-                        "two calls of the etcd client for {client} overlap before it reopens its lease stream \
-                         (an input of the scenario)"
+                        meta.summary = summary,
+                        meta.detail = detail,
+                        "{summary} ({detail})"
                     );
                     return;
                 }

@@ -184,3 +184,15 @@ fn fastrand_and_ahash_repeat() {
     assert_eq!(draw(1), draw(1));
     assert_ne!(draw(1).0, draw(2).0);
 }
+
+#[test]
+fn meta_fields_are_recorded_but_neither_hashed_nor_printed() {
+    let [with, without] = [Some("why"), None].map(|detail| {
+        run(machines(1, &["a"]), move |_| async move {
+            tracing::info!(target: "harness_test", kind = "first", meta.detail = detail, "text");
+        })
+    });
+    assert_eq!(with.events[0].fields["meta.detail"], "why");
+    assert_eq!(with.digest, without.digest);
+    assert_eq!(with.events[0].to_string(), without.events[0].to_string());
+}

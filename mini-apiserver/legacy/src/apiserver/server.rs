@@ -94,12 +94,14 @@ impl Server {
     pub fn log_timeout(&self, resource: &'static str, verb: Verb, limit: Duration) {
         let (verb, seconds) = (verb.name(), limit.as_secs());
         if let Some(count) = self.timeouts.admit(&format!("{verb} {resource}")) {
+            let summary = format!("{verb} {resource} timed out after {seconds} s");
             tracing::info!(
                 kind = "apiserver.timeout",
                 resource,
                 verb,
                 count,
-                "{verb} {resource} timed out after {seconds} s ({count}×)"
+                meta.summary = summary,
+                "{summary} ({count}×)"
             );
         }
     }
@@ -108,13 +110,14 @@ impl Server {
         let verb = verb.name();
         if let Some(count) = self.refusals.admit(&format!("{verb} {resource}")) {
             let (reads, writes) = self.in_flight();
+            let summary = format!("{verb} {resource} refused");
             tracing::info!(
                 kind = "apiserver.too-many-requests",
                 resource,
                 verb,
                 count,
-                "{verb} {resource} refused ({count}×): {reads} reads and {writes} writes are in \
-                 flight"
+                meta.summary = summary,
+                "{summary} ({count}×): {reads} reads and {writes} writes are in flight"
             );
         }
     }

@@ -279,9 +279,11 @@ impl<'a> Container<'a> {
     fn log_failed_probe(&self, probes: &Probes, name: &str, result: &str) {
         let Some(error) = probes.error(name) else { return };
         let (pod, probe) = (accessors::key(&self.shared.pod()), name.to_lowercase());
+        let summary = format!("{pod} {result}");
+        let detail = format!("its {probe} probe fails: {error}");
         tracing::info!(
-            kind = "pod.unhealthy", %pod, %probe,
-            "{pod} {result}: its {probe} probe fails: {error}"
+            kind = "pod.unhealthy", %pod, %probe, meta.summary = summary, meta.detail = detail,
+            "{summary}: {detail}"
         );
     }
 

@@ -205,8 +205,13 @@ async fn dispatch(
     };
     if seat.is_none() && permit.is_none() {
         if server.throttle.admit("overload").is_some() {
-            let user = &call.user.name;
-            tracing::info!(kind = "apiserver.overloaded", "too many requests: {user} gets 429");
+            let (summary, detail) = ("too many requests", format!("{} gets 429", call.user.name));
+            tracing::info!(
+                kind = "apiserver.overloaded",
+                meta.summary = summary,
+                meta.detail = detail,
+                "{summary}: {detail}"
+            );
         }
         let message = "too many requests, please try again later";
         let mut status = Status::new(429, "TooManyRequests", message);
