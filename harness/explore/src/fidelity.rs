@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::event_kind::{ETCD_LEADER, JOURNEY_WELL};
-use harness_scenario::outcome::{StepOutcome, TimelineEntry};
+use harness_scenario::outcome::{StepOutcome, TimelineEntry, meta};
 use harness_scenario::{Outcome, Scenario};
 
 /// How far apart two ranges of elections may be, in seconds: one election timeout.
@@ -104,8 +104,10 @@ fn is_probe(step: &StepOutcome) -> bool {
 
 /// Returns what a probe has shown, without the time that it took.
 fn answer(entry: &TimelineEntry) -> Option<&str> {
-    let (_, result) = entry.text.split_once(": ")?;
-    Some(if result.ends_with(" s") { "fails" } else { result })
+    match entry.field(meta::FAILED) {
+        Some("true") => Some("fails"),
+        _ => entry.field(meta::DETAIL),
+    }
 }
 
 fn words(values: &[Value]) -> BTreeMap<&str, usize> {
@@ -186,5 +188,17 @@ mod tests {
         }
         assert_eq!(describe(&words(&["ok", "total", "ok"]), 3), "ok (2 of 3), total (1 of 3)");
         assert_eq!(describe(&times(&[1.0, 2.04]), 3), "1.0 to 2.0 s (2 of 3)");
+    }
+
+    #[test]
+    fn probe_fails_by_its_field_and_not_by_its_wording() {
+        for (failed, detail, expected) in [("true", "timeout", "fails"), ("false", "1 s", "1 s")] {
+            let fields = [(meta::FAILED, failed), (meta::DETAIL, detail)];
+            let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+            assert_eq!(
+                answer(&TimelineEntry { fields, ..TimelineEntry::default() }),
+                Some(expected)
+            );
+        }
     }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{OutagePeriod, Severity, TimelineEntry};
+use harness_scenario::outcome::{OutagePeriod, Severity, TimelineEntry, meta};
 
 /// What a sentence rests on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,8 +56,18 @@ pub(crate) fn sentence(basis: Basis, mut text: String) -> Sentence {
 
 /// Describes an event without the error messages, addresses and counts of its log line.
 pub fn phrase(entry: &TimelineEntry) -> String {
+    match (paraphrase(entry), entry.field(meta::DETAIL)) {
+        (Some(text), _) => text,
+        _ if entry.kind.starts_with("step.") => entry.text.clone(),
+        (None, Some(detail)) => format!("{} ({detail})", entry.summary()),
+        (None, None) => entry.summary().to_owned(),
+    }
+}
+
+/// Returns simpler wording for the events whose messages are too technical for a story.
+fn paraphrase(entry: &TimelineEntry) -> Option<String> {
     let service = entry.service().unwrap_or("a service");
-    match entry.kind.as_str() {
+    Some(match entry.kind.as_str() {
         kinds::QUOTA_LOST if entry.field("client").is_some() => format!(
             "an apiserver's etcd client for {} loses its stream quota{}",
             entry.field("client").unwrap_or_default(),
@@ -75,15 +85,22 @@ pub fn phrase(entry: &TimelineEntry) -> String {
         kinds::API_REQUEST_FAILED => format!("requests of {service} to the API fail"),
         kinds::WEBHOOK_FAILED => "calls of the apiservers to a webhook fail".to_owned(),
         kinds::POD_PENDING => format!("no node takes a pod of {service}"),
-        _ => {
-            let is_count =
-                |(_, rest): &(&str, &str)| rest.starts_with(|c: char| c.is_ascii_digit());
-            let text =
-                entry.text.rsplit_once(" (").filter(is_count).map_or(&*entry.text, |it| it.0);
-            match text.split_once(": ") {
-                Some((what, why)) if !entry.kind.starts_with("step.") => format!("{what} ({why})"),
-                _ => text.to_owned(),
-            }
-        }
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn phrase_reads_fields_and_never_splits_the_message() {
+        let mut entry =
+            TimelineEntry { text: "a: b (3.4) c".to_owned(), ..TimelineEntry::default() };
+        assert_eq!(phrase(&entry), entry.text);
+        entry.fields.insert(meta::SUMMARY.to_owned(), "it ends".to_owned());
+        assert_eq!(phrase(&entry), "it ends");
+        entry.fields.insert(meta::DETAIL.to_owned(), "no memory".to_owned());
+        assert_eq!(phrase(&entry), "it ends (no memory)");
     }
 }

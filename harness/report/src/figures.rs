@@ -26,10 +26,10 @@ pub(crate) fn failures(scenario: &Scenario, outcome: &Outcome, lines_max: usize)
         let after =
             if is_slow { format!(", after {}", latency(total.latency)) } else { String::new() };
         let (count, journeys) = (thousands(total.requests), total.journeys.join(", "));
-        let how = total.failure.describe_in(scenario);
+        let failure = total.failure;
         match total.requests {
-            1 => format!("1 request of {journeys} {}{after}", how.replacen("were ", "was ", 1)),
-            _ => format!("{count} requests of {journeys} {how}{after}"),
+            1 => format!("1 request of {journeys} {}{after}", failure.describe_one_in(scenario)),
+            _ => format!("{count} requests of {journeys} {}{after}", failure.describe_in(scenario)),
         }
     };
     let mut totals = failure_totals(&outcome.failures, &(i64::MIN..i64::MAX));

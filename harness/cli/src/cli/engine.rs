@@ -9,7 +9,7 @@ use super::request;
 use harness_explore::runs::{Execute, ExecuteFamily, ProgressReporter, RunCache, Runs};
 use harness_explore::sweep::pool;
 use harness_explore::workers::{Failure, Workers};
-use harness_scenario::outcome::CANNOT_RUN;
+use harness_scenario::outcome::migration;
 use harness_scenario::{Outcome, Request, RunError};
 
 /// Executes a run in this process.
@@ -17,7 +17,7 @@ use harness_scenario::{Outcome, Request, RunError};
 pub enum Runner {
     /// The simulator.
     Simulator,
-    /// The function of another program. Its errors are texts, of which [`CANNOT_RUN`] marks one kind.
+    /// The function of another program. Its errors are strings.
     Given(harness_scenario::Runner),
 }
 
@@ -27,10 +27,7 @@ impl Runner {
         let Runner::Given(runner) = self else {
             return pool::execute_with(harness_world::try_run, request);
         };
-        pool::execute(runner, request).map_err(|text| match text.split_once(": ") {
-            Some((CANNOT_RUN, why)) => RunError::CannotRun(why.to_owned()),
-            _ => RunError::Failed(text),
-        })
+        pool::execute(runner, request).map_err(migration::run_error)
     }
 }
 

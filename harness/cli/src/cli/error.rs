@@ -1,7 +1,7 @@
 //! Errors of the command line and their exit codes.
 
 use harness_explore::workers::Failure;
-use harness_scenario::{FindError, RunError};
+use harness_scenario::{FindError, RunError, SettingsError};
 
 /// Wrong usage (exit status 2) or a failure (1).
 #[derive(Debug)]
@@ -10,6 +10,10 @@ pub enum CliError {
     Arguments(Box<clap::Error>),
     /// An invalid or missing scenario.
     Scenario(Box<FindError>),
+    /// An invalid value of `--set` or `--program`.
+    Setting(Box<SettingsError>),
+    /// Settings that are valid one by one, but not together. `origin` names their source.
+    Combination { origin: String, why: String },
     /// Wrong usage.
     Usage(String),
     /// A failure.
@@ -47,7 +51,10 @@ impl CliError {
     pub fn code(&self) -> u8 {
         match self {
             CliError::Arguments(error) => u8::try_from(error.exit_code()).unwrap_or(2),
-            CliError::Scenario(_) | CliError::Usage(_) => 2,
+            CliError::Scenario(_)
+            | CliError::Setting(_)
+            | CliError::Combination { .. }
+            | CliError::Usage(_) => 2,
             CliError::Failed(_) => 1,
         }
     }
@@ -62,9 +69,7 @@ impl CliError {
                 FindError::Wrong(wrong) => super::output::print_message(&wrong.render()),
                 other => super::output::print_labelled("error", &other.to_string()),
             },
-            CliError::Usage(text) | CliError::Failed(text) => {
-                super::output::print_labelled("error", text);
-            }
+            _ => super::output::print_labelled("error", &self.text()),
         }
     }
 
@@ -73,6 +78,8 @@ impl CliError {
         match self {
             CliError::Arguments(error) => error.to_string(),
             CliError::Scenario(error) => error.to_string(),
+            CliError::Setting(error) => error.to_string(),
+            CliError::Combination { origin, why } => format!("{origin}: {why}"),
             CliError::Usage(text) | CliError::Failed(text) => text.clone(),
         }
     }

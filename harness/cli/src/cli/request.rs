@@ -45,7 +45,7 @@ pub fn request(
 ) -> Result<Request, CliError> {
     let mut settings = scenario.defaults();
     for given in &options.set {
-        settings.set(scenario, given).map_err(|error| CliError::Usage(error.to_string()))?;
+        settings.set(scenario, given).map_err(|error| CliError::Setting(Box::new(error)))?;
     }
     check_constraints(scenario, &settings, "--set")?;
     let wrong = |error: RecipeError| CliError::Usage(error.to_string());
@@ -69,7 +69,7 @@ pub fn request(
         options.set.iter().any(|it| !it.starts_with(harness_scenario::given_programs::PREFIX));
     let origin = if has_set { "--set" } else { scenario.found_by.as_str() };
     world::check_capacity(scenario, &settings)
-        .map_err(|why| CliError::Usage(format!("{origin}: {why}")))?;
+        .map_err(|why| CliError::Combination { origin: origin.to_owned(), why })?;
     let seed = seed.unwrap_or(scenario.seed);
     let mut request = Request::new(Arc::clone(scenario), settings, seed);
     request.until = options.until.as_ref().and_then(|name| Some(scenario.act(name)?.name.clone()));
@@ -91,7 +91,10 @@ pub fn check_constraints(
 ) -> Result<(), CliError> {
     let Some(constraint) = scenario.forbidden(settings) else { return Ok(()) };
     let (name, forbidden) = (&scenario.name, constraint.describe());
-    Err(CliError::Usage(format!("{origin}: `{name}` forbids {forbidden}")))
+    Err(CliError::Combination {
+        origin: origin.to_owned(),
+        why: format!("`{name}` forbids {forbidden}"),
+    })
 }
 
 /// This program, even if another build has replaced its file.

@@ -40,6 +40,35 @@ fn assert_contains(new: &Value, old: &Value, path: &str) {
 }
 
 #[test]
+fn outcomes_of_earlier_releases_get_typed_data() {
+    use harness_scenario::outcome::{DowntimeReason, meta};
+
+    let mut fields = std::collections::BTreeSet::new();
+    for file in scenarios().map(|name| name + ".json") {
+        let outcome = Outcome::from_json(&read(&file)).expect(&file);
+        let known =
+            outcome.classified_downtimes().filter(|it| it.1.reason != DowntimeReason::Unknown);
+        assert_eq!(known.count(), outcome.downtimes.len(), "{file}");
+        let stored = serde_json::to_string(&outcome).expect("JSON");
+        assert_eq!(
+            Outcome::from_json(&stored).expect(&file).classification,
+            outcome.classification
+        );
+        fields.extend(outcome.timeline.into_iter().flat_map(|entry| entry.fields));
+    }
+    for (name, value) in [
+        (meta::SUMMARY, "a pod of edge retries its calls to shop"),
+        (meta::SERIES_COUNT, "2"),
+        (meta::SERIES_END, "14:01:11"),
+        (meta::FAILED, "false"),
+        (meta::PROGRAM, "etcd"),
+        (meta::FAULTS, "f0"),
+    ] {
+        assert!(fields.contains(&(name.to_owned(), value.to_owned())), "{name}: {fields:?}");
+    }
+}
+
+#[test]
 fn outcomes_of_earlier_releases_open_whole() {
     assert_eq!(scenarios().count(), 14);
     for file in scenarios().map(|name| name + ".json") {

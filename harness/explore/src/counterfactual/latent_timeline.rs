@@ -129,9 +129,21 @@ pub fn lasting_conditions(
     steps: &[StepOutcome],
     until: f64,
 ) -> Vec<LatentCondition> {
-    let mut all = Run { scenario, timeline, steps, until, removals: &[] }.conditions();
-    all.retain(|one| one.revealed.is_some() || one.ended.is_none() || one.noticed.is_some());
-    all
+    lasting_entries(scenario, timeline, steps, until).into_iter().map(|it| it.1).collect()
+}
+
+/// As [`lasting_conditions`], with the entry that starts each condition.
+#[doc(hidden)]
+pub fn lasting_entries<'t>(
+    scenario: &Scenario,
+    timeline: &'t [TimelineEntry],
+    steps: &[StepOutcome],
+    until: f64,
+) -> Vec<(&'t TimelineEntry, LatentCondition)> {
+    let run = Run { scenario, timeline, steps, until, removals: &[] };
+    let all = timeline.iter().enumerate().filter_map(|(n, entry)| Some((entry, run.track(n)?)));
+    all.filter(|(_, it)| it.revealed.is_some() || it.ended.is_none() || it.noticed.is_some())
+        .collect()
 }
 
 /// As [`untested_latent_conditions`], with the run without each of the steps of `base`.

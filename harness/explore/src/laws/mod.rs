@@ -233,10 +233,15 @@ impl Checker<'_> {
     fn replay(&self, case: &Case, path: &Path, request: &Request, outcome: &Outcome) -> Finding {
         std::fs::write(path, case.text())
             .map_err(|error| format!("{}: {error}", path.display()))?;
-        let command = outcome.replay(&request.scenario);
+        let command = outcome.replay(&request.scenario) + " --json -";
         let output = (self.shell)(&command);
         let _ = std::fs::remove_file(path);
-        let is_same = output.contains(&format!("the same run: digest {}", outcome.digest));
+        // Warnings can precede or follow the JSON.
+        let is_same = output.match_indices('{').any(|(start, _)| {
+            let mut values = serde_json::Deserializer::from_str(&output[start..]).into_iter();
+            let result: Option<serde_json::Value> = values.next().and_then(Result::ok);
+            result.is_some_and(|it| it["same"] == true && it["digest"] == outcome.digest)
+        });
         is_same.then_some(true).ok_or(format!("`{command}` prints: {}", output.trim()))
     }
 }

@@ -1,7 +1,7 @@
 //! The laws for what the verdict says about failures: their reasons, and the times of the control plane.
 
 use harness_scenario::Outcome;
-use harness_scenario::outcome::{ComponentState, failure_totals};
+use harness_scenario::outcome::{ComponentState, DowntimeKind, failure_totals};
 
 use super::Finding;
 
@@ -38,7 +38,9 @@ pub(super) fn none_runs_while_down(outcome: &Outcome) -> Finding {
     {
         let stop = changes[n + 1..].iter().find(|next| next.machine == start.machine);
         let stop = stop.map_or(end, |stop| stop.at);
-        for down in outcome.downtimes.iter().filter(|down| down.why == "no apiserver runs") {
+        for (down, _) in
+            outcome.classified_downtimes().filter(|it| it.1 == DowntimeKind::NO_APISERVER)
+        {
             let both = down.end.unwrap_or(end).min(stop) - down.start.max(start.at);
             if both > START_MAX {
                 let machine = &start.machine;
@@ -50,4 +52,26 @@ pub(super) fn none_runs_while_down(outcome: &Outcome) -> Finding {
         }
     }
     Ok(!changes.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_scenario::outcome::{ControlPlanePart, Downtime, StateChange, fixtures};
+
+    use super::*;
+
+    #[test]
+    fn running_apiserver_breaks_the_law_however_the_downtime_is_worded() {
+        let mut outcome = fixtures::outcome(&fixtures::request());
+        let (machine, process) = ("master-1".to_owned(), "kube-apiserver".to_owned());
+        outcome.state_changes =
+            vec![StateChange { at: 0.0, machine, process, state: ComponentState::Running }];
+        let (part, why) = (ControlPlanePart::Apiservers, "reworded".to_owned());
+        outcome.downtimes = vec![Downtime { part, start: 10.0, end: Some(60.0), why }];
+        for has_breaks in [false, true] {
+            let kind = DowntimeKind { has_breaks, ..DowntimeKind::NO_APISERVER };
+            outcome.classification.get_or_insert_default().downtimes = vec![kind];
+            assert_eq!(none_runs_while_down(&outcome).is_ok(), has_breaks);
+        }
+    }
 }

@@ -13,7 +13,7 @@ use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Plan, explain};
 use crate::runs::summary::is_gone;
 use crate::runs::{NoProgress, RunCache, Runs};
-use crate::story::{self, Basis};
+use crate::story;
 
 /// One case in so many is also explained, which takes about twenty runs.
 const EXPLAINED: u64 = 7;
@@ -83,27 +83,21 @@ impl Checker<'_> {
             };
             let found = explain(&Runs::new(cache, self.execute, 1, &NoProgress), &plan);
             let _ = std::fs::remove_dir_all(folder);
-            let told = found?.story;
-            let clauses = told
-                .iter()
-                .filter(|it| it.basis == Basis::Tested)
-                .flat_map(|it| it.text.split("; "));
-            // The clause about the largest outage has the switch of each step in parentheses.
-            for clause in
-                clauses.filter(|it| it.contains("does not happen") && run.outages.len() < 2)
-            {
-                for alternative in clause.split(", ") {
-                    let switches = Vec::from_iter(
-                        alternative
-                            .split('(')
-                            .filter_map(|it| Some(it.split_once("=off)")?.0.to_owned())),
-                    );
-                    if !switches.is_empty() && !is_gone(failed_without(&switches)?, outage) {
-                        return Err(format!(
-                            "requests of that period still fail without {}: {clause}",
-                            switches.join(" and ")
-                        ));
-                    }
+            let found = found?;
+            let causes = match run.outages.len() {
+                ..2 => story::preventing_causes(scenario, &run, &found, outage),
+                _ => Vec::new(),
+            };
+            for cause in causes {
+                let mut switches = cause.conditions;
+                switches
+                    .retain(|name| found.changes().any(|it| it.factor == *name && it.to == "off"));
+                if !switches.is_empty() && !is_gone(failed_without(&switches)?, outage) {
+                    return Err(format!(
+                        "requests of that period still fail without {}: {}",
+                        switches.join(" and "),
+                        found.story.last().map_or("", |it| &it.text)
+                    ));
                 }
             }
         }
@@ -112,6 +106,7 @@ impl Checker<'_> {
         let has_end = account.end.iter().any(|it| actor(it).is_none_or(|actor| actor == ender));
         let parts = [
             ("the step", chain.iter().any(|it| actor(it) == Some("culprit"))),
+            // The wording itself is under test here. A mismatch does not break the law.
             ("the reason", reasons.iter().any(|it| text.contains(it))),
             ("the end", has_end || !outage.has_ended),
         ];

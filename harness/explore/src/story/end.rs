@@ -7,18 +7,18 @@ use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{ActSpan, Link};
 
 impl Part<'_> {
-    /// Returns the predicate of a clause about its end; none if the run does not show why it ended.
-    pub(super) fn end(&self) -> Option<(Basis, String)> {
+    /// Returns the clauses about its end; none if the run does not show why it ended.
+    pub(super) fn end(&self) -> Option<(Basis, Vec<String>)> {
         let end = self.outage.end as f64;
         if !self.outage.has_ended {
-            return Some((Basis::Observed, "lasts until the run ends".to_owned()));
+            return Some((Basis::Observed, vec!["lasts until the run ends".to_owned()]));
         }
         let is_at_gap = |two: &[ActSpan]| {
             two[0].end < two[1].start && end > two[0].end - WIDTH as f64 && end <= two[1].start
         };
         if self.run.acts.windows(2).any(is_at_gap) {
             let text = "lasts until its act ends, and is over when the next begins";
-            return Some((Basis::Observed, text.to_owned()));
+            return Some((Basis::Observed, vec![text.to_owned()]));
         }
         let (basis, links) = self.last_links();
         // Requests count when they begin, so those before a repair can succeed.
@@ -27,13 +27,9 @@ impl Part<'_> {
         let describe = |link: &Link| {
             format!("{} at {}", words::link(self.scenario, self.run, link), self.time(link.at))
         };
-        Some((
-            basis,
-            format!(
-                "ends {relation} {}",
-                Vec::from_iter(links.iter().map(describe)).join(", and ")
-            ),
-        ))
+        let mut clauses = Vec::from_iter(links.iter().map(describe));
+        clauses[0] = format!("ends {relation} {}", clauses[0]);
+        Some((basis, clauses))
     }
 
     /// Returns the change that has ended it, and the end of the state that follows.

@@ -11,7 +11,7 @@ mod prevention;
 mod violation;
 mod words;
 
-use crate::counterfactual::Explanation;
+use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
 use crate::sweep::RunKey;
 use crate::wording::sentence;
@@ -25,7 +25,7 @@ pub use crate::wording::{Basis, Sentence};
 #[doc(hidden)]
 pub use chain::{concerns, trace_back};
 #[doc(hidden)]
-pub use words::{clause, fault_duration, latency, thousands};
+pub use words::{clause, fault_duration, latency, short_clause, thousands};
 
 /// Returns the summary of an outcome that belongs to no cache.
 #[doc(hidden)]
@@ -67,6 +67,18 @@ pub fn likely_chain(
     let earlier =
         earlier.filter(|n| !links.iter().any(Link::is_action) && part.concerns(&run.timeline[*n]));
     links.iter().filter_map(|link| link.entry).chain(earlier).collect()
+}
+
+/// Returns the causes without which, according to the story, `outage` does not happen.
+pub(crate) fn preventing_causes(
+    scenario: &Scenario,
+    run: &RunSummary,
+    found: &Explanation,
+    outage: &OutagePeriod,
+) -> Vec<Cause> {
+    let calls = Calls::of(scenario, &run.key.settings);
+    let (whole, _) = Part::of(scenario, &calls, run, Some(found), outage).causes_by_effect();
+    whole.into_iter().cloned().collect()
 }
 
 /// Says what users lost in the largest outage of a run, and where their requests failed.
@@ -152,13 +164,14 @@ fn join(clauses: Vec<(Basis, String)>) -> Sentence {
 fn ends(parts: &[Part]) -> Option<Sentence> {
     let ends = Vec::from_iter(parts.iter().filter_map(|part| Some((part.end()?, &part.subject))));
     if let [(one, _), (other, _)] = &ends[..]
-        && one.1.split(", and ").next() == other.1.split(", and ").next()
+        && one.1.first() == other.1.first()
     {
         let basis = if one.0 == other.0 { one.0 } else { Basis::Untested };
-        return Some(sentence(basis, format!("each outage {}", other.1)));
+        return Some(sentence(basis, format!("each outage {}", other.1.join(", and "))));
     }
     let clauses = Vec::from_iter(
-        ends.into_iter().map(|((basis, end), subject)| (basis, format!("{subject} {end}"))),
+        ends.into_iter()
+            .map(|((basis, end), subject)| (basis, format!("{subject} {}", end.join(", and ")))),
     );
     (!clauses.is_empty()).then(|| join(clauses))
 }

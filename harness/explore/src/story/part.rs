@@ -65,6 +65,11 @@ impl<'a> Part<'a> {
         Part { scenario, calls, run, outage, subject, found, own, causes, worsened_by }
     }
 
+    /// Returns the causes whose removal prevents the whole outage, and those that only reduce it.
+    pub fn causes_by_effect(&self) -> (Vec<&'a Cause>, Vec<&'a Cause>) {
+        self.causes.iter().flatten().copied().partition(|it| it.remaining.is_none())
+    }
+
     pub fn account(&self) -> Option<&'a Account> {
         self.outage.account.as_ref()
     }
@@ -79,11 +84,11 @@ impl<'a> Part<'a> {
 
     /// Says how most requests failed, and how they did at first if that was different.
     pub fn how(&self) -> String {
-        let describe = |FailureCount { failure, latency: seconds, .. }: &FailureCount| {
+        let after = |FailureCount { failure, latency: seconds, .. }: &FailureCount| {
             let is_slow = matches!(failure.reason, FailureReason::Late | FailureReason::TimedOut);
-            let after = is_slow.then(|| format!(", after {}", latency(*seconds)));
-            failure.describe_in(self.scenario) + &after.unwrap_or_default()
+            if is_slow { format!(", after {}", latency(*seconds)) } else { String::new() }
         };
+        let describe = |it: &FailureCount| it.failure.describe_in(self.scenario) + &after(it);
         let Some(main) = &self.outage.main_failure else { return String::new() };
         let count = thousands(main.requests);
         // A single request says nothing about how an outage began.
@@ -96,7 +101,7 @@ impl<'a> Part<'a> {
                 describe(first)
             ),
             None if self.outage.failed == 1 => {
-                format!("; it {}", describe(main).replacen("were ", "was ", 1))
+                format!("; it {}{}", main.failure.describe_one_in(self.scenario), after(main))
             }
             None if main.requests == self.outage.failed => format!("; they {}", describe(main)),
             None => format!("; {count} of them {}", describe(main)),

@@ -12,6 +12,14 @@ use harness_scenario::{Scenario, describe_duration, lists};
 /// The number of changes that one clause names.
 const CHANGES_MAX: usize = 4;
 
+/// The order in which a clause lists changes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Setting,
+    StepRemoval,
+    Combination,
+}
+
 pub(super) fn tell(parts: &[Part]) -> Sentence {
     let found = parts[0].found.filter(|_| parts.iter().any(|part| part.causes.is_some()));
     let Some(found) = found else {
@@ -23,9 +31,7 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
     let (scenario, run) = (parts[0].scenario, parts[0].run);
     let clause = |part: &Part| {
         let barriers = part.own.map_or(&[][..], |own| &own.barriers);
-        let (causes, subject) = (part.causes.as_deref().unwrap_or_default(), &part.subject);
-        let (whole, partly): (Vec<&Cause>, Vec<&Cause>) =
-            causes.iter().partition(|it| it.remaining.is_none());
+        let ((whole, partly), subject) = (part.causes_by_effect(), &part.subject);
         let fewer = partly.iter().map(|cause| {
             let change = changes(scenario, run, found, &[cause], &[]).concat();
             format!("{} {change}", words::thousands(cause.remaining.unwrap_or_default()))
@@ -98,18 +104,27 @@ pub(super) fn changes(
 ) -> Vec<String> {
     let describe = |name: &String| {
         let change = found.changes().find(|change| change.factor == *name)?;
-        Some(words::change(scenario, run, change))
+        let rank = if words::removes_step(scenario, run, change) {
+            Rank::StepRemoval
+        } else {
+            Rank::Setting
+        };
+        Some((rank, words::change(scenario, run, change)))
     };
     let together = |cause: &&Cause| {
-        let all = Vec::from_iter(cause.conditions.iter().filter_map(describe));
+        let (ranks, all): (Vec<Rank>, Vec<String>) =
+            cause.conditions.iter().filter_map(describe).unzip();
         match all.len() {
-            ..2 => (false, all.concat()),
-            count => (true, format!("after {count} changes together ({})", all.join(" and "))),
+            ..2 => (ranks.first().copied().unwrap_or(Rank::Setting), all.concat()),
+            count => (
+                Rank::Combination,
+                format!("after {count} changes together ({})", all.join(" and ")),
+            ),
         }
     };
-    let barriers = barriers.iter().filter_map(describe).map(|text| (false, text));
+    let barriers = barriers.iter().filter_map(describe);
     let mut all = Vec::from_iter(causes.iter().map(together).chain(barriers));
-    all.sort_by_key(|(is_combination, text)| (*is_combination, text.starts_with("without")));
+    all.sort_by_key(|(rank, _)| *rank);
     shorten(all.into_iter().map(|(_, text)| text).collect(), "with any of")
 }
 

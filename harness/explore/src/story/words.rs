@@ -5,7 +5,7 @@ use crate::counterfactual::removal::planned;
 use crate::runs::RunSummary;
 use crate::wording::phrase;
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{Link, StepOutcome, TimelineEntry};
+use harness_scenario::outcome::{Link, StepOutcome, TimelineEntry, meta};
 use harness_scenario::{Action, FaultAction, Scenario, describe_duration, known_names};
 
 /// Describes an entry as a clause: with its actor, unless its text is a whole sentence.
@@ -22,6 +22,13 @@ pub fn clause(entry: &TimelineEntry) -> String {
         _ if entry.step.is_some() => entry.text.clone(),
         _ => phrase(entry),
     }
+}
+
+/// As [`clause`], without the detail.
+pub fn short_clause(entry: &TimelineEntry) -> String {
+    let mut short = TimelineEntry { text: entry.summary().to_owned(), ..entry.clone() };
+    short.fields.remove(meta::DETAIL);
+    clause(&short)
 }
 
 /// As [`clause`], and says if a rule acts.
@@ -69,8 +76,8 @@ pub fn fault_duration(scenario: &Scenario, steps: &[StepOutcome], entry: &Timeli
 fn repetitions(scenario: &Scenario, run: &RunSummary, n: usize) -> Option<String> {
     let entry = &run.timeline[n];
     let Some(step) = entry.step else {
-        let (_, count) = entry.text.strip_suffix(')')?.rsplit_once(" (")?;
-        return count.starts_with(|c: char| c.is_ascii_digit()).then(|| format!(", with {count}"));
+        let (count, end) = (entry.field(meta::SERIES_COUNT)?, entry.field(meta::SERIES_END)?);
+        return Some(format!(", with {count} such reports until {end}"));
     };
     let all = Vec::from_iter(super::chain::announcements(run, step));
     let [first, .., last] = all[..] else { return None };
@@ -146,6 +153,12 @@ pub(super) fn tell(
         before = time;
     }
     clauses.join("; ")
+}
+
+/// Returns whether a change removes a step that the run took.
+pub(super) fn removes_step(scenario: &Scenario, run: &RunSummary, change: &ButFor) -> bool {
+    let mut taken = run.steps.iter().filter(|it| it.taken).filter_map(|it| planned(scenario, it));
+    change.to == "off" && taken.any(|step| step.is_switched_by(&change.factor))
 }
 
 /// Describes a change by what it does, and then by its setting: `with linkerd 1.0.0`.

@@ -82,11 +82,6 @@ pub fn when(report: &Report, at: f64) -> String {
     }
 }
 
-/// Returns the text of an event without the error message at its end.
-pub fn brief(text: &str) -> &str {
-    text.split(": ").next().unwrap_or(text)
-}
-
 /// Places each node in the column before its first effect, near the rows of its effects. Returns
 /// the height, the nodes and the paths of the edges.
 fn place(causes: &[Cause], edges: &[(usize, usize)]) -> (f64, Vec<Node>, Vec<String>) {
@@ -157,7 +152,7 @@ fn place(causes: &[Cause], edges: &[(usize, usize)]) -> (f64, Vec<Node>, Vec<Str
 fn node(cause: &Cause, x: f64, width: f64) -> Node {
     let characters = ((width - 2.0 * PADDING) / CHARACTER) as usize;
     // Names of pods can be longer than a line.
-    let words = brief(&cause.text).split(" (").next().unwrap_or_default().split(' ');
+    let words = cause.label.as_ref().unwrap_or(&cause.text).split(' ');
     let words =
         words.flat_map(|word| word.split_inclusive(move |c| c == '/' && word.len() > characters));
     let words = words.map(|word| match word.chars().count() > characters {

@@ -13,7 +13,9 @@ use harness_explore::counterfactual::Explanation;
 use harness_explore::counterfactual::but_for::ButFor;
 use harness_explore::counterfactual::removal::planned;
 use harness_explore::runs::RunSummary;
-use harness_explore::story::{clause, concerns, ending_steps, likely_chain, summarize, trace_back};
+use harness_explore::story::{
+    clause, concerns, ending_steps, likely_chain, short_clause, summarize, trace_back,
+};
 use harness_scenario::Calls;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::event_kind::{API_REQUEST_FAILED, Tone};
@@ -29,6 +31,8 @@ pub(super) struct Cause {
     pub class: &'static str,
     pub time: String,
     pub text: String,
+    /// A shorter text for the box.
+    pub label: Option<String>,
 }
 
 /// A node that has effects. Arrows lead from smaller to larger ones.
@@ -121,7 +125,12 @@ impl<'a> Links<'a> {
         let entry = match source {
             Source::Entry(n) => &self.run.timeline[*n],
             Source::Condition(text) => {
-                return Cause { class: "note", time: "condition".to_owned(), text: text.clone() };
+                return Cause {
+                    class: "note",
+                    time: "condition".to_owned(),
+                    text: text.clone(),
+                    label: None,
+                };
             }
         };
         let step = entry.step.and_then(|n| planned(self.report.scenario, self.run.steps.get(n)?));
@@ -131,13 +140,18 @@ impl<'a> Links<'a> {
             Some(Tone::Bad) => "bad",
             _ => "note",
         };
-        Cause { class, time: when(self.report, entry.at) + mark, text: clause(entry) }
+        Cause {
+            class,
+            time: when(self.report, entry.at) + mark,
+            text: clause(entry),
+            label: Some(short_clause(entry)),
+        }
     }
 
     fn period(&self, class: &'static str, (from, to): (f64, f64), text: String) -> Cause {
         let mut times = [from, to].map(|at| self.report.scenario.calendar.minute(at)).to_vec();
         times.dedup();
-        Cause { class, time: times.join("–"), text }
+        Cause { class, time: times.join("–"), text, label: None }
     }
 
     fn describe_outage(&self, outage: &OutagePeriod) -> Cause {
@@ -245,7 +259,7 @@ impl<'a> Links<'a> {
             let causes = one.causes.iter().filter(|cause| cause.is_established());
             let names = Vec::from_iter(causes.flat_map(|cause| &cause.conditions));
             let text = format!("The check “{}” fails", one.first.checker);
-            let end = Cause { class: "outage", time: "result".to_owned(), text };
+            let end = Cause { class: "outage", time: "result".to_owned(), text, label: None };
             ends.push((end, self.sources(found, |it| names.contains(&&it.factor), &[])));
         }
         nodes.extend(ends.iter().flat_map(|(_, all)| all.iter().cloned()));
@@ -260,7 +274,8 @@ impl<'a> Links<'a> {
 
     /// Describes the severity that an explanation is about; none if the run does not reach it.
     fn describe_target(&self, found: &Explanation) -> Option<Cause> {
-        let result = |text: String| Cause { class: "outage", time: "result".to_owned(), text };
+        let result =
+            |text: String| Cause { class: "outage", time: "result".to_owned(), text, label: None };
         match (Outage::spanning(self.run.outage, &self.run.outages), &self.run.degradation) {
             _ if !found.reaches => None,
             _ if found.target == Severity::DataLoss => Some(result("Data is lost".to_owned())),

@@ -221,11 +221,11 @@ fn requests(outcome: &Outcome, service: &str, is_dns: bool) -> Vec<Bucket> {
         let ok = own.requests - if is_dns { own.failed } else { 0 };
         all.insert(own.start, Bucket { start: own.start, requests: own.requests, ok });
     }
-    for FailureSeries { failure, buckets, .. } in &outcome.failures {
+    for (n, FailureSeries { failure, buckets, .. }) in outcome.failures.iter().enumerate() {
         let is_look_up = failure.reason == FailureReason::NoName;
         let has_arrived = failure.place == FailurePlace::Service && !is_look_up;
         let is_own = match is_look_up {
-            true => is_dns && !failure.detail.ends_with("NXDOMAIN"),
+            true => is_dns && !outcome.is_nxdomain(n),
             false => failure.service == service,
         };
         for (start, count) in buckets.iter().filter(|_| is_own) {

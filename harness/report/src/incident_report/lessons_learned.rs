@@ -96,8 +96,10 @@ fn went_wrong(report: &Report, impact: &Impact) -> Vec<String> {
 
 /// Describes the rare event and, if the policies were compared, its probability.
 fn rare_event(report: &Report, doc: &str) -> String {
-    let chosen = report.analyses.comparison.as_ref().map(|comparison| comparison.chosen.as_str());
-    let event = chosen.filter(|chosen| chosen.contains(doc)).unwrap_or(doc);
+    // Another version of the scenario can have another rare event.
+    let comparison =
+        report.analyses.comparison.as_ref().filter(|it| it.text == report.scenario.text());
+    let event = comparison.map_or(doc, |it| &it.chosen);
     match report.outcome.stuck_pools().next() {
         Some(_) => format!("Rare event before the outage: {event}. In the simulation, {SPED_UP}."),
         None => format!("Rare event before the outage: {event}."),

@@ -7,7 +7,7 @@ use harness_explore::counterfactual::removal::planned;
 use harness_explore::story::fault_duration;
 use harness_scenario::Calendar;
 use harness_scenario::outcome::event_kind::{ETCD_LEADER, Lane};
-use harness_scenario::outcome::{ActSpan, EventKind, TimelineEntry};
+use harness_scenario::outcome::{ActSpan, EventKind, TimelineEntry, meta};
 use harness_scenario::{Outcome, Scenario};
 
 /// Longer names of actors are cut. `kube-controller-manager on master-1` fits.
@@ -136,18 +136,19 @@ fn act_heading(page: &mut String, scenario: &Scenario, act: &ActSpan, before: Op
 }
 
 /// Cuts the name of a program, and keeps that of its machine.
-fn shorten(actor: &str, width: usize) -> String {
+fn shorten(entry: &TimelineEntry, width: usize) -> String {
+    let actor = entry.actor.as_str();
     if actor.chars().count() <= width {
         return actor.to_owned();
     }
-    let machine = actor.rfind(" on ").map(|at| &actor[at..]).filter(|it| it.len() < width / 2);
-    let machine = machine.unwrap_or_default();
+    let machine = entry.field(meta::PROGRAM).map(|_| format!(" on {}", entry.machine));
+    let machine = machine.filter(|it| it.len() < width / 2).unwrap_or_default();
     let program: String = actor.chars().take(width - machine.chars().count() - 1).collect();
     format!("{program}…{machine}")
 }
 
 fn line(page: &mut String, calendar: &Calendar, entry: &TimelineEntry, actor_width: usize) {
-    let actor = shorten(&entry.actor, actor_width);
+    let actor = shorten(entry, actor_width);
     let indent = 2 + 8 + 2 + actor_width + 2;
     let padding = actor_width - actor.chars().count() + 2;
     let actor = paint(Paint::ACTOR, &actor);

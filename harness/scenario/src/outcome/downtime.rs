@@ -29,10 +29,6 @@ pub struct Downtime {
 }
 
 impl Downtime {
-    /// The end of `why` in a period with short recoveries.
-    #[doc(hidden)]
-    pub const BREAKS: &str = " with breaks";
-
     /// Describes the period with its times.
     pub fn describe(&self, calendar: &Calendar) -> String {
         let from = calendar.time_and_day(self.start);

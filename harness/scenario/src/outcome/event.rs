@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::event_kind::{APISERVER_TIMEOUT, ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED};
+use super::meta;
 use super::step_result::{StepId, StepResult};
 use crate::{Action, ActionKind, Scenario, Step};
 
@@ -74,8 +75,25 @@ impl TimelineEntry {
     /// Whether both entries report one event, such as an entry of the causal chain and its entry on
     /// the timeline.
     pub fn is_same_event(&self, other: &TimelineEntry) -> bool {
-        (self.at, &self.actor, &self.kind, &self.fields, self.step)
-            == (other.at, &other.actor, &other.kind, &other.fields, other.step)
+        (self.at, &self.actor, &self.kind, self.step)
+            == (other.at, &other.actor, &other.kind, other.step)
+            && self.logged_fields().eq(other.logged_fields())
+    }
+
+    fn logged_fields(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.fields.iter().filter(|(name, _)| !meta::is_meta(name))
+    }
+
+    /// Returns what happened, without the detail and counts.
+    #[doc(hidden)]
+    pub fn summary(&self) -> &str {
+        self.field(meta::SUMMARY).unwrap_or(&self.text)
+    }
+
+    /// Returns whether this entry announces `fault`.
+    #[doc(hidden)]
+    pub fn announces(&self, fault: &FaultRecord) -> bool {
+        self.field(meta::FAULTS).is_some_and(|ids| ids.split(' ').any(|id| id == fault.id))
     }
 
     /// Returns a field of the event.
@@ -272,6 +290,20 @@ pub struct FaultRecord {
     pub step_index: Option<usize>,
     /// The number of affected packets, writes or reads; 0 if the fault had no effect.
     pub effects: u64,
+}
+
+// `kind` is a stored identifier. A test in harness-world checks these values against the simulator.
+#[doc(hidden)]
+impl FaultRecord {
+    /// Returns whether the fault drops or holds all packets on a path.
+    pub fn blocks_packets(&self) -> bool {
+        matches!(self.kind.as_str(), "partition" | "one-way partition" | "hold" | "one-way hold")
+    }
+
+    /// Returns whether the fault shifts a clock.
+    pub fn is_clock_skew(&self) -> bool {
+        self.kind == "clock skew"
+    }
 }
 
 /// The stream-quota pool of one etcd client at the end of an act.

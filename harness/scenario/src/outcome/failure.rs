@@ -62,15 +62,21 @@ impl Failure {
 
     /// Describes what became of the requests: `timed out at ledger`.
     pub fn describe(&self) -> String {
-        self.describe_with(true)
+        self.describe_with(true, "were")
     }
 
     /// As [`Failure::describe`], without a proxy if the pods of `scenario` call each other directly.
     pub fn describe_in(&self, scenario: &Scenario) -> String {
-        self.describe_with(scenario.has_mesh())
+        self.describe_with(scenario.has_mesh(), "were")
     }
 
-    fn describe_with(&self, has_mesh: bool) -> String {
+    /// As [`Failure::describe_in`], for a single request.
+    #[doc(hidden)]
+    pub fn describe_one_in(&self, scenario: &Scenario) -> String {
+        self.describe_with(scenario.has_mesh(), "was")
+    }
+
+    fn describe_with(&self, has_mesh: bool, verb: &str) -> String {
         let service = &self.service;
         let place = match self.place {
             FailurePlace::Proxy if !has_mesh => format!("on the way to {service}"),
@@ -79,9 +85,11 @@ impl Failure {
             FailurePlace::LoadBalancer => format!("between the load balancer and {service}"),
         };
         let what = match (self.reason, self.place) {
-            (FailureReason::Late, _) => format!("were late, with most of their time spent {place}"),
+            (FailureReason::Late, _) => {
+                format!("{verb} late, with most of their time spent {place}")
+            }
             (FailureReason::TimedOut, _) => format!("timed out {place}"),
-            (FailureReason::Refused, _) => format!("were refused {place}"),
+            (FailureReason::Refused, _) => format!("{verb} refused {place}"),
             (FailureReason::NoRoute, FailurePlace::Proxy) if !has_mesh => {
                 format!("found no route to {service}")
             }

@@ -171,7 +171,7 @@ pub fn outcome(request: &Request) -> Outcome {
         entry(0.0, "payments-team", "step.deploy", "deploys ledger v2", &[]),
     ];
     outcome.wall_seconds = 31.25;
-    outcome
+    super::migration::upgrade(Outcome { classification: None, ..outcome })
 }
 
 #[test]

@@ -5,6 +5,7 @@
 
 mod account;
 pub mod buckets;
+mod classification;
 mod component;
 pub mod digest_trace;
 mod downtime;
@@ -17,6 +18,10 @@ pub mod fixtures;
 #[doc(hidden)]
 pub mod history;
 mod journeys;
+#[doc(hidden)]
+pub mod meta;
+#[doc(hidden)]
+pub mod migration;
 mod outages;
 mod periods;
 mod phases;
@@ -32,6 +37,8 @@ use crate::{Format, Request, Scenario, Settings, escape};
 #[doc(hidden)]
 pub use account::{Account, Chain, Link};
 pub use buckets::Sample;
+#[doc(hidden)]
+pub use classification::{Classification, DowntimeKind, DowntimeReason};
 pub use component::{ComponentState, Machine, StateChange};
 pub use downtime::{ControlPlanePart, Downtime, LeftoverSocket};
 pub use event::{
@@ -137,6 +144,10 @@ pub struct Outcome {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accounts: Vec<Account>,
+    /// The kinds of `downtimes` and `failures`. Earlier releases did not record them.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub classification: Option<Classification>,
     /// The phases of the outage.
     pub phases: Vec<Phase>,
     /// The acts, in order.
@@ -186,7 +197,7 @@ impl Outcome {
     pub fn from_json(text: &str) -> Result<Self, String> {
         Format::OUTCOME.of_json(text).map_err(|error| error.to_string())?;
         let outcome = serde_json::from_slice(text.as_bytes());
-        outcome.map_err(|error| format!("expected an outcome: {error}"))
+        outcome.map(migration::upgrade).map_err(|error| format!("expected an outcome: {error}"))
     }
 
     /// Reads the answer of a worker: an outcome with its digest trace. It is here, and both readers
@@ -197,7 +208,7 @@ impl Outcome {
     #[doc(hidden)]
     pub fn from_row(row: &[u8]) -> std::io::Result<Self> {
         let digest_trace::TraceFile { header, trace } = digest_trace::TraceFile::from_bytes(row)?;
-        Ok(Outcome { digest_trace: trace, ..header })
+        Ok(migration::upgrade(Outcome { digest_trace: trace, ..header }))
     }
 
     /// Computes the outcome of a run, except for [`Outcome::causal_chain`], [`Outcome::failures`],
@@ -236,6 +247,7 @@ impl Outcome {
             failures: Vec::new(),
             services: Vec::new(),
             accounts: Vec::new(),
+            classification: Some(Classification::default()),
             phases: phases::phases(&severities),
             acts: record.acts,
             timeline: record.timeline,
@@ -254,6 +266,18 @@ impl Outcome {
         };
         outcome.reasons.extend(outcome.failing_gaps(scenario));
         outcome
+    }
+
+    /// Returns each downtime with its kind.
+    #[doc(hidden)]
+    pub fn classified_downtimes(&self) -> impl Iterator<Item = (&Downtime, DowntimeKind)> {
+        self.downtimes.iter().zip(self.classification.iter().flat_map(|it| &it.downtimes).copied())
+    }
+
+    /// Returns whether `failures[index]` is an NXDOMAIN response.
+    #[doc(hidden)]
+    pub fn is_nxdomain(&self, index: usize) -> bool {
+        self.classification.as_ref().is_some_and(|it| it.nxdomain_failures.contains(&index))
     }
 
     /// Returns the outage, if there was one.

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::client_calls;
 use super::client_history::ClientHistory;
 use super::session::{Failure, Policy, Session};
+use crate::base::wording::info_with_detail;
 use crate::record::samples::Samples;
 use crate::record::telemetry::Located;
 use harness_checkers::durability::StoredValue;
@@ -105,9 +106,10 @@ where
             (*was_well, *since) = (text.is_none(), if *was_well { began } else { Instant::now() });
             match text {
                 Some(text) => {
-                    tracing::info!(kind = "journey.fails", "{name}: {text} after {after:.0} s")
+                    let detail = format!("{text} after {after:.0} s");
+                    info_with_detail!(name, detail, kind = "journey.fails");
                 }
-                None => tracing::info!(kind = "journey.well", "{name}: succeeds again"),
+                None => info_with_detail!(name, "succeeds again", kind = "journey.well"),
             }
         });
     }

@@ -19,6 +19,7 @@ use tokio::time::{Duration, sleep};
 
 use crate::base::topology::{Topology, port};
 use crate::base::unit::{SupervisedMachine, Unit, program, until_stopped};
+use crate::base::wording::info_with_detail;
 
 /// Settings of all masters.
 #[derive(Clone)]
@@ -67,7 +68,7 @@ async fn run_apiserver(
         env, config, settings, listener, None,
     );
     served.await.map_err(|error| {
-        tracing::info!(kind = APISERVER_FAILED, "the apiserver ends: {error}");
+        info_with_detail!("the apiserver ends", error, kind = APISERVER_FAILED);
         error.to_string()
     })
 }

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
-use harness_scenario::outcome::{ActSpan, ComponentState, ControlPlanePart, Downtime, StateChange};
+use harness_scenario::outcome::{
+    ActSpan, ComponentState, ControlPlanePart, Downtime, DowntimeKind, DowntimeReason, StateChange,
+};
 use harness_sim::{Process, World};
 use tokio::time::sleep;
 
@@ -36,13 +38,6 @@ const WRITE_SILENCE: Duration = Duration::from_secs(30);
 /// writes nothing until its former lease has expired.
 const TAKEOVER: Duration = Duration::from_secs(25);
 
-/// What can be wrong with the apiservers. Each implies the later ones.
-const PROBLEMS: [&str; 3] = [
-    "no apiserver runs",
-    "the load balancer reaches no apiserver",
-    "no write of an apiserver reaches etcd",
-];
-
 /// The apiservers of a cluster.
 pub(crate) struct Apiservers {
     pub units: Vec<Unit>,
@@ -53,25 +48,25 @@ pub(crate) struct Apiservers {
 /// A period in virtual time.
 struct Period {
     part: ControlPlanePart,
-    why: &'static str,
+    why: DowntimeReason,
     from: Duration,
     /// The last look at which the part was down.
     to: Duration,
     /// The last look at which it was down for the reason `why`.
     seen: Duration,
     /// The reason for which it was down after `seen`.
-    then: Option<&'static str>,
+    then: Option<DowntimeReason>,
     /// The first look after each short recovery.
     breaks: Vec<Duration>,
 }
 
 impl Period {
-    fn new(part: ControlPlanePart, why: &'static str, from: Duration, now: Duration) -> Self {
+    fn new(part: ControlPlanePart, why: DowntimeReason, from: Duration, now: Duration) -> Self {
         Period { part, why, from, to: now, seen: now, then: None, breaks: Vec::new() }
     }
 
     /// Returns each reason with the time in which it held.
-    fn parts(&self) -> Vec<(&'static str, Duration, Duration)> {
+    fn parts(&self) -> Vec<(DowntimeReason, Duration, Duration)> {
         match self.then {
             Some(then) => vec![(self.why, self.from, self.seen), (then, self.seen, self.to)],
             None => vec![(self.why, self.from, self.to)],
@@ -80,9 +75,8 @@ impl Period {
 }
 
 /// Whether one reason is a case of another.
-fn implies(one: &str, other: &str) -> bool {
-    let place = |why| PROBLEMS.iter().position(|known| *known == why);
-    place(one) <= place(other)
+fn implies(one: DowntimeReason, other: DowntimeReason) -> bool {
+    one <= other
 }
 
 /// The periods so far. Clones share them.
@@ -105,7 +99,7 @@ impl Downtimes {
                 sleep(POLL).await;
                 let now = world.now();
                 if let Some(time) = time_without_quorum(world, &etcd, &leaders) {
-                    found.note(ControlPlanePart::Etcd, "etcd has no quorum", time, now);
+                    found.note(ControlPlanePart::Etcd, DowntimeReason::NoQuorum, time, now);
                     quorum_since = now;
                 }
                 let silence = leaders.last_write().map_or(Duration::ZERO, |at| at.elapsed());
@@ -118,7 +112,12 @@ impl Downtimes {
                 }
                 in_reach = (in_reach + POLL).min(silence);
                 if silence >= WRITE_SILENCE && in_reach >= TAKEOVER {
-                    found.note(ControlPlanePart::Apiservers, PROBLEMS[2], silence - RENEWAL, now);
+                    found.note(
+                        ControlPlanePart::Apiservers,
+                        DowntimeReason::NoWrites,
+                        silence - RENEWAL,
+                        now,
+                    );
                 }
             }
         });
@@ -126,7 +125,7 @@ impl Downtimes {
     }
 
     /// Notes that a part has been down for `time` at `now`.
-    fn note(&self, part: ControlPlanePart, why: &'static str, time: Duration, now: Duration) {
+    fn note(&self, part: ControlPlanePart, why: DowntimeReason, time: Duration, now: Duration) {
         let (mut periods, from) = (self.0.lock(), now.saturating_sub(time));
         match periods.iter_mut().rev().find(|period| period.part == part) {
             // A restart within a longer failure must not give it its name.
@@ -151,7 +150,11 @@ impl Downtimes {
     }
 
     /// Returns the part of each period that lies in each act. `ends` has their ends in virtual time.
-    pub fn during(&self, acts: &[ActSpan], ends: &[(String, Duration)]) -> Vec<Downtime> {
+    pub fn during(
+        &self,
+        acts: &[ActSpan],
+        ends: &[(String, Duration)],
+    ) -> Vec<(Downtime, DowntimeKind)> {
         let (periods, mut found) = (self.0.lock(), Vec::new());
         for (n, (act, (_, ends))) in acts.iter().zip(ends).enumerate() {
             let time = |at: Duration| act.end - (ends.as_secs_f64() - at.as_secs_f64());
@@ -162,27 +165,27 @@ impl Downtimes {
                 let lasts = n + 1 == acts.len() && to + POLL > *ends;
                 if start < end {
                     let has_breaks = breaks.iter().any(|at| start < time(*at) && time(*at) <= end);
-                    let (part, why) =
-                        (*part, format!("{why}{}", if has_breaks { Downtime::BREAKS } else { "" }));
-                    found.push(Downtime { part, start, end: (!lasts).then_some(end), why });
+                    let kind = DowntimeKind { reason: why, has_breaks };
+                    let (part, why) = (*part, kind.describe());
+                    found.push((Downtime { part, start, end: (!lasts).then_some(end), why }, kind));
                 }
             }
         }
-        found.sort_by(|one, other| one.start.total_cmp(&other.start));
+        found.sort_by(|one, other| one.0.start.total_cmp(&other.0.start));
         found
     }
 }
 
 /// Moves the ends of the periods without an apiserver from the looks to the stop and the start.
-pub(crate) fn align(downtimes: &mut [Downtime], changes: &[StateChange]) {
+pub(crate) fn align(downtimes: &mut [Downtime], kinds: &[DowntimeKind], changes: &[StateChange]) {
     let poll = POLL.as_secs_f64() + 0.01;
     let times = |is_start: bool| {
         let own = changes.iter().filter(|change| change.process == APISERVER);
         own.filter(move |one| (one.state == ComponentState::Running) == is_start).map(|one| one.at)
     };
-    for n in 0..downtimes.len() {
+    for (n, kind) in kinds.iter().enumerate() {
         let Downtime { start, end, .. } = downtimes[n];
-        if downtimes[n].why != PROBLEMS[0] {
+        if *kind != DowntimeKind::NO_APISERVER {
             continue;
         }
         let stopped = times(false).rfind(|at| (start - poll..=start).contains(at));
@@ -215,12 +218,13 @@ fn time_without_quorum(world: World, etcd: &Etcd, leaders: &Leaders) -> Option<D
 
 impl Apiservers {
     /// Returns why no request can reach an apiserver.
-    fn problem(&self, world: World) -> Option<&'static str> {
+    fn problem(&self, world: World) -> Option<DowntimeReason> {
         let all = self.units.iter().enumerate();
         let mut running = all.filter(|(_, unit)| is_running(world, unit.process())).peekable();
         if running.peek().is_none() {
-            return Some(PROBLEMS[0]);
+            return Some(DowntimeReason::NoApiserver);
         }
-        (!running.any(|(n, _)| self.backends.is_healthy(n))).then_some(PROBLEMS[1])
+        (!running.any(|(n, _)| self.backends.is_healthy(n)))
+            .then_some(DowntimeReason::ApiserversUnreachable)
     }
 }

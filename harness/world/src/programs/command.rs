@@ -38,6 +38,8 @@ impl Container {
 /// The end of a command.
 enum Completion {
     Succeeded,
+    /// It exited with status 1 and no output, which is how a shell test says "false".
+    False,
     Failed(String),
     /// It has ended with the program of its machine, which it may have stopped itself.
     Interrupted,
@@ -80,6 +82,9 @@ impl Programs {
         let completion = self.execute(machine, "command", text, COMMAND_TIME).await;
         note_time();
         match completion {
+            Completion::False => {
+                Err(format!("on {machine}, {} ends with {}", quote(text), Exit::Status(1)))
+            }
             Completion::Failed(why) => Err(format!("on {machine}, {} {why}", quote(text))),
             Completion::Succeeded | Completion::Interrupted => Ok(()),
         }
@@ -111,9 +116,7 @@ impl Programs {
     /// A sentence, if it has not simply ended with the status 1.
     pub async fn has_role(&self, machine: &str, role: &str, text: &str) -> Result<bool, String> {
         match self.execute(machine, &format!("role-{role}"), text, ROLE_TIME).await {
-            Completion::Failed(why) if why != format!("ends with {}", Exit::Status(1)) => {
-                Err(format!("on {machine}, its command {why}"))
-            }
+            Completion::Failed(why) => Err(format!("on {machine}, its command {why}")),
             completion => Ok(matches!(completion, Completion::Succeeded)),
         }
     }
@@ -160,6 +163,7 @@ impl Programs {
             self.check_started(&label, &ended).await;
             let _ = sender.send(match ended.exit {
                 Exit::Status(0) => Completion::Succeeded,
+                Exit::Status(1) if ended.error_line().is_none() => Completion::False,
                 _ => Completion::Failed(format!("ends with {}", ended.describe())),
             });
             if is_guest {

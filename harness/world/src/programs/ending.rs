@@ -46,11 +46,14 @@ const STOP_SIGNALS: [i32; 4] = [1, 2, 9, 15];
 impl Ended {
     /// Returns its exit, with its last line if it has one.
     pub fn describe(&self) -> String {
+        self.error_line()
+            .map_or_else(|| self.exit.to_string(), |line| format!("{}: {line}", self.exit))
+    }
+
+    /// Returns the output line that best explains the exit.
+    pub fn error_line(&self) -> Option<String> {
         let line = self.last_words().map(|at| &self.lines[at]).or(self.lines.back());
-        line.map_or_else(
-            || self.exit.to_string(),
-            |(_, line)| format!("{}: {}", self.exit, message(line)),
-        )
+        line.map(|(_, line)| message(line))
     }
 
     /// Returns its first line, in which a short command names what went wrong, or else its exit.
@@ -190,7 +193,14 @@ impl Programs {
             let (process, text) = (&spec.name, format!("{label} ends with {}", ended.describe()));
             let last = known.last.replace((world.now(), text.clone()));
             if last.is_none_or(|(at, before)| before != text || at + LOOP_PAUSE < world.now()) {
-                tracing::info!(kind = PROCESS_CRASHED, on = machine, process, "{text}");
+                tracing::info!(
+                    kind = PROCESS_CRASHED,
+                    on = machine,
+                    process,
+                    meta.summary = format!("{label} ends with {}", ended.exit),
+                    meta.detail = ended.error_line(),
+                    "{text}"
+                );
             }
             if !self.is_excused(machine, spec, ended) {
                 let time = scenario.calendar.time(scenario.calendar.offset_of(world.wall()));

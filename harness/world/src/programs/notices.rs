@@ -11,6 +11,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::Programs;
 use super::ending::{FAILED_STARTS_MAX, LINES_SHOWN, fails_at_every_start, message};
+use crate::base::wording::info_with_detail;
 
 /// What is known of each container, by its name.
 #[derive(Default)]
@@ -48,7 +49,8 @@ impl Containers {
                     let last = known.lines.last().filter(|_| matches!(exit, Exit::Status(1..128)));
                     let last = last.map(|it| format!(", after the line `{}`", message(it)));
                     let last = last.unwrap_or_default();
-                    tracing::info!(kind = PROGRAM_EXITED, pod, "{label} ends: {exit}{last}");
+                    let detail = format!("{exit}{last}");
+                    info_with_detail!(format!("{label} ends"), detail, kind = PROGRAM_EXITED, pod);
                     known.failures += 1;
                     known.error = fails_at_every_start(label, exit, known.lines.drain(..));
                 }

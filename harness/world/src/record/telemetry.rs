@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use harness_env::WallTime;
 use harness_scenario::Scenario;
-use harness_scenario::outcome::{ActSpan, StepOutcome};
+use harness_scenario::outcome::{ActSpan, DowntimeKind, StepOutcome};
 use harness_sim::World;
 use tokio::time::Instant;
 
@@ -29,7 +29,7 @@ pub(crate) use figures::{Load, Miss, PodRecord, Visit, containers, request_ended
 pub(super) use figures::{bucket, is_during};
 pub(crate) use programs::{Connection, Fate, RealServices, connects, contacts};
 pub(crate) use rollouts::{rollout_began, scaling_began};
-pub(crate) use trace::{Located, POD_START, POLICY_DROPS, Trace};
+pub(crate) use trace::{DATABASE, FailureKind, Located, POD_START, Trace};
 
 /// The record of a run.
 pub(crate) struct Record {
@@ -42,6 +42,10 @@ pub(crate) struct Record {
     rollouts: Vec<rollouts::Rollout>,
     /// The last call of the request whose trace has just ended with a failure.
     last_hop: Option<trace::Hop>,
+    /// The kind of that failure.
+    last_kind: FailureKind,
+    /// One item for each downtime of the run.
+    pub downtimes: Vec<DowntimeKind>,
     /// The entries of etcd's log that have changed pods, workloads or Services, with their times.
     pub entries: Vec<(f64, Bytes)>,
     pub writes: Vec<Write>,
@@ -73,6 +77,8 @@ pub(crate) fn begin(world: World, zero: WallTime) {
         figures: figures::Figures::default(),
         rollouts: Vec::new(),
         last_hop: None,
+        last_kind: FailureKind::Other,
+        downtimes: Vec::new(),
         entries: Vec::new(),
         writes: Vec::new(),
         real: RealServices::default(),
@@ -113,6 +119,11 @@ pub(crate) fn writes(step: usize, path: &str, is_deletion: bool) {
         let at = record.now();
         record.writes.push(Write { at, step, resource, key, is_deletion });
     });
+}
+
+/// Records the kinds of the downtimes.
+pub(crate) fn classify_downtimes(kinds: Vec<DowntimeKind>) {
+    with(|record| record.downtimes = kinds);
 }
 
 /// Ends the record.

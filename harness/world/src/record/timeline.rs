@@ -11,7 +11,7 @@ use std::time::Duration;
 use harness_sim::Event;
 
 use harness_scenario::outcome::event_kind::{self as kinds, EventKind, Repetition};
-use harness_scenario::outcome::{StepOutcome, StepResult, TimelineEntry};
+use harness_scenario::outcome::{StepOutcome, StepResult, TimelineEntry, meta};
 use harness_scenario::{Calendar, FaultAction};
 
 use crate::base::wording::{describe_no_effect, join_names};
@@ -160,9 +160,23 @@ pub(super) fn entry(event: &Event, steps: &[StepOutcome], calendar: &Calendar) -
         // A fault has no evidence.
         (text, _) => text.into_iter().filter(|text| !text.is_empty()).collect(),
     };
+    let actor = plain_actor(event, step.is_some()).unwrap_or_else(|| {
+        fields.insert(meta::PROGRAM.to_owned(), event.process.clone());
+        format!("{} on {}", event.process, event.machine)
+    });
+    if event.kind == kinds::NAMER_FROZEN
+        && let Some(namespace) = event.fields.get("namespace")
+    {
+        // The mini-mesh binary prints all fields of its events, so it logs no `meta.*` field.
+        let summary = format!(
+            "the mesh's cache of namespace {namespace} is stale from now on \
+             (linkerd logs nothing)"
+        );
+        fields.insert(meta::SUMMARY.to_owned(), summary);
+    }
     TimelineEntry {
         at: calendar.offset_of(harness_env::WallTime(event.wall)),
-        actor: actor(event, step.is_some()),
+        actor,
         kind: event.kind.clone(),
         text: event.message.clone(),
         because,
@@ -180,16 +194,16 @@ fn subject(event: &Event) -> String {
     pod.rsplit_once('-').map_or(pod, |(owner, _)| owner).to_owned()
 }
 
-/// The engineer, or the program and its machine.
-fn actor(event: &Event, is_operator: bool) -> String {
-    match event.process.as_str() {
+/// Returns the actor, unless its name needs the machine too.
+fn plain_actor(event: &Event, is_operator: bool) -> Option<String> {
+    Some(match event.process.as_str() {
         "" => "world".to_owned(),
         // These are logged on a machine that only the simulation has.
         _ if event.kind == kinds::PROGRAM_WROTE => event.fields["program"].clone(),
         name if event.kind == kinds::POD_AUTOSCALED => name.to_owned(),
         name if is_operator || name == event.machine => name.to_owned(),
-        program => format!("{program} on {}", event.machine),
-    }
+        _ => return None,
+    })
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use super::branch::Branch;
 use super::race::DirectedRace;
 use crate::cluster::downtimes::Downtimes;
 use crate::record::samples::Samples;
+use crate::record::telemetry;
 use crate::steps::faults::FaultInjector;
 use crate::steps::runner::{ScheduledStep, Staff, StepRunner};
 
@@ -49,9 +50,11 @@ pub(super) fn end_scenario(
         age: socket.age.as_secs_f64(),
         machine: socket.machine,
     };
+    let (downtimes, kinds) = downtimes.during(&state.acts, &state.ends).into_iter().unzip();
+    telemetry::classify_downtimes(kinds);
     let state = DirectorState {
         steps: runner.log.close(),
-        downtimes: downtimes.during(&state.acts, &state.ends),
+        downtimes,
         leftover_sockets: runner.world.leftover_sockets().into_iter().map(leftover).collect(),
         ..state
     };

@@ -27,7 +27,7 @@ pub struct SimulatedRun {
 
 pub(super) fn build_outcome<T>(
     request: &Request,
-    report: Report<Result<(T, Option<programs::Record>), RunError>>,
+    mut report: Report<Result<(T, Option<programs::Record>), RunError>>,
     finish: impl FnOnce(&Request, T, &[harness_sim::Event]) -> SimulatedRun,
 ) -> Result<Outcome, RunError> {
     let (run, record) = report.result.map_err(|mut error| {
@@ -41,6 +41,7 @@ pub(super) fn build_outcome<T>(
     let violations = [crashes.unwrap_or_default(), violations].concat();
     let calendar = &request.scenario.calendar;
     let diverged = report.diverged.map(|step| step_of(step, calendar));
+    injected_faults::add_ids(&mut report.events, &report.faults);
     // What follows the end of the scenario is the work of the final checks, and not of the system.
     let end =
         report.events.iter().position(|event| event.kind == outcome::event_kind::SCENARIO_ENDED);
@@ -77,8 +78,9 @@ pub(super) fn build_outcome<T>(
             stopped: state.stopped,
         },
     );
-    downtimes::align(&mut outcome.downtimes, &outcome.state_changes);
     if let Some(record) = telemetry::finish() {
+        downtimes::align(&mut outcome.downtimes, &record.downtimes, &outcome.state_changes);
+        outcome.classification.get_or_insert_default().downtimes.clone_from(&record.downtimes);
         crate::record::states::complete(&mut outcome, record, events, &request.scenario);
     }
     outcome.real_programs = real_programs;
@@ -109,7 +111,7 @@ fn fault(
     let event = injected_faults::step(report, events);
     let process = event.and_then(|event| event.process_id);
     outcome::FaultRecord {
-        id: format!("f{}", report.id.0),
+        id: injected_faults::id(report),
         kind: report.kind.clone(),
         start: at(report.wall.0),
         end: report.wall.1.map(at),
@@ -139,6 +141,8 @@ fn step_of(step: harness_sim::Step, calendar: &Calendar) -> outcome::Event {
 }
 
 pub(super) fn event_of(event: &harness_sim::Event, calendar: &Calendar) -> outcome::Event {
+    let mut fields = event.fields.clone();
+    fields.retain(|name, _| !outcome::meta::is_meta(name));
     outcome::Event {
         index: event.id as usize,
         at: calendar.offset_of(harness_env::WallTime(event.wall)),
@@ -146,6 +150,6 @@ pub(super) fn event_of(event: &harness_sim::Event, calendar: &Calendar) -> outco
         process: event.process.clone(),
         kind: event.kind.clone(),
         text: event.message.clone(),
-        fields: event.fields.clone(),
+        fields,
     }
 }

@@ -22,7 +22,7 @@ use super::metrics::Metrics;
 use super::network::routes::{self, Routes, ServicePort};
 use super::payments::database;
 use super::payments::payment::{Booking, Reply, Request};
-use super::pods::container::{self, Container, Spec};
+use super::pods::container::{self, Container, Spec, WorkError};
 use super::pods::real_call::Forwarded;
 use super::pods::real_pods::RealPods;
 use super::pods::resolver::Resolver;
@@ -30,7 +30,7 @@ use super::pods::retries::Retries;
 use crate::base::http::{
     Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, serve, to_json,
 };
-use crate::record::telemetry::Trace;
+use crate::record::telemetry::{DATABASE, FailureKind, Trace};
 use harness_scenario::Workload;
 use harness_scenario::outcome::{FailurePlace, FailureReason};
 
@@ -101,7 +101,7 @@ impl Pod {
     /// # Errors
     /// What has failed.
     pub async fn probe(&self, services: &[String]) -> Result<(), String> {
-        let _open = self.container.work(1).await?;
+        let _open = self.container.work(1).await.map_err(WorkError::describe)?;
         let request = self.untraced();
         for service in services {
             self.call(service, &request).await.map_err(|(_, why)| why)?;
@@ -168,8 +168,9 @@ impl Pod {
         let last = request.hops.drain(..passed).next_back();
         let wanted = (!request.hops.is_empty()).then(|| request.hops.remove(0));
         if let Some(wanted) = wanted.filter(|it| !real.can_serve(own, it)) {
-            Trace(&id).fails(
+            Trace(&id).fails_as(
                 FailureReason::Error,
+                FailureKind::HttpStatus(404),
                 &format!("404 from {own}, which gets the requests for {wanted}"),
             );
             return Answer::not_found(&format!("a request for {own}"));
@@ -194,12 +195,13 @@ impl Pod {
         let trace = Trace(&request.id);
         trace.arrives(&self.container.env, &self.config.name);
         let mut open = self.container.work(1).await.map_err(|why| {
-            let is_error = why == container::INTERNAL_ERROR;
-            match is_error {
-                true => trace.fails(FailureReason::Error, ""),
-                false => trace.fails(FailureReason::Refused, why),
+            match why {
+                WorkError::Internal => {
+                    trace.fails_as(FailureReason::Error, FailureKind::ErrorResponse, "")
+                }
+                WorkError::Refused(why) => trace.fails(FailureReason::Refused, why),
             }
-            (StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
+            (StatusCode::SERVICE_UNAVAILABLE, why.describe().to_owned())
         })?;
         open.visit.set_ok(false);
         let (env, own) = (&self.container.env, &self.config.name);
@@ -234,7 +236,7 @@ impl Pod {
         let Request { id, amount, .. } = request;
         let booking = Booking { book: self.config.name.clone(), id, amount };
         let (trace, from) = (Trace(&booking.id), tokio::time::Instant::now());
-        trace.heads_for(None, FailurePlace::Service, "the database");
+        trace.heads_for(None, FailurePlace::Service, DATABASE);
         let booked = database::book(&self.client, self.config.database, &booking, DATABASE_TIMEOUT);
         booked.await.map_err(|why| {
             let is_slow = from.elapsed() >= DATABASE_TIMEOUT;
@@ -259,8 +261,8 @@ impl Pod {
         trace.calls((&self.config.name, &env.identity().machine), next, target);
         let to = match routed {
             Ok(to) => to,
-            Err((reason, detail)) => {
-                trace.fails(reason, &detail);
+            Err((reason, kind, detail)) => {
+                trace.fails_as(reason, kind, &detail);
                 routes::await_dropped(reason, self.container.profile.timeout).await;
                 return Err((
                     StatusCode::BAD_GATEWAY,
@@ -271,7 +273,7 @@ impl Pod {
         let look_up = async {
             if self.container.dns.is_some() {
                 trace.resolves(env, &self.config.name);
-                self.resolver.resolve(next).await?;
+                self.resolver.resolve(next, trace).await?;
                 trace.heads_for(Some(env), FailurePlace::Proxy, next);
             }
             Ok(())

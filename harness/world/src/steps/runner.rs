@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::faults::FaultInjector;
 
+use crate::base::wording::info_with_detail;
 use harness_scenario::Request;
 use harness_scenario::outcome::{Evidence, StepOutcome, StepResult};
 use harness_scenario::{
@@ -259,7 +260,7 @@ impl StepRunner {
 }
 
 fn log_failure(action: &str, actor: &str, why: &str) {
-    tracing::info!(kind = "step.failed", "{action} by {actor} failed: {why}");
+    info_with_detail!(format!("{action} by {actor} failed"), why, kind = "step.failed");
 }
 
 /// Logs that a step is not executed: without its symptom, or in spite of it.

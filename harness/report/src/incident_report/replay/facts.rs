@@ -5,13 +5,13 @@ use std::ops::Range;
 
 use serde::Serialize;
 
-use super::super::cause_graph::{brief, when};
+use super::super::cause_graph::when;
 use super::Report;
 use super::clock::ReplayClock;
-use harness_explore::counterfactual::latent_timeline::{LatentCondition, lasting_conditions};
+use harness_explore::counterfactual::latent_timeline::{LatentCondition, lasting_entries};
 use harness_scenario::lists::distinct;
 use harness_scenario::outcome::buckets::Bucket;
-use harness_scenario::outcome::{FaultRecord, JourneyOutcome, StepOutcome};
+use harness_scenario::outcome::{FaultRecord, JourneyOutcome, StepOutcome, TimelineEntry};
 use harness_scenario::{EntryPoint, Symptom};
 
 /// The number of observations of one check.
@@ -50,14 +50,18 @@ pub fn facts(report: &Report, clock: &ReplayClock) -> (Vec<Fact>, Vec<Fact>) {
 fn conditions(report: &Report, clock: &ReplayClock) -> Vec<Fact> {
     let outcome = report.outcome;
     let end = outcome.acts.last().map_or(0.0, |act| act.end);
-    let lasting = lasting_conditions(report.scenario, &outcome.timeline, &outcome.steps, end);
-    let fact = |one: &LatentCondition| Fact {
+    let lasting = lasting_entries(report.scenario, &outcome.timeline, &outcome.steps, end);
+    let fact = |(entry, one): &(&TimelineEntry, LatentCondition)| Fact {
         from: clock.second(one.since),
         to: one.ended.as_ref().map_or(f64::MAX, |(at, _)| clock.second(*at)),
-        text: brief(&one.what).to_owned(),
+        text: entry.summary().to_owned(),
         source: format!("{} {}", when(report, one.since), one.on),
     };
-    let is_listed = |fault: &FaultRecord| lasting.iter().any(|one| one.what == fault.step);
+    let is_listed = |fault: &FaultRecord| {
+        // A repeated fault has a single entry, but each injection is a fact.
+        let times = fault.step_index.and_then(|n| outcome.steps.get(n)?.times);
+        times.is_none_or(|it| it < 2) && lasting.iter().any(|(entry, _)| entry.announces(fault))
+    };
     let is_other = |fault: &&FaultRecord| !fault.targets.is_empty() && !is_listed(fault);
     let faults: Vec<&FaultRecord> = outcome.faults.iter().filter(is_other).collect();
     let is_same_step = |one: &&FaultRecord, other: &&FaultRecord| {

@@ -32,7 +32,7 @@ enum Ends {
 
 /// Returns whether a fault blocks all packets between two machines.
 pub fn is_partition(fault: &FaultRecord) -> bool {
-    fault.targets.len() == 2 && (fault.kind.ends_with("partition") || fault.kind.ends_with("hold"))
+    fault.targets.len() == 2 && fault.blocks_packets()
 }
 
 /// Returns a line for each partition. If all machines of two zones are separated, the line joins the

@@ -1,7 +1,7 @@
 //! Why etcd or the apiservers do not serve, and why a node is off or lost.
 
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{ComponentState, Downtime, FailureReason, Link};
+use harness_scenario::outcome::{ComponentState, FailureReason, Link};
 use harness_scenario::platform::Role;
 use harness_scenario::{Action, ChangeAction, FaultAction, Programs, SystemKind};
 
@@ -165,11 +165,10 @@ impl Tracer<'_> {
             .find_map(|kind| self.series(kind, to, |_| true));
         let down = self
             .outcome
-            .downtimes
-            .iter()
-            .find(|it| it.start <= to && it.end.is_none_or(|end| end >= from));
+            .classified_downtimes()
+            .find(|(it, _)| it.start <= to && it.end.is_none_or(|end| end >= from));
         let recovery = down
-            .and_then(|it| it.end)
+            .and_then(|(it, _)| it.end)
             .map(|at| state(at, "serving", "the control plane serves again".to_owned()));
         if let Some(link) = ends {
             let cause = webhook
@@ -177,7 +176,7 @@ impl Tracer<'_> {
                 .or_else(|| self.plane_faults((link.at - LAG, link.at)));
             return Some(Finding::of(link).after(cause));
         }
-        let down = down.map(|down| {
+        let down = down.map(|(down, kind)| {
             let since =
                 |lead: f64| self.plane_faults((down.start - lead, down.start + ELECTION_TIME));
             let cause = since(ELECTION_TIME)
@@ -193,7 +192,7 @@ impl Tracer<'_> {
             let cause = self.plane_faults((from, to)).filter(is_over).or(cause);
             let at =
                 cause.iter().flat_map(|it| &it.links).map(|it| it.at).fold(down.start, f64::max);
-            let text = down.why.trim_end_matches(Downtime::BREAKS).to_owned();
+            let text = kind.reason.describe().to_owned();
             Finding::state(at, "downtime", text).until(recovery).after(cause)
         });
         let abandoned = || {
@@ -242,7 +241,7 @@ impl Tracer<'_> {
         let faults = self.faults((from, to));
         for fault in faults.filter(|it| !it.targets.is_empty() && it.targets.iter().all(is_part)) {
             match self.action_of(fault) {
-                _ if fault.kind == "clock skew" => {}
+                _ if fault.is_clock_skew() => {}
                 // The end of one of its faults is not that of the step.
                 Some(chaos @ Action::Fault(FaultAction::Chaos(_))) => {
                     stops.extend(self.running(to, to - from, |it| std::ptr::eq(it, chaos)));

@@ -3,8 +3,8 @@
 //! These states follow from the settings of the pods, their number and their requests together. So the link is the last
 //! change of one of them before the failures began, and only a run without it can confirm that.
 
-use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{FailureReason, Link};
+use harness_scenario::outcome::{event_kind as kinds, meta};
 use harness_scenario::platform::Role;
 use harness_scenario::{Action, ChangeAction};
 use serde_json::Value;
@@ -85,7 +85,7 @@ impl Tracer<'_> {
             .iter()
             .filter(|(at, it)| (first.at..self.end).contains(at) && is_own(it))
             .count();
-        let why = last.1.message.rsplit(": ").next().unwrap_or_default();
+        let why = last.1.fields.get(meta::DETAIL).map_or("", String::as_str);
         let text = match count {
             ..2 => format!("a pod of {service} is killed for memory ({why})"),
             _ => format!("pods of {service} are killed for memory, {count} times ({why})"),

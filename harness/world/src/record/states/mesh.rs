@@ -15,6 +15,8 @@ use crate::record::telemetry::Miss;
 
 const NAMER_READY: &str = "mesh.namer.ready";
 const MESH_STARTED: &str = "mesh.started";
+/// The Java exception class that linkerd logs for Endpoints with null `subsets`.
+const NULL_POINTER: &str = "java.lang.NullPointerException";
 /// The label of the pods of the mesh.
 const MESH: &str = "linkerd";
 
@@ -84,14 +86,13 @@ impl Tracer<'_> {
         let ready = ready
             .next()
             .map(|(time, _)| state(*time, "routes", "the proxies have routes again".to_owned()));
-        let null =
-            || self.empty_endpoints(at).filter(|_| last.message.contains("NullPointerException"));
+        let null = || self.empty_endpoints(at).filter(|_| last.message.contains(NULL_POINTER));
         if last.kind == kinds::NAMER_FAILED {
             let first = self.series(kinds::NAMER_FAILED, at, |_| true)?;
             let first = self
                 .all(kinds::NAMER_FAILED)
                 .iter()
-                .find(|it| it.1.message.contains("NullPointerException"))
+                .find(|it| it.1.message.contains(NULL_POINTER))
                 .filter(|_| null().is_some())
                 .map_or(first, |it| self.link(*it));
             let text = match null() {

@@ -30,7 +30,7 @@ use harness_scenario::outcome::{
 use harness_scenario::{Calls, Outcome, Scenario, SystemKind};
 use harness_sim::Event;
 
-use super::telemetry::{Miss, RealServices, Record, Write, bucket, is_during};
+use super::telemetry::{FailureKind, Miss, RealServices, Record, Write, bucket, is_during};
 use objects::Objects;
 
 /// The number of outages that get an account, and of the requests of each that are followed.
@@ -189,7 +189,12 @@ pub fn complete(outcome: &mut Outcome, mut record: Record, events: &[Event], sce
     }
     add_restarts(outcome, &objects);
     mesh::correct_reasons(&mut record.figures.misses, &by_kind);
-    outcome.failures = record.figures.failures(&outcome.acts);
+    for (n, (series, kind)) in record.figures.failures(&outcome.acts).into_iter().enumerate() {
+        outcome.failures.push(series);
+        if kind == FailureKind::NxDomain {
+            outcome.classification.get_or_insert_default().nxdomain_failures.insert(n);
+        }
+    }
     let calls = Calls::of(scenario, &outcome.settings);
     let misses = &mut record.figures.misses;
     misses.sort_by(|one, other| one.began.total_cmp(&other.began));

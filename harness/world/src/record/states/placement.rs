@@ -15,6 +15,7 @@ impl<'r> Tracer<'r> {
         let Some(now) = pod.at(time).filter(|it| !it.reason.is_empty()) else {
             return self.control_plane_down((pod.created(), time));
         };
+        // This is kube-scheduler's wording, and can come from the real binary. The API has no field for it.
         let why = now.message.split(". ").next().unwrap_or_default().trim_end_matches('.');
         let owner = if self.scenario.services.iter().any(|it| it.name == pod.service) {
             format!("of {} ", pod.service)

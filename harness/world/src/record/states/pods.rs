@@ -384,9 +384,10 @@ impl<'r> Tracer<'r> {
         } else if !now.exit.is_empty() && !now.reason.is_empty() {
             return self.exit(pod, time);
         } else if !STARTING.contains(&&*now.reason) {
+            let separator = if now.message.is_empty() { "" } else { ": " };
             let text = format!(
-                "a container of {service} cannot start ({})",
-                [&*now.reason, &now.message].join(": ").trim_end_matches(": ")
+                "a container of {service} cannot start ({}{separator}{})",
+                now.reason, now.message
             );
             let is_named = |it: &Write| {
                 now.message

@@ -12,7 +12,7 @@ use super::objects::Pod;
 use super::way::Call;
 use super::{Finding, Tracer};
 use crate::base::topology::API_BALANCER;
-use crate::record::telemetry::{Connection, Fate, Miss, Write};
+use crate::record::telemetry::{Connection, FailureKind, Fate, Miss, Write};
 
 /// The seconds within which a running program follows a change: the kubelet updates a volume within a minute or two,
 /// and the program then has to read it.
@@ -30,7 +30,10 @@ impl<'r> Tracer<'r> {
 
     /// Returns why a request that a real program has accepted has failed, without reaching a simulated pod.
     pub(super) fn at_program(self, miss: &Miss, call: Call) -> Option<Finding> {
-        let status = miss.failure.detail.get(..3).and_then(|it| it.parse::<u16>().ok());
+        let status = match miss.kind {
+            FailureKind::HttpStatus(status) => Some(status),
+            _ => None,
+        };
         let mut own = self
             .pods_of(call.service)
             .filter(|pod| pod.at(call.period.0).is_some_and(|it| Some(&*it.ip) == call.target));
@@ -128,10 +131,7 @@ impl<'r> Tracer<'r> {
 
     /// Returns the real name server whose answer has failed a look-up.
     pub(super) fn name_server_of(self, miss: &Miss) -> Option<&'r str> {
-        let detail = &miss.failure.detail;
-        let is_answer = miss.failure.reason == FailureReason::NoName
-            && detail.starts_with("cannot resolve")
-            && !detail.contains("no DNS server");
+        let is_answer = matches!(miss.kind, FailureKind::NxDomain | FailureKind::BadDnsResponse);
         self.scenario.platform.with_role(Role::Dns).find(|it| is_answer && self.is_real(it))
     }
 

@@ -10,7 +10,7 @@ use mini_apiserver::rest_client::accessors::{items, split, text};
 use super::changes::{CROSSINGS, LAG, Party};
 use super::objects::{Pod, Revision};
 use super::{Finding, Tracer, state};
-use crate::record::telemetry::{Miss, POD_START, POLICY_DROPS};
+use crate::record::telemetry::{DATABASE, FailureKind, Miss, POD_START};
 
 /// A call of a service.
 #[derive(Clone, Copy)]
@@ -61,10 +61,12 @@ impl<'r> Tracer<'r> {
                     SystemKind::KUBERNETES => self.control_plane(call.period),
                     _ => self.standalone(call.period),
                 };
-                found.filter(|_| failure.service != "the database")
+                found.filter(|_| failure.service != DATABASE)
             }
             _ if self.name_server_of(miss).is_some() => self.at_name_server(miss),
-            _ if failure.reason == FailureReason::NoName || failure.detail == "in DNS look-ups" => {
+            _ if failure.reason == FailureReason::NoName
+                || miss.kind == FailureKind::SlowLookup =>
+            {
                 self.look_up((call.service, &miss.machine), (miss.began, miss.ended))
             }
             (_, FailurePlace::Service) if self.is_real(call.service) => self.at_program(miss, call),
@@ -87,14 +89,12 @@ impl<'r> Tracer<'r> {
                     call.target.is_none_or(|ip| pod.states.iter().any(|it| it.ip == ip))
                 });
                 let is_answer = failure.reason == FailureReason::Refused
-                    || (failure.reason == FailureReason::Error && failure.detail.is_empty());
+                    || miss.kind == FailureKind::ErrorResponse;
                 let lost = pods.find_map(|pod| self.unreachable(pod, call)).filter(|_| !is_answer);
                 lost.or_else(|| self.within(call.service, failure.reason, call.period))
             }
-            _ if failure.detail == POLICY_DROPS => self.policy(call),
-            _ if failure.reason == FailureReason::Refused
-                && failure.detail.contains("targetPort") =>
-            {
+            _ if miss.kind == FailureKind::PolicyDrop => self.policy(call),
+            _ if miss.kind == FailureKind::ClosedTargetPort => {
                 self.wiring(call.service, call.period.0)
             }
             (_, FailurePlace::LoadBalancer) if hop.is_none() => self.entry(call),

@@ -12,7 +12,7 @@ use harness_scenario::outcome::{
 use harness_scenario::platform::Profile;
 use tokio::time::Instant;
 
-use super::{Located, with};
+use super::{FailureKind, Located, with};
 
 /// Times are seconds from the scenario's zero.
 #[derive(Default)]
@@ -43,6 +43,7 @@ pub(crate) struct Miss {
     pub began: f64,
     pub ended: f64,
     pub failure: Failure,
+    pub kind: FailureKind,
     /// The machine of its place; empty if it is unknown.
     pub machine: String,
     /// Its last call of the service at which it failed.
@@ -51,6 +52,7 @@ pub(crate) struct Miss {
 
 #[derive(Default)]
 struct Failed {
+    kind: FailureKind,
     requests: Vec<Ended>,
     machines: BTreeSet<String>,
 }
@@ -176,11 +178,11 @@ pub(crate) fn request_ended(
         let seconds = (now.0 - began.0).max(0) as f32 / 1e9;
         let ended = Ended { began: record.offset(began), seconds, is_ok, ..Ended::default() };
         record.figures.journeys.entry(journey.clone()).or_default().push(ended);
-        let hop = record.last_hop.take();
+        let (hop, kind) = (record.last_hop.take(), std::mem::take(&mut record.last_kind));
         if let Some((failure, machine)) = failure {
             let (journey, hop) = (journey.clone(), hop.filter(|hop| hop.callee == failure.service));
             let (began, ended) = (ended.began, ended.began + f64::from(seconds));
-            record.figures.misses.push(Miss { journey, began, ended, failure, machine, hop });
+            record.figures.misses.push(Miss { journey, began, ended, failure, kind, machine, hop });
         }
     });
 }
@@ -328,10 +330,11 @@ impl Figures {
         }
     }
 
-    pub fn failures(&self, acts: &[ActSpan]) -> Vec<FailureSeries> {
+    pub fn failures(&self, acts: &[ActSpan]) -> Vec<(FailureSeries, FailureKind)> {
         let mut all: BTreeMap<(&str, &Failure), Failed> = BTreeMap::new();
         for miss in &self.misses {
             let failed = all.entry((&miss.journey, &miss.failure)).or_default();
+            failed.kind = miss.kind;
             failed.requests.push(Ended {
                 began: miss.began,
                 seconds: (miss.ended - miss.began) as f32,
@@ -341,13 +344,14 @@ impl Figures {
         }
         let series = |((journey, failure), failed): ((&str, &Failure), Failed)| {
             let buckets = by_bucket(&failed.requests, acts);
-            (!buckets.is_empty()).then(|| FailureSeries {
+            let series = (!buckets.is_empty()).then(|| FailureSeries {
                 journey: journey.to_string(),
                 failure: failure.clone(),
                 machines: failed.machines.clone(),
                 latency: sum(buckets.values().flatten().copied()).latency_p50,
                 buckets: buckets.iter().map(|(start, all)| (*start, all.len() as u64)).collect(),
-            })
+            })?;
+            Some((series, failed.kind))
         };
         all.into_iter().filter_map(series).collect()
     }

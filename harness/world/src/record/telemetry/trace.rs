@@ -18,9 +18,30 @@ use crate::base::http::{Answer, RequestError};
 /// A failure with its machine, which is empty if it is unknown.
 pub(crate) type Located = (Failure, String);
 
-/// The place of a request to the API that waits for a pod, and the detail of a call that a policy drops.
+/// The names of failure places that are not services.
 pub(crate) const POD_START: &str = "the start of a pod";
-pub(crate) const POLICY_DROPS: &str = "a NetworkPolicy drops the packets";
+pub(crate) const DATABASE: &str = "the database";
+
+/// The typed counterpart of `Failure::detail`: the cases that diagnosis tells apart.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FailureKind {
+    /// A simulated service responded with an error of its own.
+    ErrorResponse,
+    /// A request to a real program got an HTTP error status.
+    HttpStatus(u16),
+    /// A NetworkPolicy dropped the packets.
+    PolicyDrop,
+    /// The pod does not listen on the Service's `targetPort`.
+    ClosedTargetPort,
+    /// The response was late, mostly because of DNS look-ups.
+    SlowLookup,
+    /// DNS responded that the name does not exist.
+    NxDomain,
+    /// DNS responded with another error, or without the right address.
+    BadDnsResponse,
+    #[default]
+    Other,
+}
 
 /// A call within a request.
 pub(crate) struct Hop {
@@ -38,6 +59,7 @@ pub(super) struct Way {
     /// Each place with the time of arrival, and as the failure that a timeout there would be.
     stays: Vec<(Instant, Located)>,
     failure: Option<Located>,
+    kind: FailureKind,
     hops: Vec<Hop>,
 }
 
@@ -91,7 +113,8 @@ pub(crate) struct Trace<'r>(pub &'r str);
 impl<'r> Trace<'r> {
     /// Begins the trace of a request that a client sends to `service`.
     pub fn begin(id: &'r str, place: FailurePlace, service: &str) -> Self {
-        let way = Way { stays: Vec::new(), failure: None, hops: Vec::new() };
+        let way =
+            Way { stays: Vec::new(), failure: None, kind: FailureKind::Other, hops: Vec::new() };
         with(|record| record.traces.insert(id.to_owned(), way));
         Trace(id).heads_for(None, place, service);
         Trace(id)
@@ -105,7 +128,7 @@ impl<'r> Trace<'r> {
         self.change(|way| {
             let machine = env.map_or(String::new(), |env| env.identity().machine.clone());
             way.stays.push((Instant::now(), (timeout(), machine)));
-            way.failure = None;
+            (way.failure, way.kind) = (None, FailureKind::Other);
         });
     }
 
@@ -136,7 +159,7 @@ impl<'r> Trace<'r> {
         self.change(|way| {
             let timeout = Failure::at(service, FailureReason::TimedOut, "");
             way.stays.push((Instant::now(), (timeout, machine.to_owned())));
-            way.failure = None;
+            (way.failure, way.kind) = (None, FailureKind::Other);
         });
     }
 
@@ -191,10 +214,25 @@ impl<'r> Trace<'r> {
 
     /// Notes that the request fails where it is.
     pub fn fails(self, reason: FailureReason, detail: &str) {
+        self.fails_as(reason, FailureKind::Other, detail);
+    }
+
+    /// As [`Trace::fails`], for a failure that diagnosis tells apart.
+    pub fn fails_as(self, reason: FailureReason, kind: FailureKind, detail: &str) {
         self.change(|way| {
+            way.kind = kind;
             way.failure = way.stays.last().map(|(_, (last, machine))| {
                 (Failure { reason, detail: detail.to_owned(), ..last.clone() }, machine.clone())
             });
+        });
+    }
+
+    /// Sets the kind of the failure that [`Trace::called`] is about to note.
+    pub fn classify(self, kind: FailureKind) {
+        self.change(|way| {
+            if way.failure.is_none() {
+                way.kind = kind;
+            }
         });
     }
 
@@ -215,6 +253,7 @@ impl<'r> Trace<'r> {
             return None;
         }
         let hops = way.as_mut().map(|way| std::mem::take(&mut way.hops)).unwrap_or_default();
+        let mut kind = way.as_ref().map_or(FailureKind::ErrorResponse, |way| way.kind);
         let found = way.and_then(|way| match is_answered {
             true => way.slowest(from),
             false => way.failure.clone().or_else(|| way.slowest(from)),
@@ -226,8 +265,10 @@ impl<'r> Trace<'r> {
             let is_look_up = failure.reason == FailureReason::NoName;
             failure.detail = if is_look_up { "in DNS look-ups" } else { "" }.to_owned();
             failure.reason = FailureReason::Late;
+            kind = if is_look_up { FailureKind::SlowLookup } else { FailureKind::Other };
         }
         with(|record| {
+            record.last_kind = kind;
             record.last_hop = hops.into_iter().rfind(|hop| hop.callee == failure.service)
         });
         Some((failure, machine))

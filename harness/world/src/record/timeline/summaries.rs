@@ -7,7 +7,7 @@ use harness_scenario::outcome::event_kind::{
     APISERVER_FAILED, APISERVER_STARTED, ETCD_LEADER, ETCD_READY, JOURNEY_FAILS, JOURNEY_WELL,
     Repetition,
 };
-use harness_scenario::outcome::{EventKind, TimelineEntry, pod_service};
+use harness_scenario::outcome::{EventKind, TimelineEntry, meta, pod_service};
 
 /// A state of a journey that lasts so many seconds always has its entry.
 const STEADY_SECONDS: f64 = 30.0;
@@ -61,8 +61,11 @@ fn repeated_failures(entries: &mut [TimelineEntry], calendar: &Calendar) -> Vec<
         all.values().flat_map(|all| all.chunk_by(|one, next| next.1 - one.1 <= SERIES_PAUSE))
     {
         if let [(first, _), .., (_, last)] = series {
-            entries[*first].text +=
-                &format!(" ({} such reports until {})", series.len(), calendar.time(*last));
+            let (entry, count, end) = (&mut entries[*first], series.len(), calendar.time(*last));
+            entry.fields.insert(meta::SUMMARY.to_owned(), entry.summary().to_owned());
+            entry.text += &format!(" ({count} such reports until {end})");
+            entry.fields.insert(meta::SERIES_COUNT.to_owned(), count.to_string());
+            entry.fields.insert(meta::SERIES_END.to_owned(), end);
             left_out.extend(series[1..].iter().map(|(n, _)| n));
         }
     }
@@ -89,11 +92,12 @@ fn quick_changes(entries: &mut [TimelineEntry], calendar: &Calendar) -> BTreeSet
         for changes in quick.filter(|changes| changes.len() > CHANGES_MAX) {
             let from = usize::from(entries[changes[0]].kind == JOURNEY_WELL);
             let [first, between @ .., last] = &changes[from..] else { continue };
-            entries[*first].text += &format!(
-                "; it fails on and off until {} ({} changes are not shown)",
-                calendar.time(times[*last]),
-                between.len()
-            );
+            let entry = &mut entries[*first];
+            let remark = format!("; it fails on and off until {}", calendar.time(times[*last]));
+            entry.text += &format!("{remark} ({} changes are not shown)", between.len());
+            if let Some(detail) = entry.fields.get_mut(meta::DETAIL) {
+                *detail += &remark;
+            }
             left_out.extend(between);
         }
     }

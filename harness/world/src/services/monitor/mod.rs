@@ -24,6 +24,7 @@ use self::pager::{Change, Pager};
 use self::window::Window;
 use super::metrics;
 use crate::base::http::{Answer, Client, IncomingRequest, listen, serve};
+use crate::base::wording::info_with_detail;
 
 pub use pager::Alert;
 
@@ -121,5 +122,6 @@ fn log_change(change: &Change) {
         Change::Resolved(alert) => ("alarm.cleared", "resolves", alert),
     };
     let (journey, percent) = (&alert.journey, (alert.success * 100.0).round());
-    tracing::info!(kind, journey = %journey, percent, "alert {verb}: {journey}, the cluster served {percent} % in the last minute");
+    let detail = format!("{journey}, the cluster served {percent} % in the last minute");
+    info_with_detail!(format!("alert {verb}"), detail, kind, journey = %journey, percent);
 }

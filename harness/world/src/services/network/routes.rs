@@ -24,7 +24,7 @@ use crate::base::http::{
     Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, serve,
 };
 use crate::base::topology::{Host, Topology, port};
-use crate::record::telemetry::{POLICY_DROPS, Trace};
+use crate::record::telemetry::{FailureKind, Trace};
 use crate::services::metrics::Metrics;
 use crate::services::payments::payment::Request;
 use crate::services::pods::mechanisms::Mechanisms;
@@ -47,7 +47,7 @@ const NAMESPACES: &str = "/api/v1/namespaces";
 /// The ports on which a pod listens; none for any.
 pub type Ports = Option<BTreeSet<u64>>;
 /// The reason for which a call reaches no pod, and its detail.
-pub type Unrouted = (FailureReason, String);
+pub type Unrouted = (FailureReason, FailureKind, String);
 
 /// The port of a Service that a call names. Only a pod with a real program tells its ports apart.
 #[derive(Clone, Copy)]
@@ -227,7 +227,7 @@ impl Routes {
         from: Option<IpAddr>,
         rng: &mut Rng,
     ) -> Result<SocketAddr, Unrouted> {
-        let no_route = |why: &str| (FailureReason::NoRoute, why.to_owned());
+        let no_route = |why: &str| (FailureReason::NoRoute, FailureKind::Other, why.to_owned());
         let table = self.table.lock().as_ref().map(|(_, table)| table.clone());
         let table = table.ok_or_else(|| no_route("kube-proxy has no routes yet"))?;
         let endpoints = self.directory.services.get(service).and_then(|(key, _)| table.get(key));
@@ -246,6 +246,7 @@ impl Routes {
             } else if !is_checked {
                 return Err((
                     FailureReason::TimedOut,
+                    FailureKind::Other,
                     "its traffic policy is Local, and the node has no pod of it".to_owned(),
                 ));
             }
@@ -264,7 +265,11 @@ impl Routes {
             targets = std::slice::from_ref(target);
         }
         if !self.is_allowed(from.unwrap_or(self.node.1), to.ip(), targets) {
-            return Err((FailureReason::TimedOut, POLICY_DROPS.to_owned()));
+            return Err((
+                FailureReason::TimedOut,
+                FailureKind::PolicyDrop,
+                "a NetworkPolicy drops the packets".to_owned(),
+            ));
         }
         let mut targets = targets.iter().filter_map(|it| it["port"].as_u64());
         let ports = self.directory.ports.lock();
@@ -274,6 +279,7 @@ impl Routes {
             {
                 Err((
                     FailureReason::Refused,
+                    FailureKind::ClosedTargetPort,
                     format!("its pods do not listen on the targetPort {first}"),
                 ))
             }
@@ -446,8 +452,8 @@ impl NodePort {
         );
         let to = match picked {
             Ok(to) => to,
-            Err((reason, detail)) => {
-                trace.fails(reason, &detail);
+            Err((reason, kind, detail)) => {
+                trace.fails_as(reason, kind, &detail);
                 await_dropped(reason, 2 * self.workload.patience).await;
                 return Answer::text(StatusCode::SERVICE_UNAVAILABLE, "no ready pod");
             }

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep_until};
 use super::memory::{Account, NodeMemory};
 use super::modelled::Sidecars;
 use crate::base::retry::wait;
+use crate::base::wording::info_with_detail;
 use crate::record::telemetry::{Load, PodRecord, Visit};
 use crate::services::network::routes::{Routes, ServicePort, Unrouted};
 
@@ -27,10 +28,26 @@ const NOTABLE_WAIT: Duration = Duration::from_secs(1);
 
 /// A pod that cancels does the work of a request in so many parts, and loses at most one of them.
 const SLICES: u32 = 20;
-/// The error of a request that the key `errors` fails.
-pub const INTERNAL_ERROR: &str = "an internal error";
 /// The error of a container that is killed for its memory.
 pub const OUT_OF_MEMORY: &str = "OOMKilled";
+
+/// Why a pod does not serve a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WorkError {
+    /// The pod did not accept the request, for this reason.
+    Refused(&'static str),
+    /// The `errors` setting failed the request.
+    Internal,
+}
+
+impl WorkError {
+    pub fn describe(self) -> &'static str {
+        match self {
+            WorkError::Refused(why) => why,
+            WorkError::Internal => "an internal error",
+        }
+    }
+}
 
 /// What a container is started with.
 #[derive(Clone, Default)]
@@ -145,7 +162,7 @@ where
     tokio::select! {
         biased;
         why = container.memory.killed() => {
-            container.report(POD_OUT_OF_MEMORY, format_args!("is killed for memory: {why}"));
+            container.report_why(POD_OUT_OF_MEMORY, "is killed for memory", why);
             Err(OUT_OF_MEMORY.to_owned())
         }
         result = running => result,
@@ -169,6 +186,14 @@ impl Container {
         if self.throttle.admit(kind).is_some() {
             let service = self.service.as_str();
             tracing::info!(kind, service, "a pod of {service} {what}");
+        }
+    }
+
+    /// As [`Container::report`], with a reason.
+    pub fn report_why(&self, kind: &str, what: &str, why: impl std::fmt::Display) {
+        if self.throttle.admit(kind).is_some() {
+            let service = self.service.as_str();
+            info_with_detail!(format!("a pod of {service} {what}"), why, kind, service);
         }
     }
 
@@ -206,19 +231,20 @@ impl Container {
     ///
     /// # Errors
     /// Why it refuses them.
-    pub async fn work(self: &Arc<Self>, count: u32) -> Result<OpenRequest, &'static str> {
+    pub async fn work(self: &Arc<Self>, count: u32) -> Result<OpenRequest, WorkError> {
         let (profile, mut visit) =
             (&self.profile, Visit::begin(&self.service, self.number.load(Ordering::Relaxed)));
         let (queue, memory) = self.load();
         visit.set_load(queue, memory);
         let Ok(place) = self.places.clone().try_acquire_owned() else {
-            self.report(
+            self.report_why(
                 POD_OVERLOADED,
-                format_args!("refuses requests: {} are open", profile.max_requests),
+                "refuses requests",
+                format_args!("{} are open", profile.max_requests),
             );
-            return Err("too many requests");
+            return Err(WorkError::Refused("too many requests"));
         };
-        self.check_api()?;
+        self.check_api().map_err(WorkError::Refused)?;
         let bytes = profile.memory_per_request * u64::from(count);
         self.memory.allocate(bytes + profile.leak_per_request * u64::from(count));
         visit.set_load(queue, self.memory.used());
@@ -236,10 +262,10 @@ impl Container {
                 container.compute(cpu).await;
                 drop(done.send(request));
             });
-            request = result.await.map_err(|_| "the container stops")?;
+            request = result.await.map_err(|_| WorkError::Refused("the container stops"))?;
         }
         if self.errors.lock().chance(profile.errors) {
-            Err(INTERNAL_ERROR)
+            Err(WorkError::Internal)
         } else {
             request.visit.set_ok(true);
             Ok(request)
@@ -253,7 +279,11 @@ impl Container {
             .api_grace
             .is_some_and(|grace| answered.is_none_or(|at| at.elapsed() > grace))
         {
-            self.report(API_FORGOTTEN, "stops serving: it has no recent answer of the apiservers");
+            self.report_why(
+                API_FORGOTTEN,
+                "stops serving",
+                "it has no recent answer of the apiservers",
+            );
             return Err("no connection to the apiservers");
         }
         Ok(())
@@ -279,7 +309,7 @@ impl Container {
         }
         drop(thread);
         if arrived.elapsed() > cpu + NOTABLE_WAIT {
-            self.report(POD_OVERLOADED, "lacks CPU: requests wait for more than a second");
+            self.report_why(POD_OVERLOADED, "lacks CPU", "requests wait for more than a second");
         }
         wait(self.profile.delay).await;
     }

@@ -12,6 +12,7 @@
 pub mod api_use;
 pub mod container;
 pub mod dns;
+mod lookup_error;
 pub mod mechanisms;
 pub mod memory;
 pub mod model;

@@ -6,12 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use harness_env::net::{Arrival, DatagramPort};
 
-pub const NO_ANSWER: &str = "no DNS server answers";
-pub const NXDOMAIN: &str = "NXDOMAIN";
-/// The errors after which a resolver asks no other server.
-pub const FINAL: [&str; 3] = [NXDOMAIN, NO_ADDRESS, WRONG_ADDRESS];
-const NO_ADDRESS: &str = "the answer has no address";
-const WRONG_ADDRESS: &str = "the answer has the wrong address";
+use super::lookup_error::LookupError;
 
 /// The header after its id: recursion is desired, and one question follows.
 const HEADER: [u8; 10] = [1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
@@ -27,7 +22,7 @@ pub async fn ask(
     server: SocketAddr,
     (name, address): (&str, Option<Ipv4Addr>),
     count: u16,
-) -> Result<(), &'static str> {
+) -> Result<(), LookupError> {
     let mut open = BTreeSet::from_iter((0..count).map(u16::to_be_bytes));
     let labels = name.split('.').chain([""]);
     let name = labels.flat_map(|it| [it.len() as u8].into_iter().chain(it.bytes()));
@@ -40,7 +35,7 @@ pub async fn ask(
             {
                 check(&bytes, address)?;
             }
-            Arrival::Refusal(from) if from == server => return Err(NO_ANSWER),
+            Arrival::Refusal(from) if from == server => return Err(LookupError::NoResponse),
             _ => {}
         }
     }
@@ -48,20 +43,20 @@ pub async fn ask(
 }
 
 /// Checks an answer. A record of an address ends with fields of a fixed size, so no name has to be decoded.
-fn check(answer: &[u8], address: Option<Ipv4Addr>) -> Result<(), &'static str> {
-    let (header, body) = answer.split_first_chunk::<12>().ok_or(NO_ANSWER)?;
+fn check(answer: &[u8], address: Option<Ipv4Addr>) -> Result<(), LookupError> {
+    let (header, body) = answer.split_first_chunk::<12>().ok_or(LookupError::NoResponse)?;
     // The type, the class, the time to live, the length, and the address.
     let records = body.windows(14).filter(|it| it[..4] == ADDRESS && it[8..10] == [0, 4]);
     let mut addresses = records.map(|it| &it[10..]).peekable();
     match header[3] & 0xf {
-        0 if header[6..8] == [0, 0] || addresses.peek().is_none() => Err(NO_ADDRESS),
+        0 if header[6..8] == [0, 0] || addresses.peek().is_none() => Err(LookupError::NoAddress),
         0 if address.is_some_and(|own| addresses.all(|it| it != own.octets())) => {
-            Err(WRONG_ADDRESS)
+            Err(LookupError::WrongAddress)
         }
         0 => Ok(()),
-        3 => Err(NXDOMAIN),
-        5 => Err("REFUSED"),
-        _ => Err("SERVFAIL"),
+        3 => Err(LookupError::NxDomain),
+        5 => Err(LookupError::Refused),
+        _ => Err(LookupError::ServFail),
     }
 }
 
@@ -78,9 +73,18 @@ mod tests {
         };
         let own = Some(Ipv4Addr::new(10, 96, 0, 7));
         assert_eq!([check(&answer(0, 1), own), check(&answer(0, 2), None)], [Ok(()); 2]);
-        assert_eq!(check(&answer(0, 1), Some(Ipv4Addr::LOCALHOST)), Err(WRONG_ADDRESS));
+        assert_eq!(check(&answer(0, 1), Some(Ipv4Addr::LOCALHOST)), Err(LookupError::WrongAddress));
         let errors = [0, 2, 3, 5].map(|code| check(&answer(code, 0), own));
-        assert_eq!(errors, [NO_ADDRESS, "SERVFAIL", NXDOMAIN, "REFUSED"].map(Err));
+        assert_eq!(
+            errors,
+            [
+                LookupError::NoAddress,
+                LookupError::ServFail,
+                LookupError::NxDomain,
+                LookupError::Refused
+            ]
+            .map(Err)
+        );
         let whole = answer(0, 1);
         assert!((0..whole.len()).all(|end| check(&whole[..end], own).is_err()));
     }

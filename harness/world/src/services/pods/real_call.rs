@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::occupants::RealPod;
 use super::real_pods::Target;
 use crate::base::http::{Answer, Client, OutgoingRequest, RequestError, to_json};
-use crate::record::telemetry::{Trace, Visit};
+use crate::record::telemetry::{FailureKind, Trace, Visit};
 use crate::services::payments::payment::Request;
 
 /// The longest body that is quoted in the reason of a failure.
@@ -67,7 +67,8 @@ impl RealCall<'_> {
                 visit.iter_mut().for_each(|visit| visit.set_ok(true));
             }
             Ok(answer) if trace.is_in(service) => {
-                trace.fails(FailureReason::Error, &describe(answer));
+                let kind = FailureKind::HttpStatus(answer.status.as_u16());
+                trace.fails_as(FailureReason::Error, kind, &describe(answer));
             }
             // The request has gone further, and has failed there, or the proxy has given it up.
             Ok(answer) if answer.status == StatusCode::GATEWAY_TIMEOUT => {

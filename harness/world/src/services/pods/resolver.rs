@@ -16,10 +16,11 @@ use http::{Method, StatusCode};
 use tokio::time::Instant;
 
 use super::container::Container;
-use super::name_query::{self, NO_ANSWER, NXDOMAIN};
+use super::lookup_error::LookupError;
+use super::name_query;
 use super::occupants::RealPod;
 use crate::base::http::{Client, OutgoingRequest};
-use crate::record::telemetry::Visit;
+use crate::record::telemetry::{Trace, Visit};
 use crate::services::network::routes::ServicePort;
 
 /// The default of `attempts` in resolv.conf(5).
@@ -46,7 +47,7 @@ impl Resolver {
     }
 
     /// Resolves a name, if the cluster has DNS.
-    pub async fn resolve(self: &Arc<Self>, name: &str) -> Result<(), String> {
+    pub async fn resolve(self: &Arc<Self>, name: &str, trace: Trace<'_>) -> Result<(), String> {
         let profile = &self.container.profile;
         let Some(dns) = self.container.dns.clone().filter(|_| profile.dns_lookups > 0) else {
             return Ok(());
@@ -60,26 +61,27 @@ impl Resolver {
                 Ok(())
             }
             _ => Box::pin(self.ask(&dns, name)).await.map_err(|why| {
-                let text = format!("cannot resolve {name}: {why}");
-                self.container.report(DNS_FAILED, &text);
-                text
+                let what = format!("cannot resolve {name}");
+                self.container.report_why(DNS_FAILED, &what, why.describe());
+                trace.classify(why.kind());
+                format!("{what}: {}", why.describe())
             }),
         }
     }
 
-    async fn ask(&self, dns: &str, name: &str) -> Result<(), &'static str> {
-        let (profile, mut why) = (&self.container.profile, "");
+    async fn ask(&self, dns: &str, name: &str) -> Result<(), LookupError> {
+        let (profile, mut why) = (&self.container.profile, LookupError::NoResponse);
         let host = self.container.routes.as_ref().and_then(|routes| routes.host_name(name));
         let path = &format!("/{}/{}", host.as_deref().unwrap_or(name), profile.dns_lookups);
         for _ in 0..ATTEMPTS {
             let to = match self.container.route(dns, ServicePort::Dns, self.proxy) {
                 Ok(to) => to,
-                Err((FailureReason::TimedOut, _)) => {
+                Err((FailureReason::TimedOut, ..)) => {
                     tokio::time::sleep(profile.dns_timeout).await;
-                    why = NO_ANSWER;
+                    why = LookupError::NoResponse;
                     continue;
                 }
-                Err(_) => return Err("no DNS server is ready"),
+                Err(_) => return Err(LookupError::NoServer),
             };
             let real = self.container.routes.as_ref().and_then(|it| it.real_pod(dns, to.ip()));
             let result = match real {
@@ -93,22 +95,22 @@ impl Resolver {
                     self.cache.lock().insert(name.to_owned(), Instant::now());
                     return Ok(());
                 }
-                Err(error) if name_query::FINAL.contains(&error) => return Err(error),
+                Err(error) if error.is_final() => return Err(error),
                 Err(error) => why = error,
             }
         }
         Err(why)
     }
 
-    async fn ask_model(&self, dns: &str, to: SocketAddr, path: &str) -> Result<(), &'static str> {
+    async fn ask_model(&self, dns: &str, to: SocketAddr, path: &str) -> Result<(), LookupError> {
         let (method, body, within) =
             (Method::GET, Bytes::new(), self.container.profile.dns_timeout);
         let query = OutgoingRequest { method, to, host: dns, path, body, within };
         match self.client.send(query).await.map(|answer| answer.status) {
             Ok(StatusCode::OK) => Ok(()),
-            Ok(StatusCode::NOT_FOUND) => Err(NXDOMAIN),
-            Ok(StatusCode::SERVICE_UNAVAILABLE) => Err("SERVFAIL"),
-            _ => Err(NO_ANSWER),
+            Ok(StatusCode::NOT_FOUND) => Err(LookupError::NxDomain),
+            Ok(StatusCode::SERVICE_UNAVAILABLE) => Err(LookupError::ServFail),
+            _ => Err(LookupError::NoResponse),
         }
     }
 
@@ -118,17 +120,19 @@ impl Resolver {
         pod: &RealPod,
         to: SocketAddr,
         (service, host): (&str, &str),
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), LookupError> {
         let Container { env, profile, routes, .. } = &*self.container;
         let mut numbers = (0..PORTS).map(|_| self.ports.fetch_add(1, Ordering::Relaxed) % PORTS);
-        let port =
-            numbers.find_map(|n| env.bind_datagrams(FIRST_PORT + n).ok()).ok_or(NO_ANSWER)?;
+        let port = numbers
+            .find_map(|n| env.bind_datagrams(FIRST_PORT + n).ok())
+            .ok_or(LookupError::NoResponse)?;
         let name = format!("{host}.svc.cluster.local");
         let address = routes.as_ref().and_then(|it| it.cluster_ip(service));
         let mut visit = Visit::begin(&pod.service, pod.container);
         let answers = name_query::ask(&*port, to, (&name, address), profile.dns_lookups as u16);
-        let result =
-            tokio::time::timeout(profile.dns_timeout, answers).await.unwrap_or(Err(NO_ANSWER));
+        let result = tokio::time::timeout(profile.dns_timeout, answers)
+            .await
+            .unwrap_or(Err(LookupError::NoResponse));
         visit.set_ok(result.is_ok());
         result
     }

@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 use crate::base::retry::{RETRY_LIMIT, RetryLimit};
 use crate::base::standalone::Machines;
 use crate::base::topology::port;
-use crate::base::wording::{join_names, log_no_effect};
+use crate::base::wording::{info_with_detail, join_names, log_no_effect};
 use crate::clients::client_history::ClientHistory;
 use crate::cluster::etcd::{Etcd, client_of};
 use crate::steps::faults::FaultInjector;
@@ -109,6 +109,10 @@ impl StaffContext {
         let on = |target: &Target| self.faults.machines(target);
         let kind = format!("step.{}", command.name());
         let log = |text: String| tracing::info!(kind, because, "{text}");
+        let log_probe = |summary: String, result: Result<&str, String>| {
+            let detail = result.as_ref().map_or_else(String::as_str, |response| response);
+            info_with_detail!(summary, detail, kind, because, meta.failed = result.is_err());
+        };
         let keyword = Action::Etcdctl(command.clone()).keyword();
         match command {
             EtcdctlAction::Replace(target)
@@ -136,10 +140,8 @@ impl StaffContext {
                     return Ok(());
                 }
                 let verb = if *replace { "replaces" } else { "removes" };
-                log(format!(
-                    "{verb} the members that do not answer: {}",
-                    join_names(&unresponsive)
-                ));
+                let summary = format!("{verb} the members that do not answer");
+                info_with_detail!(summary, join_names(&unresponsive), kind, because);
                 for machine in &unresponsive {
                     let index = self.member_on(machine)?;
                     self.etcd.remove(env, index, RetryLimit::Count(0)).await?;
@@ -152,20 +154,21 @@ impl StaffContext {
             EtcdctlAction::Put(target) => {
                 for machine in on(target) {
                     let result = self.put(env, &machine).await;
-                    log(format!("sends a put to {machine}: {result}"));
+                    log_probe(format!("sends a put to {machine}"), result);
                 }
             }
             EtcdctlAction::Get(target, serializable) => {
                 for machine in on(target) {
                     let result = self.get(env, &machine, *serializable).await;
                     let kind = if *serializable { "serializable" } else { "linearizable" };
-                    log(format!("sends a {kind} read to {machine}: {result}"));
+                    log_probe(format!("sends a {kind} read to {machine}"), result);
                 }
             }
             EtcdctlAction::Audit => {
                 let result =
                     final_checks::audit(env, &self.machines, &self.history, ETCDCTL_TIMEOUT).await;
-                log(format!("compares the store with the acknowledged writes: {result}"));
+                let summary = "compares the store with the acknowledged writes";
+                info_with_detail!(summary, result, kind, because);
             }
         }
         Ok(())
@@ -200,13 +203,18 @@ impl StaffContext {
         client_of(env, "etcdctl", self.machines.etcd.iter().filter(|host| host.name == machine))
     }
 
-    async fn put(&self, env: &Env, machine: &str) -> String {
+    async fn put(&self, env: &Env, machine: &str) -> Result<&'static str, String> {
         let key = Bytes::from_static(b"by-hand");
         let put = pb::PutRequest { key, value: Bytes::from("x"), ..Default::default() };
         describe_call(self.etcdctl(env, machine).put(put), |_| "done").await
     }
 
-    async fn get(&self, env: &Env, machine: &str, serializable: bool) -> String {
+    async fn get(
+        &self,
+        env: &Env,
+        machine: &str,
+        serializable: bool,
+    ) -> Result<&'static str, String> {
         let all = pb::RangeRequest { count_only: true, ..final_checks::everything(serializable) };
         let text =
             |it: pb::RangeResponse| if it.count > 0 { "answered" } else { "answered without keys" };
@@ -218,12 +226,12 @@ impl StaffContext {
 async fn describe_call<T>(
     call: impl Future<Output = Result<T, Error>>,
     text: fn(T) -> &'static str,
-) -> String {
+) -> Result<&'static str, String> {
     let began = Instant::now();
     match timeout(ETCDCTL_TIMEOUT, call).await {
-        Ok(Ok(answer)) => text(answer).to_owned(),
-        Ok(Err(error)) => format!("{error} after {:.0} s", began.elapsed().as_secs_f64()),
-        Err(_) => format!("no answer for {:.0} s", began.elapsed().as_secs_f64()),
+        Ok(Ok(answer)) => Ok(text(answer)),
+        Ok(Err(error)) => Err(format!("{error} after {:.0} s", began.elapsed().as_secs_f64())),
+        Err(_) => Err(format!("no answer for {:.0} s", began.elapsed().as_secs_f64())),
     }
 }
 

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::ClusterStaff;
 use crate::base::retry::{RETRY_LIMIT, retry};
-use crate::base::wording::log_no_effect;
+use crate::base::wording::{info_with_detail, log_no_effect};
 use crate::cluster::cloud::pods_on;
 use crate::programs::idle_parts::has_server;
 
@@ -256,8 +256,9 @@ impl ClusterStaff {
                             && let Some(budget) = self.budget_of(&pod).await
                         {
                             is_logged.get_or_init(|| ());
-                            let text = format!("waits to evict {name}: the disruption budget {budget} does not allow it");
-                            tracing::info!(kind = DRAIN_BLOCKED, budget, "{text}");
+                            let summary = format!("waits to evict {name}");
+                            let why = format!("the disruption budget {budget} does not allow it");
+                            info_with_detail!(summary, why, kind = DRAIN_BLOCKED, budget);
                         }
                         evicted
                             .map_err(|error| format!("cannot evict {name}: {}", error.message()))?;

@@ -8,7 +8,7 @@ use super::ClusterStaff;
 use super::execute::{DEPLOY_MAX, POLL};
 use super::pods::Pod;
 use crate::base::retry::{RETRY_LIMIT, retry};
-use crate::base::wording::log_no_effect;
+use crate::base::wording::{info_with_detail, log_no_effect};
 use crate::services::generated_objects::MESH;
 use harness_scenario::{RolloutMode, Symptom};
 
@@ -46,10 +46,11 @@ impl ClusterStaff {
             && let [canary, rest @ ..] = &proxies[..]
         {
             if let Err(why) = self.try_canary(canary).await {
-                tracing::info!(
+                info_with_detail!(
+                    "restarts no further proxy",
+                    "the first one failed",
                     kind = "mesh.canary.failed",
-                    because = why,
-                    "restarts no further proxy: the first one failed"
+                    because = why
                 );
                 return Ok(());
             }

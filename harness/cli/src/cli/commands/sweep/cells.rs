@@ -54,9 +54,8 @@ pub fn cells(
         match request::request(scenario, &RunOptions { set, ..args.options.clone() }, None) {
             Ok(request) => Ok(Cell { values, key: RunKey::of(&request, &build), request }),
             Err(error) if without_ranges == Some(error.text()) => Err(error),
-            Err(error) => {
-                Err(wrong(format!("with{values}: {}", error.text().trim_start_matches("--set: "))))
-            }
+            Err(CliError::Combination { why, .. }) => Err(wrong(format!("with{values}: {why}"))),
+            Err(error) => Err(wrong(format!("with{values}: {}", error.text()))),
         }
     };
     cells.into_iter().map(cell).collect()

@@ -30,7 +30,12 @@ pub fn verify(args: &VerifyArgs, program: &str, spawn: &Execute<'_>) -> Result<u
     };
     let set = args.options.set.iter().cloned().chain([format!("{PREFIX}{program}")]).collect();
     let real = request::request(&scenario, &RunOptions { set, ..args.options.clone() }, None)
-        .map_err(|error| CliError::Usage(error.text().replacen("--program", "--against", 1)))?;
+        .map_err(|error| match error {
+            CliError::Setting(it) => {
+                CliError::Usage(format!("--against {program}: {}; {}", it.message, it.help))
+            }
+            other => other,
+        })?;
     let seeds = args.seeds.clone().unwrap_or(SEEDS);
     let runs: Vec<_> = seeds.clone().flat_map(|seed| [(1, seed), (0, seed)]).collect();
     let bar = output::bar(runs.len(), &format!("comparing {}", scenario.name));

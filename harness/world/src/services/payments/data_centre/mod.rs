@@ -25,6 +25,7 @@ use self::circuit_breaker::CircuitBreaker;
 use self::standin::StandIn;
 use super::payment::{Approver, Authorisation, Booking, Request};
 use crate::base::http::{Answer, Client, IncomingRequest, OutgoingRequest, listen, serve, to_json};
+use crate::base::wording::info_with_detail;
 use crate::record::telemetry::Trace;
 use crate::services::{Entries, journeys_from};
 use harness_scenario::outcome::{FailurePlace, FailureReason};
@@ -187,13 +188,12 @@ impl Centre {
         let machine = &self.env.identity().machine;
         if ok {
             let held = self.standin.lock().await.advices().len();
-            let text = format!("{machine}: the ledger answers again, {held} payments to replay");
-            tracing::info!(kind = "standin.off", advices = held, "{text}");
+            let text = format!("the ledger answers again, {held} payments to replay");
+            info_with_detail!(machine, text, kind = "standin.off", advices = held);
             self.wake.notify_one();
         } else {
-            let text =
-                format!("{machine}: the ledger does not answer, stand-in approves card payments");
-            tracing::info!(kind = "standin.on", "{text}");
+            let text = "the ledger does not answer, stand-in approves card payments";
+            info_with_detail!(machine, text, kind = "standin.on");
         }
     }
 
@@ -224,8 +224,8 @@ impl Centre {
             if self.standin.lock().await.oldest().is_none() {
                 if std::mem::take(&mut behind) {
                     let machine = &self.env.identity().machine;
-                    let text = format!("{machine}: all {replayed} approved payments are replayed");
-                    tracing::info!(kind = "reconciled", payments = replayed, "{text}");
+                    let text = format!("all {replayed} approved payments are replayed");
+                    info_with_detail!(machine, text, kind = "reconciled", payments = replayed);
                 }
                 replayed = 0;
             }

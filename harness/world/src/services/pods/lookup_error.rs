@@ -1,0 +1,43 @@
+//! The ways in which a pod's DNS look-up fails.
+
+use crate::record::telemetry::FailureKind;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LookupError {
+    NoServer,
+    NoResponse,
+    NxDomain,
+    ServFail,
+    Refused,
+    NoAddress,
+    WrongAddress,
+}
+
+impl LookupError {
+    /// Returns whether a resolver gives up without asking another server.
+    pub fn is_final(self) -> bool {
+        matches!(self, Self::NxDomain | Self::NoAddress | Self::WrongAddress)
+    }
+
+    pub fn kind(self) -> FailureKind {
+        match self {
+            Self::NoServer | Self::NoResponse => FailureKind::Other,
+            Self::NxDomain => FailureKind::NxDomain,
+            Self::ServFail | Self::Refused | Self::NoAddress | Self::WrongAddress => {
+                FailureKind::BadDnsResponse
+            }
+        }
+    }
+
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::NoServer => "no DNS server is ready",
+            Self::NoResponse => "no DNS server answers",
+            Self::NxDomain => "NXDOMAIN",
+            Self::ServFail => "SERVFAIL",
+            Self::Refused => "REFUSED",
+            Self::NoAddress => "the answer has no address",
+            Self::WrongAddress => "the answer has the wrong address",
+        }
+    }
+}
