@@ -38,6 +38,7 @@ pub(super) fn read(file: &File) -> Result<BTreeMap<String, JourneyRequest>, Prob
 
 fn split(url: &str) -> Result<Url, &'static str> {
     const EXPECTED: &str = "expected a URL such as http://shop.example.com/cart";
+    const PORT: &str = "expected a port from 1 to 65535";
     let rest = match url.trim().split_once("://") {
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => rest,
         Some((scheme, _)) if scheme.eq_ignore_ascii_case("https") => {
@@ -45,6 +46,30 @@ fn split(url: &str) -> Result<Url, &'static str> {
         }
         _ => return Err(EXPECTED),
     };
+    let sent = rest.split('#').next().unwrap_or_default();
+    let before_query = sent.split('?').next().unwrap_or_default();
+    let authority = before_query.split('/').next().unwrap_or_default();
+    // Browsers leave braces in a query as they are, and GraphQL and PromQL use them.
+    if before_query.contains(['{', '}']) {
+        return Err("the braces name no factor or number; write literal braces as %7B and %7D");
+    }
+    if authority
+        .rsplit_once(':')
+        .is_some_and(|(_, port)| !port.bytes().all(|it| it.is_ascii_digit()))
+        && !authority.contains(['@', '['])
+    {
+        return Err(PORT);
+    }
+    if !authority.is_ascii() || authority.contains('%') {
+        return Err("a host name must be ASCII; write an international one in Punycode (xn--…)");
+    }
+    if authority.contains([' ', '"', '<', '>', '`']) {
+        return Err(EXPECTED);
+    }
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !sent.split('%').skip(1).all(is_escape) {
+        return Err("`%` must be followed by two hex digits; write a literal percent sign as %25");
+    }
     if !rest.chars().all(|it| it.is_ascii_graphic() && !"\"<>`".contains(it)) {
         return Err("the URL has a character that needs the form %XX");
     }
@@ -54,7 +79,7 @@ fn split(url: &str) -> Result<Url, &'static str> {
     let host = host.ok_or(EXPECTED)?;
     let port = uri.port_u16().filter(|it| *it > 0);
     if port.is_none() && host.as_str() != host.host() {
-        return Err("expected a port from 1 to 65535");
+        return Err(PORT);
     }
     let query = uri.query().map(|it| format!("?{it}")).unwrap_or_default();
     Ok(Url { host: host.to_string(), port, path: format!("{}{query}", uri.path()) })
@@ -69,6 +94,7 @@ mod tests {
         for (url, host, port, path) in [
             ("http://a.example", "a.example", None, "/"),
             (" HTTP://a:81/b/c?d=e#f ", "a:81", Some(81), "/b/c?d=e"),
+            ("http://a/100%25?q={b}#5%", "a", None, "/100%25?q={b}"),
             ("http://a?b", "a", None, "/?b"),
         ] {
             assert_eq!(split(url), Ok(Url { host: host.into(), port, path: path.into() }));
@@ -79,6 +105,17 @@ mod tests {
             ("http://me@a", "such as"),
             ("https://a", "plain HTTP"),
             ("http://a:0", "a port"),
+            ("http://a:+81", "a port"),
+            ("http://a:８１/", "a port"),
+            ("http://a:65536", "a port"),
+            ("http://a/100%", "%25"),
+            ("http://a/%2g", "%25"),
+            ("http://a?b=5%&c", "%25"),
+            ("http://a/{typo}", "no factor"),
+            ("http://{typo}:81", "no factor"),
+            ("http://bücher.example/a", "Punycode"),
+            ("http://b%C3%BCcher.example", "Punycode"),
+            ("http://a b/", "such as"),
             ("http://a/b c", "%XX"),
             ("http://a/ü", "%XX"),
         ] {
