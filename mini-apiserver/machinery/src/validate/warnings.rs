@@ -95,6 +95,12 @@ fn host_name(resource: &Resource, name: &str) -> Option<String> {
 
 /// Returns the warnings about a changed object: one for each of its fields that has no behaviour here.
 pub fn update(resource: &Resource, object: &Value) -> Vec<String> {
+    ignored_parts(resource, object).iter().map(|part| format!("{IGNORED}{part}")).collect()
+}
+
+/// Describes each ignored kind or field of an object, with its consequence.
+#[doc(hidden)]
+pub fn ignored_parts(resource: &Resource, object: &Value) -> Vec<String> {
     ignored::find(resource, object, pod_spec(resource, object))
 }
 

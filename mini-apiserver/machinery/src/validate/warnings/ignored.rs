@@ -72,17 +72,17 @@ impl Entry {
     }
 }
 
-/// Returns the warnings about an object. `pod_spec` is the spec of its pods, with its path.
+/// Describes the ignored parts of an object. `pod_spec` is the spec of its pods, with its path.
 pub fn find(resource: &Resource, object: &Value, pod_spec: Option<(&str, &Value)>) -> Vec<String> {
     let kind = resource.kind.as_str();
     let Some(section) = TABLE.get(kind).filter(|_| !resource.is_custom()) else {
         return Vec::new();
     };
-    let mut warnings = Vec::from_iter(section.effect.map(|it| format!("{IGNORED}{kind}: {it}")));
+    let mut warnings = Vec::from_iter(section.effect.map(|it| format!("{kind}: {it}")));
     let mut check = |section: &Section, value: &Value, prefix: &str, dot: &str| {
         for entry in section.entries.iter().filter(|entry| entry.is_set(value, entry.path)) {
             let Entry { path, effect, .. } = entry;
-            warnings.push(format!("{IGNORED}{kind} {prefix}{dot}{path}: {effect}"));
+            warnings.push(format!("{kind} {prefix}{dot}{path}: {effect}"));
         }
     };
     check(section, object, "", "");
