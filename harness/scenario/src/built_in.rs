@@ -35,6 +35,12 @@ pub const BUILT_IN: &[(&str, &str)] = built_in![
     "etcd-chaos",
 ];
 
+/// The built-in files for `include` that are not complete scenarios.
+pub(super) const FRAGMENTS: &[(&str, &str)] = &[
+    ("bank", include_str!("../builtin/include/bank.toml")),
+    ("small-bank", include_str!("../builtin/include/small-bank.toml")),
+];
+
 /// The built-in policy files by scenario.
 pub const POLICIES: &[(&str, &str)] = &[
     ("monzo-2017", include_str!("../builtin/policies/monzo-2017.toml")),

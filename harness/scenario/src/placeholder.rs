@@ -28,6 +28,11 @@ pub(crate) fn is_in(text: &str) -> bool {
     text.contains("$(")
 }
 
+/// Replaces each expression by one word of its letters and digits, so that a patch parses as YAML.
+pub(crate) fn to_words(text: &str) -> Result<String, String> {
+    fill(text, &mut |it: &str| Ok(it.replace(|c: char| !c.is_alphanumeric() && c != '-', "_")))
+}
+
 /// Returns the position of the first `)` that closes nothing and is in no string.
 fn closing(text: &str) -> Option<usize> {
     let (mut depth, mut quote, mut is_escaped) = (0_usize, None, false);

@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use super::*;
 
 mod limits;
+pub(crate) mod manifests;
 mod spelling;
 
 fn monzo() -> Scenario {

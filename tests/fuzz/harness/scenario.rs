@@ -6,7 +6,9 @@ use harness_scenario::Scenario;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     // Another value would make the parser read a file of this machine.
-    if text.replace("include = \"bank\"", "").contains("include") || text.contains("manifest") {
+    let built_in = ["bank", "small-bank", "monzo-2017"].map(|it| format!("include = \"{it}\""));
+    let rest = built_in.iter().fold(text.to_owned(), |rest, it| rest.replace(it.as_str(), ""));
+    if rest.contains("include") || text.contains("manifest") {
         return;
     }
     match Scenario::parse("fuzz", "fuzz.toml", text) {

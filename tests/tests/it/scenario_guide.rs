@@ -34,6 +34,14 @@ fn tutorial(more: &str) -> Scenario {
 }
 
 #[test]
+fn variant_in_the_reference_is_valid() {
+    let block = guide().find(|block| block.text.starts_with("include = \"monzo-2017\""));
+    let variant = Scenario::parse("mine", "mine.toml", block.expect("the example").text);
+    let variant = variant.unwrap_or_else(|error| panic!("{error}"));
+    assert_eq!(variant.main_act().steps[2].action.keyword(), "restart-apiservers");
+}
+
+#[test]
 fn every_toml_block_of_the_guide_is_valid() {
     let blocks = blocks();
     Scenario::parse("mine", "mine.toml", blocks[0]).unwrap_or_else(|error| panic!("{error}"));

@@ -103,6 +103,24 @@ fn schema_of_a_new_file_accepts_all_examples_and_rejects_mistakes() {
         true,
         SMALL.replace("\"3.2.9\", \"3.4\"", "\"3.2.9\", 3.4").replace("count = 1", "count = \"1\""),
     ));
+    for directory in ["include", "policies"] {
+        for file in root.join("../scenario/builtin").join(directory).read_dir().expect(directory) {
+            let text = std::fs::read_to_string(file.expect("an entry").path());
+            texts.push((true, text.expect("a file")));
+        }
+    }
+    texts.push((true, new.clone() + "\n[[workload.journey]]\nname = 'app-feed'\nrate = 9"));
+    for (is_valid, text) in [
+        (true, "include = ['a.toml', 'b.toml']\nversions.remove = 'etcd'"),
+        (true, "step = [{ match = { act = 'day' }, remove = true }]"),
+        (false, "step = [{ action = 'kill' }]"),
+        (false, "service = [{ name = 'a', replica = 1 }]"),
+        (false, "title = 'nothing else'"),
+        (false, "policy = [{ doc = 'no name' }]"),
+        (false, "seed = 1\npolicy = [{ name = 'a' }]"),
+    ] {
+        texts.push((is_valid, text.to_owned()));
+    }
     assert_validity(&folder, &schema, &texts);
 }
 

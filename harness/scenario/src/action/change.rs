@@ -51,7 +51,28 @@ impl ChangeAction {
             | Self::Remove(service)
             | Self::InstallWebhook(service, _)
             | Self::RemoveWebhook(service) => Some(service),
-            _ => None,
+            Self::Drain(_)
+            | Self::Uncordon(_)
+            | Self::ConfigureControlPlane(_)
+            | Self::UpgradeMasters(..)
+            | Self::UpgradeNodes(..)
+            | Self::EtcdDefrag
+            | Self::Surge { .. } => None,
+        }
+    }
+
+    /// Returns the texts that can have placeholders, and the targets.
+    pub(super) fn arguments_mut(&mut self) -> (Vec<&mut String>, Vec<&mut Target>) {
+        match self {
+            Self::Configure(service, _) | Self::Remove(service) => (vec![service], vec![]),
+            Self::Drain(on) | Self::Uncordon(on) => (vec![], vec![on]),
+            Self::InstallWebhook(..)
+            | Self::RemoveWebhook(_)
+            | Self::ConfigureControlPlane(_)
+            | Self::UpgradeMasters(..)
+            | Self::UpgradeNodes(..)
+            | Self::EtcdDefrag
+            | Self::Surge { .. } => (vec![], vec![]),
         }
     }
 

@@ -51,6 +51,30 @@ pub enum FaultAction {
     TruncateFile(Target, String),
 }
 
+/// What a fault does to its targets. Code that treats a group of faults alike asks for this instead
+/// of listing them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultEffect {
+    /// A machine, link, disk or registry fails.
+    Failure,
+    /// The selected processes stop at once, while their machines keep running.
+    Stop,
+    /// A process crashes when it reaches a point in its code.
+    Trap,
+    /// Each packet or disk access takes this much longer.
+    Delay(Duration),
+    /// Packets are lost at random, and retransmitted.
+    Loss(LossRate),
+    /// The wall clock is wrong.
+    Clock,
+    /// Stored data is corrupted.
+    Damage,
+    /// Other faults end.
+    Repair,
+    /// The effect depends on a user's command or on a random schedule.
+    Unknown,
+}
+
 /// The duration of a fault; `None`: until `heal`.
 pub type FaultDuration = Option<Duration>;
 
@@ -145,8 +169,30 @@ impl FaultAction {
         }
     }
 
+    /// Returns what the fault does to its targets.
+    #[doc(hidden)]
+    pub fn effect(&self) -> FaultEffect {
+        match self {
+            Self::PowerOff(_)
+            | Self::Partition(..)
+            | Self::DropConnections(..)
+            | Self::DiskFull(..)
+            | Self::DiskError(..)
+            | Self::PullError(..) => FaultEffect::Failure,
+            Self::Kill(_) | Self::Pause(..) => FaultEffect::Stop,
+            Self::Trap(..) => FaultEffect::Trap,
+            Self::SlowLink(.., by, _) | Self::SlowDisk(_, by, _) => FaultEffect::Delay(*by),
+            Self::PacketLoss(.., rate, _) => FaultEffect::Loss(*rate),
+            Self::ClockSkew(..) => FaultEffect::Clock,
+            Self::FlipBit(..) | Self::TruncateFile(..) => FaultEffect::Damage,
+            Self::PowerOn(_) | Self::Heal => FaultEffect::Repair,
+            Self::Command(..) | Self::Chaos(_) => FaultEffect::Unknown,
+        }
+    }
+
     /// Returns how long the fault lasts; `None` if it does not end by itself.
-    pub(crate) fn lasts(&self) -> Option<Duration> {
+    #[doc(hidden)]
+    pub fn lasts(&self) -> Option<Duration> {
         match self {
             FaultAction::Kill(_) | FaultAction::Trap(..) | FaultAction::DropConnections(..) => {
                 Some(Duration::ZERO)
@@ -185,7 +231,14 @@ impl FaultAction {
             | FaultAction::SlowDisk(_, by, duration)
             | FaultAction::ClockSkew(_, by, duration) => (Some(by), duration.as_mut()),
             FaultAction::Chaos(within) => return vec![("within", within)],
-            _ => (None, None),
+            FaultAction::PowerOff(_)
+            | FaultAction::PowerOn(_)
+            | FaultAction::Kill(_)
+            | FaultAction::Trap(..)
+            | FaultAction::DropConnections(..)
+            | FaultAction::FlipBit(..)
+            | FaultAction::TruncateFile(..)
+            | FaultAction::Heal => (None, None),
         };
         let (amount, duration) =
             (amount.map(|by| ("amount", by)), duration.map(|by| ("duration", by)));

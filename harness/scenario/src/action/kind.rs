@@ -1,7 +1,6 @@
 //! The table of actions: everything about an action that does not depend on its arguments.
 //!
-//! A new action needs a row here, a variant of [`Action`](crate::Action) with its `parts`, and an
-//! arm in `read/action.rs`. Tests then demand that `fuzz` and `verify --random` draw it.
+//! To add an action, add a row and follow the compiler errors. `CONTRIBUTING.md` lists the steps.
 
 use crate::system::SystemKind;
 
@@ -18,11 +17,21 @@ pub enum ActionClass {
     Change,
 }
 
+/// What an action needs besides its kind of system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Requirement {
+    /// Real binaries.
+    RealPrograms,
+    /// The current Kubernetes release.
+    CurrentKubernetes,
+}
+
 struct Row {
     keyword: &'static str,
     event_name: &'static str,
     class: ActionClass,
     systems: &'static [SystemKind],
+    requirements: &'static [Requirement],
     keys: &'static [&'static str],
     /// For each key: its default if it is optional, which can be empty.
     defaults: &'static [&'static [&'static str]],
@@ -32,7 +41,7 @@ struct Row {
 
 macro_rules! actions {
     ($($(#[doc = $line:literal])* $kind:ident $keyword:literal $(as $event_name:literal)? $(or $other:literal)?,
-        $class:ident, [$($system:ident),+], [$($key:literal $(= $default:literal)?),*];)*) => {
+        $class:ident, [$($system:ident),+] $(needs $requirement:ident)?, [$($key:literal $(= $default:literal)?),*];)*) => {
         /// An action without its arguments.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum ActionKind {
@@ -49,6 +58,7 @@ macro_rules! actions {
             event_name: [$($event_name,)? $keyword][0],
             class: ActionClass::$class,
             systems: &[$(SystemKind::$system),+],
+            requirements: &[$(Requirement::$requirement)?],
             keys: &[$($key),*],
             defaults: &[$(&[$($default)?]),*],
             other_name: &[$($other)?],
@@ -60,7 +70,7 @@ macro_rules! actions {
 // Each row has the description for users, the keyword, the class, the systems and the keys. A key with
 // `=` is optional. `as` gives an older name, which stays in events and results because the run digest
 // covers it, and `or` the name of the same fault in operator tests. Files may use these names too.
-// `verify --random` draws by the order of the rows.
+// `needs` adds a `Requirement`. `fuzz` and `verify --random` draw by the order of the rows.
 actions! {
     /// Deploys a version. If the service does not exist, creates it with `replicas` pods.
     Deploy "deploy", Operation, [KUBERNETES], ["service", "version", "replicas" = "2"];
@@ -116,11 +126,11 @@ actions! {
     /// Changes keys of `[control-plane]`.
     ConfigureControlPlane "configure-control-plane", Change, [KUBERNETES], ["set"];
     /// Deletes the Deployment or DaemonSet of a service, and `deploy` creates it again. Needs Kubernetes 1.35.
-    Remove "remove", Change, [KUBERNETES], ["service"];
+    Remove "remove", Change, [KUBERNETES] needs CurrentKubernetes, ["service"];
     /// Registers a webhook for a service whose role is `webhook`. Needs Kubernetes 1.35.
-    InstallWebhook "install-webhook", Change, [KUBERNETES], ["service", "set" = ""];
+    InstallWebhook "install-webhook", Change, [KUBERNETES] needs CurrentKubernetes, ["service", "set" = ""];
     /// Deletes that registration. Needs Kubernetes 1.35.
-    RemoveWebhook "remove-webhook", Change, [KUBERNETES], ["service"];
+    RemoveWebhook "remove-webhook", Change, [KUBERNETES] needs CurrentKubernetes, ["service"];
     /// Cordons workers and deletes their pods, except those of DaemonSets.
     Drain "drain", Change, [KUBERNETES], ["on"];
     /// Lets workers accept pods again.
@@ -134,13 +144,13 @@ actions! {
     /// Adds `rate` requests a second to a journey with the entry `app`.
     Surge "surge", Change, [KUBERNETES], ["journey", "rate", "duration"];
     /// Creates or updates objects. `manifest` has the same values as the key `manifests`.
-    Apply "apply", Change, [KUBERNETES], ["manifest"];
+    Apply "apply", Change, [KUBERNETES] needs CurrentKubernetes, ["manifest"];
     /// Merges the YAML of `patch` into objects, or applies it as a JSON patch if it is a list.
-    Patch "patch", Change, [KUBERNETES], ["object", "namespace" = "", "selector" = "", "patch"];
+    Patch "patch", Change, [KUBERNETES] needs CurrentKubernetes, ["object", "namespace" = "", "selector" = "", "patch"];
     /// Deletes the objects that `object` selects, or those of `manifest`.
-    Delete "delete", Change, [KUBERNETES], ["object" = "", "namespace" = "", "selector" = "", "manifest" = ""];
+    Delete "delete", Change, [KUBERNETES] needs CurrentKubernetes, ["object" = "", "namespace" = "", "selector" = "", "manifest" = ""];
     /// The workers in `on` cannot pull the images that match `image`.
-    PullError "pull-error", Fault, [KUBERNETES], ["on" = "all nodes", "image" = "*", "duration" = ""];
+    PullError "pull-error", Fault, [KUBERNETES] needs CurrentKubernetes, ["on" = "all nodes", "image" = "*", "duration" = ""];
     /// Prints a schedule of random faults for this length of time, and then injects them.
     Chaos "chaos", Fault, [STANDALONE], ["within"];
     /// Removes a member and adds one on a new machine.
@@ -157,14 +167,14 @@ actions! {
     Audit "audit", Operation, [STANDALONE], [];
     /// Stops a thread [inside a real Go program](real-programs.md#points-and-traps), and then kills the program. It
     /// needs `point` or `function`.
-    Trap "trap", Fault, [KUBERNETES, STANDALONE], ["on", "function" = "", "point" = ""];
+    Trap "trap", Fault, [KUBERNETES, STANDALONE] needs RealPrograms, ["on", "function" = "", "point" = ""];
     /// Runs a [command](real-programs.md#commands-as-faults) among the processes of the machines. `undo` is another
     /// one, which runs when the fault ends.
-    Command "command", Fault, [STANDALONE], ["on", "command", "undo" = "", "duration" = ""];
+    Command "command", Fault, [STANDALONE] needs RealPrograms, ["on", "command", "undo" = "", "duration" = ""];
     /// Flips one bit of a [file on the disk](real-programs.md#damaged-files) of a real program.
-    FlipBit "flip-bit", Fault, [STANDALONE], ["on", "file"];
+    FlipBit "flip-bit", Fault, [STANDALONE] needs RealPrograms, ["on", "file"];
     /// Cuts the end off such a file.
-    TruncateFile "truncate-file", Fault, [STANDALONE], ["on", "file"];
+    TruncateFile "truncate-file", Fault, [STANDALONE] needs RealPrograms, ["on", "file"];
 }
 
 impl ActionKind {
@@ -173,12 +183,13 @@ impl ActionKind {
         Self::ALL
             .iter()
             .copied()
-            .filter(move |kind| kind.is_in(system) && !Self::OF_PROGRAMS.contains(kind))
+            .filter(move |kind| kind.is_in(system) && !kind.needs(Requirement::RealPrograms))
     }
 
-    /// The kinds that need real programs.
-    pub(crate) const OF_PROGRAMS: [Self; 4] =
-        [Self::Trap, Self::Command, Self::FlipBit, Self::TruncateFile];
+    /// Whether it has this requirement.
+    pub fn needs(self, requirement: Requirement) -> bool {
+        self.row().requirements.contains(&requirement)
+    }
 
     /// Returns the kind with one of its [`names`](Self::names).
     pub fn named(name: &str) -> Option<Self> {

@@ -20,7 +20,7 @@ use toml::{Table, Value};
 
 use crate::action::change::ChangeAction;
 use crate::action::etcdctl::EtcdctlAction;
-use crate::action::fault::FaultAction;
+use crate::action::fault::{FaultAction, FaultEffect};
 use crate::action::kind::ActionKind as Kind;
 use crate::action::notation::{Parts, length, number, text};
 use crate::action::object::ObjectAction;
@@ -101,8 +101,23 @@ impl Action {
             | Action::Rollback { service }
             | Action::Scale { service, .. } => Some(service),
             Action::Change(change) => change.service(),
-            _ => None,
+            Action::RestartMesh { .. }
+            | Action::RestartApiservers
+            | Action::Report
+            | Action::DeleteEmptyServices
+            | Action::EtcdUpgrade { .. }
+            | Action::EtcdGrow { .. }
+            | Action::EtcdRollingRestart
+            | Action::Fault(_)
+            | Action::Etcdctl(_)
+            | Action::Object(_) => None,
         }
+    }
+
+    /// Returns its effect if it injects or ends faults.
+    #[doc(hidden)]
+    pub fn fault_effect(&self) -> Option<FaultEffect> {
+        if let Action::Fault(fault) = self { Some(fault.effect()) } else { None }
     }
 
     /// Returns the keys of a step that has this action.
@@ -139,26 +154,29 @@ impl Action {
 
     /// Returns the arguments other than targets that can have placeholders.
     pub(crate) fn texts_mut(&mut self) -> Vec<&mut String> {
-        match self {
-            Action::Deploy { service, version, .. } => vec![service, version],
-            Action::Rollback { service }
-            | Action::Scale { service, .. }
-            | Action::Change(ChangeAction::Configure(service, _) | ChangeAction::Remove(service)) =>
-            {
-                vec![service]
-            }
-            Action::Object(action) => action.texts_mut(),
-            _ => Vec::new(),
-        }
+        self.arguments_mut().0
     }
 
     /// Returns the targets, to replace them.
     pub fn targets_mut(&mut self) -> Vec<&mut Target> {
+        self.arguments_mut().1
+    }
+
+    fn arguments_mut(&mut self) -> (Vec<&mut String>, Vec<&mut Target>) {
         match self {
-            Action::Fault(fault) => fault.targets_mut(),
-            Action::Etcdctl(command) => command.target_mut().into_iter().collect(),
-            Action::Change(ChangeAction::Drain(on) | ChangeAction::Uncordon(on)) => vec![on],
-            _ => Vec::new(),
+            Action::Deploy { service, version, .. } => (vec![service, version], vec![]),
+            Action::Rollback { service } | Action::Scale { service, .. } => (vec![service], vec![]),
+            Action::Fault(fault) => (vec![], fault.targets_mut()),
+            Action::Etcdctl(command) => (vec![], command.target_mut().into_iter().collect()),
+            Action::Change(change) => change.arguments_mut(),
+            Action::Object(action) => (action.texts_mut(), vec![]),
+            Action::RestartMesh { .. }
+            | Action::RestartApiservers
+            | Action::Report
+            | Action::DeleteEmptyServices
+            | Action::EtcdUpgrade { .. }
+            | Action::EtcdGrow { .. }
+            | Action::EtcdRollingRestart => (vec![], vec![]),
         }
     }
 }

@@ -104,13 +104,10 @@ impl ObjectAction {
     /// path or a `$(…)` expression can name a field.
     #[doc(hidden)]
     pub fn may_write(&self, word: &str) -> bool {
-        // An expression need not be valid YAML.
-        let mut words = |it: &str| Ok(it.replace(|c: char| !c.is_alphanumeric() && c != '-', "_"));
         let parsed = match self {
             Self::Apply(text) => manifest::documents(text),
-            Self::Patch(_, text) => manifest::documents(text).or_else(|_| {
-                manifest::documents(&placeholder::fill(text, &mut words).unwrap_or_default())
-            }),
+            Self::Patch(_, text) => manifest::documents(text)
+                .or_else(|_| manifest::documents(&placeholder::to_words(text).unwrap_or_default())),
             Self::Delete(_) | Self::Withdraw(_) => return false,
         };
         parsed.into_iter().flatten().any(|(_, document)| document.to_string().contains(word))

@@ -13,7 +13,8 @@ pub mod manifests;
 pub mod reference;
 
 pub use self::calls::{Calls, Hop};
-pub use crate::action::kind::{ActionClass, ActionKind};
+pub use crate::action::fault::FaultEffect;
+pub use crate::action::kind::{ActionClass, ActionKind, Requirement};
 pub use crate::action::object::describe_object;
 pub use crate::request::RunError;
 pub use crate::rule::RULE_VARIABLES;

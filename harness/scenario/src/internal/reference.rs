@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use serde_json::Map;
 pub use serde_json::{Value, json};
 
+pub use crate::read::editor_schema::for_editors;
 pub use crate::read::schema::{scenario, webhook};
 
 /// The keyword for the current names of a table's keys, in the order of their definition.
@@ -17,6 +18,8 @@ pub const KEYS: &str = "x-keys";
 pub const REQUIRED: &str = "x-required";
 /// The keyword for a phrase that gives the allowed values.
 pub const VALUES: &str = "x-values";
+/// The keyword for a short form of [`VALUES`], without examples.
+pub const RANGE: &str = "x-range";
 /// The keyword that marks a key for Kubernetes 1.35.
 pub const CURRENT: &str = "x-current";
 /// The keyword for the older name of a key.

@@ -4,6 +4,7 @@
 //! [`Schema`] gives them their types and defaults.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use crate::{format_duration, parse_duration};
@@ -19,6 +20,12 @@ pub trait Schema: Default {
     /// The description and the default of each key. A default can be empty.
     #[doc(hidden)]
     const DESCRIPTIONS: &[(&str, &str)] = &[];
+
+    /// Returns the values that a key can have, or `None` if it is a list of names.
+    #[doc(hidden)]
+    fn allowed(_key: &str) -> Option<Allowed> {
+        None
+    }
 
     /// Sets one key.
     ///
@@ -64,9 +71,16 @@ macro_rules! schema {
             const KEYS: &[&str] = &[$($key),*];
             const DESCRIPTIONS: &[(&str, &str)] = &[$((concat!($($line),*), concat!($($default)?))),*];
 
+            fn allowed(key: &str) -> Option<$crate::platform::keys::Allowed> {
+                match key {
+                    $($key => ($parse)("?").err(),)*
+                    _ => None,
+                }
+            }
+
             fn set(&mut self, key: &str, text: &str) -> Result<(), String> {
                 match key {
-                    $($key => self.$field = ($parse)(text)?,)*
+                    $($key => self.$field = ($parse)(text).map_err(|allowed| allowed.to_string())?,)*
                     _ => return Err("another key".to_owned()),
                 }
                 Ok(())
@@ -76,7 +90,37 @@ macro_rules! schema {
 }
 pub(super) use schema;
 
-type Parsed<T> = Result<T, String>;
+/// The values that a key can have.
+#[derive(Debug, Default, PartialEq)]
+pub struct Allowed {
+    /// A phrase such as `an integer from 1 to 9`, or the list of `words`.
+    pub(crate) range: String,
+    /// The values of an enumeration.
+    pub(crate) words: Vec<String>,
+    examples: Option<&'static str>,
+    is_optional: bool,
+}
+
+impl Allowed {
+    fn new(range: impl Into<String>) -> Self {
+        Allowed { range: range.into(), ..Allowed::default() }
+    }
+
+    fn such_as(self, examples: &'static str) -> Self {
+        Allowed { examples: Some(examples), ..self }
+    }
+}
+
+impl fmt::Display for Allowed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let one_of = if self.words.is_empty() { "" } else { "one of " };
+        let examples = self.examples.map(|it| format!(", such as {it}")).unwrap_or_default();
+        let none = if self.is_optional { ", or \"none\"" } else { "" };
+        write!(f, "{one_of}{}{examples}{none}", self.range)
+    }
+}
+
+type Parsed<T> = Result<T, Allowed>;
 
 pub(super) const ZERO: Duration = Duration::ZERO;
 pub(super) const MILLISECOND: Duration = Duration::from_millis(1);
@@ -88,7 +132,7 @@ pub(super) const DAY: Duration = Duration::from_secs(86_400);
 pub(super) fn optional<T>(parse: impl Fn(&str) -> Parsed<T>) -> impl Fn(&str) -> Parsed<Option<T>> {
     move |text| match text {
         "none" | "off" | "false" => Ok(None),
-        _ => parse(text).map(Some).map_err(|allowed| format!("{allowed}, or \"none\"")),
+        _ => parse(text).map(Some).map_err(|allowed| Allowed { is_optional: true, ..allowed }),
     }
 }
 
@@ -97,7 +141,7 @@ pub(super) fn time(min: Duration, max: Duration) -> impl Fn(&str) -> Parsed<Dura
         let time = if text == "0" { Some(ZERO) } else { parse_duration(text) };
         time.filter(|time| (min..=max).contains(time)).ok_or_else(|| {
             let min = if min.is_zero() { "0s".to_owned() } else { format_duration(min) };
-            format!("a duration from \"{min}\" to \"{}\"", format_duration(max))
+            Allowed::new(format!("a duration from \"{min}\" to \"{}\"", format_duration(max)))
         })
     }
 }
@@ -105,15 +149,17 @@ pub(super) fn time(min: Duration, max: Duration) -> impl Fn(&str) -> Parsed<Dura
 pub(super) fn count(min: u32, max: u32) -> impl Fn(&str) -> Parsed<u32> {
     move |text| {
         let number = text.parse().ok().filter(|number| (min..=max).contains(number));
-        number.ok_or_else(|| format!("an integer from {min} to {max}"))
+        number.ok_or_else(|| Allowed::new(format!("an integer from {min} to {max}")))
     }
 }
 
 pub(super) fn one_of<T: Copy>(words: &[(&str, T)]) -> impl Fn(&str) -> Parsed<T> {
     move |text| {
         let found = words.iter().find(|(word, _)| *word == text.replace([' ', '_'], "-"));
-        let words = || words.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(", ");
-        found.map(|(_, value)| *value).ok_or_else(|| format!("one of {}", words()))
+        found.map(|(_, value)| *value).ok_or_else(|| {
+            let words = Vec::from_iter(words.iter().map(|(word, _)| (*word).to_owned()));
+            Allowed { range: words.join(", "), words, ..Allowed::default() }
+        })
     }
 }
 
@@ -121,7 +167,7 @@ pub(super) fn switch(text: &str) -> Parsed<bool> {
     match text {
         "true" | "on" | "yes" => Ok(true),
         "false" | "off" | "no" => Ok(false),
-        _ => Err("true or false".to_owned()),
+        _ => Err(Allowed::new("true or false")),
     }
 }
 
@@ -129,7 +175,7 @@ pub(super) fn switch(text: &str) -> Parsed<bool> {
 pub(super) fn names(text: &str) -> Parsed<Vec<String>> {
     let all = text.split(['[', ']', '"', ',', ' ']).filter(|name| !name.is_empty());
     let all: Vec<String> = all.filter(|_| text != "none").map(str::to_owned).collect();
-    (all.len() <= 100).then_some(all).ok_or_else(|| "a list of at most 100 services".to_owned())
+    (all.len() <= 100).then_some(all).ok_or_else(|| Allowed::new("a list of at most 100 services"))
 }
 
 /// Splits a value into its number and its unit.
@@ -142,7 +188,7 @@ fn quantity(text: &str) -> Option<(f64, &str)> {
 pub(super) fn share(text: &str) -> Parsed<f64> {
     match quantity(text) {
         Some((percent @ ..=100.0, "%") | (percent @ 0.0, "")) => Ok(percent / 100.0),
-        _ => Err("a percentage from \"0%\" to \"100%\"".to_owned()),
+        _ => Err(Allowed::new("a percentage from \"0%\" to \"100%\"")),
     }
 }
 
@@ -153,16 +199,16 @@ pub(super) fn cpu(text: &str) -> Parsed<u64> {
         Some((millis, "m" | "M")) => millis.round() as u64,
         _ => 0,
     };
-    let allowed = || "cores from \"1m\" to 256, such as \"500m\" or 2".to_owned();
+    let allowed = || Allowed::new("cores from \"1m\" to 256").such_as("\"500m\" or 2");
     (1..=256_000).contains(&millis).then_some(millis).ok_or_else(allowed)
 }
 
 /// Parses a size of at most 4 TiB, and returns bytes. A number without a unit is ambiguous.
 pub(super) fn size(text: &str) -> Parsed<u64> {
     if let Some((_, "m")) = quantity(text) {
-        return Err(
-            "\"Mi\" or \"MB\": in Kubernetes, a small m means thousandths of a byte".to_owned()
-        );
+        return Err(Allowed::new(
+            "\"Mi\" or \"MB\": in Kubernetes, a small m means thousandths of a byte",
+        ));
     }
     let bytes = || {
         let (number, unit) =
@@ -175,13 +221,13 @@ pub(super) fn size(text: &str) -> Parsed<u64> {
         Some((number * binary.or(decimal)? as f64) as u64).filter(|bytes| *bytes <= 4 << 40)
     };
     bytes().ok_or_else(|| {
-        "a size with its unit up to \"4Ti\", such as \"100Mi\" or \"2 GB\"".to_owned()
+        Allowed::new("a size with its unit up to \"4Ti\"").such_as("\"100Mi\" or \"2 GB\"")
     })
 }
 
 pub(super) fn size_within(min: u64, max: u64) -> impl Fn(&str) -> Parsed<u64> {
     move |text| {
-        let allowed = || format!("{} to {}", describe_size(min), describe_size(max));
+        let allowed = || Allowed::new(format!("{} to {}", describe_size(min), describe_size(max)));
         Some(size(text)?).filter(|bytes| (min..=max).contains(bytes)).ok_or_else(allowed)
     }
 }

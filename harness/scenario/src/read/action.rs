@@ -37,8 +37,8 @@ pub(super) fn resolve(
         return Err(not_among(step.action.span(), "the action", written, names));
     };
     let action = action(kind, &Arguments { step, factors, inventory })?;
-    match step.given().find(|(key, _)| !kind.keys().contains(key)) {
-        Some(("duration", span)) if kind == ActionKind::PowerOff => Err(problem(
+    match step.given().find(|(key, _)| !kind.keys().contains(&key.as_str())) {
+        Some((key, span)) if key == "duration" && kind == ActionKind::PowerOff => Err(problem(
             span,
             format!("`{written}` takes no `duration`: end it with a later step `power-on`"),
         )),
@@ -249,10 +249,8 @@ mod tests {
                 checked: Default::default(),
             };
             // A manifest is read with its file.
-            let kinds = ActionKind::of(system).filter(|kind| *kind != ActionKind::Apply);
-            for kind in
-                kinds.chain(ActionKind::OF_PROGRAMS.into_iter().filter(|it| it.is_in(system)))
-            {
+            let kinds = ActionKind::ALL.iter().copied().filter(|kind| *kind != ActionKind::Apply);
+            for kind in kinds.filter(|kind| kind.is_in(system)) {
                 let text = format!("act = 'a'\nat = '+0s'\nactor = 'b'\n{}", step(kind));
                 let written = toml::from_str(&text).expect("the keys of a step");
                 let action = resolve(&written, &Named::factors(&[]), &inventory);

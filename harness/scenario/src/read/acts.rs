@@ -118,7 +118,7 @@ fn earliest_end(act: &Act) -> WallTime {
     }
 }
 
-fn act(file: &file::Act, calendar: &Calendar) -> Result<Act, Problem> {
+pub(super) fn act(file: &file::Act, calendar: &Calendar) -> Result<Act, Problem> {
     let moment = |written: &toml::Spanned<_>, day| {
         calendar.moment(&time_text(written), day).map_err(|wrong| problem(written.span(), wrong))
     };

@@ -9,6 +9,7 @@ use toml::de::{DeArray, DeTable, DeValue};
 use toml::{Spanned, Table, Value};
 
 use super::file::File;
+use super::include::Sources;
 use super::values::{distinct, duration, label, unique, within};
 use crate::error::{Problem, not_among, problem};
 use crate::internal::commands::{self, CLIENTS, Check, Client, Command, Commands, Machine, Points};
@@ -122,9 +123,9 @@ pub(super) fn is_of_machines(file: &File) -> bool {
     file.world.as_ref().is_some_and(|world| world.get_ref() == "machines")
 }
 
-/// Reads the files without a `text` from the folder of the file `from`, and notes the factors that commands use.
+/// Reads the files without a `text` from beside the file that names them, and notes the factors that commands use.
 /// Returns whether it has read one.
-pub(super) fn load(file: &mut File, from: &str) -> Result<bool, Problem> {
+pub(super) fn load(file: &mut File, sources: &Sources) -> Result<bool, Problem> {
     let (mut has_read, is_of_machines) = (false, is_of_machines(file));
     for WrittenFile { path, text } in &mut file.file {
         let mut parts = Path::new(path.get_ref()).components().peekable();
@@ -133,7 +134,7 @@ pub(super) fn load(file: &mut File, from: &str) -> Result<bool, Problem> {
             return Err(problem(path.span(), message));
         }
         if text.is_none() {
-            let whole = Path::new(from).with_file_name(path.get_ref());
+            let whole = Path::new(sources.path_at(&path.span())).with_file_name(path.get_ref());
             let unread = |error| {
                 let message = format!("cannot read {}: {error}", whole.display());
                 let help = "a [[file]] is text; give a compiled program with --program NAME=PATH";

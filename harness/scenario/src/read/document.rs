@@ -4,6 +4,7 @@
 //! the strings that they stand for. Every key and value keeps its position for errors.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 use toml::Spanned;
@@ -72,9 +73,8 @@ const OF_PROGRAMS: [&str; 6] = ["command", "undo", "file", "user", "points", "fu
 
 /// A parsed scenario file or included file.
 pub(super) struct Document<'t> {
-    root: Spanned<DeTable<'t>>,
-    /// Whether it differs from its text.
-    pub is_respelled: bool,
+    pub root: Spanned<DeTable<'t>>,
+    pub differs_from_text: bool,
 }
 
 impl<'t> Document<'t> {
@@ -83,16 +83,25 @@ impl<'t> Document<'t> {
         Self::parse_as(text, Format::SCENARIO, &FREE_TEXT)
     }
 
+    /// As [`parse`](Self::parse), with positions that count from `start`.
+    pub fn parse_at(text: &'t str, start: usize) -> Result<Self, Problem> {
+        let mut document = Self::parse(text)
+            .map_err(|problem| Problem { span: shift(problem.span.clone(), start), ..problem })?;
+        let root = document.root.get_mut();
+        *root = shift_table(std::mem::take(root), start);
+        Ok(document)
+    }
+
     /// Parses a file of any format. The values of the keys `free` keep their spelling.
     fn parse_as(text: &'t str, expected: Format, free: &[&str]) -> Result<Self, Problem> {
         let mut root = DeTable::parse(text).map_err(|error| syntax(text, &error))?;
-        let is_respelled = respell_table(root.get_mut(), "", free)?;
+        let differs_from_text = respell_table(root.get_mut(), "", free)?;
         if let Some(format) = root.get_ref().get("format") {
             let written = &text[format.span()];
             let checked = expected.of_number(written.parse().ok(), written);
             checked.map_err(|error| problem(format.span(), error.to_string()))?;
         }
-        Ok(Document { root, is_respelled })
+        Ok(Document { root, differs_from_text })
     }
 
     /// Returns the values of its factors and numbers in a run with `settings`, or their defaults.
@@ -106,7 +115,7 @@ impl<'t> Document<'t> {
         parameters.fill(root.get_mut(), "")?;
         super::commands::add_implied_keys(root.get_mut());
         super::rule::add_defaults(root.get_mut());
-        Ok(Document { root, is_respelled: self.is_respelled })
+        Ok(Document { root, differs_from_text: self.differs_from_text })
     }
 
     /// Returns the content as a `T`.
@@ -114,6 +123,47 @@ impl<'t> Document<'t> {
         let read = T::deserialize(Deserializer::from(self.root.clone()));
         read.map_err(|error| Problem::from_toml(&error))
     }
+}
+
+fn shift(span: Range<usize>, by: usize) -> Range<usize> {
+    span.start + by..span.end + by
+}
+
+fn shift_table(table: DeTable<'_>, by: usize) -> DeTable<'_> {
+    let entries = table.into_iter().map(|(key, value)| {
+        (Spanned::new(shift(key.span(), by), key.into_inner()), shift_value(value, by))
+    });
+    entries.collect()
+}
+
+fn shift_value(value: Spanned<DeValue<'_>>, by: usize) -> Spanned<DeValue<'_>> {
+    let span = shift(value.span(), by);
+    let value = match value.into_inner() {
+        DeValue::Table(table) => DeValue::Table(shift_table(table, by)),
+        DeValue::Array(items) => {
+            DeValue::Array(items.into_iter().map(|item| shift_value(item, by)).collect())
+        }
+        scalar => scalar,
+    };
+    Spanned::new(span, value)
+}
+
+/// Reads one string or a list of strings. `expected` describes one of them.
+pub(super) fn strings(
+    value: &Spanned<DeValue<'_>>,
+    expected: &str,
+) -> Result<Vec<Spanned<String>>, Problem> {
+    let items = value.get_ref().as_array().map_or(std::slice::from_ref(value), |items| &items[..]);
+    let strings = items.iter().map(|item| match item.get_ref().as_str() {
+        Some(text) => Ok(Spanned::new(item.span(), text.to_owned())),
+        None => Err(problem(item.span(), format!("expected {expected}, or a list of them"))),
+    });
+    strings.collect()
+}
+
+/// Returns the canonical spelling of a key.
+pub(super) fn key_spelling(written: &str) -> String {
+    keyword(written).replace(['_', ' '], "-")
 }
 
 /// Reads another kind of TOML file with the spellings that scenario files allow. The values of the
@@ -156,7 +206,7 @@ fn syntax(text: &str, error: &toml::de::Error) -> Problem {
 fn respell_table(table: &mut DeTable<'_>, name: &str, free: &[&str]) -> Result<bool, Problem> {
     let mut is_changed = false;
     for (written, mut value) in std::mem::take(table) {
-        let key = keyword(written.get_ref()).replace(['_', ' '], "-");
+        let key = key_spelling(written.get_ref());
         is_changed |= key != *written.get_ref();
         let role = if LEVEL_TABLES.contains(&name) { "levels" } else { &key };
         is_changed |= respell(value.get_mut(), name, role, free)?;

@@ -19,7 +19,7 @@ use super::declared::{WrittenFault, WrittenRole};
 use super::resolve::{BANK_ENTRIES, ETCD_ENTRIES, PHASES, WORLDS};
 use super::schema::{self, implied, optional_keys};
 use super::texts::Text;
-use crate::internal::reference::one_of;
+use crate::internal::reference::{one_of, text_or_list};
 use crate::platform::{ControlPlane, Nodes, Profile, Schema};
 use crate::settings::factor::Kind;
 use crate::tables;
@@ -34,9 +34,10 @@ tables! {
         /// The version of the file format. The default is 1, and a file of a newer format is refused.
         #[serde(rename = "format")]
         _format: Option<u32>,
-        /// [Services and journeys from another file](scenarios.md#include-services-and-journeys-from-another-file),
-        /// or `bank` for the built-in ones.
-        pub include: Option<Spanned<String>>,
+        /// A scenario or fragment [to build on](scenarios.md#include-variants-and-shared-parts): a built-in name
+        /// such as `bank`, a path, or a list of them.
+        #[serde(rename = "include")]
+        _include: Option<Value> => text_or_list(),
         /// [YAML files](manifests.md#the-key-manifests) that the cluster has from the beginning.
         pub manifests: Option<Spanned<WrittenManifest>>,
         /// Whether manifests are [read as `kubectl` reads them](manifests.md#the-key-manifests): a kustomization
@@ -196,19 +197,6 @@ impl<'de> Visitor<'de> for WrittenManifest {
         }
         Ok(self)
     }
-}
-
-/// The file that `include` names.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Include {
-    /// `Document` has checked it.
-    #[serde(rename = "format")]
-    _format: Option<u32>,
-    #[serde(default)]
-    pub workload: Workload,
-    #[serde(default)]
-    pub service: Vec<Service>,
 }
 
 tables! {
@@ -461,43 +449,21 @@ tables! {
 
 impl Step {
     /// Returns the arguments of the action that are present, with their positions.
-    pub fn given(&self) -> impl Iterator<Item = (&'static str, Range<usize>)> {
-        fn place<T>(
-            name: &'static str,
-            written: &Option<Spanned<T>>,
-        ) -> Option<(&'static str, Range<usize>)> {
-            written.as_ref().map(|written| (name, written.span()))
+    pub fn given(&self) -> impl Iterator<Item = (String, Range<usize>)> {
+        // The pattern has no `..`, so a new field does not compile until it is listed.
+        macro_rules! spans {
+            (arguments: $($argument:ident)*; others: $($other:ident)*) => {{
+                let Step { $($argument,)* $($other: _,)* } = self;
+                [$((stringify!($argument), $argument.as_ref().map(Spanned::span))),*]
+            }};
         }
-        let all = [
-            place("service", &self.service),
-            place("version", &self.version),
-            place("replicas", &self.replicas),
-            place("members", &self.members),
-            place("within", &self.within),
-            place("on", &self.on),
-            place("from", &self.from),
-            place("to", &self.to),
-            place("one-way", &self.one_way),
-            place("amount", &self.amount),
-            place("duration", &self.duration),
-            place("member", &self.member),
-            place("serializable", &self.serializable),
-            place("function", &self.function),
-            place("point", &self.point),
-            place("command", &self.command),
-            place("undo", &self.undo),
-            place("file", &self.file),
-            place("set", &self.set),
-            place("journey", &self.journey),
-            place("rate", &self.rate),
-            place("manifest", &self.manifest),
-            place("object", &self.object),
-            place("namespace", &self.namespace),
-            place("selector", &self.selector),
-            place("patch", &self.patch),
-            place("image", &self.image),
-        ];
-        all.into_iter().flatten()
+        let all = spans! {
+            arguments: service version replicas members within on from to one_way amount duration member
+                serializable function point command undo file set journey rate manifest object namespace
+                selector patch image;
+            others: act at actor action for_each when delay until warm_up every times factor symptom doc
+        };
+        all.into_iter().filter_map(|(field, span)| span.map(|span| (field.replace('_', "-"), span)))
     }
 }
 

@@ -19,8 +19,20 @@ use crate::internal::manifests::{
 };
 use crate::{ObjectAction, Selection, SystemKind, placeholder};
 
-/// The words between the name of an object and the reason why it is left out.
-const LEFT_OUT: &str = " is left out, because ";
+/// A warning about a manifest.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Warning {
+    Note(String),
+    /// The run does not create an object.
+    LeftOut {
+        name: String,
+        why: String,
+    },
+}
+
+fn left_out(object: &Value, why: &str) -> Warning {
+    Warning::LeftOut { name: describe_object(object), why: why.to_owned() }
+}
 
 /// An object with its manifest and the first line of its document.
 struct Located<'f> {
@@ -35,17 +47,15 @@ pub(super) fn read(file: &File, world: SystemKind) -> Result<Manifests, Problem>
     if let (SystemKind::STANDALONE, Some(written)) = (world, own) {
         return Err(problem(written.span(), "`manifests` is not allowed in this kind of scenario"));
     }
-    let mut installed = own.map_or(Ok(Vec::new()), parse)?;
+    let mut warnings = BTreeSet::from_iter(file.file_warnings.iter().cloned().map(Warning::Note));
+    let mut installed = own.map_or(Ok(Vec::new()), |it| parse(it, &mut warnings))?;
     let (mut applied, mut withdrawn) = (Vec::new(), Vec::new());
     for step in &file.step {
         let list = if step.action.get_ref() == "apply" { &mut applied } else { &mut withdrawn };
-        list.extend(step.manifest.as_ref().map_or(Ok(Vec::new()), parse)?);
+        list.extend(step.manifest.as_ref().map_or(Ok(Vec::new()), |it| parse(it, &mut warnings))?);
     }
-    let mut warnings = BTreeSet::from_iter(file.file_warnings.iter().cloned());
     let hooks = installed.iter().chain(&applied).filter(|it| !manifest::is_installed(&it.object));
-    warnings.extend(hooks.map(|it| {
-        format!("{}{LEFT_OUT}`helm install` runs no such hook", describe_object(&it.object))
-    }));
+    warnings.extend(hooks.map(|it| left_out(&it.object, "`helm install` runs no such hook")));
     for list in [&mut installed, &mut applied, &mut withdrawn] {
         list.retain(|it| manifest::is_installed(&it.object));
     }
@@ -82,17 +92,17 @@ pub(super) fn read(file: &File, world: SystemKind) -> Result<Manifests, Problem>
 }
 
 /// Makes one sentence of those on the objects that are left out for the same reason.
-fn join_left_out(warnings: BTreeSet<String>) -> Vec<String> {
+fn join_left_out(warnings: BTreeSet<Warning>) -> Vec<String> {
     let (mut all, mut names) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
-    for warning in &warnings {
-        match warning.split_once(LEFT_OUT) {
-            Some((name, why)) => names.entry(why).or_default().push(name),
-            None => all.push(warning.clone()),
+    for warning in warnings {
+        match warning {
+            Warning::LeftOut { name, why } => names.entry(why).or_default().push(name),
+            Warning::Note(text) => all.push(text),
         }
     }
     all.extend(names.into_iter().filter_map(|(why, names)| {
         Some(match names.split_last()? {
-            (only, []) => format!("{only}{LEFT_OUT}{why}"),
+            (only, []) => format!("{only} is left out, because {why}"),
             (last, rest) => format!("{} and {last} are left out, because {why}", rest.join(", ")),
         })
     }));
@@ -125,11 +135,18 @@ pub(super) fn identify(image: &super::file::Image) -> String {
     files.map(|file| format!("{} {:?}", file.len(), file.modified().ok())).collect()
 }
 
-fn parse(written: &Spanned<WrittenManifest>) -> Result<Vec<Located<'_>>, Problem> {
+fn parse<'f>(
+    written: &'f Spanned<WrittenManifest>,
+    warnings: &mut BTreeSet<Warning>,
+) -> Result<Vec<Located<'f>>, Problem> {
     let mut all = Vec::new();
     for text in &written.get_ref().texts {
         let objects = manifest::objects(&text.content);
         let objects = objects.map_err(|wrong| problem(text.span(wrong.line), wrong.message))?;
+        if objects.is_empty() {
+            let name = text.path.as_deref().unwrap_or("an inline manifest");
+            warnings.insert(Warning::Note(format!("{name} has no objects")));
+        }
         all.extend(objects.into_iter().map(|(line, object)| Located { object, text, line }));
     }
     if !all.iter().any(|it| manifest::is_installed(&it.object))
@@ -206,7 +223,7 @@ impl Located<'_> {
     }
 
     /// Returns a warning if the object is left out or does nothing.
-    fn check(&self, manifests: &Manifests) -> Result<Option<String>, Problem> {
+    fn check(&self, manifests: &Manifests) -> Result<Option<Warning>, Problem> {
         let (name, mut object) = (describe_object(&self.object), self.object.clone());
         let wrong =
             |(field, why): (String, String)| problem(self.span(&field), format!("{name}: {why}"));
@@ -239,42 +256,43 @@ impl Located<'_> {
         let mut others =
             metrics.filter(|it| !it["type"].as_str().is_some_and(|it| it.ends_with("Resource")));
         Ok(match resource.kind.as_str() {
-            "NetworkPolicy" if !manifests.is_given => {
-                Some(format!("{name} has no effect on the mesh; a `partition` can stand for it"))
-            }
-            "HorizontalPodAutoscaler" if others.next().is_some() => Some(format!(
+            "NetworkPolicy" if !manifests.is_given => Some(Warning::Note(format!(
+                "{name} has no effect on the mesh; a `partition` can stand for it"
+            ))),
+            "HorizontalPodAutoscaler" if others.next().is_some() => Some(Warning::Note(format!(
                 "{name} scales only by CPU and memory, and with another metric never down"
-            )),
+            ))),
             "APIService" | "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration"
                 if manifests.images.is_empty() =>
             {
-                Some(format!("{name}{LEFT_OUT}no [[image]] gives its server a program"))
+                Some(left_out(&self.object, "no [[image]] gives its server a program"))
             }
             _ => None,
         })
     }
 
     /// Returns a sentence on each part of an object that does not act in a scenario.
-    fn idle_parts(&self, manifests: &Manifests) -> Vec<String> {
+    fn idle_parts(&self, manifests: &Manifests) -> Vec<Warning> {
         let (name, spec) = (describe_object(&self.object), &self.object["spec"]);
         let Some(resource) = manifests.resource_of(&self.object).and_then(|it| built_in(&it))
         else {
             return Vec::new();
         };
         if is_made_by_cluster(&self.object) {
-            return vec![format!("{name}{LEFT_OUT}the cluster creates such objects itself")];
+            return vec![left_out(&self.object, "the cluster creates such objects itself")];
         }
-        let ignored = validate::warnings::update(resource, &self.object).into_iter();
-        // A scenario has a load balancer and an autoscaler of its own.
-        let ignored = ignored.filter(|it| !it.contains("Service spec.type"));
-        let ignored = ignored
-            .filter(|_| !["HorizontalPodAutoscaler", "APIService"].contains(&&*resource.kind));
-        let mut all = Vec::from_iter(ignored.filter_map(|it| {
-            Some(format!(
-                "{name}: the run ignores {}",
-                it.strip_prefix(validate::warnings::IGNORED)?
-            ))
-        }));
+        // Unlike mini-apiserver on its own, a scenario has a load balancer and an autoscaler.
+        let ignored = match resource.kind.as_str() {
+            "HorizontalPodAutoscaler" | "APIService" => Vec::new(),
+            "Service" => {
+                let mut service = self.object.clone();
+                service.pointer_mut("/spec/type").map(Value::take);
+                validate::warnings::ignored_parts(resource, &service)
+            }
+            _ => validate::warnings::ignored_parts(resource, &self.object),
+        };
+        let mut all =
+            Vec::from_iter(ignored.iter().map(|it| format!("{name}: the run ignores {it}")));
         let is_set = |it: &Value| !it.is_null() && *it != "None";
         if has_foreign_address(&self.object) && spec["clusterIP"] != "" {
             all.push(format!(
@@ -300,11 +318,11 @@ impl Located<'_> {
                     .map(|it| format!("{name}: the run ignores spec.{it}")),
             );
         }
-        all
+        all.into_iter().map(Warning::Note).collect()
     }
 
     /// An unknown kind is a mistake in a known group. In another one it belongs to an add-on.
-    fn explain_unknown_kind(&self, manifests: &Manifests) -> Result<String, Problem> {
+    fn explain_unknown_kind(&self, manifests: &Manifests) -> Result<Warning, Problem> {
         let [version, kind] =
             ["apiVersion", "kind"].map(|it| self.object[it].as_str().unwrap_or_default());
         let group = |version: &str| version.rsplit_once('/').map_or("", |it| it.0).to_owned();
@@ -314,10 +332,9 @@ impl Located<'_> {
         let versions: Vec<_> =
             all.iter().filter(|it| it.kind == kind).map(|it| &*it.api_version).collect();
         match versions[..] {
-            _ if is_add_on => Ok(format!(
-                "{}{LEFT_OUT}no manifest defines the kind {kind}",
-                describe_object(&self.object)
-            )),
+            _ if is_add_on => {
+                Ok(left_out(&self.object, &format!("no manifest defines the kind {kind}")))
+            }
             [] => {
                 Err(not_among(self.span("kind"), "the kind", kind, all.iter().map(|it| &*it.kind)))
             }

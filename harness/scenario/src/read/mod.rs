@@ -1,9 +1,10 @@
 //! Reads and checks scenario files. The types that it returns do not depend on this module.
 //!
-//! `document` gives keys and keywords one spelling. Two passes follow, because serde checks each key
-//! by itself but not how keys depend on each other. `file` holds the parsed text with the position of
-//! every value; `resolve` checks names, times and levels against each other, with one module for
-//! each kind of table. Each pass reports the first mistake with its line and the allowed values.
+//! `document` gives keys and keywords one spelling, and `include` merges the included files into it.
+//! Two passes follow, because serde checks each key by itself but not how keys depend on each other.
+//! `file` holds the parsed text with the position of every value; `resolve` checks names, times and
+//! levels against each other, with one module for each kind of table. Each pass reports the first
+//! mistake with its line and the allowed values.
 
 mod action;
 mod acts;
@@ -14,6 +15,7 @@ mod commands;
 mod constraint;
 mod declared;
 mod document;
+pub(crate) mod editor_schema;
 mod file;
 mod include;
 mod inventory;
@@ -35,6 +37,7 @@ mod target;
 mod texts;
 mod values;
 mod warnings;
+mod yaml_comments;
 
 pub use document::read_toml;
-pub use include::inline_include;
+pub use parse::inline_include;

@@ -46,11 +46,9 @@ impl Parameters {
         Parameters { values, used: RefCell::default() }
     }
 
-    /// Returns the value of a factor or a number, and notes that it is used.
-    pub fn take(&self, name: &str) -> Option<&str> {
-        let value = self.values.get(name)?;
-        self.used.borrow_mut().insert(name.to_owned());
-        Some(value)
+    /// Returns the value of a factor or a number.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.values.get(name).map(String::as_str)
     }
 
     /// Replaces the braces in the table under the key `name`.

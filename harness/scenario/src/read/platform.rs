@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::file::{File, WrittenKeys};
 use super::keys;
+use crate::action::kind::{ActionKind, Requirement};
 use crate::error::{Problem, not_among, problem};
 use crate::platform::{ControlPlane, Nodes, Platform, Profile, Role, Schema, describe_size};
 use crate::{Action, ChangeAction, EntryPoint, Scenario, Settings, SystemKind};
@@ -114,8 +115,9 @@ fn check_steps(file: &File, scenario: &Scenario, settings: &Settings) -> Result<
     for step in scenario.steps() {
         let Action::Change(change) = &step.action else { continue };
         let written = &file.step[step.number - 1];
-        let at =
-            |key| written.given().find(|it| it.0 == key).map_or(written.action.span(), |it| it.1);
+        let at = |key: &str| {
+            written.given().find(|it| it.0 == key).map_or(written.action.span(), |it| it.1)
+        };
         match change {
             ChangeAction::InstallWebhook(service, _) | ChangeAction::RemoveWebhook(service)
                 if scenario.platform.profile(service).role != Role::Webhook =>
@@ -160,9 +162,9 @@ fn first_current<'f>(file: &'f File, scenario: &Scenario) -> Option<(&'f str, Ra
     let entries =
         journeys.filter(|(_, it)| matches!(it.entry, EntryPoint::ApiDeploy | EntryPoint::ApiScale));
     let actions = file.step.iter().map(|step| &step.action);
-    let current =
-        ["remove", "install-webhook", "remove-webhook", "apply", "patch", "delete", "pull-error"];
-    let actions = actions.filter(|it| current.contains(&it.get_ref().as_str()));
+    let actions = actions.filter(|it| {
+        ActionKind::named(it.get_ref()).is_some_and(|it| it.needs(Requirement::CurrentKubernetes))
+    });
     let mut reads_groups = scenario.steps().filter(|step| {
         let mut paths = step.rule.iter().flat_map(|rule| rule.resources.values());
         paths.any(|path| path.starts_with("/apis/"))

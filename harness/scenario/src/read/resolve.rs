@@ -10,13 +10,11 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::document::Document;
 use super::file::{self, File};
-use super::include::Include;
+use super::include::Sources;
 use super::inventory::Inventory;
 use super::texts::Attachments;
 use super::values::{Named, distinct, duration, label, time_text, unique, within};
-use super::{
-    acts, client, commands, constraint, limits, manifests, number, platform, rule, services,
-};
+use super::{acts, client, commands, constraint, limits, manifests, number, platform, services};
 use crate::error::{Error, Problem, not_among, problem};
 use crate::platform::Platform;
 use crate::settings::factor::Factor;
@@ -33,10 +31,10 @@ pub(super) fn resolve_with(
     settings: Option<&Settings>,
 ) -> Result<Scenario, Box<Error>> {
     let text = &text_file::normalize(text);
-    let (mut include, mut attachments) = (None, Attachments::default());
-    let read = read(file, text, settings, &mut include, &mut attachments);
+    let (mut sources, mut attachments) = (Sources::new(file, text), Attachments::default());
+    let read = read(text, settings, &mut sources, &mut attachments);
     let scenario = read.and_then(|(written, source)| {
-        let others = include.iter().map(Include::text).chain(attachments.texts());
+        let others = sources.included_texts().chain(attachments.texts());
         let programs = written.image.iter().map(manifests::identify).collect::<String>();
         let hash = xxh3_64(others.fold(text.to_owned() + &programs, |all, it| all + it).as_bytes());
         let files = written.file.iter().filter_map(|it| it.text.as_ref());
@@ -46,43 +44,33 @@ pub(super) fn resolve_with(
         Ok(scenario)
     });
     scenario.map_err(|problem| {
-        let problem = attachments.locate(problem).or_else(|problem| match include {
-            Some(include) => include.into_error(problem),
-            None => Err(problem),
-        });
-        Box::new(problem.unwrap_or_else(|problem| problem.into_error(file, text)))
+        Box::new(attachments.locate(problem).unwrap_or_else(|problem| sources.error(problem)))
     })
 }
 
 /// Parses the text of a file and adds the files that it names. Also returns one text with all of them
 /// in the usual spelling.
 fn read(
-    file: &str,
     text: &str,
     settings: Option<&Settings>,
-    include: &mut Option<Include>,
+    sources: &mut Sources,
     attachments: &mut Attachments,
 ) -> Result<(File, String), Problem> {
     let document = Document::parse(text)?;
+    sources.load(&document)?;
+    let mut document = sources.merge(document)?;
     let parameters = document.parameters(settings);
-    let mut written: File = document.filled(&parameters)?.read()?;
-    if let Some(name) = &written.include {
-        include.insert(Include::read(name, file, text.len())?).add_to(&mut written, &parameters)?;
-    }
-    rule::append_to_steps(&mut written)?;
-    attachments.load(&mut written, (file, text), &parameters)?;
+    let mut written = sources.read(&mut document, &parameters)?;
+    attachments.load(&mut written, sources, &parameters)?;
     written.parameters = parameters.used.take();
     limits::check_lists(&written)?;
-    let has_files = commands::load(&mut written, file)? || attachments.is_needed(&written);
-    if !has_files && include.is_none() && !document.is_respelled {
+    let has_files = commands::load(&mut written, sources)? || attachments.is_needed(&written);
+    if !has_files && !document.differs_from_text {
         return Ok((written, text.to_owned()));
     }
     let mut all: toml::Table = document.read()?;
     commands::inline_in(&mut all, &written);
     attachments.inline_in(&mut all, &written);
-    if let Some(include) = include {
-        include.inline_in(&mut all)?;
-    }
     Ok((written, toml::to_string(&all).expect("a parsed table can be written")))
 }
 

@@ -7,7 +7,7 @@ use super::file::{File, Service, Step, WrittenManifest};
 use super::platform::CURRENT_KEYS;
 use super::rule::RULE_KEYS;
 use crate::internal::reference::{
-    CURRENT, Described, REQUIRED, VALUES, described, keys, one_of, push, table, text_or_list,
+    CURRENT, Described, RANGE, REQUIRED, VALUES, described, keys, one_of, push, table, text_or_list,
 };
 use crate::platform::{ControlPlane, Profile, Schema, Webhook};
 use crate::{ActionKind, Kind, Symptom, SystemKind, known_names};
@@ -32,13 +32,12 @@ pub(super) fn implied(mut keywords: Value) -> Value {
 pub(super) fn optional_keys<S: Schema>() -> Value {
     table(S::KEYS.iter().zip(S::DESCRIPTIONS).map(|(key, (doc, default))| {
         let mut schema = json!({ "type": ["string", "number", "boolean"] });
-        match S::default().set(key, "?") {
-            Ok(()) => schema = text_or_list(),
-            Err(allowed) => {
-                let list = allowed.strip_prefix("one of ").and_then(|it| it.split(", or ").next());
-                schema["examples"] =
-                    json!(Vec::from_iter(list.into_iter().flat_map(|it| it.split(", "))));
-                schema[VALUES] = allowed.into();
+        match S::allowed(key) {
+            None => schema = text_or_list(),
+            Some(allowed) => {
+                schema[VALUES] = allowed.to_string().into();
+                schema[RANGE] = allowed.range.into();
+                schema["examples"] = allowed.words.into();
             }
         }
         if !default.is_empty() {

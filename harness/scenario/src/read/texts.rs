@@ -12,12 +12,14 @@ use apimachinery::manifest::Listing;
 use toml::{Spanned, Table, Value};
 
 use super::file::{self, File, WrittenManifest};
+use super::include::Sources;
 use super::parameters::Parameters;
+use super::{cel_comments, yaml_comments};
 use crate::error::{Error, Problem, problem};
 use crate::spelling::keyword;
-use crate::{TEXT_BYTES_MAX, read_text};
+use crate::{TEXT_BYTES_MAX, placeholder, read_text};
 
-/// The first position of other files: behind a scenario and its included file.
+/// The first position of other files: behind a scenario and its included files.
 const START: usize = 4 * TEXT_BYTES_MAX;
 
 /// A manifest.
@@ -25,6 +27,8 @@ const START: usize = 4 * TEXT_BYTES_MAX;
 pub struct Text {
     /// With the values of the names in braces.
     pub content: String,
+    /// The path of its file, unless it is written inline.
+    pub path: Option<String>,
     written: String,
     /// The positions of its lines; or of the whole value, if its lines are not those of the file.
     lines: Vec<Range<usize>>,
@@ -57,15 +61,15 @@ pub(super) struct Attachments {
 }
 
 impl Attachments {
-    /// Reads the manifests of the file at the path `from`, and replaces the names in braces in all its texts.
+    /// Reads the manifests of a scenario, and replaces the names in braces in all its texts.
     pub fn load(
         &mut self,
         written: &mut File,
-        (from, source): (&str, &str),
+        sources: &Sources,
         parameters: &Parameters,
     ) -> Result<(), Problem> {
         let spelling = |level: &Spanned<String>| {
-            let as_written = source.get(level.span()).unwrap_or_default().trim_matches(['"', '\'']);
+            let as_written = sources.text_at(&level.span()).trim_matches(['"', '\'']);
             let is_same = keyword(as_written) == keyword(level.get_ref());
             if is_same { as_written } else { level.get_ref() }.to_owned()
         };
@@ -79,16 +83,20 @@ impl Attachments {
             let entries = std::mem::take(&mut manifest.get_mut().entries);
             for entry in entries {
                 let span = if entry.span().is_empty() { manifest.span() } else { entry.span() };
-                let mut texts = self.read(&Spanned::new(span, entry.into_inner()), from, source)?;
+                let mut texts = self.read(&Spanned::new(span, entry.into_inner()), sources)?;
                 for text in &mut texts {
+                    if self.is_literal {
+                        text.content = text.written.clone();
+                        continue;
+                    }
                     let known = used.len();
-                    text.content = match self.is_literal {
-                        true => text.written.clone(),
-                        false => self.fill(&text.written, parameters, &mut used),
-                    };
+                    let template = yaml_comments::strip(&text.written, |text| {
+                        self.fill(text, parameters, &mut Vec::new())
+                    });
+                    text.content = self.fill(&template, parameters, &mut used);
                     let variables = used[known..]
                         .iter()
-                        .filter(|name| text.written.contains(&format!("${{{name}}}")));
+                        .filter(|name| template.contains(&format!("${{{name}}}")));
                     self.warnings.extend(variables.map(|name| {
                         format!("`${{{name}}}` in a manifest gets the value of the scenario's `{name}`; `literal-manifests = true` keeps it")
                     }));
@@ -97,19 +105,27 @@ impl Attachments {
             }
         }
         for step in &mut written.step {
-            for text in [&mut step.when, &mut step.until, &mut step.for_each, &mut step.patch] {
-                if let Some(text) = text.as_mut().map(Spanned::get_mut) {
-                    *text = self.fill(text, parameters, &mut used);
-                }
+            if let Some(patch) = step.patch.as_mut().map(Spanned::get_mut) {
+                let template = yaml_comments::strip(patch, |text| {
+                    let text = self.fill(text, parameters, &mut Vec::new());
+                    placeholder::to_words(&text).unwrap_or(text)
+                });
+                *patch = self.fill(&template, parameters, &mut used);
             }
             for text in [&mut step.when, &mut step.until, &mut step.for_each].into_iter().flatten()
             {
-                *text.get_mut() = super::cel_comments::strip(text.get_ref());
+                *text.get_mut() =
+                    self.fill(&cel_comments::strip(text.get_ref()), parameters, &mut used);
             }
         }
+        for url in written.workload.journey.iter_mut().filter_map(|journey| journey.url.as_mut()) {
+            *url.get_mut() = self.fill(url.get_ref(), parameters, &mut used);
+        }
+        parameters.used.borrow_mut().extend(used.iter().cloned());
         written.file_warnings = std::mem::take(&mut self.warnings);
         self.levels.retain(|name, _| used.contains(name));
         for image in &mut written.image {
+            let from = sources.path_at(&image.command.span());
             let folder = Path::new(".").join(from).with_file_name(".").join(&image.directory);
             image.directory = std::path::absolute(&folder).unwrap_or(folder);
         }
@@ -121,7 +137,7 @@ impl Attachments {
         let mut parts = text.split('{');
         let mut filled = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            let known = part.split_once('}').and_then(|it| Some((it, parameters.take(it.0)?)));
+            let known = part.split_once('}').and_then(|it| Some((it, parameters.get(it.0)?)));
             let Some(((name, rest), value)) = known else {
                 filled.extend(["{", part]);
                 continue;
@@ -134,22 +150,22 @@ impl Attachments {
         filled
     }
 
-    fn read(
-        &mut self,
-        entry: &Spanned<String>,
-        from: &str,
-        source: &str,
-    ) -> Result<Vec<Text>, Problem> {
+    fn read(&mut self, entry: &Spanned<String>, sources: &Sources) -> Result<Vec<Text>, Problem> {
         let (value, span) = (entry.get_ref(), entry.span());
         if value.contains('\n') || value.trim_start().starts_with('{') {
-            let raw = source.get(span.clone()).unwrap_or_default();
+            let raw = sources.text_at(&span);
             // TOML drops a line end after the opening quotes.
             let skipped = usize::from(raw.get(3..4) == Some("\n"));
             let lines = lines(raw, span.start).skip(skipped).collect();
-            return Ok(vec![Text { content: String::new(), written: value.clone(), lines }]);
+            return Ok(vec![Text {
+                content: String::new(),
+                path: None,
+                written: value.clone(),
+                lines,
+            }]);
         }
         let mut texts = Vec::new();
-        let path = Path::new(from).parent().unwrap_or(Path::new("")).join(value);
+        let path = Path::new(sources.path_at(&span)).parent().unwrap_or(Path::new("")).join(value);
         let listing =
             Listing::of(&path, self.is_literal).map_err(|why| problem(span.clone(), why))?;
         let paths = listing.files;
@@ -182,6 +198,7 @@ impl Attachments {
             let written = if text.contains('\n') { text.clone() } else { format!("{text}\n") };
             texts.push(Text {
                 content: String::new(),
+                path: Some(name.clone()),
                 written,
                 lines: lines(&text, start).collect(),
             });

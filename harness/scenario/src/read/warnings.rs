@@ -7,8 +7,9 @@ use std::ops::Range;
 
 use super::document::Document;
 use super::file::{File, WrittenKeys};
+use super::include::Sources;
+use super::object_warnings;
 use super::services::CALLS;
-use super::{object_warnings, rule};
 use crate::internal::manifests::PROBES;
 use crate::platform::{Profile, Role, Schema};
 use crate::{Action, Scenario, Source, escape, placeholder, text_file};
@@ -45,15 +46,18 @@ impl Source {
     /// reference in a manifest that leads nowhere. `scenario` is the result of [`Source::parse`].
     pub fn warnings(&self, scenario: &Scenario) -> Vec<String> {
         let text = text_file::normalize(&self.text);
-        let Ok(document) = Document::parse(&text) else { return Vec::new() };
-        let parameters = document.parameters(None);
-        let read = document.filled(&parameters).and_then(|filled| filled.read::<File>());
-        let Ok(mut file) = read else { return Vec::new() };
-        let _ = rule::append_to_steps(&mut file);
+        let mut sources = Sources::new(&self.file, &text);
+        let read = Document::parse(&text).and_then(|document| {
+            sources.load(&document)?;
+            let mut document = sources.merge(document)?;
+            let parameters = document.parameters(None);
+            sources.read(&mut document, &parameters)
+        });
+        let Ok(file) = read else { return Vec::new() };
         let mut all = journeys(&file, scenario);
         all.extend(control_plane(&file));
         all.extend(services(&file, scenario));
-        all.extend(rules(&file, scenario, &text));
+        all.extend(rules(&file, scenario, &sources));
         all.extend(object_warnings::of_steps(&file, scenario));
         // The requests of the pods of manifests are not known here.
         if !scenario.manifests.is_given {
@@ -61,8 +65,8 @@ impl Source {
         }
         all.sort_by_key(|(span, _)| span.start);
         let describe = |(span, why): Warning| {
-            let line = text[..span.start].matches('\n').count() + 1;
-            escape::terminal(&format!("{}, line {line}: {why}", self.file))
+            let (path, line) = (sources.path_at(&span), sources.line_at(&span));
+            escape::terminal(&format!("{path}, line {line}: {why}"))
         };
         let of_objects = object_warnings::of_manifests(scenario).into_iter();
         let of_objects = scenario.manifests.warnings.iter().cloned().chain(of_objects);
@@ -108,10 +112,7 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
     }
     let sets = configured.filter_map(|step| Some(step.set.as_ref()?.get_ref()));
     let written = sets.chain(file.service.iter().map(|service| &service.keys));
-    let has_calls = CALLS.iter().any(|key| {
-        written.clone().any(|keys| keys.contains_key(*key))
-            || scenario.platform.services.values().any(|keys| keys.contains_key(*key))
-    });
+    let has_calls = CALLS.iter().any(|key| written.clone().any(|keys| keys.contains_key(*key)));
     for name in scenario.services.iter().map(|service| &service.name) {
         let own = file.service.iter().filter(|service| service.name.get_ref() == name);
         let tables = own.map(|service| &service.keys).chain(changes(file, "configure", name));
@@ -123,10 +124,7 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
             || has_manifest
             || paths().any(|path| path.contains(name))
             || matches!(scenario.platform.profile(name).role, Role::Dns | Role::Webhook);
-        // An included file can have further keys.
-        let included = scenario.platform.services.get(name);
         warnings.extend(check(tables, |key, has| {
-            let has = |key: &str| has(key) || included.is_some_and(|keys| keys.contains_key(key));
             Some(match key {
                 "readiness-calls" if !has_probe(scenario, name, &PROBES[..1]) => {
                     format!(
@@ -181,8 +179,8 @@ fn has_probe(scenario: &Scenario, service: &str, probes: &[&str]) -> bool {
     is_added || container.is_none_or(|it| probes.iter().any(|name| is_answered(&it[name])))
 }
 
-/// Finds the rules whose `for` outlasts the scenario. `text` is that of the file.
-fn rules(file: &File, scenario: &Scenario, text: &str) -> Vec<Warning> {
+/// Finds the rules whose `for` outlasts the scenario.
+fn rules(file: &File, scenario: &Scenario, sources: &Sources) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for (n, act) in scenario.acts.iter().enumerate() {
         let rest: std::time::Duration =
@@ -190,7 +188,8 @@ fn rules(file: &File, scenario: &Scenario, text: &str) -> Vec<Warning> {
         for step in &act.steps {
             let is_too_long = step.rule.as_ref().is_some_and(|rule| step.at + rule.delay > rest);
             let written = file.step.get(step.number - 1).and_then(|it| it.delay.as_ref());
-            let written = written.filter(|it| is_too_long && !text[it.span()].contains('{'));
+            let written =
+                written.filter(|it| is_too_long && !sources.text_at(&it.span()).contains('{'));
             let why = "`for` is never reached: the scenario ends earlier";
             warnings.extend(written.map(|it| (it.span(), why.to_owned())));
         }
@@ -303,6 +302,17 @@ mod tests {
         let found = keys(FILE.to_owned() + step);
         assert!(!found.contains(&"11: `memory-limit`".to_owned()), "{found:?}");
         assert_eq!(found.last().map(String::as_str), Some("18: `retries`"));
+    }
+
+    #[test]
+    fn warning_names_the_file_that_has_the_key() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let [base, variant] = ["base.toml", "variant.toml"].map(|it| directory.path().join(it));
+        std::fs::write(base, FILE).expect("a file");
+        std::fs::write(&variant, "include = 'base.toml'\nnodes.spare = 2").expect("a file");
+        let found = warnings(&source(&variant.to_string_lossy()).expect("a file"));
+        assert!(found[0].contains("variant.toml, line 2: `spare`"), "{found:?}");
+        assert!(found[1].contains("base.toml, line 6: `repairs-at-once`"), "{found:?}");
     }
 
     #[test]

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use harness_scenario::ActionKind;
-use harness_scenario::reference::{self, CURRENT, Described, REQUIRED, VALUES, Value};
+use harness_scenario::internal::reference::{
+    self, CURRENT, Described, RANGE, REQUIRED, VALUES, Value,
+};
+use harness_scenario::internal::{ActionClass, ActionKind};
 
 use super::table;
 use crate::cli::commands::test::settings::Settings;
@@ -69,9 +71,7 @@ pub fn keys(path: &str, names: &[&str], missing: &mut BTreeSet<String>) -> Strin
         name.extend((schema[REQUIRED] == true).then_some(" (required)"));
         name.extend(schema.get(CURRENT).map(|_| " †"));
         let default = schema["default"].as_str().map(|it| format!("`{it}`")).unwrap_or_default();
-        let values =
-            text(VALUES).split(", such as").next().unwrap_or_default().replace(", or \"none\"", "");
-        let values = values.trim_start_matches("one of ").replace('"', "`");
+        let values = schema[RANGE].as_str().unwrap_or(text(VALUES)).replace('"', "`");
         match has_values {
             true => vec![name, default, values, text("description").to_owned()],
             false => vec![name, text("description").to_owned()],
@@ -85,11 +85,19 @@ pub fn keys(path: &str, names: &[&str], missing: &mut BTreeSet<String>) -> Strin
     table(head, rows.chain(options))
 }
 
-/// Returns the table of these actions.
+/// Returns the table of these actions. `faults` stands for all faults except `chaos`, and their repairs.
 pub fn actions(names: &[&str], missing: &mut BTreeSet<String>) -> String {
-    let rows = names.iter().map(|name| {
+    let faults = ActionKind::ALL.iter().copied().filter(|kind| {
+        matches!(kind.class(), ActionClass::Fault | ActionClass::Repair)
+            && !matches!(kind, ActionKind::Chaos | ActionKind::Heal)
+    });
+    let kinds: Vec<_> = match names {
+        ["faults"] => faults.chain([ActionKind::Heal]).collect(),
+        _ => names.iter().map(|name| ActionKind::named(name).expect(name)).collect(),
+    };
+    let rows = kinds.into_iter().map(|kind| {
+        let name = kind.keyword();
         missing.remove(&format!("actions {name}"));
-        let kind = ActionKind::named(name).expect(name);
         let list = |is_optional: bool| {
             let keys = kind.arguments().filter(|(_, default)| default.is_some() == is_optional);
             let keys = keys.map(|(key, default)| match default {

@@ -18,7 +18,7 @@ pub fn print(kind: FileKind) -> Result<u8, CliError> {
 /// Returns the JSON Schema of a kind of file.
 pub fn text(kind: FileKind) -> String {
     let schema = match kind {
-        FileKind::Scenario => reference::publish(reference::scenario(), "A scenario of anatomy"),
+        FileKind::Scenario => reference::for_editors(),
         FileKind::Test => reference::publish(settings(), "The settings of anatomy test"),
     };
     format!("{schema:#}\n")
