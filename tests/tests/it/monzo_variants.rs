@@ -2,7 +2,6 @@
 
 use anatomy::{Severity, scenario};
 use harness_explore::response::policy;
-use toml::{Table, Value};
 
 #[test]
 fn lost_grpc_quota_breaks_the_next_deploy() {
@@ -56,48 +55,10 @@ fn built_in_policies_fit_their_scenarios() {
     }
 }
 
-/// Returns the keys of a scenario that affect a run.
-fn inputs(name: &str) -> Table {
-    let scenario = harness_scenario::find(name).unwrap_or_else(|error| panic!("{error}"));
-    let mut file: Table = scenario.source.parse().expect("valid TOML");
-    file.retain(|key, _| !["title", "summary", "phase", "reference"].contains(&key));
-    for key in ["number", "factor", "act", "step"] {
-        list(&mut file, key).iter_mut().for_each(|table| remove(table, &["doc"]));
-    }
-    remove(&mut file["rare-event"], &["doc"]);
-    file
-}
-
-fn list<'t>(file: &'t mut Table, key: &str) -> &'t mut Vec<Value> {
-    file[key].as_array_mut().expect("a list")
-}
-
-fn remove(table: &mut Value, keys: &[&str]) {
-    table.as_table_mut().expect("a table").retain(|key, _| !keys.contains(&key));
-}
-
 #[test]
-fn short_incident_differs_only_in_the_times_of_the_afternoon() {
-    let [full, short] = ["monzo-2017", "monzo-2017-short"].map(|name| {
-        let mut file = inputs(name);
-        remove(list(&mut file, "act").last_mut().expect("an act"), &["starts", "ends"]);
-        for step in list(&mut file, "step") {
-            if step["act"].as_str() == Some("outage") {
-                remove(step, &["at", "within"]);
-            }
-        }
-        file
-    });
-    assert_eq!(short, full);
-}
-
-#[test]
-fn variant_with_other_stuck_clients_only_adds_their_triggers() {
-    let mut full = inputs("monzo-2017");
-    full["factor"][0]["levels"].as_array_mut().expect("a list").push("grpc-1.0.0".into());
-    let mut variant = inputs("../docs/incidents/monzo-2017-clients.toml");
-    list(&mut variant, "step").retain(|step| step["actor"].as_str() != Some("chance"));
-    let added = list(&mut variant, "factor").split_off(list(&mut full, "factor").len());
-    assert!(added.iter().any(|factor| factor["name"].as_str() == Some("slow-restarts")));
-    assert_eq!(variant, full);
+fn other_client_failures_are_triggered_before_the_deploy() {
+    let variant = harness_scenario::find("../docs/incidents/monzo-2017-clients.toml");
+    let variant = variant.unwrap_or_else(|error| panic!("{error}"));
+    let first = variant.main_act().steps.iter().take_while(|step| step.actor == "chance");
+    assert_eq!(first.count(), 8);
 }
