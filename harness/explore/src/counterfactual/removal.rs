@@ -5,8 +5,9 @@
 
 use super::opposite_level;
 use crate::runs::{RunSummary, Runs};
+use harness_scenario::internal::FaultEffect;
 use harness_scenario::outcome::StepOutcome;
-use harness_scenario::{Act, Action, Factor, FaultAction, Kind, Scenario, Step};
+use harness_scenario::{Act, Action, Factor, Kind, Scenario, Step};
 
 /// Returns the steps that can change a run, with their acts. A report changes nothing.
 pub fn removable_steps(scenario: &Scenario) -> impl Iterator<Item = (&Act, &Step)> {
@@ -16,7 +17,7 @@ pub fn removable_steps(scenario: &Scenario) -> impl Iterator<Item = (&Act, &Step
 
 /// Returns whether a step only ends faults.
 pub fn is_repair(step: &Step) -> bool {
-    matches!(step.action, Action::Fault(FaultAction::Heal | FaultAction::PowerOn(_)))
+    step.action.fault_effect() == Some(FaultEffect::Repair)
 }
 
 /// Returns the step of the scenario that an outcome belongs to.

@@ -7,29 +7,14 @@
 use std::time::Duration;
 
 use harness_env::Rng;
-use harness_scenario::commands::DeclaredFault;
+use harness_scenario::internal::FaultEffect;
+use harness_scenario::internal::commands::DeclaredFault;
 use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, Settings};
 
 use super::generators::{self, Generator, Steps};
+use super::profile::{Profile, Targets};
 use super::schedule::{INJECTION_PART, Injection, Schedule};
 
-/// The shares of the seeds that the kinds lead. Data is lost when a program ends or a leader changes, and most traps
-/// meet harmless code. All other kinds have the share 1.
-const WEIGHTS: [(&str, u32); 8] = [
-    ("trap", 8),
-    ("kill", 5),
-    ("pause", 5),
-    ("power loss", 3),
-    ("power loss during a sync", 3),
-    ("split", 2),
-    ("isolation", 2),
-    ("stalled disk", 2),
-];
-/// The kinds that end programs at any point. Only they often aim at several machines: a pause or a partition of a
-/// majority merely stops the system for a while.
-const CRASHES: [&str; 3] = ["kill", "power loss", "power loss during a sync"];
-/// The share of each fault that the scenario declares.
-const DECLARED_WEIGHT: u32 = 3;
 /// The probabilities of a second and of a third kind.
 const FURTHER_KINDS: [f64; 2] = [0.6, 0.3];
 /// The most injections of the leading kind, and of each other one.
@@ -105,7 +90,7 @@ fn turns<'a>(kinds: impl Iterator<Item = Kind<'a>>) -> Vec<Kind<'a>> {
     // The multiples of the golden ratio spread the kinds that have the same weight.
     const SPREAD: f64 = 0.618_033_988_75;
     let places = kinds.zip(0..).flat_map(|(kind, number)| {
-        let (weight, offset) = (kind.weight(), (f64::from(number) * SPREAD).fract());
+        let (weight, offset) = (kind.profile().weight, (f64::from(number) * SPREAD).fract());
         (0..weight).map(move |turn| ((f64::from(turn) + offset) / f64::from(weight), kind))
     });
     let mut places = Vec::from_iter(places);
@@ -121,23 +106,10 @@ impl<'a> Kind<'a> {
         }
     }
 
-    fn weight(self) -> u32 {
+    fn profile(self) -> Profile {
         match self {
-            Kind::General(it) => WEIGHTS.iter().find(|row| row.0 == it.name).map_or(1, |row| row.1),
-            Kind::Declared(_) => DECLARED_WEIGHT,
-        }
-    }
-
-    /// Returns the probability of a burst. A burst of pauses or partitions has only brief ones, which few timeouts see.
-    fn burst_probability(self) -> f64 {
-        match self {
-            Kind::General(it) => match it.name {
-                "kill" | "trap" | "power loss during a sync" => 1.0,
-                "power loss" => 0.75,
-                "replacement" | "rolling restart" | "stalled disk" => 0.0,
-                _ => 0.2,
-            },
-            Kind::Declared(_) => 0.5,
+            Kind::General(generator) => generator.profile,
+            Kind::Declared(_) => Profile::DECLARED,
         }
     }
 }
@@ -146,13 +118,13 @@ impl Draw<'_> {
     /// Draws the injections of one kind: a burst, or a few at any times.
     fn series(&mut self, kind: Kind<'_>, count_max: usize) -> Vec<Injection> {
         let span = self.scenario.main_act().lasts_at_most().as_secs_f64() * INJECTION_PART;
-        let (aims, is_burst) = (self.aims(kind), self.rng.chance(kind.burst_probability()));
+        let (aims, is_burst) = (self.aims(kind), self.rng.chance(kind.profile().burst));
         let count =
             if is_burst { count_max } else { 1 + (count_max / 5) + self.rng.below(3) as usize };
         // The longest rest between two faults of a burst.
         let pace = [0.5, 1.5, 3.0][self.rng.below(3) as usize];
         // A killed program starts again after a second, and a trap first waits for its point.
-        let (least, pace) = if kind.name() == "trap" { (1.5, 0.25) } else { (1.0, pace) };
+        let (least, pace) = if kind.profile().waits { (1.5, 0.25) } else { (1.0, pace) };
         let (mut next, mut injections) = (self.time(span / 4.0), Vec::new());
         for _ in 0..count {
             let at = if is_burst { next } else { self.time(span) };
@@ -195,7 +167,7 @@ impl Draw<'_> {
         // A role counts twice, because its machine does what no other one does.
         let mut all = Vec::from_iter(roles.iter().chain(&roles).cloned().map(Aim::Fixed));
         all.extend([Aim::Any, Aim::Fixed(generators::member(self.rng, scenario))]);
-        let is_wide = CRASHES.contains(&kind.name()) || self.rng.chance(0.15);
+        let is_wide = kind.profile().targets == Targets::Many || self.rng.chance(0.15);
         if is_wide && tables.iter().any(|table| table.len() > 1) {
             all.extend([Aim::Majority, Aim::Table]);
         }
@@ -210,8 +182,7 @@ impl Draw<'_> {
             Kind::Declared(fault) => return self.declared(&fault.action),
         };
         let mut steps = generator.draw(self.rng, self.scenario)?;
-        // These have chosen their machines for a reason.
-        if ["split", "trap", "replacement"].contains(&generator.name) {
+        if generator.profile.targets == Targets::AsDrawn {
             return Some(steps);
         }
         let target = match self.rng.pick(aims)? {
@@ -243,7 +214,7 @@ impl Draw<'_> {
         let all =
             on.select_among(self.settings, &scenario.cluster.zones, &scenario.commands.names());
         let mut candidates = self.machines(all);
-        let is_damage = !matches!(fault, FaultAction::Command(..));
+        let is_damage = fault.effect() == FaultEffect::Damage;
         if is_damage {
             candidates.retain(|it| self.damaged.as_ref().is_none_or(|damaged| damaged == it));
         }

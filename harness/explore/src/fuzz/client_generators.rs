@@ -9,6 +9,7 @@ use harness_env::Rng;
 use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, SystemKind};
 
 use super::generators::{Generator, Steps, member};
+use super::profile::Profile;
 
 const SWITCHES: [&str; 4] = ["etcd-keepalive", "etcd-require-leader", "etcd-tls", "failed-client"];
 const RELEASES: [&str; 3] = ["grpc-1.0.0", "grpc-1.7.5", "grpc-1.27"];
@@ -27,6 +28,7 @@ pub(super) fn of(scenario: &Scenario) -> &'static [Generator] {
 const FAULTS: &[Generator] = &[
     Generator {
         name: "half-open connections",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let on = member(rng, scenario).into();
             let fault = match scenario.world {
@@ -45,6 +47,7 @@ const FAULTS: &[Generator] = &[
     },
     Generator {
         name: "member without peers",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let on = member(rng, scenario);
             Some(without_peers(on, rng))
@@ -52,6 +55,7 @@ const FAULTS: &[Generator] = &[
     },
     Generator {
         name: "restart without peers",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             // Such a member accepts connections, but answers no handshake.
             let on = member(rng, scenario);

@@ -6,10 +6,13 @@ use std::time::Duration;
 
 use harness_env::Rng;
 
+use harness_scenario::internal::ActionKind;
 use harness_scenario::{
     Action, EtcdctlAction, FaultAction, FaultDuration, LossRate, ResolvedTarget, Scenario,
     SystemKind, Target,
 };
+
+use super::profile::{Profile, Targets};
 
 /// The longest fault, in seconds.
 pub(super) const SECONDS_MAX: u64 = 120;
@@ -21,6 +24,7 @@ pub type Steps = Vec<(f64, Action)>;
 pub struct Generator {
     /// The kind.
     pub name: &'static str,
+    pub(super) profile: Profile,
     pub(super) draw: fn(&mut Rng, &Scenario) -> Option<Steps>,
 }
 
@@ -33,10 +37,11 @@ impl Generator {
 
 /// Returns the generators for a scenario.
 pub fn of(scenario: &Scenario) -> Vec<&'static Generator> {
+    let faults = machine_faults(scenario.world);
     let mut all: Vec<_> = match scenario.world {
-        SystemKind::KUBERNETES => KUBERNETES_OPERATIONS.iter().chain(MACHINE_FAULTS).collect(),
-        SystemKind::STANDALONE if !scenario.has_etcd() => return MACHINE_FAULTS.iter().collect(),
-        SystemKind::STANDALONE => MACHINE_FAULTS.iter().chain(ETCD_OPERATIONS).collect(),
+        SystemKind::KUBERNETES => KUBERNETES_OPERATIONS.iter().chain(faults).collect(),
+        SystemKind::STANDALONE if !scenario.has_etcd() => return faults.collect(),
+        SystemKind::STANDALONE => faults.chain(ETCD_OPERATIONS).collect(),
     };
     all.extend(super::client_generators::of(scenario));
     all.extend(super::platform_generators::of(scenario));
@@ -48,6 +53,7 @@ pub fn of(scenario: &Scenario) -> Vec<&'static Generator> {
 const KUBERNETES_OPERATIONS: &[Generator] = &[
     Generator {
         name: "deploy",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let version = format!("v{}", 2 + rng.below(8));
             let service = service(rng, scenario)?;
@@ -56,10 +62,12 @@ const KUBERNETES_OPERATIONS: &[Generator] = &[
     },
     Generator {
         name: "rollback",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| Some(once(Action::Rollback { service: service(rng, scenario)? })),
     },
     Generator {
         name: "scale",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let replicas = 1 + rng.below(4) as u32;
             Some(once(Action::Scale { service: service(rng, scenario)?, replicas }))
@@ -67,6 +75,7 @@ const KUBERNETES_OPERATIONS: &[Generator] = &[
     },
     Generator {
         name: "withdrawn service",
+        profile: Profile::PLAIN,
         draw: |rng, _| {
             // A new service without users: operators would not scale a service in use to 0.
             let service = || "trial".to_owned();
@@ -77,15 +86,25 @@ const KUBERNETES_OPERATIONS: &[Generator] = &[
     },
     Generator {
         name: "mesh restart",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let within = Duration::from_secs(60 * (1 + rng.below(5)));
             scenario.has_mesh().then(|| once(Action::RestartMesh { within }))
         },
     },
-    Generator { name: "apiserver restart", draw: |_, _| Some(once(Action::RestartApiservers)) },
-    Generator { name: "etcd restart", draw: |_, _| Some(once(Action::EtcdRollingRestart)) },
+    Generator {
+        name: "apiserver restart",
+        profile: Profile::PLAIN,
+        draw: |_, _| Some(once(Action::RestartApiservers)),
+    },
+    Generator {
+        name: "etcd restart",
+        profile: Profile::PLAIN,
+        draw: |_, _| Some(once(Action::EtcdRollingRestart)),
+    },
     Generator {
         name: "etcd upgrade",
+        profile: Profile::PLAIN,
         draw: |_, scenario| {
             let is_newest = scenario.version(&scenario.defaults(), "etcd") == "3.4";
             let version = if is_newest { "3.4" } else { "3.2.9" }.to_owned();
@@ -94,112 +113,162 @@ const KUBERNETES_OPERATIONS: &[Generator] = &[
     },
     Generator {
         name: "etcd growth",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let members = scenario.cluster.etcd_members + 1 + rng.below(4) as u32;
             Some(once(Action::EtcdGrow { members: members.min(9) }))
         },
     },
-    Generator { name: "service cleanup", draw: |_, _| Some(once(Action::DeleteEmptyServices)) },
+    Generator {
+        name: "service cleanup",
+        profile: Profile::PLAIN,
+        draw: |_, _| Some(once(Action::DeleteEmptyServices)),
+    },
 ];
 
-/// Faults of machines, disks, links and clocks. None lasts longer than two minutes.
-const MACHINE_FAULTS: &[Generator] = &[
-    Generator {
-        name: "kill",
-        draw: |rng, scenario| fault(FaultAction::Kill(machine(rng, scenario))),
-    },
-    Generator {
-        name: "power loss",
-        draw: |rng, scenario| {
-            let on = machine(rng, scenario);
-            let off = Action::Fault(FaultAction::PowerOff(on.clone()));
-            let again = Action::Fault(FaultAction::PowerOn(on));
-            Some(vec![(0.0, off), (seconds(rng) as f64, again)])
-        },
-    },
-    Generator {
-        name: "pause",
-        draw: |rng, scenario| {
-            let on = machine(rng, scenario);
-            fault(FaultAction::Pause(on, Duration::from_secs(seconds(rng))))
-        },
-    },
-    Generator {
-        name: "isolation",
-        draw: |rng, scenario| {
-            let (from, duration) = (machine(rng, scenario), duration(rng));
-            let isolate = |to| FaultAction::Partition(from.clone(), to, false, duration);
-            Some(with_all_machines(scenario, isolate))
-        },
-    },
-    Generator {
-        name: "partition",
-        draw: |rng, scenario| {
-            let (from, to) = (machine(rng, scenario), machine(rng, scenario));
-            let one_way = rng.chance(0.5);
-            fault(FaultAction::Partition(from, to, one_way, duration(rng)))
-        },
-    },
-    Generator {
-        name: "slow link",
-        draw: |rng, scenario| {
-            let by = millis(rng, 500);
-            let (from, duration) = (machine(rng, scenario), duration(rng));
-            let slow = |to| FaultAction::SlowLink(from.clone(), to, by, duration);
-            Some(with_all_machines(scenario, slow))
-        },
-    },
-    Generator {
-        name: "packet loss",
-        draw: |rng, scenario| {
-            let rate = LossRate::of_percent((1 + rng.below(90)) as f64)?;
-            let (from, duration) = (machine(rng, scenario), duration(rng));
-            let lose = |to| FaultAction::PacketLoss(from.clone(), to, rate, duration);
-            Some(with_all_machines(scenario, lose))
-        },
-    },
-    Generator {
-        name: "slow disk",
-        draw: |rng, scenario| {
-            let (on, by) = (member(rng, scenario), millis(rng, 1500));
-            fault(FaultAction::SlowDisk(on.into(), by, duration(rng)))
-        },
-    },
-    Generator {
-        name: "disk full",
-        draw: |rng, scenario| {
-            let on = member(rng, scenario);
-            fault(FaultAction::DiskFull(on.into(), duration(rng)))
-        },
-    },
-    Generator {
-        name: "disk error",
-        draw: |rng, scenario| {
-            let on = member(rng, scenario);
-            fault(FaultAction::DiskError(on.into(), duration(rng)))
-        },
-    },
-    Generator {
-        name: "clock skew",
-        draw: |rng, scenario| {
-            let by = Duration::from_secs(1 + rng.below(600));
-            let on = machine(rng, scenario);
-            fault(FaultAction::ClockSkew(on, by, duration(rng)))
-        },
-    },
-];
+/// Returns the generators of machine, disk, link and clock faults. Their order decides the schedule of each seed.
+fn machine_faults(system: SystemKind) -> impl Iterator<Item = &'static Generator> {
+    let others = ActionKind::of(system).filter(|kind| *kind != ActionKind::Kill);
+    [ActionKind::Kill].into_iter().chain(others).flat_map(of_fault)
+}
+
+/// Returns the generators that inject a fault into any scenario. No fault lasts longer than two minutes.
+fn of_fault(kind: ActionKind) -> &'static [Generator] {
+    use ActionKind::*;
+    match kind {
+        Kill => &[Generator {
+            name: "kill",
+            profile: Profile { weight: 5, ..Profile::CRASH },
+            draw: |rng, scenario| fault(FaultAction::Kill(machine(rng, scenario))),
+        }],
+        PowerOff => &[Generator {
+            name: "power loss",
+            profile: Profile { burst: 0.75, ..Profile::CRASH },
+            draw: |rng, scenario| {
+                let on = machine(rng, scenario);
+                let off = Action::Fault(FaultAction::PowerOff(on.clone()));
+                let again = Action::Fault(FaultAction::PowerOn(on));
+                Some(vec![(0.0, off), (seconds(rng) as f64, again)])
+            },
+        }],
+        Pause => &[Generator {
+            name: "pause",
+            profile: Profile { weight: 5, ..Profile::PLAIN },
+            draw: |rng, scenario| {
+                let on = machine(rng, scenario);
+                fault(FaultAction::Pause(on, Duration::from_secs(seconds(rng))))
+            },
+        }],
+        Partition => &[
+            Generator {
+                name: "isolation",
+                profile: Profile { weight: 2, ..Profile::NETWORK },
+                draw: |rng, scenario| {
+                    let (from, duration) = (machine(rng, scenario), duration(rng));
+                    let isolate = |to| FaultAction::Partition(from.clone(), to, false, duration);
+                    Some(with_all_machines(scenario, isolate))
+                },
+            },
+            Generator {
+                name: "partition",
+                profile: Profile::NETWORK,
+                draw: |rng, scenario| {
+                    let (from, to) = (machine(rng, scenario), machine(rng, scenario));
+                    let one_way = rng.chance(0.5);
+                    fault(FaultAction::Partition(from, to, one_way, duration(rng)))
+                },
+            },
+        ],
+        SlowLink => &[Generator {
+            name: "slow link",
+            profile: Profile::NETWORK,
+            draw: |rng, scenario| {
+                let by = millis(rng, 500);
+                let (from, duration) = (machine(rng, scenario), duration(rng));
+                let slow = |to| FaultAction::SlowLink(from.clone(), to, by, duration);
+                Some(with_all_machines(scenario, slow))
+            },
+        }],
+        PacketLoss => &[Generator {
+            name: "packet loss",
+            profile: Profile::NETWORK,
+            draw: |rng, scenario| {
+                let rate = LossRate::of_percent((1 + rng.below(90)) as f64)?;
+                let (from, duration) = (machine(rng, scenario), duration(rng));
+                let lose = |to| FaultAction::PacketLoss(from.clone(), to, rate, duration);
+                Some(with_all_machines(scenario, lose))
+            },
+        }],
+        SlowDisk => &[Generator {
+            name: "slow disk",
+            profile: Profile::PLAIN,
+            draw: |rng, scenario| {
+                let (on, by) = (member(rng, scenario), millis(rng, 1500));
+                fault(FaultAction::SlowDisk(on.into(), by, duration(rng)))
+            },
+        }],
+        DiskFull => &[Generator {
+            name: "disk full",
+            profile: Profile::PLAIN,
+            draw: |rng, scenario| {
+                let on = member(rng, scenario);
+                fault(FaultAction::DiskFull(on.into(), duration(rng)))
+            },
+        }],
+        DiskError => &[Generator {
+            name: "disk error",
+            profile: Profile::PLAIN,
+            draw: |rng, scenario| {
+                let on = member(rng, scenario);
+                fault(FaultAction::DiskError(on.into(), duration(rng)))
+            },
+        }],
+        ClockSkew => &[Generator {
+            name: "clock skew",
+            profile: Profile::PLAIN,
+            draw: |rng, scenario| {
+                let by = Duration::from_secs(1 + rng.below(600));
+                let on = machine(rng, scenario);
+                fault(FaultAction::ClockSkew(on, by, duration(rng)))
+            },
+        }],
+        // See `client_generators`, `manifest_generators` and `real_programs`.
+        DropConnections | PullError | Trap => &[],
+        // Drawn only if the scenario declares them in a `[[fault]]`.
+        Command | FlipBit | TruncateFile => &[],
+        // A random schedule of its own, which cannot be shrunk.
+        Chaos => &[],
+        // Not faults.
+        PowerOn | Heal | Deploy | Rollback | Scale | RestartMesh | RestartApiservers | Report
+        | DeleteEmptyServices | EtcdUpgrade | EtcdGrow | EtcdRollingRestart | EtcdReplace
+        | RemoveSilentMembers | ReplaceSilentMembers | Put | Get | Audit => &[],
+        Configure | ConfigureControlPlane | Remove | InstallWebhook | RemoveWebhook => &[],
+        Drain | Uncordon | UpgradeMasters | UpgradeNodes | EtcdDefrag | Surge | Apply | Patch
+        | Delete => &[],
+    }
+}
 
 /// Operations on etcd without a bank.
 const ETCD_OPERATIONS: &[Generator] = &[
     Generator {
         name: "replacement",
+        profile: Profile {
+            burst: 0.0,
+            targets: Targets::AsDrawn,
+            needs_peer: true,
+            ..Profile::PLAIN
+        },
         draw: |rng, scenario| {
             let on =
                 Some(member(rng, scenario)).filter(|it| matches!(it, ResolvedTarget::Member(_)))?;
             Some(once(Action::Etcdctl(EtcdctlAction::Replace(on.into()))))
         },
     },
-    Generator { name: "rolling restart", draw: |_, _| Some(once(Action::EtcdRollingRestart)) },
+    Generator {
+        name: "rolling restart",
+        profile: Profile { burst: 0.0, ..Profile::PLAIN },
+        draw: |_, _| Some(once(Action::EtcdRollingRestart)),
+    },
 ];
 
 pub(super) fn once(action: Action) -> Steps {

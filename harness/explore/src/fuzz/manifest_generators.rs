@@ -10,6 +10,7 @@ use harness_scenario::{
 
 use super::generators::{Generator, Steps, fault, once, seconds};
 use super::platform_generators::service;
+use super::profile::Profile;
 
 /// Returns the generators for a scenario.
 pub(super) fn of(scenario: &Scenario) -> &'static [Generator] {
@@ -19,6 +20,7 @@ pub(super) fn of(scenario: &Scenario) -> &'static [Generator] {
 const ALL: &[Generator] = &[
     Generator {
         name: "loss of a node",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let n = 1 + rng.below(scenario.defaults().number("workers") as u64) as u32;
             Some(power_loss(ResolvedTarget::Machine("node", n).into(), rng))
@@ -26,6 +28,7 @@ const ALL: &[Generator] = &[
     },
     Generator {
         name: "loss of a zone",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let zones = Some(&scenario.cluster.zones).filter(|zones| zones.len() > 1)?;
             Some(power_loss(ResolvedTarget::Zone(rng.pick(zones)?.clone()).into(), rng))
@@ -33,6 +36,7 @@ const ALL: &[Generator] = &[
     },
     Generator {
         name: "crash of a service",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let pods = Programs::Service(service(rng, scenario)?);
             fault(FaultAction::Kill(
@@ -42,6 +46,7 @@ const ALL: &[Generator] = &[
     },
     Generator {
         name: "deletion of pods",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let workload = rng.pick(&scenario.manifests.workloads)?;
             let mut objects = scenario.manifests.objects.iter();
@@ -60,6 +65,7 @@ const ALL: &[Generator] = &[
     },
     Generator {
         name: "outage of the registry",
+        profile: Profile::PLAIN,
         draw: |rng, _| {
             let duration = Some(Duration::from_secs(60 + seconds(rng)));
             fault(FaultAction::PullError(ResolvedTarget::AllNodes.into(), "*".to_owned(), duration))

@@ -15,6 +15,7 @@ mod lasting;
 mod manifest_generators;
 pub mod odds;
 mod platform_generators;
+mod profile;
 mod real_programs;
 pub mod schedule;
 pub mod search;

@@ -12,6 +12,7 @@ use harness_scenario::{
 };
 
 use super::generators::{Generator, Steps, fault, once, seconds};
+use super::profile::Profile;
 
 /// Returns the generators for a scenario.
 pub(super) fn of(scenario: &Scenario) -> &'static [Generator] {
@@ -21,6 +22,7 @@ pub(super) fn of(scenario: &Scenario) -> &'static [Generator] {
 const ALL: &[Generator] = &[
     Generator {
         name: "surge",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let journeys =
                 scenario.workload.journeys.iter().filter(|it| it.entry == EntryPoint::App);
@@ -35,14 +37,17 @@ const ALL: &[Generator] = &[
     },
     Generator {
         name: "kill of programs",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| fault(FaultAction::Kill(programs(rng, scenario)?)),
     },
     Generator {
         name: "pause of programs",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| fault(FaultAction::Pause(programs(rng, scenario)?, time(rng))),
     },
     Generator {
         name: "isolation of programs",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let others =
                 ResolvedTarget::Several(vec![ResolvedTarget::All, ResolvedTarget::LoadBalancer]);
@@ -56,6 +61,7 @@ const ALL: &[Generator] = &[
     },
     Generator {
         name: "setting that is rolled back",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let settings = [
                 ("delay", "3s"),
@@ -74,6 +80,7 @@ const ALL: &[Generator] = &[
     },
     Generator {
         name: "drain",
+        profile: Profile::PLAIN,
         draw: |rng, scenario| {
             let n = 1 + rng.below(scenario.defaults().number("workers") as u64) as u32;
             let on = || ResolvedTarget::Machine("node", n).into();
@@ -84,14 +91,17 @@ const ALL: &[Generator] = &[
     },
     Generator {
         name: "upgrade of masters",
+        profile: Profile::PLAIN,
         draw: |rng, _| change(ChangeAction::UpgradeMasters(None, time(rng))),
     },
     Generator {
         name: "upgrade of nodes",
+        profile: Profile::PLAIN,
         draw: |rng, _| change(ChangeAction::UpgradeNodes(None, time(rng))),
     },
     Generator {
         name: "webhook",
+        profile: Profile::PLAIN,
         draw: |_, scenario| {
             let is_current = scenario.version(&scenario.defaults(), "kubernetes") == "1.35";
             let service =

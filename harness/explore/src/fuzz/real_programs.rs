@@ -15,6 +15,7 @@ use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, Settings};
 
 use super::campaign;
 use super::generators::{self, Generator, SECONDS_MAX, fault, member};
+use super::profile::{Profile, Targets};
 use super::schedule::{INJECTION_PART, Schedule};
 use super::search::{Finding, Open, Plan, Search, execute, failure, search_schedule};
 use crate::runs::RunSummary;
@@ -24,13 +25,10 @@ const KINDS_MAX: u64 = 3;
 /// The highest number of the point of a trap. etcd passes several hundred for one write.
 const POINTS_MAX: u64 = 1000;
 
-/// The kinds of injections that cannot affect a single machine.
-const BETWEEN_MACHINES: [&str; 6] =
-    ["split", "isolation", "partition", "slow link", "packet loss", "replacement"];
-
 const OF_DISKS: &[Generator] = &[
     Generator {
         name: "power loss during a sync",
+        profile: Profile::CRASH,
         draw: |rng, scenario| {
             let (on, by) = (member(rng, scenario), Duration::from_millis(100 + rng.below(900)));
             let slow = FaultAction::SlowDisk(on.clone().into(), by, Some(Duration::from_secs(1)));
@@ -43,6 +41,7 @@ const OF_DISKS: &[Generator] = &[
     },
     Generator {
         name: "stalled disk",
+        profile: Profile { weight: 2, burst: 0.0, ..Profile::PLAIN },
         draw: |rng, scenario| {
             let (on, by) = (member(rng, scenario), Duration::from_secs(2 + rng.below(19)));
             fault(FaultAction::SlowDisk(on.into(), by, Some(Duration::from_secs(1))))
@@ -53,6 +52,7 @@ const OF_DISKS: &[Generator] = &[
 /// A partition between one zone and the others, or between two random groups.
 const SPLIT: Generator = Generator {
     name: "split",
+    profile: Profile { weight: 2, targets: Targets::AsDrawn, ..Profile::NETWORK },
     draw: |rng, scenario| {
         let zones = scenario.cluster.zones.iter().cloned().map(ResolvedTarget::Zone);
         let mut one = match Vec::from_iter(zones) {
@@ -70,6 +70,7 @@ const SPLIT: Generator = Generator {
 
 const TRAP_ON_MEMBER: Generator = Generator {
     name: "trap",
+    profile: Profile::TRAP,
     draw: |rng, scenario| {
         trap(
             ResolvedTarget::Member(1 + rng.below(scenario.cluster.etcd_members.into()) as u32),
@@ -79,6 +80,7 @@ const TRAP_ON_MEMBER: Generator = Generator {
 };
 const TRAP_ON_MACHINE: Generator = Generator {
     name: "trap",
+    profile: Profile::TRAP,
     draw: |rng, scenario| {
         trap(ResolvedTarget::Named((*rng.pick(&with_points(scenario))?).to_owned()), rng)
     },
@@ -102,7 +104,7 @@ fn draw(scenario: &Scenario, settings: &Settings, seed: u64) -> Schedule {
         !scenario.has_etcd() || !commands.roles.is_empty() || !commands.faults.is_empty();
     all.extend(OF_DISKS.iter().chain(is_campaign.then_some(&SPLIT)));
     if scenario.cluster.etcd_members as usize + scenario.commands.machines.len() == 1 {
-        all.retain(|it| !BETWEEN_MACHINES.contains(&it.name));
+        all.retain(|it| !it.profile.needs_peer);
     }
     let traps = [
         (scenario.has_real_etcd(settings), &TRAP_ON_MEMBER),
@@ -195,7 +197,8 @@ fn with_functions(schedule: &Schedule, row: &RunSummary) -> Schedule {
 mod tests {
     use std::collections::BTreeSet;
 
-    use harness_scenario::Source;
+    use harness_scenario::internal::{ActionClass, ActionKind as Kind};
+    use harness_scenario::{Source, SystemKind};
 
     use super::*;
 
@@ -242,9 +245,10 @@ mod tests {
     #[test]
     fn schedules_fit_a_short_act_and_have_every_fault_of_machines() {
         let steps = schedules(TEXT).concat();
-        let expected = "clock-skew disk-error disk-full kill packet-loss partition pause power-off power-on slow-disk \
-                        slow-link trap";
-        assert_eq!(Vec::from_iter(values(&steps, &[""], "action")).join(" "), expected);
+        let faults = Kind::of(SystemKind::STANDALONE).filter(|it| it.class() == ActionClass::Fault);
+        let drawn = faults.filter(|it| !matches!(it, Kind::DropConnections | Kind::Chaos));
+        let expected = drawn.chain([Kind::PowerOn, Kind::Trap]).map(|it| it.keyword().to_owned());
+        assert_eq!(values(&steps, &[""], "action"), BTreeSet::from_iter(expected));
         assert_eq!(Vec::from_iter(values(&steps, &["trap"], "on")), ["go"]);
     }
 

@@ -23,7 +23,7 @@ pub(super) fn length(steps: &[(f64, Action)]) -> Option<f64> {
 /// Returns the seconds after which an action ends without another step.
 pub(super) fn own_length(action: &Action) -> Option<f64> {
     match action {
-        Action::Fault(FaultAction::Kill(_) | FaultAction::DropConnections(..)) => Some(0.0),
+        Action::Fault(fault) => fault.lasts().map(|time| time.as_secs_f64()),
         Action::RestartApiservers | Action::EtcdRollingRestart => Some(RESTART_SECONDS),
         Action::RestartMesh { within } => Some(within.as_secs_f64() + RESTART_SECONDS),
         // Their `duration` is that of each machine.

@@ -1,6 +1,7 @@
 //! Draws the steps of a case from every action, target and key.
 
-use harness_scenario::{ActionClass, ActionKind as Kind, Symptom, SystemKind};
+use harness_scenario::internal::{ActionClass, ActionKind as Kind, Requirement};
+use harness_scenario::{Symptom, SystemKind};
 use toml::{Table, toml};
 
 use super::case::{REST, STEP_FACTOR};
@@ -19,7 +20,9 @@ fn is_fault(kind: Kind) -> bool {
 
 /// Returns the other actions of a system that need no optional key, its own ones first.
 fn operations(system: SystemKind) -> Vec<Kind> {
-    let needs_keys = |kind: Kind| kind.class() == ActionClass::Change || kind == Kind::PullError;
+    let needs_keys = |kind: Kind| {
+        kind.class() == ActionClass::Change || kind.needs(Requirement::CurrentKubernetes)
+    };
     let is_operation = |kind: &Kind| !is_fault(*kind) && !needs_keys(*kind);
     let mut all: Vec<_> = Kind::of(system).filter(is_operation).collect();
     all.sort_by_key(|kind| is_shared(*kind));
@@ -89,27 +92,9 @@ impl Draw {
         } else if has("service") {
             set("service", self.one_of(&SERVICES[1..]).into());
         }
-        match action {
-            Kind::Partition => set("one-way", self.rng.chance(0.5).into()),
-            Kind::SlowLink | Kind::SlowDisk => {
-                set("amount", self.one_of(&["5ms", "200ms", "3s"]).into())
-            }
-            Kind::PacketLoss => set("amount", self.one_of(&["1%", "30%", "90%"]).into()),
-            Kind::ClockSkew => set("amount", self.one_of(&["1ms", "30s", "2h"]).into()),
-            Kind::Get => set("serializable", self.rng.chance(0.5).into()),
-            Kind::Chaos | Kind::RestartMesh => set("within", self.one_of(&["10s", "1m"]).into()),
-            Kind::EtcdUpgrade => set("version", "3.4".into()),
-            Kind::EtcdGrow => set("members", (self.members as i64 + self.one_of(&[1, 2])).into()),
-            Kind::Scale => set("replicas", (self.rng.below(4) as i64).into()),
-            Kind::Deploy => {
-                if self.rng.chance(0.3) {
-                    set("service", "new".into());
-                    set("replicas", self.one_of(&[1, 3]).into());
-                }
-                set("version", self.one_of(&["v2", "v3"]).into())
-            }
-            _ => None,
-        };
+        for (key, value) in self.own_arguments(action) {
+            set(key, value);
+        }
         let key = match action {
             Kind::Kill | Kind::Pause => Some("on"),
             _ => has("to").then_some("to"),
@@ -124,7 +109,9 @@ impl Draw {
         }
         let lasts = match action {
             Kind::Kill | Kind::DropConnections => Some(0),
-            _ if action == Kind::Pause || (has("duration") && self.rng.chance(0.7)) => {
+            _ if action.arguments().any(|it| it == ("duration", None))
+                || (has("duration") && self.rng.chance(0.7)) =>
+            {
                 let seconds = self.one_of(&[1, 8, 45, 100, 150, 3600]);
                 set("duration", format!("{seconds}s").into());
                 Some(seconds)
@@ -139,6 +126,37 @@ impl Draw {
             set("times", (2 + self.rng.below((left / every).min(10)) as i64).into());
         }
         step
+    }
+
+    /// Draws the arguments of an action other than its targets and its duration.
+    fn own_arguments(&mut self, action: Kind) -> Vec<(&'static str, toml::Value)> {
+        use Kind::*;
+        match action {
+            Partition => vec![("one-way", self.rng.chance(0.5).into())],
+            SlowLink | SlowDisk => vec![("amount", self.one_of(&["5ms", "200ms", "3s"]).into())],
+            PacketLoss => vec![("amount", self.one_of(&["1%", "30%", "90%"]).into())],
+            ClockSkew => vec![("amount", self.one_of(&["1ms", "30s", "2h"]).into())],
+            Get => vec![("serializable", self.rng.chance(0.5).into())],
+            Chaos | RestartMesh => vec![("within", self.one_of(&["10s", "1m"]).into())],
+            EtcdUpgrade => vec![("version", "3.4".into())],
+            EtcdGrow => vec![("members", (self.members as i64 + self.one_of(&[1, 2])).into())],
+            Scale => vec![("replicas", (self.rng.below(4) as i64).into())],
+            Deploy if self.rng.chance(0.3) => vec![
+                ("service", "new".into()),
+                ("replicas", self.one_of(&[1, 3]).into()),
+                ("version", self.one_of(&["v2", "v3"]).into()),
+            ],
+            Deploy => vec![("version", self.one_of(&["v2", "v3"]).into())],
+            PowerOff | PowerOn | Kill | Pause | DropConnections | DiskFull | DiskError | Heal
+            | Rollback | RestartApiservers | Report | DeleteEmptyServices | EtcdRollingRestart
+            | EtcdReplace | RemoveSilentMembers | ReplaceSilentMembers | Put | Audit => vec![],
+            // `Draw::change` draws these.
+            Configure | ConfigureControlPlane | Remove | InstallWebhook | RemoveWebhook => vec![],
+            Drain | Uncordon | UpgradeMasters | UpgradeNodes | EtcdDefrag | Surge | Apply
+            | Patch | Delete | PullError => vec![],
+            // Random scenarios have no real programs.
+            Trap | Command | FlipBit | TruncateFile => vec![],
+        }
     }
 
     /// Draws an action that sends nothing, and often changes nothing.

@@ -1,5 +1,6 @@
 //! The laws for the end of the last act: no state outlives the faults.
 
+use harness_scenario::internal::FaultEffect;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{ActSpan, StepOutcome, StepResult};
 use harness_scenario::{Action, FaultAction, Journey, Outcome, Scenario};
@@ -88,12 +89,11 @@ fn quiet_act<'o>(scenario: &Scenario, outcome: &'o Outcome) -> Option<&'o ActSpa
 
 /// Returns how long a fault lasts without `heal`; `None` if it does not end within minutes.
 fn seconds(fault: &FaultAction) -> Option<f64> {
-    if matches!(fault, FaultAction::Kill(_) | FaultAction::PowerOn(_)) {
-        return Some(0.0);
-    }
+    let is_instant = matches!(fault.effect(), FaultEffect::Stop | FaultEffect::Repair);
     let mut fault = fault.clone();
     let mut durations = fault.durations_mut().into_iter();
-    durations.find(|(key, _)| *key != "amount").map(|(_, duration)| duration.as_secs_f64())
+    let duration = durations.find(|(key, _)| *key != "amount");
+    duration.map(|(_, duration)| duration.as_secs_f64()).or(is_instant.then_some(0.0))
 }
 
 /// Whether a step may have left a service of the journey without pods.

@@ -34,9 +34,11 @@ fn drawn_cases_are_valid_and_have_every_action_key_and_target() {
             assert!(actions.contains(&action), "{keyword} is never drawn for {system:?}");
         }
     }
-    let expected = "act action actor amount at duration every factor from image journey manifest member members \
-                    namespace object on one-way patch rate replicas selector serializable service set symptom times to version within";
-    assert_eq!(Vec::from_iter(keys).join(" "), expected);
+    let kinds =
+        [SystemKind::KUBERNETES, SystemKind::STANDALONE].into_iter().flat_map(ActionKind::of);
+    let common = ["act", "action", "actor", "at", "every", "factor", "symptom", "times"];
+    let expected = kinds.flat_map(ActionKind::keys).copied().chain(common).map(str::to_owned);
+    assert_eq!(keys, BTreeSet::from_iter(expected));
     for form in [
         "all masters",
         "all nodes",

@@ -178,7 +178,24 @@ fn fault_variants(scenario: &Scenario, fault: &FaultAction) -> Vec<ActionVariant
             let part = FaultAction::PowerOn(ResolvedTarget::Zone(zone.clone()).into());
             variant(WrongLength, what, Action::Fault(part))
         })),
-        _ => {}
+        // These vary only in their targets and durations.
+        FaultAction::PowerOff(_)
+        | FaultAction::PowerOn(_)
+        | FaultAction::Kill(_)
+        | FaultAction::Pause(..)
+        | FaultAction::SlowLink(..)
+        | FaultAction::PacketLoss(..)
+        | FaultAction::DropConnections(..)
+        | FaultAction::SlowDisk(..)
+        | FaultAction::DiskFull(..)
+        | FaultAction::DiskError(..)
+        | FaultAction::ClockSkew(..)
+        | FaultAction::Chaos(_)
+        | FaultAction::Trap(..)
+        | FaultAction::PullError(..)
+        | FaultAction::Command(..)
+        | FaultAction::FlipBit(..)
+        | FaultAction::TruncateFile(..) => {}
     }
     for n in 0..fault.clone().durations_mut().len() {
         for (numerator, denominator) in [(1, 2), (2, 1)] {
