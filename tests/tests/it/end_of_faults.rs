@@ -1,45 +1,48 @@
 //! `heal` and the end of the last act end everything that steps have injected or will inject.
 
+use harness_scenario::SystemKind;
+use harness_scenario::internal::{ActionClass, ActionKind};
 use harness_scenario::outcome::{ComponentState, StepResult};
 
 use crate::small_scenarios::{Run, etcd, etcd_in_two_acts, shop};
 
-/// Every fault with every key, each in a form that outlasts the scenario.
-const FAULTS: &[(&str, &str)] = &[
-    ("power-off", "on = 'all'"),
-    ("kill", "on = 'all', every = '1s', times = 50"),
-    ("pause", "on = 'all', duration = '1h'"),
-    ("pause", "on = 'all', duration = '9s', every = '10s', times = 6"),
-    ("partition", "from = 'all', to = 'all'"),
-    ("partition", "from = 'all', to = 'all', one-way = true, duration = '1h'"),
-    ("partition", "from = 'all', to = 'all', duration = '9s', every = '10s', times = 6"),
-    ("slow-link", "from = 'all', to = 'all', amount = '700ms'"),
-    (
-        "slow-link",
-        "from = 'all', to = 'all', amount = '700ms', duration = '9s', every = '10s', times = 6",
-    ),
-    ("packet-loss", "from = 'all', to = 'all', amount = '60%'"),
-    (
-        "packet-loss",
-        "from = 'all', to = 'all', amount = '60%', duration = '9s', every = '10s', times = 6",
-    ),
-    ("drop-connections", "from = 'all', to = 'all'"),
-    ("drop-connections", "from = 'all', to = 'all', every = '10s', times = 6"),
-    ("slow-disk", "on = 'all', amount = '1s'"),
-    ("slow-disk", "on = 'all', amount = '1s', duration = '9s', every = '10s', times = 6"),
-    ("disk-full", "on = 'all'"),
-    ("disk-full", "on = 'all', duration = '9s', every = '10s', times = 6"),
-    ("disk-error", "on = 'all'"),
-    ("disk-error", "on = 'all', duration = '9s', every = '10s', times = 6"),
-    ("clock-skew", "on = 'all', amount = '1h'"),
-    ("clock-skew", "on = 'all', amount = '1h', duration = '9s', every = '10s', times = 6"),
-    ("chaos", "within = '1h'"),
-];
+/// Returns every fault in forms that outlast the scenario: once, and repeated.
+fn faults() -> Vec<(&'static str, String)> {
+    let special = [
+        ("kill", "on = 'all', every = '1s', times = 50"),
+        ("drop-connections", "from = 'all', to = 'all', every = '10s', times = 6"),
+        ("partition", "from = 'all', to = 'all', one-way = true, duration = '1h'"),
+    ];
+    let mut all = Vec::from(special.map(|(action, keys)| (action, keys.to_owned())));
+    for kind in ActionKind::of(SystemKind::STANDALONE).filter(|it| it.class() == ActionClass::Fault)
+    {
+        let argument = |key: &str| {
+            let value = match (kind, key) {
+                (_, "on" | "from" | "to") => "all",
+                (_, "duration" | "within") | (ActionKind::ClockSkew, _) => "1h",
+                (ActionKind::SlowLink, _) => "700ms",
+                (ActionKind::PacketLoss, _) => "60%",
+                (_, "amount") => "1s",
+                _ => panic!("add a value for `{key}`"),
+            };
+            format!("{key} = '{value}'")
+        };
+        let required = || kind.arguments().filter(|(_, default)| default.is_none()).map(|it| it.0);
+        all.push((kind.keyword(), Vec::from_iter(required().map(argument)).join(", ")));
+        if kind.keys().contains(&"duration") {
+            let mut keys =
+                Vec::from_iter(required().filter(|key| *key != "duration").map(argument));
+            keys.push("duration = '9s', every = '10s', times = 6".to_owned());
+            all.push((kind.keyword(), keys.join(", ")));
+        }
+    }
+    all
+}
 
 #[test]
 #[ignore = "slow"]
 fn heal_ends_every_fault_and_its_repetitions() {
-    for (action, keys) in FAULTS {
+    for (action, keys) in &faults() {
         let run = etcd(1, &[(9, action, keys), (12, "heal", "")]);
         let (outcome, page) = (&run.outcome, run.page());
         let is_over = |end: Option<f64>| end.is_some_and(|end| end < 12.1);
@@ -57,7 +60,7 @@ fn heal_ends_every_fault_and_its_repetitions() {
 #[test]
 #[ignore = "slow"]
 fn end_of_the_last_act_ends_every_fault_before_the_final_checks() {
-    for (action, keys) in FAULTS {
+    for (action, keys) in &faults() {
         let run = etcd(1, &[(9, action, keys)]);
         assert_eq!(run.outcome.violations, [], "{}", run.page());
     }

@@ -81,7 +81,18 @@ fn result<'r>(
             FaultAction::DiskFull(..) => Some("no write needed more space"),
             FaultAction::SlowDisk(..) => Some("no program waited for the disk"),
             FaultAction::DiskError(..) => Some("no program used the disk"),
-            _ => Some("it affected no packet"),
+            FaultAction::Partition(..)
+            | FaultAction::SlowLink(..)
+            | FaultAction::PacketLoss(..) => Some("it affected no packet"),
+            FaultAction::Kill(_)
+            | FaultAction::Pause(..)
+            | FaultAction::ClockSkew(..)
+            | FaultAction::PullError(..)
+            | FaultAction::Command(..)
+            | FaultAction::FlipBit(..)
+            | FaultAction::TruncateFile(..)
+            | FaultAction::PowerOn(_)
+            | FaultAction::Heal => Some("it affected no program"),
         };
         return why.map_or((StepResult::Effect, ""), |why| (StepResult::NoEffect, why));
     }

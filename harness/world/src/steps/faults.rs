@@ -10,6 +10,7 @@
 
 mod commands;
 mod leases;
+mod obstacles;
 mod programs;
 mod record;
 mod state;
@@ -122,7 +123,7 @@ impl FaultInjector {
 
     async fn inject_now(&self, fault: &FaultAction, because: &str) -> Result<(), String> {
         let fault = &self.with_lease_holders(fault);
-        if let Some(why) = self.obstacle(fault) {
+        if let Err(why) = self.check(fault) {
             log_no_effect(Action::Fault(fault.clone()).keyword(), &why);
             return Ok(());
         }
@@ -208,8 +209,8 @@ impl FaultInjector {
             FaultAction::PullError(target, image, duration) => {
                 let machines = self.machines(target);
                 let images = if image == "*" { "any image" } else { image };
-                let side = text::describe_side(&machines);
-                log(format!("{} cannot pull {images}", side.trim_matches(['(', ')'])));
+                let side = text::describe_machines(&machines);
+                log(format!("{side} cannot pull {images}"));
                 let number = self.registry.begin_fault(machines, image);
                 self.hold(Injection::Pulls(number), *duration).await;
             }
@@ -234,50 +235,6 @@ impl FaultInjector {
             FaultAction::Chaos(_) => return Err(format!("{} is not a fault", fault.name())),
         }
         Ok(())
-    }
-
-    /// Returns why a fault can have no effect now, if that is so.
-    fn obstacle(&self, fault: &FaultAction) -> Option<String> {
-        let mut action = Action::Fault(fault.clone());
-        let sides: Vec<Vec<String>> =
-            action.targets_mut().into_iter().map(|target| self.machines(target)).collect();
-        let why = match (fault, &sides[..]) {
-            (FaultAction::Heal, _) if !self.needs_healing() && !self.has_active_faults() => {
-                "no fault is active".into()
-            }
-            (FaultAction::PowerOn(target), _) if !self.to_power_on(target).is_empty() => {
-                return None;
-            }
-            _ if sides.iter().any(Vec::is_empty) => "its target selects no machine".into(),
-            (FaultAction::PowerOn(_), [machines]) => format!("{} power already", have(machines)),
-            (FaultAction::PowerOff(target), [machines]) if self.with_power(target).is_empty() => {
-                format!("{} without power already", are(machines))
-            }
-            (FaultAction::Command(target, ..), [machines])
-                if self.with_power(target).is_empty() =>
-            {
-                format!("{} without power", are(machines))
-            }
-            (
-                FaultAction::Kill(target)
-                | FaultAction::Pause(target, _)
-                | FaultAction::Trap(target, ..),
-                [machines],
-            ) if self.victims(target).is_empty() => {
-                let such = if self.names_programs(target) { "such " } else { "" };
-                format!("no {such}program runs on {}", join_names(machines))
-            }
-            (FaultAction::Pause(_, amount) | FaultAction::ClockSkew(_, amount, _), _)
-                if amount.is_zero() =>
-            {
-                "its time is zero".into()
-            }
-            (_, [from, to]) if pairs(from, to).next().is_none() => {
-                format!("both sides are {}", join_names(from))
-            }
-            _ => return None,
-        };
-        Some(why)
     }
 
     fn with_power(&self, target: &Target) -> Vec<String> {

@@ -1,5 +1,6 @@
 //! Selects the holder of a Lease.
 
+use harness_scenario::internal::FaultEffect;
 use harness_scenario::{Action, FaultAction, Programs, ResolvedTarget};
 
 use super::FaultInjector;
@@ -50,7 +51,7 @@ impl FaultInjector {
 
     /// Replaces each holder in a fault of programs by its program. In other faults, a holder is its machine.
     pub(super) fn with_lease_holders(&self, fault: &FaultAction) -> FaultAction {
-        let is_of_process = matches!(fault, FaultAction::Kill(_) | FaultAction::Pause(..));
+        let is_of_process = fault.effect() == FaultEffect::Stop;
         let mut action = Action::Fault(fault.clone());
         let targets = action.targets_mut();
         let is_of_path = targets.len() == 2;

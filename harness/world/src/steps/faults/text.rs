@@ -44,8 +44,14 @@ fn distinct_sides(from: &[String], to: &[String]) -> Option<(String, String)> {
     (!is_same).then(|| (side(from, to), side(to, from)))
 }
 
-/// Describes the machines on one side of a path. Three or more with consecutive numbers are a range.
+/// Describes one side of a path. A list gets parentheses, because "and" or "to" joins the two sides.
 pub(super) fn describe_side(machines: &[String]) -> String {
+    let list = describe_machines(machines);
+    if machines.len() > 1 { format!("({list})") } else { list }
+}
+
+/// Lists machines. Three or more with consecutive numbers are a range.
+pub(super) fn describe_machines(machines: &[String]) -> String {
     let mut ranges: Vec<Vec<&str>> = Vec::new();
     let number = |name: &str| -> Option<(String, u32)> {
         let (kind, number) = name.rsplit_once('-')?;
@@ -67,8 +73,7 @@ pub(super) fn describe_side(machines: &[String]) -> String {
         few => few.iter().map(|name| (*name).to_owned()).collect(),
     };
     match ranges.into_iter().flat_map(describe).collect::<Vec<_>>() {
-        // "and" or "to" stands between the two sides.
-        parts if machines.len() > 1 => format!("({})", parts.join(", ")),
+        parts if machines.len() > 1 => parts.join(", "),
         parts => join_names(&parts),
     }
 }
