@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anatomy_proto::etcdserverpb::AlarmType;
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use tonic::body::Body;
@@ -28,7 +29,7 @@ pub(super) async fn answer<B>(
         _ => false,
     };
     if !is_served {
-        return Some(text(StatusCode::NOT_FOUND, "404 page not found\n".into()));
+        return Some(not_found(path));
     }
     if request.method() != Method::GET && path != "/metrics" {
         let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n".into());
@@ -36,19 +37,32 @@ pub(super) async fn answer<B>(
         return Some(response);
     }
     Some(match path {
-        "/health" => health(shared).await,
+        "/health" => health(shared, request.uri().query().unwrap_or_default()).await,
         "/version" => version(shared),
         _ => text(StatusCode::OK, shared.metrics_page()),
     })
 }
 
+/// Names the APIs that etcd has and we lack, because their clients report a plain 404 obscurely.
+fn not_found(path: &str) -> Response<Body> {
+    let hint = match path.split('/').nth(1) {
+        Some("v3" | "v3alpha" | "v3beta") => ": mini-etcd has no JSON gateway; use a gRPC client",
+        Some("v2") => ": mini-etcd has no v2 API; use a v3 gRPC client",
+        _ => "",
+    };
+    text(StatusCode::NOT_FOUND, format!("404 page not found{hint}\n"))
+}
+
 /// Returns whether the member is healthy: it has no alarm, knows a leader, and completes a
-/// linearizable read within a second (`checkHealth`).
-async fn health(shared: &Shared) -> Response<Body> {
+/// linearizable read within a second (`checkHealth`). Each `exclude=ALARM` in the query ignores an alarm.
+async fn health(shared: &Shared, query: &str) -> Response<Body> {
+    let is_excluded = |alarm: AlarmType| {
+        query.split('&').any(|pair| pair.strip_prefix("exclude=") == Some(alarm.as_str_name()))
+    };
+    let has_alarm = (shared.state().alarms.iter())
+        .any(|(_, alarm)| !AlarmType::try_from(*alarm).is_ok_and(is_excluded));
     let read = tokio::time::timeout(Duration::from_secs(1), shared.linearize());
-    let healthy = shared.state().alarms.is_empty()
-        && shared.leader.get().id != NONE
-        && matches!(read.await, Ok(Ok(())));
+    let healthy = !has_alarm && shared.leader.get().id != NONE && matches!(read.await, Ok(Ok(())));
     let status = if healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     json(status, format!(r#"{{"health":"{healthy}"}}"#))
 }

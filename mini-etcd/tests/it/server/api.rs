@@ -172,6 +172,21 @@ async fn metrics_endpoint_returns_prometheus_metrics() {
 }
 
 #[tokio::test]
+async fn not_found_names_a_missing_api() {
+    let (world, _client) = one("missing").await;
+    for (request, expected) in [
+        ("POST /v3/cluster/member/list", "no JSON gateway"),
+        ("POST /v3beta/kv/range", "no JSON gateway"),
+        ("POST /v3alpha/watch", "no JSON gateway"),
+        ("GET /v2/keys/a", "no v2 API"),
+        ("GET /v30", "404 page not found\n"),
+    ] {
+        let response = page(&world, request).await;
+        assert!(response.starts_with("HTTP/1.1 404") && response.contains(expected), "{response}");
+    }
+}
+
+#[tokio::test]
 async fn health_endpoint_reports_alarms_and_unknown_paths_return_404() {
     let (world, client) = one("pages").await;
     assert!(page(&world, "GET /nothing").await.starts_with("HTTP/1.1 404"));
@@ -185,6 +200,17 @@ async fn health_endpoint_reports_alarms_and_unknown_paths_return_404() {
     client.maintenance().alarm(alarm).await.unwrap();
     let sick = page(&world, "GET /health").await;
     assert!(sick.starts_with("HTTP/1.1 503") && sick.ends_with(r#"{"health":"false"}"#), "{sick}");
+    for (query, status) in [
+        ("exclude=CORRUPT", 200),
+        ("exclude=NOSPACE&serializable=true&exclude=CORRUPT", 200),
+        ("exclude=NOSPACE", 503),
+        ("exclude=corrupt", 503),
+        ("exclude=NOSPACE,CORRUPT", 503),
+        ("exclude=", 503),
+    ] {
+        let response = page(&world, &format!("GET /health?{query}")).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{query}: {response}");
+    }
     let error = client.put("a", "1").await.unwrap_err();
     assert_eq!((error.code(), error.message()), (Code::DataLoss, "etcdserver: corrupt cluster"));
     let key = Bytes::from_static(b"a");
