@@ -56,7 +56,8 @@ fn text_of<'a>(object: &'a serde_json::Value, name: &str) -> &'a str {
 }
 
 /// Returns the items of a list; none for any other value.
-fn items(list: &serde_json::Value) -> impl DoubleEndedIterator<Item = &serde_json::Value> {
+#[doc(hidden)]
+pub fn items(list: &serde_json::Value) -> impl DoubleEndedIterator<Item = &serde_json::Value> {
     list.as_array().into_iter().flatten()
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use apimachinery::custom::expression::{Expression, Role, Scope};
+use apimachinery::items;
 use apimachinery::{Cause, Resource};
 use harness_env::{Env, Lock, Tasks};
 use serde_json::Value;
@@ -177,10 +178,6 @@ pub fn check(resource: &Resource, old: Option<&Value>, new: &Value) -> Vec<Cause
 /// The number of faults of an old configuration that its successor may keep.
 const FAULTS_MAX: usize = 100;
 
-fn items(list: &Value) -> impl Iterator<Item = (usize, &Value)> {
-    list.as_array().into_iter().flatten().enumerate()
-}
-
 /// Reads configurations, and collects the faults of their expressions.
 #[derive(Default)]
 struct Reader {
@@ -201,7 +198,7 @@ impl Reader {
             let at = format!("{at}.matchConditions[{index}].expression");
             self.compile(scope, &condition["expression"], Role::Condition, at)
         };
-        items(&of["matchConditions"]).map(compile).collect()
+        items(&of["matchConditions"]).enumerate().map(compile).collect()
     }
 
     fn webhooks(&mut self, configuration: &Value) -> Vec<Webhook> {
@@ -220,7 +217,7 @@ impl Reader {
                 ignores_failures: spec["failurePolicy"] == "Ignore",
             }
         };
-        items(&configuration["webhooks"]).map(read).collect()
+        items(&configuration["webhooks"]).enumerate().map(read).collect()
     }
 
     fn policy(&mut self, policy: &Value) -> Policy {
@@ -228,7 +225,7 @@ impl Reader {
         let mut scope = Scope::of_policy(spec["paramKind"].is_object());
         // Conditions cannot read the variables.
         let conditions = self.conditions(&scope, spec, "spec");
-        for (index, variable) in items(&spec["variables"]) {
+        for (index, variable) in items(&spec["variables"]).enumerate() {
             if let Err(why) = scope.define(text(&variable["name"]), text(&variable["expression"])) {
                 let at = format!("spec.variables[{index}].expression");
                 self.faults.push(Cause::invalid(at, &variable["expression"], &why));
@@ -237,7 +234,7 @@ impl Reader {
         let mut compile = |list: &str, (index, entry): (usize, &Value), field: &str, role| {
             self.compile(&scope, &entry[field], role, format!("spec.{list}[{index}].{field}"))
         };
-        let validations = items(&spec["validations"]).map(|entry| {
+        let validations = items(&spec["validations"]).enumerate().map(|entry| {
             let condition = compile("validations", entry, "expression", Role::Condition);
             let message = entry.1.get("messageExpression");
             (
@@ -247,6 +244,7 @@ impl Reader {
         });
         let validations = validations.collect();
         let annotations = items(&spec["auditAnnotations"])
+            .enumerate()
             .map(|entry| compile("auditAnnotations", entry, "valueExpression", Role::Annotation))
             .collect();
         Policy {

@@ -6,6 +6,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
+use apimachinery::items;
 use serde_json::Value;
 
 use super::client::Client;
@@ -149,10 +150,6 @@ fn annotation(service: &Stored) -> Option<&str> {
 fn is_simulated(node: &Stored) -> bool {
     let runtime = node.value["status"]["nodeInfo"]["containerRuntimeVersion"].as_str();
     runtime.is_some_and(|runtime| runtime.starts_with(SIMULATED))
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 fn find(server: &Server, plural: &str, namespace: &str, name: &str) -> Option<Arc<Stored>> {

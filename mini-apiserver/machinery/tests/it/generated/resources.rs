@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use apimachinery::items;
 use serde_json::Value;
 
 const ALL_VERBS: &str = "create,delete,deletecollection,get,list,patch,update,watch";
@@ -10,10 +11,6 @@ const KEPT: [&str; 5] = ["key=", "fields=", "writes=", "deprecated=", "storage="
 
 fn text<'a>(object: &'a Value, name: &str) -> &'a str {
     object[name].as_str().unwrap_or_default()
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// Returns the names that `types.txt` has for the kinds of all resources.
