@@ -216,7 +216,10 @@ pub fn next_step(
     Ok(if marked == *object { Step::Wait } else { Step::Mark(marked) })
 }
 
-fn check_preconditions(
+/// # Errors
+/// 409 if the object's UID or version differs from the precondition.
+#[doc(hidden)]
+pub fn check_preconditions(
     resource: &Resource,
     object: &Value,
     options: &Options,

@@ -193,8 +193,14 @@ impl Status {
 
     /// 500: the server or etcd failed.
     pub fn internal(message: impl Into<String>) -> Self {
-        let message = format!("Internal error occurred: {}", message.into());
-        Status::new(500, "InternalError", message)
+        let cause: String = message.into();
+        let mut status =
+            Status::new(500, "InternalError", format!("Internal error occurred: {cause}"));
+        status
+            .details
+            .get_or_insert_default()
+            .insert("causes".into(), json!([{ "message": cause }]));
+        status
     }
 
     /// 504: the operation did not finish in time.

@@ -168,15 +168,7 @@ async fn ask(
     }
     let advice = service::advice(server, &webhook.client).filter(|advice| *advice != why);
     advice.into_iter().for_each(|advice| operation.warn(advice));
-    Err(internal(message))
-}
-
-/// Returns the 500 that repeats its message as a cause.
-fn internal(message: String) -> Status {
-    let mut status = Status::internal(&message);
-    let causes = serde_json::json!([{ "message": message }]);
-    status.details.get_or_insert_default().insert("causes".to_string(), causes);
-    status
+    Err(Status::internal(message))
 }
 
 fn read(
@@ -271,30 +263,31 @@ async fn patched(
     let View { resource, mut object, .. } = view;
     let name = &webhook.name;
     if object.is_null() {
-        return Err(internal(format!(
+        return Err(Status::internal(format!(
             "admission webhook {name:?} attempted to modify the object, which is not supported for this operation"
         )));
     }
     let identity = |object: &Value| (object["apiVersion"].clone(), object["kind"].clone());
     let before = identity(&object);
     if patch::apply_operations(&mut object, &Value::Array(operations)).is_none() {
-        return Err(internal(format!(
+        return Err(Status::internal(format!(
             "the patch of admission webhook {name:?} does not apply: doc is missing path, or a test has failed"
         )));
     }
     if identity(&object) != before {
-        return Err(internal(format!(
+        return Err(Status::internal(format!(
             "admission webhook {name:?} has changed the kind of the object"
         )));
     }
     if operation.has_objects() {
-        decoded::conform(&resource, &mut object, &mut Vec::new()).map_err(internal)?;
+        decoded::conform(&resource, &mut object, &mut Vec::new()).map_err(Status::internal)?;
         let converted = convert::between(operation.server, &resource, operation.form, object).await;
-        return converted.map_err(|status| internal(status.message));
+        return converted.map_err(|status| Status::internal(status.message));
     }
     let [version, kind] = [&before.0, &before.1].map(|text| text.as_str().unwrap_or_default());
     if let Some(ty) = decoded::builtin_type(version, kind) {
-        decode::conform(&Schema::builtin(), &ty, &mut object, &mut Vec::new()).map_err(internal)?;
+        decode::conform(&Schema::builtin(), &ty, &mut object, &mut Vec::new())
+            .map_err(Status::internal)?;
     }
     Ok(object)
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use apimachinery::deletion::Options;
+use apimachinery::deletion::{Options, check_preconditions};
 use apimachinery::selector::Selector;
 use apimachinery::{Resource, Status};
 use serde_json::{Value, json};
@@ -34,18 +34,22 @@ pub async fn create(
             let budget = Target { resource: budgets.clone(), name: budget, ..target.clone() };
             take_disruption(server, &budget, &target.name, &pod.value, options.is_dry_run).await?;
         }
+    }
+    if !options.is_dry_run {
         let now = server.now().to_string();
         let condition = json!({
             "type": "DisruptionTarget",
             "reason": "EvictionByEvictionAPI",
             "message": "Eviction API: evicting",
         });
-        write::change(server, target, options.is_dry_run, |old| {
+        write::change(server, target, false, |old| {
+            check_preconditions(&target.resource, &old.value, &options)?;
             let mut pod = old.value.clone();
             super::set_condition(&mut pod, condition.clone(), &now);
             Ok(pod)
         })
         .await?;
+        options.forget_version();
     }
     delete::remove(server, target, options).await?;
     Ok(super::done())

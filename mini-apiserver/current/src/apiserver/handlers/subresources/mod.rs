@@ -117,6 +117,11 @@ fn set_condition(pod: &mut Value, mut condition: Value, now: &str) {
         *conditions = json!([condition]);
         return;
     };
-    known.retain(|known| known["type"] != condition["type"]);
-    known.push(condition);
+    let Some(old) = known.iter_mut().find(|old| old["type"] == condition["type"]) else {
+        return known.push(condition);
+    };
+    if old["status"] == condition["status"] {
+        condition["lastTransitionTime"] = old["lastTransitionTime"].take();
+    }
+    *old = condition;
 }

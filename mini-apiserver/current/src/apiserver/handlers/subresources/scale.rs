@@ -6,7 +6,7 @@ use apimachinery::apply::managed::Writer;
 use apimachinery::prepare::{self, Part};
 use apimachinery::{Cause, Resource, Schema, Status, decode, scale};
 use async_trait::async_trait;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::apiserver::admission::strategy;
 use crate::apiserver::handlers::change::{self, Edit};
@@ -22,6 +22,10 @@ use crate::apiserver::request::{Target, Verb};
 use crate::apiserver::server::Server;
 use crate::apiserver::storage::convert;
 use crate::apiserver::storage::stored::Stored;
+
+/// The replica count that patches and mutating webhooks see if a custom resource has none
+/// (apiextensions-apiserver 1.35 `scaleUpdatedObjectInfo`).
+const UNSET: i32 = i32::MIN;
 
 /// Answers GET, PUT and PATCH.
 pub async fn handle(
@@ -69,6 +73,15 @@ async fn answer(server: &Server, call: &Call, object: Arc<Stored>) -> Result<Res
     Ok(respond::object(200, &resource, call.form, &Stored::converted(scale, object.revision)))
 }
 
+/// Returns an object's `Scale`, with `replicas` in place of a missing replica count.
+fn read_or(resource: &Resource, object: &Value, replicas: i32) -> Result<Value, Status> {
+    scale::read(resource, object).or_else(|_| {
+        let mut object = object.clone();
+        scale::write(resource, &mut object, &json!({ "spec": { "replicas": replicas } }));
+        scale::read(resource, &object)
+    })
+}
+
 /// A change of the number of replicas. Webhooks and policies see the `Scale`.
 struct Scaling<'a> {
     admission: &'a Admission<'a>,
@@ -84,11 +97,17 @@ impl Edit for Scaling<'_> {
 
     async fn apply(&mut self, old: &Stored) -> Result<Value, Status> {
         let Target { resource, name, .. } = &self.admission.call.target;
-        let before = scale::read(resource, &old.value)?;
+        let before = read_or(resource, &old.value, UNSET)?;
         let mut new = self.wanted.apply(&before)?;
         check_name(self.admission.call, &new)?;
         strategy::check_uid(&self.admission.call.target, &old.value, &new)?;
         self.admission.mutate(Write::Update(&before), &mut new).await?;
+        if let Some(paths) = resource.custom.as_ref().and_then(|custom| custom.scale.as_ref())
+            && new["spec"]["replicas"] == UNSET
+        {
+            let message = format!("the spec replicas field \"{}\" cannot be empty", paths.replicas);
+            return Err(Status::bad_request(message));
+        }
         let version = new["metadata"]["resourceVersion"].as_str().unwrap_or_default();
         if !version.is_empty() && old.value["metadata"]["resourceVersion"] != version {
             return Err(Status::modified(resource, name));
@@ -107,7 +126,7 @@ impl Edit for Scaling<'_> {
     }
 
     async fn check(&mut self, target: &Target, old: &Value, new: &Value) -> Result<(), Status> {
-        let [old, new] = [old, new].map(|object| scale::read(&target.resource, object));
+        let [old, new] = [old, new].map(|object| read_or(&target.resource, object, 0));
         self.admission.validate(Write::Update(&old?), &target.resource, &new?).await
     }
 }
