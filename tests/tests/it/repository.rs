@@ -79,11 +79,22 @@ fn each_crate_uses_exactly_the_crates_of_its_row_in_the_map() {
 
 #[test]
 fn folder_of_the_world_imports_only_from_those_listed_below_it() {
-    let source = root().join("harness/world/src");
-    let header = read(&source.join("lib.rs"));
+    assert_layered("harness/world/src/lib.rs", "crate::");
+}
+
+#[test]
+fn operator_directories_import_only_from_those_listed_below_them() {
+    assert_layered("harness/testkit/src/operator/mod.rs", "crate::operator::");
+}
+
+/// Asserts that a module's header lists its directories, and that each imports only from later ones.
+/// `prefix` is the module's path in imports.
+fn assert_layered(module: &str, prefix: &str) {
+    let module = root().join(module);
+    let (source, header) = (module.parent().expect("a directory"), read(&module));
     let listed = header.lines().filter_map(|line| quoted(line.strip_prefix("//! * ")?).next());
     let listed: Vec<&str> = listed.collect();
-    let folders = entries(&source).into_iter().filter(|path| path.is_dir());
+    let folders = entries(source).into_iter().filter(|path| path.is_dir());
     let folders: BTreeSet<String> = folders.map(|path| name(&path).to_owned()).collect();
     assert_eq!(folders, listed.iter().map(|it| it.to_string()).collect());
     for (place, folder) in listed.iter().enumerate() {
@@ -92,7 +103,7 @@ fn folder_of_the_world_imports_only_from_those_listed_below_it() {
             assert!(!text.contains("super::super::"), "{}: use `crate::`", file.display());
             let is_top = file == source.join(folder).join("mod.rs");
             let above = text.split("\nuse super::").skip(1).filter(|_| is_top);
-            for path in text.split("crate::").skip(1).chain(above) {
+            for path in text.split(prefix).skip(1).chain(above) {
                 let used = path.split(|it: char| !it.is_alphanumeric() && it != '_').next();
                 let used = used.unwrap_or_default();
                 assert!(listed[place..].contains(&used), "{} uses `{used}`", file.display());

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use harness_containers::{Notice, Selector};
 use harness_env::Lock;
-use harness_sim::Process;
+use harness_sim::{Process, World};
 use harness_vtime::{Exit, Isolation};
 
 use super::image::{self, Image};
@@ -142,14 +142,12 @@ impl Run {
 }
 
 impl Host for Run {
-    fn start(&self, _: Launch) -> Process {
-        unreachable!("the kubelets start the programs")
-    }
-
-    fn reach_outside(&self, launch: &Launch) {
-        for ((name, route), port) in launch.outside.iter().zip(&self.ports) {
+    fn replicas(self: Arc<Self>, world: World, launches: Vec<Launch>) -> Replicas {
+        // All pods share one launch.
+        for ((name, route), port) in launches[0].outside.iter().zip(&self.ports) {
             self.pods.runtime.add_host(&name.to_lowercase(), *port, *route);
         }
+        Replicas::of_containers(world, self.pods.runtime.clone())
     }
 
     fn drive<'a>(&'a self, replicas: &'a Replicas) -> LocalBoxFuture<'a, String> {

@@ -8,7 +8,7 @@ use apimachinery::custom::expression::{Expression, Variables};
 use serde_json::{Map, Value};
 
 use super::values;
-use crate::operator::{Check, CheckError, ObjectCheck, Objects, OperatorTest};
+use crate::operator::{CheckError, ObjectCheck, Objects, OperatorTest, UserCheck};
 
 impl OperatorTest {
     /// Adds a check of the end state, as a condition in CEL. `objects.configmaps` is the list of all objects of a
@@ -18,7 +18,7 @@ impl OperatorTest {
     /// The text is no expression.
     pub fn check_expression(mut self, name: impl Into<String>, text: &str) -> Result<Self, String> {
         self.settings.identity.push(text.to_owned());
-        self.case.checks.push((name.into(), Check::Objects(compile(text)?)));
+        self.case.checks.push((name.into(), UserCheck::Objects(compile(text)?)));
         Ok(self)
     }
 

@@ -17,7 +17,7 @@ use super::command::{self, Executable, StandIn};
 use super::surroundings::{self, Routes};
 use crate::cluster::Cluster;
 use crate::operator::{Host, Hosting, Launch, Operator};
-use crate::search::{Replicas, Signal};
+use crate::search::{Launcher, Replicas, Signal};
 
 /// Runs an operator as child processes.
 pub(crate) struct Children {
@@ -123,14 +123,9 @@ impl Run {
 }
 
 impl Host for Run {
-    fn start(&self, replica: Launch) -> Process {
-        let (program, machine) = (&*self.executable, replica.machine.as_str());
-        let served = replica.webhooks.as_ref().map(|it| (it.port, program.webhook_port));
-        let furnish = |it: &mut _| surroundings::furnish_operator(it, program, &replica);
-        let (process, inbox) =
-            self.spawn((program, replica.incarnation), (machine, machine), served, furnish);
-        self.inboxes.lock().insert(replica.replica, inbox);
-        process
+    fn replicas(self: Arc<Self>, world: World, launches: Vec<Launch>) -> Replicas {
+        let machines = launches.iter().map(|it| it.machine.clone()).collect();
+        Replicas::new(world, machines, false, ChildLauncher { run: self, launches })
     }
 
     fn start_outside(&self, name: &str, machine: &str, port: u16) -> Option<Process> {
@@ -147,17 +142,6 @@ impl Host for Run {
         Box::pin(async { self.failures.lock().await.recv().await.expect("the run has a sender") })
     }
 
-    fn signal(&self, replica: usize, signal: Signal) {
-        // The other signals reach the child through its simulated process.
-        if let (Signal::Terminate, Some(inbox)) = (signal, self.inboxes.lock().get(&replica)) {
-            let _ = inbox.send(Input::Terminate);
-        }
-    }
-
-    fn sent(&self, from: SocketAddr) -> Option<Duration> {
-        self.shared.sent.lock().get(&from).copied()
-    }
-
     fn warnings(&self) -> Vec<String> {
         Vec::from_iter(self.shared.doubt.get().cloned())
     }
@@ -169,5 +153,33 @@ impl Host for Run {
     fn finish(&self) -> Vec<(Duration, String)> {
         self.turn.lock().take();
         std::mem::take(&mut *self.shared.log.lock()).into_lines()
+    }
+}
+
+struct ChildLauncher {
+    run: Arc<Run>,
+    launches: Vec<Launch>,
+}
+
+impl Launcher for ChildLauncher {
+    fn start(&self, replica: usize, machine: &str, incarnation: u64) -> Process {
+        let (program, launch) = (&*self.run.executable, &self.launches[replica]);
+        let served = launch.webhooks.as_ref().map(|it| (it.port, program.webhook_port));
+        let furnish = |it: &mut _| surroundings::furnish_operator(it, program, launch);
+        let (process, inbox) =
+            self.run.spawn((program, incarnation), (machine, machine), served, furnish);
+        self.run.inboxes.lock().insert(replica, inbox);
+        process
+    }
+
+    fn signal(&self, replica: usize, signal: Signal) {
+        // The other signals reach the child through its simulated process.
+        if let (Signal::Terminate, Some(inbox)) = (signal, self.run.inboxes.lock().get(&replica)) {
+            let _ = inbox.send(Input::Terminate);
+        }
+    }
+
+    fn sent(&self, from: SocketAddr) -> Option<Duration> {
+        self.run.shared.sent.lock().get(&from).copied()
     }
 }

@@ -1,5 +1,7 @@
 //! Tests Kubernetes operators.
 //!
+//! Each directory imports only from those below it in this list.
+//!
 //! * `run`: the builder, the baseline runs, and the course of one run
 //! * `checks`: the general checks
 //! * `compare`: end state comparison, and the differences that it tolerates
@@ -16,10 +18,11 @@ mod state;
 
 use std::sync::Arc;
 
-use crate::search::{Fault, Outcome, Test, test};
+use crate::search::{Fault, Outcome, test};
 pub use checks::GENERAL;
-pub(crate) use setup::case::Check;
+pub use run::builder::OperatorTest;
 pub use setup::case::Operator;
+pub(crate) use setup::case::UserCheck;
 pub use setup::connections::Connections;
 pub(crate) use setup::host::{Host, Hosting, Launch};
 pub use setup::manifests::Manifests;
@@ -27,9 +30,6 @@ pub(crate) use setup::workloads;
 use setup::{connections, host};
 pub(crate) use state::mirror::{CheckError, ObjectCheck};
 pub use state::objects::Objects;
-
-/// A test of an operator. [`Test::test`] executes it.
-pub type OperatorTest = Test<Operator>;
 
 /// Tests an operator: the async function that its `main` calls with a [`kube::Client`].
 ///

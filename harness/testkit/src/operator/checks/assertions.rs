@@ -1,25 +1,45 @@
 //! The check of the assertions that the programs of a run report themselves.
 
-use std::time::Duration;
-
 use harness_containers::Assertions;
+use serde::{Deserialize, Serialize};
 
-use crate::operator::checks::ASSERTIONS;
-use crate::search::{HOST, RunResult, Violation};
+use super::check::{Check, Precedence};
+use super::evidence::Finished;
+use crate::search::{RunResult, Violation};
 
-/// Adds the assertions to a run that was judged at `until`. A failure comes first, because it names its place.
-pub(crate) fn apply(all: &Assertions, until: Duration, run: &mut RunResult) {
+pub(crate) const NAME: &str = "assertions";
+pub(super) const RULE: &str = "No [assertion of a program](real-programs.md#assertions) fails. An operator that is a \
+    function has none.";
+
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(crate) struct ProgramAssertions;
+
+impl Check for ProgramAssertions {
+    /// A failed assertion names its place in the code.
+    fn precedence(&self) -> Precedence {
+        Precedence::Leading
+    }
+
+    fn after_run(&self, run: &Finished<'_>) -> Option<Violation> {
+        let failures = run
+            .evidence
+            .assertions
+            .failures()
+            .into_iter()
+            .filter(|(_, failure)| failure.at <= run.until);
+        let violations = failures.map(|(name, failure)| Violation {
+            symptoms: [format!("the assertion {name} fails")].into(),
+            ..Violation::new(NAME, format!("the assertion {}", failure.text), Vec::new())
+                .skippable(true)
+        });
+        violations.reduce(Violation::and)
+    }
+}
+
+/// Adds the unreadable reports and the goals of the assertions to a run's summary.
+pub(crate) fn summarize(all: &Assertions, run: &mut RunResult) {
     run.warnings.extend(all.unread.clone());
     let goals =
         all.all().filter_map(|(name, it)| Some((name.clone(), (it.place.clone(), it.is_met?))));
     run.goals = goals.collect();
-    let failures = all.failures().into_iter().filter(|(_, failure)| failure.at <= until);
-    let violations = failures.map(|(name, failure)| Violation {
-        symptoms: [format!("the assertion {name} fails")].into(),
-        ..Violation::new(ASSERTIONS, format!("the assertion {}", failure.text), Vec::new())
-            .skippable(true)
-    });
-    if run.violation.as_ref().is_none_or(|it| it.check != HOST) {
-        run.violation = violations.chain(run.violation.take()).reduce(Violation::and);
-    }
 }

@@ -5,21 +5,46 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::rewrites::Rewritten;
-use crate::operator::checks::{self, ASSIGNMENTS};
+use super::check::Check;
+use super::evidence::{Baseline, BaselineRun, Finished};
+use super::violations;
 use crate::operator::compare::end_state::{EndState, describe};
 use crate::operator::compare::renaming::shape;
 use crate::operator::compare::tolerance::{Mask, Tolerance};
-use crate::operator::compare::variation::text;
-use crate::operator::state::fields::dotted;
+use crate::operator::state::fields::{Rewritten, dotted, text};
 use crate::operator::state::mirror::Change;
 use crate::operator::state::names::addresses_of;
-use crate::search::{Entry, Violation};
+use crate::search::{Basis, Entry, Violation};
+
+pub(crate) const NAME: &str = "assignments";
+pub(super) const RULE: &str =
+    "A living object keeps an assigned value, such as an address, as it does without faults.";
+
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(crate) struct Assignments {
+    /// The places whose assigned values changed in a baseline run.
+    allowed: Rewritten,
+}
+
+impl Check for Assignments {
+    fn learn(&mut self, baseline: &Baseline<'_>) {
+        for BaselineRun { result, evidence, .. } in baseline.typical_runs() {
+            let changed =
+                collect(&evidence.changes, &result.history, &evidence.last, baseline.tolerance);
+            self.allowed.extend(changed.into_keys());
+        }
+    }
+
+    fn after_run(&self, run: &Finished<'_>) -> Option<Violation> {
+        find(collect(run.changes, run.history, run.comparable_end?, run.tolerance), &self.allowed)
+    }
+}
 
 /// Describes the first change of each assigned value, by its group and its place.
-pub(crate) fn collect(
+fn collect(
     changes: &[Change],
     history: &[Entry],
     state: &EndState,
@@ -67,10 +92,7 @@ pub(crate) fn collect(
 }
 
 /// Finds the changes that runs without faults do not have. Which of several holders has to give way can vary.
-pub(crate) fn find(
-    mut found: BTreeMap<(String, String), String>,
-    allowed: &Rewritten,
-) -> Option<Violation> {
+fn find(mut found: BTreeMap<(String, String), String>, allowed: &Rewritten) -> Option<Violation> {
     let shapes = Vec::from_iter(found.keys().map(|(group, place)| shape(group, place)));
     found.retain(|site, _| {
         let own = shape(&site.0, &site.1);
@@ -79,6 +101,6 @@ pub(crate) fn find(
     });
     let title = "the program changes a value that it has assigned to a living object";
     let places = found.keys().map(|(group, place)| (group.as_str(), Some(place.as_str())));
-    let violation = checks::about(ASSIGNMENTS, title, found.values().cloned().collect(), places);
-    (!found.is_empty()).then(|| violation.recent())
+    let violation = violations::about(NAME, title, found.values().cloned().collect(), places);
+    (!found.is_empty()).then(|| Violation { basis: Basis::Value, ..violation.recent() })
 }

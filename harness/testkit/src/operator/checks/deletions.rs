@@ -5,21 +5,66 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::operator::checks::{self, DELETIONS};
+use apimachinery::items;
+use serde::{Deserialize, Serialize};
+
+use super::check::Check;
+use super::evidence::{Baseline, BaselineRun, Finished};
+use super::violations;
 use crate::operator::compare::end_state::EndState;
 use crate::operator::compare::tolerance::Tolerance;
-use crate::operator::setup::api::items;
-use crate::operator::setup::case::Expected;
 use crate::operator::state::mirror::Change;
 use crate::operator::state::objects::without_group;
-use crate::search::{Entry, Remedy, Violation};
+use crate::search::{Basis, Entry, Remedy, Violation};
 
-/// For each group of objects that a run has written, how often the program deleted one whose owner lived.
-pub(crate) type Deletions = BTreeMap<String, usize>;
+pub(crate) const NAME: &str = "deletions";
+pub(super) const RULE: &str =
+    "The operator deletes children of an existing owner no more often than without faults.";
+
+/// A number for each group of objects.
+type Counts = BTreeMap<String, usize>;
+
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(crate) struct Deletions {
+    /// How often a baseline run deleted an object whose owner existed.
+    allowed: Counts,
+    /// The most objects that existed at one time.
+    peaks: Counts,
+}
+
+impl Check for Deletions {
+    fn learn(&mut self, baseline: &Baseline<'_>) {
+        for BaselineRun { result, evidence, .. } in baseline.typical_runs() {
+            let (changes, end, tolerance) = (&evidence.changes, &evidence.last, baseline.tolerance);
+            let deleted = count(changes, &result.history, end, tolerance, None);
+            let peaks = peaks(changes, end, tolerance);
+            for (counts, most) in [(deleted, &mut self.allowed), (peaks, &mut self.peaks)] {
+                for (group, count) in counts {
+                    let allowed = most.entry(group).or_default();
+                    *allowed = count.max(*allowed);
+                }
+            }
+        }
+    }
+
+    fn after_run(&self, run: &Finished<'_>) -> Option<Violation> {
+        let actual =
+            count(run.changes, run.history, run.comparable_end?, run.tolerance, Some(self));
+        find(&actual, &self.allowed, run.history, run.tolerance)
+    }
+
+    /// Findings that were accepted with 0.2.0 also list the deletions of surplus objects.
+    fn explain(&self, run: &Finished<'_>, violation: &mut Violation) {
+        let Some(end) = run.comparable_end else { return };
+        let all = count(run.changes, run.history, end, run.tolerance, None);
+        let former = find(&all, &self.allowed, run.history, run.tolerance);
+        violation.excused.extend(former.into_iter().flat_map(|it| it.symptoms));
+    }
+}
 
 /// Returns the most objects of each group that have lived at one time.
-pub(crate) fn peaks(changes: &[Change], state: &EndState, tolerance: &Tolerance) -> Deletions {
-    let mut peaks = Deletions::new();
+fn peaks(changes: &[Change], state: &EndState, tolerance: &Tolerance) -> Counts {
+    let mut peaks = Counts::new();
     follow_groups(changes, state, tolerance, |_, group, living| {
         let peak = peaks.entry(group.to_owned()).or_default();
         *peak = living.len().max(*peak);
@@ -51,13 +96,13 @@ fn follow_groups<'a>(
 /// Counts the deletions of a run. With `usual`, it leaves out those of a surplus: of an object that has had as many
 /// older ones beside it, for all of its life, as runs without faults have in all. The age does not count in a
 /// temporary group, whose objects the program deletes without faults too, and of which none is left.
-pub(crate) fn count(
+fn count(
     changes: &[Change],
     history: &[Entry],
     state: &EndState,
     tolerance: &Tolerance,
-    usual: Option<&Expected>,
-) -> Deletions {
+    usual: Option<&Deletions>,
+) -> Counts {
     let deleted = history.iter().filter_map(Entry::api).flat_map(|api| &api.deleted);
     let names = state.names(tolerance);
     let group = |change: &Change| {
@@ -75,7 +120,7 @@ pub(crate) fn count(
         follow_groups(changes, state, tolerance, |uid, group, living| {
             if let Some(older) = living.iter().position(|it| *it == uid) {
                 let is_temporary =
-                    usual.deletions.get(group).is_some_and(|it| *it > 0) && !left.contains(group);
+                    usual.allowed.get(group).is_some_and(|it| *it > 0) && !left.contains(group);
                 let others = if is_temporary { living.len() - 1 } else { older };
                 is_surplus.insert(uid, usual.peaks.get(group).is_some_and(|peak| others >= *peak));
             }
@@ -83,15 +128,15 @@ pub(crate) fn count(
         deleted.retain(|uid| is_surplus.get(uid) != Some(&true));
     }
     let living = installed.filter(|_| !deleted.is_empty()).filter_map(|(_, it)| it.uid()).collect();
-    let mut counts: Deletions = changes.iter().map(|change| (group(change), 0)).collect();
+    let mut counts: Counts = changes.iter().map(|change| (group(change), 0)).collect();
     counts.extend(count_in(changes, &deleted, living, group));
     counts
 }
 
 /// Finds a group with more deletions than `expected`. A group that runs without faults never have is not needed.
-pub(crate) fn find(
-    actual: &Deletions,
-    expected: &Deletions,
+fn find(
+    actual: &Counts,
+    expected: &Counts,
     history: &[Entry],
     tolerance: &Tolerance,
 ) -> Option<Violation> {
@@ -106,10 +151,13 @@ pub(crate) fn find(
     let (groups, details): (Vec<_>, Vec<_>) = surplus.unzip();
     let title = "the program deletes an object whose owner exists";
     let violation =
-        checks::about(DELETIONS, title, details, groups.iter().map(|group| (*group, None)));
+        violations::about(NAME, title, details, groups.iter().map(|group| (*group, None)));
     // To ignore the objects would also leave them out of the end state.
-    (!groups.is_empty())
-        .then(|| Violation { remedies: vec![Remedy::SkipCheck(DELETIONS.into())], ..violation })
+    (!groups.is_empty()).then(|| Violation {
+        remedies: vec![Remedy::SkipCheck(NAME.into())],
+        basis: Basis::Object,
+        ..violation
+    })
 }
 
 /// Counts the objects with generated names of which the program could not know that they exist: the answer was
@@ -134,8 +182,8 @@ fn count_in<'a>(
     deleted: &BTreeSet<&str>,
     mut living: BTreeSet<&'a str>,
     group: impl Fn(&Change) -> String,
-) -> Deletions {
-    let mut counts = Deletions::new();
+) -> Counts {
+    let mut counts = Counts::new();
     for change in changes {
         let Some(uid) = change.object().uid() else { continue };
         if change.after.as_ref().is_some_and(|after| after.is_alive()) {

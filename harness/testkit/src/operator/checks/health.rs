@@ -1,220 +1,116 @@
-//! Judges the run without faults. If the program does not do its work there, every comparison is with a wrong state.
+//! Fails a test whose objects are broken without faults. Every comparison would otherwise be with a broken state.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
+use apimachinery::items;
+use harness_containers::Selector;
+use mini_apiserver::rest_client::accessors::text;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::operator::checks::{REACTION, REQUESTS};
-use crate::operator::compare::end_state::EndState;
-use crate::operator::run::single_run::Evidence;
-use crate::operator::setup::api::{items, text};
-use crate::operator::setup::case::{Operator, Step};
+use super::check::Check;
+use super::evidence::{BaselineRun, Evidence, Purpose};
+use super::{requests, violations};
+use crate::operator::setup::case::Operator;
+use crate::operator::setup::workloads::simulated;
+use crate::operator::state::conditions::{bad_condition, describe_condition};
+use crate::operator::state::mirror::Change;
 use crate::operator::state::objects::without_group;
-use crate::search::{Entry, Level, LogLine, RunResult, Violation};
-use crate::text::abridge;
+use crate::search::{RunResult, Violation};
 
-/// The time after the last step in which errors are part of the work.
-const SETTLING: Duration = Duration::from_secs(30);
-/// The number of equal errors after that which do not end.
-const REPEATS_MIN: usize = 3;
-/// The number of warnings of one sort.
-const WARNINGS_MAX: usize = 2;
-/// The ends of the names of conditions that should be true, and of those that should be false.
-const GOOD: [&str; 7] =
-    ["Ready", "Available", "Synced", "Reconciled", "Success", "Succeeded", "Healthy"];
-const BAD: [&str; 5] = ["Degraded", "Failed", "Failure", "Error", "Stalled"];
+pub(crate) const NAME: &str = "health";
+pub(super) const RULE: &str =
+    "No pod with a program, and no custom resource of the operator, stays broken without faults.";
 
-/// The fields of a status that have a state, and the beginnings of the states that are unfinished or broken.
-const STATES: [&str; 4] = ["phase", "state", "status", "health"];
-const UNHEALTHY: [&str; 13] = [
-    "pending",
-    "creating",
-    "initializing",
-    "provisioning",
-    "progressing",
-    "waiting",
-    "unknown",
-    "notready",
-    "unready",
-    "unhealthy",
-    "degraded",
-    "fail",
-    "error",
+/// What programs log if they ask for a host outside of the cluster.
+const UNREACHABLE: [&str; 6] = [
+    "network is unreachable",
+    "enetunreach",
+    "no such host",
+    "name or service not known",
+    "name resolution",
+    "unknownhostexception",
 ];
 
-/// Returns whether a condition with this status is bad.
-fn is_bad(kind: &str, status: &str) -> bool {
-    let has = |ends: &[&str]| !kind.contains("Not") && ends.iter().any(|it| kind.ends_with(it));
-    (has(&GOOD) && status == "False") || (has(&BAD) && status == "True")
-}
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(crate) struct Health;
 
-/// Returns whether a compared value says by the conventions of Kubernetes that its object is unfinished or broken.
-pub(crate) fn is_unhealthy(place: &str, value: &Value) -> bool {
-    let Some(below) = place.strip_prefix("/status/") else { return false };
-    let mut steps = below.rsplit('/');
-    let (name, parent) = (steps.next().unwrap_or_default(), steps.next().unwrap_or_default());
-    match value {
-        Value::Bool(is_ready) => name == "ready" && !is_ready,
-        Value::String(status) if steps.next() == Some("conditions") => {
-            name == "status"
-                && (is_bad(parent, status) || (status == "Unknown" && is_bad(parent, "False")))
+impl Check for Health {
+    fn in_baseline(&self, case: &Operator, run: &BaselineRun) -> Option<Violation> {
+        if run.purpose != Purpose::First || !case.has(requests::NAME) || run.evidence.lacks_parts {
+            return None;
         }
-        Value::String(state) if STATES.contains(&name) => {
-            UNHEALTHY.iter().any(|it| state.to_lowercase().starts_with(it))
-        }
-        _ => false,
+        find_broken(&run.result, &run.evidence)
     }
 }
 
-/// Returns the first bad condition of an object. With `waits_for_pods`, it need not be ready.
-pub(crate) fn bad_condition(object: &Value, waits_for_pods: bool) -> Option<&Value> {
-    items(&object["status"]["conditions"]).find(|condition| {
-        let kind = text(condition, "/type");
-        is_bad(kind, text(condition, "/status"))
-            && !(waits_for_pods && GOOD[..2].iter().any(|it| kind.ends_with(it)))
-    })
+fn is_real(pod: &Value, programs: &[Selector]) -> bool {
+    ["initContainers", "containers"].iter().all(|it| simulated(pod, it, programs).next().is_none())
 }
 
-/// Returns `TYPE=STATUS` with the reason and the message.
-pub(crate) fn describe_condition(condition: &Value) -> String {
-    format!("{}={}{}", text(condition, "/type"), text(condition, "/status"), reason(condition))
+/// Says why a pod that should run does not.
+fn describe_pod(pod: &Value) -> Option<String> {
+    let is_task = items(&pod["metadata"]["ownerReferences"]).any(|it| it["kind"] == "Job");
+    (!is_task && pod["status"]["phase"] != "Succeeded").then_some(())?;
+    let mut statuses = items(&pod["status"]["initContainerStatuses"])
+        .filter(|it| it["state"]["terminated"]["exitCode"] != 0)
+        .chain(items(&pod["status"]["containerStatuses"]));
+    let status = statuses.find(|it| it["ready"] == false)?;
+    let exit =
+        ["state", "lastState"].iter().find_map(|it| status[it]["terminated"]["exitCode"].as_i64());
+    let how = match (exit, status["state"]["waiting"]["reason"].as_str()) {
+        (Some(code), _) => format!("is not ready, and has ended with the exit status {code}"),
+        (None, Some(reason)) => format!("does not start: {reason}"),
+        (None, None) => "is not ready".to_owned(),
+    };
+    Some(format!("the container `{}` {how}", text(status, "/name")))
 }
 
-fn reason(condition: &Value) -> String {
-    let parts = ["/reason", "/message"].into_iter().map(|it| text(condition, it));
-    parts.filter(|it| !it.is_empty()).map(|it| format!(": {}", abridge(it, 160))).collect()
+fn describe_resource(object: &Value) -> Option<String> {
+    let phase = text(object, "/status/phase");
+    let has_failed = ["Fail", "Error"].iter().any(|it| phase.starts_with(it));
+    let condition = bad_condition(object, false).map(describe_condition);
+    condition.or_else(|| has_failed.then(|| format!("the phase is {phase}")))
 }
 
-/// A sign that the program does not do its work.
-#[derive(Clone, Deserialize, Serialize)]
-pub(crate) struct Doubt {
-    /// What it has in common with the same sign in another run.
-    pub kind: String,
-    pub text: String,
-}
-
-/// Returns the signs that the program does not do its work.
-pub(crate) fn find_doubts(case: &Operator, run: &RunResult, evidence: &Evidence) -> Vec<Doubt> {
-    let errors = repeated_errors(run, evidence).into_iter().take(WARNINGS_MAX);
-    let mut at_end =
-        Vec::from_iter(errors.chain(bad_conditions(case, &evidence.last).take(WARNINGS_MAX)));
-    for doubt in at_end.iter_mut().filter(|_| case.is_shortened) {
-        doubt.text =
-            format!("before the deletion of step {}, {}", case.workload.len() + 1, doubt.text);
+/// Returns whether an object waits for a node, or for a controller that the cluster does not have.
+fn waits_for_others(key: &str, object: &Value, is_created: bool) -> bool {
+    let lacks_address = object["status"]["loadBalancer"]["ingress"].is_null();
+    match key.split('/').next().unwrap_or_default() {
+        "pods" => object["spec"]["nodeName"].is_null(),
+        "services" => object["spec"]["type"] == "LoadBalancer" && lacks_address,
+        "ingresses" => lacks_address,
+        _ => key != without_group(key) && is_created && object["status"].is_null(),
     }
-    let idle = Vec::from_iter(idle_steps(case, run, evidence).map(|it| (it + 1).to_string()));
-    let is_judged = case.has(REACTION) && case.has(REQUESTS) && !case.is_shortened;
-    let idle = (is_judged && !idle.is_empty()).then(|| {
-        let steps = if idle.len() == 1 { "step" } else { "steps" };
-        format!(
-            "without faults, the program writes nothing after {steps} {} of the workload",
-            idle.join(", ")
-        )
-    });
-    let plain = |text: String| Doubt { kind: text.clone(), text };
-    let first =
-        evidence.host_warnings.iter().cloned().chain(unreachable_pods(case, run, &evidence.last));
-    first.map(plain).chain(at_end).chain(idle.map(plain)).collect()
 }
 
-/// Finds a deployed operator that ignores the whole workload. Other forms of a test have passed so, and only warn.
-pub(crate) fn find_no_reaction(
-    case: &Operator,
-    run: &RunResult,
-    evidence: &Evidence,
-) -> Option<Violation> {
-    let is_checked = case.hosting.is_deployed() && case.has(REACTION) && case.has(REQUESTS);
-    idle_steps(case, run, evidence).next().filter(|_| is_checked && !case.is_shortened)?;
-    let title = "the program writes nothing because of the workload, so there is nothing to test";
-    let errors = repeated_errors(run, evidence).into_iter().map(|it| it.text);
-    let details = evidence.host_warnings.iter().cloned().chain(errors);
-    let is_idle = !run.history.iter().any(|it| it.at >= evidence.steps[0] && is_work(it));
-    is_idle.then(|| Violation::new(REACTION, title, details.collect()).skippable(true))
-}
+/// Finds the pods and the program's own resources that stay broken, unless something simulated or absent can be the
+/// cause. [`doubts`](super::doubts) warns in either case.
+fn find_broken(run: &RunResult, evidence: &Evidence) -> Option<Violation> {
+    let (end, programs) = (&evidence.last, &evidence.programs);
 
-fn is_work(entry: &Entry) -> bool {
-    let is_for = |subresource| entry.moment.object.ends_with(subresource);
-    // The answers to these writes are not the pod that they change.
-    let moves_pod = entry.is_accepted_write() && (is_for("/binding") || is_for("/eviction"));
-    entry.is_change() || moves_pod || (entry.request().is_some() && is_for("/exec"))
-}
-
-/// Returns the indices of the steps without a reaction. After a deletion, the garbage collector can do all work.
-fn idle_steps(
-    case: &Operator,
-    run: &RunResult,
-    evidence: &Evidence,
-) -> impl Iterator<Item = usize> {
-    (0..evidence.steps.len()).filter(move |step| {
-        let time =
-            evidence.steps[*step]..evidence.steps.get(step + 1).copied().unwrap_or(Duration::MAX);
-        !matches!(case.workload[*step], Step::Delete(_))
-            && !run.history.iter().any(|it| time.contains(&it.at) && is_work(it))
-    })
-}
-
-/// The kernel refuses the connections of a command to anything but its loopback interface, so only its log has them.
-fn unreachable_pods(case: &Operator, run: &RunResult, end: &EndState) -> Option<String> {
-    let is_refusal = |line: &str| {
-        line.contains("ENETUNREACH") || line.to_lowercase().contains("network is unreachable")
+    let has_written = |key: &str, fits: fn(&Change) -> bool| {
+        let mut changes = evidence.changes.iter().filter(|it| it.key == key && fits(it));
+        changes.any(|it| it.is_by_program(&run.history))
     };
-    let has_pods = end.objects.list("pods").any(|pod| pod["status"]["podIP"].is_string());
-    let is_cut_off = has_pods && !case.hosting.is_deployed();
-    (is_cut_off && run.log.iter().any(|(_, line)| is_refusal(line))).then(|| {
-        "every connection to a pod fails: only an operator that runs as an image reaches pods, and only pods whose \
-         image has a program answer"
-            .to_owned()
-    })
-}
-
-/// Describes the errors that go on into the second half of the time after the last step.
-fn repeated_errors(run: &RunResult, evidence: &Evidence) -> Vec<Doubt> {
-    let start = evidence.steps.last().copied().unwrap_or_default();
-    let middle = start + run.simulated.saturating_sub(start) / 2;
-    let requests = run.history.iter().filter_map(|entry| {
-        let status = entry.request()?.status.filter(|it| *it >= 400 && ![404, 409].contains(it))?;
-        let text = format!("{} → {status}", entry.kind_name());
-        Some((entry.at, text.clone(), text))
-    });
-    let lines =
-        run.log.iter().filter(|(at, _)| *at >= start + SETTLING).filter_map(|(at, line)| {
-            let line = Some(LogLine::parse(line)).filter(|it| it.level == Level::Error)?;
-            Some((*at, line.kind(), line.text))
-        });
-    let mut kinds = BTreeMap::<String, (usize, Duration, String)>::new();
-    for (at, kind, text) in requests.chain(lines).filter(|it| it.0 >= start + SETTLING) {
-        let seen = kinds.entry(kind).or_default();
-        *seen = (seen.0 + 1, at, text);
-    }
-    kinds.retain(|_, (count, last, _)| *count >= REPEATS_MIN && *last >= middle);
-    let mut repeated = Vec::from_iter(kinds);
-    repeated.sort_by_key(|(_, (count, ..))| std::cmp::Reverse(*count));
-    let describe = |(kind, (count, _, text))| Doubt {
-        kind,
-        text: format!("the run without faults ends in an error, {count} times: {text}"),
-    };
-    repeated.into_iter().map(describe).collect()
-}
-
-fn bad_conditions(case: &Operator, end: &EndState) -> impl Iterator<Item = Doubt> {
-    let has_nodes = case.nodes > 0;
-    let is_judged = move |key: &str, object: &Value| {
-        let is_pod = key.starts_with("pods/") && object["status"]["phase"] != "Succeeded";
-        key != without_group(key) || (is_pod && has_nodes)
-    };
-    let objects = end.written().filter(move |(key, it)| is_judged(key, it.value()));
-    objects.filter_map(move |(key, stored)| {
-        // Pods that no node can run are never ready.
-        let waits_for_pods = !has_nodes && end.objects.list("pods").next().is_some();
-        let condition = bad_condition(stored.value(), waits_for_pods)?;
-        let [kind, status] = ["/type", "/status"].map(|it| text(condition, it));
-        let object = without_group(key);
-        let end = match case.is_shortened {
-            true => format!("{object} has {kind}={status} without faults"),
-            false => format!("without faults, {object} ends with {kind}={status}"),
+    let is_whole = || end.objects.list("pods").all(|pod| is_real(pod, programs));
+    let broken = end.written().filter_map(|(key, stored)| {
+        let object = stored.value();
+        let why = match key.starts_with("pods/") {
+            true => describe_pod(object).filter(|_| is_real(object, programs)),
+            false if key == without_group(key) => None,
+            false => describe_resource(object).filter(|_| has_written(key, |_| true) && is_whole()),
         };
-        Some(Doubt { kind: format!("{key} {kind}"), text: end + &reason(condition) })
-    })
+        Some((key.as_str(), format!("{key}: {}", why?)))
+    });
+    let title = "objects stay broken in the run without faults".to_owned();
+    let found = violations::unhealthy(NAME, title, broken.collect())?;
+    let is_waiting = end.written().any(|(key, it)| {
+        waits_for_others(key, it.value(), has_written(key, |change| change.before.is_none()))
+    });
+    // The names of pods do not resolve while they are broken.
+    let is_cut_off = run
+        .log
+        .iter()
+        .map(|(_, line)| line.to_lowercase())
+        .any(|line| UNREACHABLE.iter().any(|it| line.contains(it)) && !line.contains(".svc"));
+    (!is_waiting && !is_cut_off).then_some(found)
 }

@@ -4,11 +4,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::operator::checks::LEASES;
+use serde::{Deserialize, Serialize};
+
+use super::check::Check;
+use super::evidence::Finished;
 use crate::operator::state::fields::LEADER;
 use crate::operator::state::mirror::Change;
 use crate::operator::state::names::machine;
 use crate::search::{Entry, Fault, RunResult, Violation};
+
+pub(crate) const NAME: &str = "leases";
+pub(super) const RULE: &str = "A replica writes nothing after it has lost its last lease.";
 
 /// Objects that report what happened. A former leader may create them.
 const REPORTS: &str = "events/";
@@ -16,6 +22,18 @@ const REPORTS: &str = "events/";
 /// The time in which a leader notices that it cannot renew its lease (client-go: `RenewDeadline` is 10 s), with a
 /// margin for its shutdown.
 const NOTICE: Duration = Duration::from_secs(20);
+
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(crate) struct Leases;
+
+impl Check for Leases {
+    fn after_run(&self, run: &Finished<'_>) -> Option<Violation> {
+        find_former_holder(run.history, |write| {
+            run.tolerance.ignores_object(&write.moment.object)
+                || is_harmless(write, run.result, run.changes)
+        })
+    }
+}
 
 /// Marks the requests and events of the ConfigMaps and Endpoints that older clients use in place of a Lease.
 pub(crate) fn mark_locks(history: &mut [Entry], changes: &[Change]) {
@@ -29,7 +47,7 @@ pub(crate) fn mark_locks(history: &mut [Entry], changes: &[Change]) {
 
 /// Returns whether a write changes nothing, and comes from a process that was paused and ends soon. The election of
 /// client-go cannot prevent such a write, and promises no fencing.
-pub(crate) fn is_harmless(write: &Entry, run: &RunResult, changes: &[Change]) -> bool {
+fn is_harmless(write: &Entry, run: &RunResult, changes: &[Change]) -> bool {
     let is_pause = |it: &Entry| {
         it.fault == Some(Fault::Pause) && it.sender.process() == write.sender.process()
     };
@@ -45,10 +63,7 @@ pub(crate) fn is_harmless(write: &Entry, run: &RunResult, changes: &[Change]) ->
 
 /// Returns the first write that a former holder of a lease sent after the next holder had taken over.
 /// A write that was sent earlier and arrives later is allowed, because no program can prevent it.
-pub(crate) fn find_former_holder(
-    history: &[Entry],
-    is_excused: impl Fn(&Entry) -> bool,
-) -> Option<Violation> {
+fn find_former_holder(history: &[Entry], is_excused: impl Fn(&Entry) -> bool) -> Option<Violation> {
     // The process that holds each lease.
     let mut holders = BTreeMap::new();
     // For each former holder, the lease and the end of its term.
@@ -81,7 +96,7 @@ pub(crate) fn find_former_holder(
                     ];
                     let subjects = [*lease, object].map(str::to_owned).into();
                     let violation =
-                        Violation::new(LEASES, "a former holder of a lease writes", details);
+                        Violation::new(NAME, "a former holder of a lease writes", details);
                     return Some(Violation { subjects, ..violation.skippable(true) });
                 }
             }

@@ -2,18 +2,32 @@
 
 use std::collections::BTreeSet;
 
+use apimachinery::items;
 use mini_apiserver::rbac::{self, Attributes, Policy, User};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::operator::checks::{self, PERMISSIONS};
+use super::check::Check;
+use super::evidence::Running;
+use super::violations;
 use crate::operator::compare::tolerance::Tolerance;
-use crate::operator::setup::api::items;
 use crate::operator::setup::installer::{self, Account};
 use crate::search::{Entry, History, Remedy, Violation};
 
+pub(crate) const NAME: &str = "permissions";
+pub(super) const RULE: &str = "The roles of the installed manifests allow every request.";
+
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(crate) struct Permissions;
+
+impl Check for Permissions {
+    fn during_run(&self, run: &Running<'_>) -> Option<Violation> {
+        find_denial(run.history, run.tolerance)
+    }
+}
+
 /// Finds the requests that the roles of the operator do not allow.
-pub(crate) fn find_denial(history: &History, tolerance: &Tolerance) -> Option<Violation> {
+fn find_denial(history: &History, tolerance: &Tolerance) -> Option<Violation> {
     let mut names = BTreeSet::new();
     let denied = history.denied.iter().map(|index| &history.entries[*index]);
     let denied = denied.filter(|it| !tolerance.ignores_object(&it.moment.object));
@@ -22,9 +36,9 @@ pub(crate) fn find_denial(history: &History, tolerance: &Tolerance) -> Option<Vi
     let details = denied.iter().filter_map(|it| it.api()?.denial.clone()).collect();
     let places = denied.iter().map(|it| (it.moment.object.as_str(), None));
     Some(Violation {
-        symptoms: names.iter().map(|name| format!("{PERMISSIONS}: {name}")).collect(),
-        remedies: vec![Remedy::SkipCheck(PERMISSIONS.into())],
-        ..checks::about(PERMISSIONS, title, details, places)
+        symptoms: names.iter().map(|name| format!("{NAME}: {name}")).collect(),
+        remedies: vec![Remedy::SkipCheck(NAME.into())],
+        ..violations::about(NAME, title, details, places)
     })
 }
 

@@ -8,17 +8,54 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::operator::checks::{self, REPLACEMENTS};
+use super::check::{Check, Precedence};
+use super::evidence::{Baseline, BaselineRun, Finished, Purpose, Timing};
+use super::violations;
 use crate::operator::compare::end_state::EndState;
 use crate::operator::compare::tolerance::Tolerance;
 use crate::operator::state::fields::{Fields, flatten};
 use crate::operator::state::mirror::Change;
 use crate::operator::state::objects::Stored;
-use crate::search::{Entry, Kind, Remedy, Violation, steps};
+use crate::search::{Basis, Entry, Kind, Remedy, Violation, steps};
+
+pub(crate) const NAME: &str = "replacements";
+pub(super) const RULE: &str =
+    "The operator deletes each object that it always deletes after a step without faults.";
+
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(crate) struct Replacements {
+    /// The replacements that baseline runs with two seeds have in common.
+    expected: Vec<Replacement>,
+}
+
+impl Check for Replacements {
+    /// An object that should be gone is usually an end state difference, which says enough.
+    fn precedence(&self) -> Precedence {
+        Precedence::Fallback
+    }
+
+    fn learn(&mut self, baseline: &Baseline<'_>) {
+        let is_usual = |it: &&BaselineRun| {
+            matches!(it.purpose, Purpose::First | Purpose::Variation(Timing::Usual))
+        };
+        let mut all = baseline.typical_runs().filter(is_usual).map(
+            |BaselineRun { result, evidence, .. }| {
+                collect(&evidence.changes, &result.history, &evidence.last, baseline.tolerance)
+            },
+        );
+        if let (Some(one), Some(two)) = (all.next(), all.next()) {
+            self.expected = one.into_iter().filter(|it| two.contains(it)).collect();
+        }
+    }
+
+    fn after_run(&self, run: &Finished<'_>) -> Option<Violation> {
+        find(&self.expected, run.changes, run.history, run.comparable_end?, run.tolerance)
+    }
+}
 
 /// An object that the program deletes because of a step.
 #[derive(Clone, Deserialize, PartialEq, Serialize)]
-pub(crate) struct Replacement {
+struct Replacement {
     /// The first write of the step.
     step: String,
     group: String,
@@ -54,7 +91,7 @@ fn living(
 }
 
 /// Returns the replacements of a run without faults.
-pub(crate) fn collect(
+fn collect(
     changes: &[Change],
     history: &[Entry],
     end: &EndState,
@@ -84,7 +121,7 @@ pub(crate) fn collect(
 }
 
 /// Finds the expected replacements whose objects have all survived as they were. A change in place can do instead.
-pub(crate) fn find(
+fn find(
     expected: &[Replacement],
     changes: &[Change],
     history: &[Entry],
@@ -111,7 +148,11 @@ pub(crate) fn find(
         missing.iter().map(|(group, step)| format!("{group} is not deleted after {step}"));
     let title = "the program keeps an object that it deletes after a step without faults";
     let places = missing.keys().map(|group| (group.as_str(), None));
-    let violation = checks::about(REPLACEMENTS, title, details.collect(), places);
-    let remedies = vec![Remedy::SkipCheck(REPLACEMENTS.into())];
-    (!missing.is_empty()).then(|| Violation { remedies, ..violation.recent() })
+    let violation = violations::about(NAME, title, details.collect(), places);
+    let remedies = vec![Remedy::SkipCheck(NAME.into())];
+    (!missing.is_empty()).then(|| Violation {
+        remedies,
+        basis: Basis::Object,
+        ..violation.recent()
+    })
 }

@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use apimachinery::items;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::renaming::{self, Choices, Reading, Shape};
 use super::tolerance::Tolerance;
 use crate::operator::inject::interference::BROKEN_GROUP;
-use crate::operator::setup::api::items;
 use crate::operator::state::fields::{Fields, are_equivalent, changed, dotted, flatten};
 use crate::operator::state::mirror::{Mirror, is_report};
 use crate::operator::state::names::{Names, addresses_of};
@@ -108,6 +108,13 @@ impl Difference {
             None => format!("the name of {}", self.group),
         }
     }
+}
+
+/// Returns whether a difference is one of an annotation or a status. The revision of a pod follows from annotations.
+pub(crate) fn is_remark(difference: &Difference) -> bool {
+    matches!(&difference.kind, Kind::Field { place, .. } if place.starts_with("/status/")
+        || place.contains("/metadata/annotations/")
+        || place == "/metadata/labels/controller-revision-hash")
 }
 
 impl EndState {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::end_state::{Difference, EndState, Kind, describe};
-use super::variation::text;
+use crate::operator::state::fields::text;
 use crate::text::without_random;
 
 /// The parts of objects of which programs and controllers compute hashes.

@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::end_state::{Difference, Groups, Kind};
-use super::variation::text;
-use crate::operator::state::fields::dotted;
+use crate::operator::state::fields::{dotted, text};
 
 /// The number of characters from which two values are not equal by chance. Shorter numbers can be sizes or counts.
 const ID_LENGTH_MIN: usize = 6;

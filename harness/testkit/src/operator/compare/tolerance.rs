@@ -8,9 +8,8 @@ use serde_json::Value;
 
 use super::random_names::RandomNames;
 use super::renaming::{self, Choice, Choices, NAME, Shape, collection, is_id};
-use super::variation::text;
-use crate::operator::checks::health::is_unhealthy;
-use crate::operator::state::fields::Fields;
+use crate::operator::state::conditions::is_unhealthy;
+use crate::operator::state::fields::{Fields, text};
 use crate::operator::state::given::Given;
 use crate::operator::state::names::{ADDRESS, stable_key};
 use crate::operator::state::pattern::Pattern;

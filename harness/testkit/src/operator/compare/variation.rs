@@ -8,13 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::end_state::{Difference, EndState, Kind, compare_groups, describe};
+use super::end_state::{Difference, EndState, Kind, compare_groups, describe, is_remark};
 use super::random_names::RandomNames;
 use super::renaming::{self, collection, kin, shape};
 use super::tolerance::{Mask, Tolerance, parent};
-use crate::operator::checks::health::is_unhealthy;
-use crate::operator::run::excuses::is_remark;
-use crate::operator::state::fields::{Fields, are_equivalent, integer};
+use crate::operator::state::conditions::is_unhealthy;
+use crate::operator::state::fields::{Fields, are_equivalent, integer, text};
 use crate::operator::state::pattern::Pattern;
 
 /// The smallest number that is not equal to one of the users by chance.
@@ -281,11 +280,6 @@ fn learn(
     }
     learn_relations(&mut learned, expected, other);
     *tolerance = learned;
-}
-
-/// Returns a value without the quotes of a string.
-pub(crate) fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// Returns whether a text has `word` with no letter or digit beside it.

@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb::PutRequest;
+use apimachinery::items;
 use harness_env::{Env, Lock};
 use harness_sim::World;
+use mini_apiserver::rest_client::accessors::text;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::requests::{decode, object_of_request, resource_of, tested_finalizers};
-use crate::operator::setup::api::{Api, items, text};
+use crate::operator::setup::api::Api;
 use crate::operator::setup::webhooks::Relay;
 use crate::operator::setup::workloads::surges;
 use crate::operator::state::fields::CONTAINERS;

@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use apimachinery::items;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
 use harness_env::Lock;
 use harness_env::host::BoxFuture;
 use http::{HeaderValue, Method, Response, StatusCode, header, request, response};
+use mini_apiserver::rest_client::accessors::text;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::interference::OtherClients;
 use super::requests::{decode, has_precondition, object_of_event, object_of_request, resource_of};
-use crate::operator::setup::api::{items, text};
 use crate::operator::state::given::Given;
 use crate::search::{
     ApiRequest, Body, Described, Exchange, Injector, Message, Protocol, Request, full,

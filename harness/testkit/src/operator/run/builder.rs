@@ -9,9 +9,8 @@ use http::{Request, Response};
 use serde::Serialize;
 
 use crate::StandIn;
-use crate::operator::OperatorTest;
 use crate::operator::checks::GENERAL;
-use crate::operator::setup::case::{Check, Step};
+use crate::operator::setup::case::{Operator, Step, UserCheck};
 use crate::operator::setup::connections::{Connections, program};
 use crate::operator::setup::installer::runs_operator;
 use crate::operator::setup::manifests::Manifests;
@@ -19,8 +18,11 @@ use crate::operator::setup::outside::Outside;
 use crate::operator::state::mirror::ObjectCheck;
 use crate::operator::state::objects::Objects;
 use crate::or_panic::OrPanic;
-use crate::search::Outcome;
+use crate::search::{Outcome, Test};
 use crate::service::ClientSettings;
+
+/// A test of an operator. [`Test::test`] executes it.
+pub type OperatorTest = Test<Operator>;
 
 fn object_check<R: Outcome>(check: impl Fn(&Objects) -> R + Send + Sync + 'static) -> ObjectCheck {
     Arc::new(move |objects| Ok(check(objects).into_result()?))
@@ -186,7 +188,7 @@ impl OperatorTest {
     where
         F: Future<Output: Outcome> + Send + 'static,
     {
-        self.case.checks.push((name.into(), Check::Function(program(run))));
+        self.case.checks.push((name.into(), UserCheck::Function(program(run))));
         self
     }
 
@@ -196,7 +198,7 @@ impl OperatorTest {
         name: impl Into<String>,
         check: impl Fn(&Objects) -> R + Send + Sync + 'static,
     ) -> Self {
-        self.case.checks.push((name.into(), Check::Objects(object_check(check))));
+        self.case.checks.push((name.into(), UserCheck::Objects(object_check(check))));
         self
     }
 
@@ -230,9 +232,7 @@ impl OperatorTest {
         Ok(self)
     }
 
-    /// Switches off a general check: `end-state`, `relations`, `rest`, `storm`, `deletions`, `written-once`,
-    /// `assignments`, `replacements`, `commands`, `leases`, `permissions`, `exits`, `requests`, `reaction`, `health`,
-    /// `races`, `effects` or `determinism`.
+    /// Switches off a general check, such as `end-state` or `storm`. `docs/operator-faults.md` lists them all.
     ///
     /// # Panics
     /// If there is no such check.

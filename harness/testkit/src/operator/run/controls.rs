@@ -7,13 +7,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::director::Timing;
 use super::excuses::{self, witness};
-use super::single_run::Evidence;
+use super::expected::Expected;
+use crate::operator::checks::evidence::{Evidence, Timing};
 use crate::operator::compare::end_state::{Difference, EndState};
 use crate::operator::compare::tolerance::Tolerance;
 use crate::operator::compare::variation;
-use crate::operator::setup::case::{Expected, Operator};
+use crate::operator::setup::case::Operator;
 use crate::search::{Entry, Fault, Kind, Moment, RunResult, Settings};
 
 /// The seeds of controls, as distances from that of the test. The smaller ones are those of the runs without faults.

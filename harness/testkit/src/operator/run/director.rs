@@ -6,14 +6,14 @@ use std::time::Duration;
 use harness_sim::{Exit, Link};
 use tokio::time::sleep;
 
-use super::stage::Stage;
-use crate::operator::checks::rest::Rest;
-use crate::operator::checks::{
-    self, END_STATE, EXITS, PERMISSIONS, REST, STORM, WORKLOAD, commands, permissions,
-};
+use super::expected::Expected;
+use super::stage::{Stage, WORKLOAD};
+use crate::operator::checks::evidence::{Observed, Purpose, Running, Settling, TimedOut, Timing};
+use crate::operator::checks::{Checks, end_state, rest};
 use crate::operator::compare::end_state::EndState;
+use crate::operator::compare::steady_state::Rest;
 use crate::operator::setup::api::Api;
-use crate::operator::setup::case::{Expected, Step};
+use crate::operator::setup::case::Step;
 use crate::operator::setup::connections::program;
 use crate::operator::setup::manifests::Manifests;
 use crate::operator::setup::{installer, readiness, workloads};
@@ -41,32 +41,10 @@ const BUSY_PATIENCE: Duration = Duration::from_secs(300);
 /// The same if pods run programs, whose timers cost as much as in the run itself.
 const POD_PATIENCE: Duration = Duration::from_secs(600);
 
-/// How a run without faults differs from the first one.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Timing {
-    Usual,
-    /// The requests of the program take longer, and those of later replicas even more.
-    Slow,
-    /// The program starts after five minutes, its replicas in the opposite order.
-    Late,
-    /// The program is started again when it has done its work.
-    Restarted,
-    /// Single requests or events are late.
-    Delayed,
-}
-
-/// The states in which the first run is at rest and passes the checks of the test.
-pub(crate) struct Observed {
-    pub states: Vec<EndState>,
-    /// The time at which it has reached the first of them.
-    pub at: Duration,
-    /// The time between the end of the workload and the last change before that state.
-    pub span: Duration,
-}
-
 pub(crate) struct Director<'a> {
     pub stage: &'a Stage,
     pub settings: &'a Settings,
+    pub checks: &'a Checks,
     pub rest: Rest,
     /// The end of the workload, or of its last step so far.
     pub start: Duration,
@@ -232,10 +210,12 @@ impl Director<'_> {
         sleep(TICK).await;
         self.rest.update(&self.stage.mirror.lock().changes);
         let (since, now) = (self.calm_since(), self.now());
-        if now <= since || !self.stage.case.has(STORM) {
+        if now <= since {
             return Ok(());
         }
-        self.rest.find_storm(&self.stage.history.lock().entries, since, now).map_or(Ok(()), Err)
+        let history = self.stage.history.lock();
+        let run = Settling { history: &history.entries, rest: &self.rest, since, now };
+        self.checks.find(&self.stage.case, None, |it| it.after_faults(&run)).map_or(Ok(()), Err)
     }
 
     /// Executes the checks of the test.
@@ -256,7 +236,7 @@ impl Director<'_> {
     /// Watches the first run until nothing has changed for the time limit, so that it includes a late requeue.
     pub async fn observe(&mut self) -> Result<Observed, Violation> {
         let (quiet, limit, has_rest) =
-            (self.settings.quiet_time, self.limit(), self.stage.case.has(REST));
+            (self.settings.quiet_time, self.limit(), self.stage.case.has(rest::NAME));
         let (mut passed, mut failure, mut judged, mut lively) =
             (Vec::new(), None, None, self.start);
         loop {
@@ -271,7 +251,7 @@ impl Director<'_> {
             let has_work =
                 judged.is_none() && self.rest.has_work_since(now.saturating_sub(limit / 2));
             if has_rest && (now >= lively + quiet * RESTLESS_MAX || (is_endless && has_work)) {
-                let violation = self.rest.violation(now);
+                let violation = rest::violation(&self.rest, now);
                 return Err(self
                     .check()
                     .await
@@ -330,7 +310,7 @@ impl Director<'_> {
     /// another state is accepted at the time limit.
     pub async fn compare(&mut self, expected: &Expected, is_strict: bool) -> Result<(), Violation> {
         let limit = self.limit() + expected.span;
-        let compares = self.stage.case.has(END_STATE);
+        let compares = self.stage.case.has(end_state::NAME);
         if self.wait_for(expected, limit, compares).await? {
             return Ok(());
         }
@@ -346,16 +326,20 @@ impl Director<'_> {
         let differences = expected.nearest(&state).1;
         self.end = Some(state);
         let is_quiet = self.rest.is_quiet(now);
-        let differs = is_strict && compares && !differences.is_empty();
-        let violations = [
-            self.check().await.err(),
-            (!is_quiet && case.has(REST)).then(|| self.rest.violation(now)),
-            differs.then(|| checks::different_end(&differences, self.settings.timeout)),
-            self.find_lost_commands(expected).filter(|_| is_strict),
-        ];
-        let Some(mut violation) = violations.into_iter().flatten().reduce(Violation::and) else {
-            return Ok(());
+        let own = self.check().await.err();
+        let found = {
+            let history = self.stage.history.lock();
+            let run = TimedOut {
+                history: &history.entries,
+                rest: &self.rest,
+                now,
+                timeout: self.settings.timeout,
+                differences: &differences,
+                is_strict,
+            };
+            self.checks.find(case, own, |it| it.at_timeout(&run))
         };
+        let Some(mut violation) = found else { return Ok(()) };
         let end = self.end.clone();
         self.judged_at = Some((self.now(), self.stage.injector.end()));
         if is_strict && self.settings.is_patient {
@@ -377,7 +361,7 @@ impl Director<'_> {
         patience: Duration,
         found: &mut Violation,
     ) {
-        let compares = self.stage.case.has(END_STATE);
+        let compares = self.stage.case.has(end_state::NAME);
         if matches!(self.wait_for(expected, patience, compares).await, Ok(true)) {
             let minutes = (self.now() - self.calm_since()).as_secs().div_ceil(60);
             found.details.push(format!("the program repairs this within {minutes} min"));
@@ -390,8 +374,8 @@ impl Director<'_> {
         }
     }
 
-    fn find_lost_commands(&self, expected: &Expected) -> Option<Violation> {
-        commands::find_lost(&expected.commands, &self.stage.history.lock().entries)
+    fn is_pending(&self) -> bool {
+        self.checks.is_pending(&self.stage.case, &self.stage.history.lock().entries)
     }
 
     /// Returns whether the run passes within `limit` after the workload and the faults.
@@ -405,12 +389,12 @@ impl Director<'_> {
         while self.now() < self.calm_since() + limit {
             self.tick().await?;
             let now = self.now();
-            let is_quiet = self.rest.is_quiet(now) || !self.stage.case.has(REST);
+            let is_quiet = self.rest.is_quiet(now) || !self.stage.case.has(rest::NAME);
             let is_due = now >= expected.at.max(self.calm_since() + self.settings.quiet_time);
             let calls = self.stage.history.lock().outside_writes;
             if !is_quiet
                 || !is_due
-                || self.find_lost_commands(expected).is_some()
+                || self.is_pending()
                 || judged.replace((self.rest.last(), calls)) == Some((self.rest.last(), calls))
             {
                 continue;
@@ -454,12 +438,10 @@ pub(crate) fn find_breakdown(stage: &Stage) -> Option<Violation> {
 pub(crate) fn certain_violation(
     stage: &Stage,
     expected: &Expected,
-    is_first: bool,
+    purpose: Purpose,
 ) -> Option<Violation> {
     let always = stage.mirror.lock().violation.clone();
-    let denial = permissions::find_denial(&stage.history.lock(), &expected.tolerance)
-        .filter(|_| stage.case.has(PERMISSIONS));
-    let exit =
-        || checks::find_exit(&stage.replicas.exits()).filter(|_| is_first && stage.case.has(EXITS));
-    always.into_iter().chain(denial).reduce(Violation::and).or_else(exit)
+    let (history, exits) = (stage.history.lock(), stage.replicas.exits());
+    let run = Running { purpose, tolerance: &expected.tolerance, history: &history, exits: &exits };
+    expected.checks.find(&stage.case, always, |it| it.during_run(&run))
 }

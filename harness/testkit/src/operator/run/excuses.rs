@@ -1,47 +1,28 @@
 //! Differences that a correct operator has after a fault. Each needs evidence, so that it hides no bug with the same
 //! differences. The runs for that evidence have no faults, and are executed only when a run needs them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use harness_env::Lock;
-use mini_apiserver::rest_client::accessors::controller;
+use mini_apiserver::rest_client::accessors::{controller, text};
 use serde_json::Value;
 
 use super::controls::{self, Outcome};
-use super::director::Timing;
-use super::single_run::{self, Evidence, Purpose};
-use crate::operator::checks;
-use crate::operator::checks::rewrites::{self, Rewritten};
-use crate::operator::compare::end_state::{Difference, EndState, Kind};
-use crate::operator::compare::variation;
-use crate::operator::setup::api::text;
-use crate::operator::setup::case::{Expected, Operator, Step};
+use super::expected::Expected;
+use super::single_run;
+use crate::operator::checks::evidence::{Evidence, Purpose, Timing};
+use crate::operator::checks::{end_state, written_once};
+use crate::operator::compare::end_state::{Difference, EndState, Kind, is_remark};
+use crate::operator::setup::case::{Operator, Step};
 use crate::operator::setup::manifests::Manifests;
+use crate::operator::state::fields::{self, Rewritten};
 use crate::operator::state::objects::without_group;
 use crate::search::{Entry, Fault, Kind as EntryKind, RunResult, Schedule, Settings};
 
 /// The reason why an interrupted step is not tolerated.
 const INTERRUPTED: &str = "lost work looks the same: this is correct only if what it had done until then needs no further action";
-
-/// The end of a run in which several steps are one, and the values that the program has overwritten in it.
-type Merged = Option<(EndState, Rewritten)>;
-/// Such runs by their first and last merged step.
-type MergedRuns = BTreeMap<(usize, usize), Arc<OnceLock<Merged>>>;
-
-/// The end of a run without faults, unless it has failed.
-type Control = OnceLock<Option<EndState>>;
-
-/// The results of the runs for evidence so far.
-#[derive(Clone, Default)]
-pub(crate) struct Witnesses {
-    merged: Arc<Lock<MergedRuns>>,
-    restarted: Arc<OnceLock<Rewritten>>,
-    /// The ends of the controls with other seeds.
-    pub seeds: Arc<Lock<BTreeMap<u64, Arc<Control>>>>,
-}
 
 /// Executes a run without faults and without the checks of the test. `None` if it fails.
 pub(crate) fn witness(
@@ -66,12 +47,12 @@ pub(crate) fn values_of_process(
     let restart = || {
         let mut idle = Operator { workload: Vec::new(), always: Vec::new(), ..case.clone() };
         // It cannot reach the expected state, so it ends when it is at rest.
-        idle.skipped.push(checks::END_STATE);
+        idle.skipped.push(end_state::NAME);
         let Some((_, evidence)) = witness(&idle, settings, expected, Timing::Restarted) else {
             return Rewritten::new();
         };
         let own = evidence.changes.iter().filter(|it| controller(it.object().value()).is_none());
-        let mut places = rewrites::collect(own, &evidence.last, &expected.tolerance);
+        let mut places = written_once::collect(own, &evidence.last, &expected.tolerance);
         places.retain(|(group, place)| {
             let is_secret = group.starts_with("secrets/") && place.starts_with("/data");
             !is_secret && expected.tolerance.mask(group, place).is_some()
@@ -94,10 +75,10 @@ pub(crate) fn apply(
     if differences.is_empty() {
         return;
     }
-    let symptoms = checks::symptoms(&differences);
+    let symptoms = end_state::symptoms(&differences);
     let is_alone = violation.symptoms == symptoms;
     if symptoms.is_subset(&violation.symptoms) {
-        checks::explain_end(violation, &differences, [end, nearest], &expected.tolerance);
+        end_state::explain_end(violation, &differences, [end, nearest], &expected.tolerance);
     }
     // The further runs of a certain finding belong to its confirmation.
     let can_pass = is_alone
@@ -140,13 +121,6 @@ pub(crate) fn apply(
     }
 }
 
-/// Returns whether a difference is one of an annotation or a status. The revision of a pod follows from annotations.
-pub(crate) fn is_remark(difference: &Difference) -> bool {
-    matches!(&difference.kind, Kind::Field { place, .. } if place.starts_with("/status/")
-        || place.contains("/metadata/annotations/")
-        || place == "/metadata/labels/controller-revision-hash")
-}
-
 /// Returns the places that the program has overwritten for a later step. What it overwrites during the first one, such
 /// as a default, shows only that it has begun that step.
 pub(crate) fn revised_later(
@@ -166,7 +140,7 @@ fn revised(
 ) -> Rewritten {
     let changes = evidence.changes.iter().filter(|it| it.at >= start && it.before.is_some());
     let own = changes.filter(|it| it.is_by_program(&run.history));
-    let mut places = rewrites::collect(own, &evidence.last, &expected.tolerance);
+    let mut places = written_once::collect(own, &evidence.last, &expected.tolerance);
     places.retain(|(_, it)| !it.starts_with("/status/") && !it.contains("/metadata/annotations/"));
     places
 }
@@ -282,7 +256,7 @@ fn numbered(key: &str) -> Option<(&str, i64)> {
 
 /// Returns the numbers in a value, which can be a sentence.
 fn numbers_in(value: &Value) -> Vec<i64> {
-    let text = variation::text(value);
+    let text = fields::text(value);
     text.split(|c: char| !c.is_ascii_digit()).filter_map(|it| it.parse().ok()).collect()
 }
 
@@ -309,7 +283,7 @@ fn find_successor(
         matches!(it.kind, Kind::Extra) && number(it).is_some_and(|it| new.contains(&it))
     };
     let without_numbers =
-        |value: &Value| variation::text(value).replace(|c: char| c.is_ascii_digit(), "");
+        |value: &Value| fields::text(value).replace(|c: char| c.is_ascii_digit(), "");
     let prefix = series.rsplit('/').next()?;
     let is_next = |(actual, wanted): (i64, i64)| {
         actual == wanted || ((1..=count).contains(&actual.saturating_sub(wanted)) && wanted >= old)
@@ -317,7 +291,7 @@ fn find_successor(
     let follows = |actual: &Value, wanted: &Value| {
         let [one, two] = [actual, wanted].map(numbers_in);
         without_numbers(actual) == without_numbers(wanted)
-            && (variation::text(actual).contains(prefix)
+            && (fields::text(actual).contains(prefix)
                 || (one.len() == two.len() && one.into_iter().zip(two).all(is_next)))
     };
     let is_explained = |difference: &Difference| match &difference.kind {

@@ -5,61 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use apimachinery::Resource;
-use harness_containers::Selector;
 
-use super::director::{Director, Observed, Timing, certain_violation, find_breakdown, guard};
-use super::stage::{self, Stage};
+use super::director::{Director, certain_violation, find_breakdown, guard};
+use super::expected::Expected;
+use super::stage::{self, INSTALL, Stage, WORKLOAD};
 use super::{excuses, writes};
 use crate::cluster::ClusterConfig;
-use crate::operator::checks::rest::Rest;
-use crate::operator::checks::rewrites::{self, Rewritten};
-use crate::operator::checks::{
-    self, ASSIGNMENTS, DELETIONS, EXITS, INSTALL, LEASES, REQUESTS, WORKLOAD, WRITTEN_ONCE,
-    assignments, breakage, commands, deletions, health, leases, replacements,
-};
-use crate::operator::compare::end_state::EndState;
-use crate::operator::setup::case::{Expected, Operator};
-use crate::operator::state::given::Given;
-use crate::operator::state::mirror::Change;
-use crate::operator::state::pattern::Pattern;
+use crate::operator::checks::evidence::{Evidence, Finished, Purpose};
+use crate::operator::checks::{assertions, leases};
+use crate::operator::compare::steady_state::Rest;
+use crate::operator::setup::case::Operator;
 use crate::search::{Chooser, Entry, HOST, RunResult, Schedule, Settings, Violation};
-
-/// Why a run is executed.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    /// To find the expected states.
-    First,
-    /// To see what varies without faults.
-    Variation(Timing),
-    /// To be judged.
-    Test,
-}
-
-/// What a run shows besides its result.
-#[derive(Default)]
-pub(crate) struct Evidence {
-    /// The objects when the run was judged, unless it ended earlier.
-    pub end: Option<EndState>,
-    /// Those objects, or else the ones at its end.
-    pub last: EndState,
-    /// See [`Director::before_deletion`].
-    pub before_deletion: Option<EndState>,
-    pub changes: Vec<Change>,
-    pub host_warnings: Vec<String>,
-    /// The values that the users have written.
-    pub given: Given,
-    /// The images that have programs.
-    pub programs: Vec<Selector>,
-    /// Whether the test makes containers fail, or the cluster lacks something that was asked for.
-    pub lacks_parts: bool,
-    /// The time at which each step of the workload began.
-    pub steps: Vec<Duration>,
-    /// The time at which the last fault ended.
-    pub end_of_faults: Duration,
-    /// Only the first run has these two.
-    pub observed: Option<Observed>,
-    pub periodic: BTreeSet<Pattern>,
-}
 
 /// Executes a run.
 pub(crate) fn run(
@@ -114,7 +70,7 @@ pub(crate) fn judge(
     let annotate = |run: &mut RunResult| {
         let tolerance = expected.tolerance_of_writes();
         writes::annotate(&mut run.history, &evidence.changes, &evidence.last, &tolerance);
-        commands::annotate(&expected.commands, &mut run.history);
+        expected.checks.commands.annotate(&mut run.history);
     };
     if schedule.0.is_empty() && !matches!(purpose, Purpose::Variation(_)) {
         annotate(&mut run);
@@ -144,6 +100,7 @@ async fn direct(
     let mut director = Director {
         stage,
         settings,
+        checks: &expected.checks,
         rest,
         start,
         end: None,
@@ -163,7 +120,7 @@ async fn direct(
     let is_first = purpose == Purpose::First;
     // After a fault, the run goes on to its end: the violation may be accepted, and must hide no other.
     let goes_on = !stage.history.lock().pending().is_empty();
-    let certain = || certain_violation(stage, expected, is_first);
+    let certain = || certain_violation(stage, expected, purpose);
     let find_end = || find_breakdown(stage).or_else(|| if goes_on { None } else { certain() });
     let result = tokio::select! {
         biased;
@@ -217,8 +174,9 @@ async fn direct(
         .chain(stage.injector.cluster().doubt())
         .chain(missing)
         .collect();
-    if stage.case.has(checks::ASSERTIONS) {
-        crate::operator::checks::assertions::apply(&stage.host.assertions(), until, &mut run);
+    let assertions = stage.host.assertions();
+    if stage.case.has(assertions::NAME) {
+        assertions::summarize(&assertions, &mut run);
     }
     let evidence = Evidence {
         last: director.end.clone().unwrap_or_else(|| director.snapshot()),
@@ -231,6 +189,8 @@ async fn direct(
         end_of_faults,
         programs: stage.pods.iter().flat_map(|it| it.runtime.selectors()).cloned().collect(),
         lacks_parts,
+        assertions,
+        judged_at: director.judged_at.map(|(at, _)| at),
         observed,
         periodic: director.rest.tolerance.periodic,
     };
@@ -263,59 +223,27 @@ fn verdict(
     expected: &Arc<Expected>,
     purpose: Purpose,
 ) -> Option<Violation> {
-    let mut first = run.violation.clone();
+    let first = run.violation.clone();
     if first.as_ref().is_some_and(|violation| [HOST, INSTALL].contains(&violation.check.as_str())) {
         return first;
     }
-    if purpose == Purpose::First {
-        // These explain any other failure.
-        let exit = checks::find_exit(&run.exits).filter(|_| case.has(EXITS));
-        let silence = || checks::find_silence(run).filter(|_| case.has(REQUESTS));
-        first = match (exit.or_else(silence), first) {
-            (Some(cause), Some(other)) if other.check != cause.check => Some(cause.and(other)),
-            (cause, other) => {
-                other.or(cause).or_else(|| health::find_no_reaction(case, run, evidence))
-            }
-        };
-        let causes = breakage::simulated_preparations(&evidence.last, &evidence.programs);
-        if let Some(exit) = first.as_mut().filter(|it| it.check == EXITS && !causes.is_empty()) {
-            exit.details.extend(causes);
-            exit.remedies.clear();
-        }
-    }
-    let (history, tolerance) = (&run.history, &expected.tolerance);
-    let faults: Vec<_> = history.iter().filter_map(|entry| entry.fault).collect();
+    let faults: Vec<_> = run.history.iter().filter_map(|entry| entry.fault).collect();
     let disturbance = faults.iter().find(|fault| fault.changes_objects());
-    let end = evidence.end.as_ref().filter(|_| !faults.is_empty() && disturbance.is_none());
-    let is_excused = |write: &Entry| {
-        tolerance.ignores_object(&write.moment.object)
-            || leases::is_harmless(write, run, &evidence.changes)
+    let is_comparable = !faults.is_empty() && disturbance.is_none();
+    let finished = Finished {
+        case,
+        purpose,
+        tolerance: &expected.tolerance,
+        result: run,
+        evidence,
+        until: evidence.judged_at.unwrap_or(Duration::MAX),
+        history: &run.history,
+        changes: &evidence.changes,
+        comparable_end: if is_comparable { evidence.end.as_ref() } else { None },
+        values_of_process: &|| excuses::values_of_process(case, settings, expected),
     };
-    let find = |allowed: &Rewritten| {
-        find_damage(case, expected, history, &evidence.changes, end?, allowed)
-    };
-    let damage = find(&expected.rewritten).and_then(|damage| {
-        // Only another process can have values of its own.
-        let is_own = |it: &Entry| it.sender.process() == history[0].sender.process();
-        let has_rewrite = damage.symptoms.iter().any(|it| it.starts_with(WRITTEN_ONCE));
-        if !has_rewrite || history.iter().all(is_own) {
-            return Some(damage);
-        }
-        find(&(&expected.rewritten | &excuses::values_of_process(case, settings, expected)))
-    });
-    let others =
-        [damage, leases::find_former_holder(history, is_excused).filter(|_| case.has(LEASES))];
-    // An object that should be gone is a difference of the end state, which says enough.
-    let kept =
-        || replacements::find(&expected.replacements, &evidence.changes, history, end?, tolerance);
-    let all = first.into_iter().chain(others.into_iter().flatten());
-    let mut violation = all.reduce(Violation::and).or_else(kept)?;
-    // 0.2.0 has counted the deletion of a surplus too.
-    if let Some(end) = end {
-        let all = deletions::count(&evidence.changes, history, end, tolerance, None);
-        let former = deletions::find(&all, &expected.deletions, history, tolerance);
-        violation.excused.extend(former.into_iter().flat_map(|it| it.symptoms));
-    }
+    let mut violation = expected.checks.find(case, first, |it| it.after_run(&finished))?;
+    expected.checks.explain(&finished, &mut violation);
     if violation.check == WORKLOAD && !faults.is_empty() {
         violation.details.push(
             "a fault can delay the operator by minutes: a step that needs the result of an earlier one has to wait for it".into(),
@@ -327,29 +255,4 @@ fn verdict(
         ));
     }
     Some(violation)
-}
-
-/// Finds damage that the end state does not show. `allowed` are the places that the program may overwrite.
-pub(crate) fn find_damage(
-    case: &Operator,
-    expected: &Expected,
-    history: &[Entry],
-    changes: &[Change],
-    end: &EndState,
-    allowed: &Rewritten,
-) -> Option<Violation> {
-    let tolerance = &expected.tolerance;
-    let deleted = case.has(DELETIONS).then(|| {
-        let actual = deletions::count(changes, history, end, tolerance, Some(expected));
-        deletions::find(&actual, &expected.deletions, history, tolerance)
-    });
-    let rewritten =
-        case.has(WRITTEN_ONCE).then(|| rewrites::find(changes, history, end, tolerance, allowed));
-    let reassigned = case.has(ASSIGNMENTS).then(|| {
-        assignments::find(
-            assignments::collect(changes, history, end, tolerance),
-            &expected.reassigned,
-        )
-    });
-    [deleted, rewritten, reassigned].into_iter().flatten().flatten().reduce(Violation::and)
 }

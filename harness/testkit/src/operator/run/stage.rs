@@ -11,13 +11,12 @@ use mini_etcd::client::{self, Generation};
 use serde_json::Value;
 
 use crate::cluster::{CONTROL_PLANE, Cluster};
-use crate::operator::checks::{INSTALL, WORKLOAD};
 use crate::operator::inject::interference::OtherClients;
 use crate::operator::inject::protocol::{Kubernetes, Users};
-use crate::operator::setup::api::Api;
-use crate::operator::setup::case::{Check, Operator};
+use crate::operator::setup::api::{Api, start_idle};
+use crate::operator::setup::case::{Operator, UserCheck};
 use crate::operator::setup::connections::{Connections, Program, program};
-use crate::operator::setup::host::{Host, Launch, Launches};
+use crate::operator::setup::host::{Host, Launch};
 use crate::operator::setup::outside::{self, Outside};
 use crate::operator::setup::webhooks::{self, Relay, Webhooks};
 use crate::operator::setup::{certificates, definitions, installer};
@@ -30,6 +29,10 @@ use crate::search::{
     SECOND_CONTROL_PLANE, Violation, run_to_end,
 };
 use crate::service::{ClientSettings, HttpService, Stamp};
+
+/// Failures of the test's own parts.
+pub(crate) const INSTALL: &str = "install";
+pub(crate) const WORKLOAD: &str = "workload";
 
 /// The machine of workload and checks.
 const USER: &str = "desk";
@@ -139,16 +142,7 @@ impl Stage {
             routes(&case, world, &kubernetes, namespace, webhooks.as_ref(), pods.as_deref());
 
         let host = case.hosting.begin(&cluster, &case).map_err(failed(HOST))?;
-        let replicas = Arc::new(match &pods {
-            Some(pods) => {
-                host.reach_outside(&launches[0]);
-                Replicas::of_containers(world, pods.runtime.clone())
-            }
-            None => {
-                let launcher = Launches(host.clone(), launches.clone());
-                Replicas::new(world, replica_machines(&case), false, launcher)
-            }
-        });
+        let replicas = Arc::new(host.clone().replicas(world, launches.clone()));
         let spare = pods.is_none().then_some(case.replicas.into());
         let injector = Arc::new(Injector::new(cluster, replicas.clone(), spare));
         if schedule.0.iter().any(|injection| injection.fault == Fault::StaleCache) {
@@ -311,22 +305,12 @@ fn routes(
     (routes, launches)
 }
 
-/// Starts a process that does nothing, and returns its environment.
-pub(crate) async fn start_idle(world: World, machine: &str, name: &str) -> Env {
-    let (sender, receiver) = tokio::sync::oneshot::channel();
-    world.start(machine, name, |env| async move {
-        let _ = sender.send(env);
-        std::future::pending().await
-    });
-    receiver.await.expect("the process runs until the end")
-}
-
-impl Check {
+impl UserCheck {
     /// Returns the program that executes the check now. It sets `is_mistake` if the check itself is wrong.
     pub fn program(&self, stage: &Stage, is_mistake: Arc<Lock<bool>>) -> Program {
         match self.clone() {
-            Check::Function(program) => program,
-            Check::Objects(check) => {
+            UserCheck::Function(program) => program,
+            UserCheck::Objects(check) => {
                 let objects = stage.mirror.lock().objects.clone();
                 program(move |_| {
                     let result =

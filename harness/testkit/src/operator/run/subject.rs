@@ -2,60 +2,24 @@
 
 use std::sync::Arc;
 
-use super::director::Timing;
-use super::excuses;
-use super::single_run::{self, Evidence, Purpose};
-use crate::operator::checks::health::{self, Doubt};
-use crate::operator::checks::{
-    COMMANDS, RACES, RELATIONS, REPLACEMENTS, assignments, breakage, commands, deletions,
-    permissions, replacements, rewrites,
+use super::expected::Expected;
+use super::{excuses, single_run};
+use crate::operator::checks::doubts::{self, Doubt};
+use crate::operator::checks::evidence::{
+    Baseline, BaselineRun, Evidence, Finished, Purpose, Timing,
 };
-use crate::operator::compare::end_state::EndState;
+use crate::operator::checks::{permissions, races, relations};
 use crate::operator::compare::tolerance::Tolerance;
 use crate::operator::compare::variation;
 use crate::operator::inject::faults;
-use crate::operator::setup::case::{Expected, Operator, Step};
+use crate::operator::setup::case::{Operator, Step};
 use crate::operator::setup::definitions::Definitions;
 use crate::operator::setup::workloads;
+use crate::operator::state::fields::Rewritten;
 use crate::search::{
     Chooser, Completion, Coverage, Entry, FailedRun, Failure, Fault, HOST, RunResult, Schedule,
     Settings, Subject, Violation,
 };
-
-impl Expected {
-    /// Accepts the deletions and the repeated writes of a run without faults.
-    fn add_history(&mut self, run: &RunResult, evidence: &Evidence) {
-        let Some(end) = &evidence.end else { return };
-        let (changes, history, tolerance) = (&evidence.changes, &run.history, &self.tolerance);
-        let deleted = deletions::count(changes, history, end, tolerance, None);
-        let peaks = deletions::peaks(changes, end, tolerance);
-        for (counts, most) in [(deleted, &mut self.deletions), (peaks, &mut self.peaks)] {
-            for (group, count) in counts {
-                let allowed = most.entry(group).or_default();
-                *allowed = count.max(*allowed);
-            }
-        }
-        self.reassigned.extend(assignments::collect(changes, history, end, tolerance).into_keys());
-        self.rewritten.extend(rewrites::collect(evidence.changes.iter(), end, &self.tolerance));
-    }
-
-    fn add_flaw(&mut self, run: &mut RunResult, violation: Option<Violation>) {
-        // A race has the same broken objects.
-        if violation.is_some() && self.flaws.is_empty() {
-            run.violation = violation;
-            self.flaws.push(*Failure::without_faults(run, 2).0);
-            run.violation = None;
-        }
-    }
-
-    /// Accepts the health that differs in another run without faults, and returns the violation of that.
-    fn add_race(&mut self, end: &EndState, how: &str) -> Option<Violation> {
-        let differences = self.nearest(end).1;
-        let places = differences.iter().filter_map(|it| Some((it, breakage::racy_place(it)?)));
-        self.tolerance.racy.extend(places.map(|(it, place)| (it.group.clone(), place.to_owned())));
-        breakage::find_race(&differences, how)
-    }
-}
 
 impl Operator {
     /// Says in the violation of [`Operator::before_deletion`] where its workload ends.
@@ -95,18 +59,21 @@ impl Operator {
         let until = evidence.steps[self.workload.len()];
         let history = &run.history[..run.history.partition_point(|it| it.at < until)];
         let changes = &evidence.changes[..evidence.changes.partition_point(|it| it.at < until)];
+        let part = Finished {
+            case: self,
+            purpose: Purpose::Test,
+            tolerance: &expected.tolerance,
+            result: run,
+            evidence,
+            until,
+            history,
+            changes,
+            comparable_end: Some(state),
+            values_of_process: &Rewritten::new,
+        };
         expected.nearest(state).1.is_empty()
-            && commands::find_lost(&expected.commands, history).is_none()
-            && replacements::find(
-                &expected.replacements,
-                changes,
-                history,
-                state,
-                &expected.tolerance,
-            )
-            .is_none()
-            && single_run::find_damage(self, expected, history, changes, state, &expected.rewritten)
-                .is_none()
+            && !expected.checks.is_pending(self, history)
+            && expected.checks.find(self, None, |it| it.after_run(&part)).is_none()
     }
 
     /// Adds to a judged run what the test without its last deletion shows.
@@ -154,6 +121,38 @@ impl Operator {
         single_run::run(self, settings, &Schedule::default(), &Arc::new(expected.clone()), purpose)
     }
 
+    /// Executes a variation of the first baseline run, and learns to tolerate what differs in it.
+    fn run_variation(
+        &self,
+        settings: &Settings,
+        expected: &mut Expected,
+        timing: Timing,
+    ) -> BaselineRun {
+        let purpose = Purpose::Variation(timing);
+        let (result, evidence) = self.run_without_faults(settings, expected, purpose);
+        let (mut differences, mut is_typical) = (Vec::new(), false);
+        if let (Some(end), None) = (&evidence.end, &result.violation) {
+            let nearest = expected.nearest(end).0.clone();
+            if timing == Timing::Usual {
+                variation::learn_random(&mut expected.tolerance, &nearest, end);
+            }
+            differences = expected.nearest(end).1;
+            // A late start is a fault, whose harm the search finds.
+            if timing != Timing::Late || !self.has(races::NAME) {
+                let racy = differences
+                    .iter()
+                    .filter_map(|it| Some((it.group.clone(), races::racy_place(it)?.to_owned())));
+                expected.tolerance.racy.extend(racy);
+            }
+            if timing != Timing::Usual || !expected.tolerance.racy.is_empty() {
+                variation::learn_timing(&mut expected.tolerance, &nearest, end);
+            }
+            // A slow program is the one that acts on an old cache, so its deletions can be the bug.
+            is_typical = timing != Timing::Slow && expected.nearest(end).1.is_empty();
+        }
+        BaselineRun { purpose, seed: settings.seed, result, evidence, differences, is_typical }
+    }
+
     fn learn_with(
         &self,
         settings: &Settings,
@@ -162,7 +161,7 @@ impl Operator {
         let tolerance = Tolerance {
             ignored: self.ignored.clone(),
             date: settings.cluster.date.map(|date| date.0),
-            skips_relations: !self.has(RELATIONS),
+            skips_relations: !self.has(relations::NAME),
             ..Tolerance::default()
         };
         let mut expected = Expected { tolerance, definitions, ..Expected::default() };
@@ -187,61 +186,29 @@ impl Operator {
         expected.permissions = account
             .map(|it| permissions::granted(&self.installed.objects, &it))
             .unwrap_or_default();
-        expected.doubts = health::find_doubts(self, &run, &first);
-        let mut commands = commands::collect(&run.history);
-        let (mut runs, mut usual) = (vec![(run, first)], 1);
+        expected.doubts = doubts::find_doubts(self, &run, &first);
+        let mut runs = vec![BaselineRun {
+            purpose: Purpose::First,
+            seed: settings.seed,
+            result: run,
+            evidence: first,
+            differences: Vec::new(),
+            is_typical: true,
+        }];
         for (number, timing) in (1..).zip([Timing::Usual, Timing::Slow, Timing::Late]) {
             settings.check_time()?;
             let settings =
                 Settings { seed: settings.seed.wrapping_add(number), ..settings.clone() };
-            let (mut run, evidence) =
-                self.run_without_faults(&settings, &expected, Purpose::Variation(timing));
-            // A slow program can lose a command by its bug.
-            if timing != Timing::Slow {
-                let own = commands::collect(&run.history);
-                commands.retain(|command, _| own.contains_key(command));
-            }
-            let Some(end) = evidence.end.as_ref().filter(|_| run.violation.is_none()) else {
-                continue;
-            };
-            let nearest = expected.nearest(end).0.clone();
-            if timing == Timing::Usual {
-                variation::learn_random(&mut expected.tolerance, &nearest, end);
-            }
-            // A late start is a fault, whose harm the search finds.
-            if timing != Timing::Late || !self.has(RACES) {
-                let how = match timing {
-                    Timing::Usual => format!("with the seed {}", settings.seed),
-                    _ => "if requests are slow".to_owned(),
-                };
-                let race = expected.add_race(end, &how);
-                expected.add_flaw(&mut run, race.filter(|_| self.has(RACES)));
-            }
-            if timing != Timing::Usual || !expected.tolerance.racy.is_empty() {
-                variation::learn_timing(&mut expected.tolerance, &nearest, end);
-            }
-            // A slow program is the one that acts on an old cache, so its deletions can be the bug.
-            if timing != Timing::Slow && expected.nearest(end).1.is_empty() {
-                usual += usize::from(timing == Timing::Usual);
-                runs.push((run, evidence));
-            }
+            runs.push(self.run_variation(&settings, &mut expected, timing));
         }
-        runs.iter().for_each(|(run, evidence)| expected.add_history(run, evidence));
-        let broken = breakage::find_broken(self, &runs[0].0, &runs[0].1);
-        expected.add_flaw(&mut runs[0].0, broken);
-        if let [one, two] = &runs[..usual]
-            && self.has(REPLACEMENTS)
-        {
-            let [mut one, two] = [one, two].map(|(run, it)| {
-                replacements::collect(&it.changes, &run.history, &it.last, &expected.tolerance)
-            });
-            one.retain(|it| two.contains(it));
-            expected.replacements = one;
+        expected.revised = excuses::revised_later(&runs[0].result, &runs[0].evidence, &expected);
+        let baseline = Baseline { case: self, tolerance: &expected.tolerance, runs: &runs };
+        expected.checks.learn(&baseline);
+        if let Some((index, violation)) = expected.checks.find_in_baseline(&baseline) {
+            let run = &mut runs[index].result;
+            run.violation = Some(violation);
+            expected.flaws.push(*Failure::without_faults(run, 2).0);
         }
-        if self.hosting.is_deployed() && self.has(COMMANDS) {
-            expected.commands = commands;
-        }
-        expected.revised = excuses::revised_later(&runs[0].0, &runs[0].1, &expected);
         if let Some(shorter) = self.before_deletion() {
             settings.check_time()?;
             let learned = shorter

@@ -2,13 +2,13 @@
 
 use std::fmt;
 
+use harness_env::Env;
+use harness_sim::World;
 use http::request::Builder;
 use http::{HeaderMap, Method, Request, header};
 use serde_json::Value;
 
 use crate::service::HttpService;
-
-pub(crate) use mini_apiserver::rest_client::accessors::text;
 
 /// A client with all permissions.
 #[derive(Clone)]
@@ -88,7 +88,12 @@ impl Api {
     }
 }
 
-/// Returns the items of a list; none for any other value.
-pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
+/// Starts a process that does nothing, and returns its environment.
+pub(crate) async fn start_idle(world: World, machine: &str, name: &str) -> Env {
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    world.start(machine, name, |env| async move {
+        let _ = sender.send(env);
+        std::future::pending().await
+    });
+    receiver.await.expect("the process runs until the end")
 }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use apimachinery::items;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use harness_containers::Runtime;
+use mini_apiserver::rest_client::accessors::text;
 use mini_apiserver::tls::Authority;
 use serde_json::{Value, json};
 
-use super::api::{items, text};
 use super::webhooks::client_configs;
 use super::workloads;
 

@@ -8,15 +8,16 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anatomy_proto::etcdserverpb::{PutRequest, RangeRequest};
+use apimachinery::items;
 use bytes::Bytes;
 use harness_env::Env;
+use mini_apiserver::rest_client::accessors::text;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::api::{Api, items, text};
+use super::api::{Api, start_idle};
 use super::{installer, webhooks};
 use crate::cluster::{CONTROL_PLANE, Cluster, ClusterConfig};
-use crate::operator::run::stage::start_idle;
 use crate::operator::state::mirror::{PREFIX, PREFIX_END};
 use crate::service::{ClientSettings, HttpService};
 

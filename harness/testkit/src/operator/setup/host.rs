@@ -12,7 +12,7 @@ use super::connections::{Connections, Program};
 use super::webhooks::Webhooks;
 use crate::cluster::Cluster;
 use crate::pods::Images;
-use crate::search::{Launcher, Replicas, Sender, Settings, Signal};
+use crate::search::{Launcher, Replicas, Sender, Settings};
 use crate::service::{ClientSettings, Stamp};
 
 /// A way to run an operator.
@@ -20,7 +20,7 @@ pub(crate) trait Hosting: Send + Sync {
     /// Prepares a run, in the director's task and after the installation. An error fails the run.
     fn begin(&self, cluster: &Cluster, case: &Operator) -> Result<Arc<dyn Host>, String>;
 
-    /// Returns whether the installed workloads run the operator. Then no [`Host::start`] is called.
+    /// Returns whether the installed workloads run the operator.
     fn is_deployed(&self) -> bool {
         false
     }
@@ -30,7 +30,7 @@ pub(crate) trait Hosting: Send + Sync {
         Ok(None)
     }
 
-    /// Returns whether the operator is a real program. [`Signal::Terminate`] then reaches it, and it listens for the
+    /// Returns whether the operator is a real program. `SIGTERM` then reaches it, and it listens for the
     /// webhooks of its manifests itself. Two runs of a schedule can differ in their packets, so their requests are compared.
     fn is_real(&self) -> bool {
         true
@@ -39,30 +39,18 @@ pub(crate) trait Hosting: Send + Sync {
 
 /// The operator's side of one run.
 pub(crate) trait Host: Send + Sync {
-    /// Starts the simulated process that stands for the program. Its end is the program's exit.
-    fn start(&self, launch: Launch) -> Process;
+    /// Returns the operator's replicas, given the first launch of each. None of them has started yet.
+    fn replicas(self: Arc<Self>, world: World, launches: Vec<Launch>) -> Replicas;
 
     /// Runs in the director's own task until the end of the run. If it returns, the run fails with that sentence.
     fn drive<'a>(&'a self, _: &'a Replicas) -> LocalBoxFuture<'a, String> {
         Box::pin(std::future::pending())
     }
 
-    /// Notes what a fault does to the simulated process. Any process can call this.
-    fn signal(&self, _replica: usize, _: Signal) {}
-
-    /// Returns when the program wrote its latest bytes on the connection from this address. It is only asked for
-    /// requests without the header of [`Sender`].
-    fn sent(&self, _from: SocketAddr) -> Option<Duration> {
-        None
-    }
-
     /// Starts a stand-in of the host: a simulated process that serves HTTP on `port` of `machine`.
     fn start_outside(&self, _name: &str, _machine: &str, _port: u16) -> Option<Process> {
         None
     }
-
-    /// Lets pods reach the outside systems of a launch.
-    fn reach_outside(&self, _: &Launch) {}
 
     /// Returns a sentence on a part of the test that the run has not used.
     fn find_unused(&self) -> Option<String> {
@@ -104,29 +92,12 @@ pub(crate) struct Launch {
     pub client: ClientSettings,
 }
 
-/// A host with the first launch of each replica.
-pub(crate) struct Launches(pub Arc<dyn Host>, pub Vec<Launch>);
-
-impl Launcher for Launches {
-    fn start(&self, replica: usize, _: &str, incarnation: u64) -> Process {
-        self.0.start(Launch { incarnation, ..self.1[replica].clone() })
-    }
-
-    fn signal(&self, replica: usize, signal: Signal) {
-        self.0.signal(replica, signal);
-    }
-
-    fn sent(&self, from: SocketAddr) -> Option<Duration> {
-        self.0.sent(from)
-    }
-}
-
 /// An operator that is an async function. It runs inside the simulator.
 pub(crate) struct Function(pub Program);
 
 impl Hosting for Function {
-    fn begin(&self, cluster: &Cluster, _: &Operator) -> Result<Arc<dyn Host>, String> {
-        Ok(Arc::new(FunctionHost(cluster.world(), self.0.clone())))
+    fn begin(&self, _: &Cluster, _: &Operator) -> Result<Arc<dyn Host>, String> {
+        Ok(Arc::new(Function(self.0.clone())))
     }
 
     fn is_real(&self) -> bool {
@@ -134,14 +105,25 @@ impl Hosting for Function {
     }
 }
 
-struct FunctionHost(World, Program);
+impl Host for Function {
+    fn replicas(self: Arc<Self>, world: World, launches: Vec<Launch>) -> Replicas {
+        let machines = launches.iter().map(|it| it.machine.clone()).collect();
+        let launcher = FunctionLauncher { world, program: self.0.clone(), launches };
+        Replicas::new(world, machines, false, launcher)
+    }
+}
 
-impl Host for FunctionHost {
-    fn start(&self, launch: Launch) -> Process {
-        let (world, program) = (self.0, self.1.clone());
-        world.start(&launch.machine.clone(), "operator", move |env| {
-            program(launch.connections(world, env))
-        })
+struct FunctionLauncher {
+    world: World,
+    program: Program,
+    launches: Vec<Launch>,
+}
+
+impl Launcher for FunctionLauncher {
+    fn start(&self, replica: usize, machine: &str, incarnation: u64) -> Process {
+        let (world, program) = (self.world, self.program.clone());
+        let launch = Launch { incarnation, ..self.launches[replica].clone() };
+        world.start(machine, "operator", move |env| program(launch.connections(world, env)))
     }
 }
 

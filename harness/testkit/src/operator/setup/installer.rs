@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use apimachinery::{Resource, manifest};
+use apimachinery::{Resource, items, manifest};
+use mini_apiserver::rest_client::accessors::text;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::api::{Api, Refusal, items, text};
+use super::api::{Api, Refusal};
 use super::workloads::pod_spec;
 
 const DEFINITION: &str = "CustomResourceDefinition";

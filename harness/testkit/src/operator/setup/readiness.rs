@@ -1,8 +1,8 @@
 //! Decides whether the cluster is ready for a step that applies manifests. A user waits for what the step needs.
 
+use mini_apiserver::rest_client::accessors::text;
 use serde_json::Value;
 
-use super::api::text;
 use super::installer;
 use crate::operator::state::objects::Objects;
 use crate::search::{Entry, Kind};

@@ -17,11 +17,11 @@ use harness_sim::World;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
+use mini_apiserver::rest_client::accessors::text;
 use mini_apiserver::tls::{self, Acceptor, Authority, KeyPair};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use super::api::text;
 use super::connections::Connections;
 use crate::search::{Effect, Injector};
 

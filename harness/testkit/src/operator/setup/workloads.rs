@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use apimachinery::items;
 use apimachinery::manifest::hooks;
+use harness_containers::Selector;
+use mini_apiserver::rest_client::accessors::text;
 use serde_json::Value;
 
-use super::api::{items, text};
 use crate::operator::state::objects::Objects;
 
 /// Returns the spec of the pods of an object, if it has any.
@@ -57,4 +59,14 @@ pub(crate) fn find_unready(installed: &[Value], objects: &Objects) -> Option<Str
         let why = last.map(|event| format!(": {}", text(event, "/message"))).unwrap_or_default();
         Some(format!("the {kind} {namespace}/{name} is not ready{why}"))
     })
+}
+
+/// Returns the containers of one list of a pod that have no program.
+pub(crate) fn simulated<'a>(
+    pod: &'a Value,
+    list: &str,
+    programs: &'a [Selector],
+) -> impl Iterator<Item = &'a Value> {
+    items(&pod["spec"][list])
+        .filter(|it| !programs.iter().any(|own| own.matches(text(it, "/image"))))
 }

@@ -3,7 +3,7 @@
 //! The place of a field is a JSON pointer. An item of a list has its `name` or `type` as its step, and other items
 //! have none, so the order of lists does not count and one place can have several values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use apimachinery::quantity;
 use serde_json::Value;
@@ -13,6 +13,9 @@ use super::times;
 
 /// The values of an object by their places. The values of a place are sorted.
 pub(crate) type Fields = BTreeMap<String, Vec<Value>>;
+
+/// The places whose values are overwritten or removed, each with the group of its object.
+pub(crate) type Rewritten = BTreeSet<(String, String)>;
 
 /// The annotation that lets the containers of a pod fail.
 pub(crate) const CONTAINERS: &str = "anatomy.dev/containers";
@@ -177,6 +180,11 @@ fn has(words: &[String], wanted: &[&str]) -> bool {
 
 fn is_counter(place: &str, words: &[String], kinds: &[&str]) -> bool {
     !place.starts_with("/spec") && has(words, kinds) && !has(words, &SETTINGS)
+}
+
+/// Returns a value without the quotes of a string.
+pub(crate) fn text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// Returns a whole number, also from a text.

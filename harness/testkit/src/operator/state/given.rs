@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::operator::compare::variation::text;
+use super::fields::text;
 
 /// Each value with the names of its fields, in lower case, and with a mark in brackets for each list that has it.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]

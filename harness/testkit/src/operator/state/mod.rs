@@ -2,8 +2,9 @@
 //!
 //! [`mirror`] follows every write and keeps the current [`objects`]. [`fields`] flattens an object, with
 //! placeholders for the [`names`] and [`times`] that differ between runs. A [`pattern`] selects objects or
-//! fields, and [`given`] records the values that users wrote.
+//! fields, [`conditions`] reads an object's health, and [`given`] records the values that users wrote.
 
+pub(crate) mod conditions;
 pub(crate) mod fields;
 pub(crate) mod given;
 pub(crate) mod mirror;

@@ -3,12 +3,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use apimachinery::template_hash;
+use apimachinery::{items, template_hash};
 use harness_env::WallTime;
 use serde_json::Value;
 
 use super::objects::Stored;
-use crate::operator::setup::api::items;
 
 /// The replacement of an address whose holder does not count.
 pub(crate) const ADDRESS: &str = "<address>";

@@ -3,19 +3,52 @@
 //! The end state cannot show two kinds of damage: a random value, such as a password, is generated again; or a
 //! value is wrong for some time and then repaired. A status may do the latter, because it reports failures.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::operator::checks::{self, WRITTEN_ONCE};
+use super::check::Check;
+use super::evidence::{Baseline, BaselineRun, Finished};
+use super::violations;
 use crate::operator::compare::end_state::{EndState, describe};
 use crate::operator::compare::tolerance::{Mask, Tolerance};
-use crate::operator::state::fields::{are_equivalent, dotted, integer};
+use crate::operator::state::fields::{Rewritten, are_equivalent, dotted, integer};
 use crate::operator::state::mirror::Change;
-use crate::search::{Entry, Violation};
+use crate::search::{Basis, Entry, Violation};
 
-/// The places whose values are overwritten or removed, each with the group of its object.
-pub(crate) type Rewritten = BTreeSet<(String, String)>;
+pub(crate) const NAME: &str = "written-once";
+pub(super) const RULE: &str =
+    "A value that the operator writes only once without faults is not overwritten.";
+
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(crate) struct WrittenOnce {
+    /// The places that a baseline run overwrote.
+    allowed: Rewritten,
+}
+
+impl Check for WrittenOnce {
+    fn learn(&mut self, baseline: &Baseline<'_>) {
+        for BaselineRun { evidence, .. } in baseline.typical_runs() {
+            self.allowed.extend(collect(
+                evidence.changes.iter(),
+                &evidence.last,
+                baseline.tolerance,
+            ));
+        }
+    }
+
+    fn after_run(&self, run: &Finished<'_>) -> Option<Violation> {
+        let (history, end) = (run.history, run.comparable_end?);
+        let violation = find(run.changes, history, end, run.tolerance, &self.allowed)?;
+        // Only a second process can have values of its own, and finding them takes another run.
+        if history.iter().all(|it| it.sender.process() == history[0].sender.process()) {
+            return Some(violation);
+        }
+        let allowed = &self.allowed | &(run.values_of_process)();
+        find(run.changes, history, end, run.tolerance, &allowed)
+    }
+}
 
 /// Calls `visit` for each value that a change overwrites or removes, with the group, the place, and the old and
 /// the new values.
@@ -50,7 +83,7 @@ pub(crate) fn collect<'a>(
 }
 
 /// Finds the values that the program has overwritten, although runs without faults do not.
-pub(crate) fn find(
+fn find(
     changes: &[Change],
     history: &[Entry],
     state: &EndState,
@@ -98,6 +131,6 @@ pub(crate) fn find(
     });
     let title = "the program overwrites a value that it writes only once without faults";
     let places = found.keys().map(|(group, place)| (group.as_str(), Some(place.as_str())));
-    (!found.is_empty())
-        .then(|| checks::about(WRITTEN_ONCE, title, found.values().cloned().collect(), places))
+    let violation = violations::about(NAME, title, found.values().cloned().collect(), places);
+    (!found.is_empty()).then_some(Violation { basis: Basis::Value, ..violation })
 }

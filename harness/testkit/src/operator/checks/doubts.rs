@@ -1,0 +1,140 @@
+//! Warns if the operator does not seem to work in the baseline run, with which all other runs are compared.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use mini_apiserver::rest_client::accessors::text;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::evidence::Evidence;
+use super::{reaction, requests};
+use crate::operator::compare::end_state::EndState;
+use crate::operator::setup::case::{Operator, Step};
+use crate::operator::state::conditions::{bad_condition, reason};
+use crate::operator::state::objects::without_group;
+use crate::search::{Entry, Level, LogLine, RunResult};
+
+/// The time after the last step in which errors are part of the work.
+const SETTLING: Duration = Duration::from_secs(30);
+/// The number of equal errors after that which do not end.
+const REPEATS_MIN: usize = 3;
+/// The number of warnings of one sort.
+const WARNINGS_MAX: usize = 2;
+
+/// A sign that the program does not do its work.
+#[derive(Clone, Deserialize, Serialize)]
+pub(crate) struct Doubt {
+    /// What it has in common with the same sign in another run.
+    pub kind: String,
+    pub text: String,
+}
+
+/// Returns the signs that the program does not do its work.
+pub(crate) fn find_doubts(case: &Operator, run: &RunResult, evidence: &Evidence) -> Vec<Doubt> {
+    let errors = repeated_errors(run, evidence).into_iter().take(WARNINGS_MAX);
+    let mut at_end =
+        Vec::from_iter(errors.chain(bad_conditions(case, &evidence.last).take(WARNINGS_MAX)));
+    for doubt in at_end.iter_mut().filter(|_| case.is_shortened) {
+        doubt.text =
+            format!("before the deletion of step {}, {}", case.workload.len() + 1, doubt.text);
+    }
+    let idle = Vec::from_iter(idle_steps(case, run, evidence).map(|it| (it + 1).to_string()));
+    let is_judged = case.has(reaction::NAME) && case.has(requests::NAME) && !case.is_shortened;
+    let idle = (is_judged && !idle.is_empty()).then(|| {
+        let steps = if idle.len() == 1 { "step" } else { "steps" };
+        format!(
+            "without faults, the program writes nothing after {steps} {} of the workload",
+            idle.join(", ")
+        )
+    });
+    let plain = |text: String| Doubt { kind: text.clone(), text };
+    let first =
+        evidence.host_warnings.iter().cloned().chain(unreachable_pods(case, run, &evidence.last));
+    first.map(plain).chain(at_end).chain(idle.map(plain)).collect()
+}
+
+pub(super) fn is_work(entry: &Entry) -> bool {
+    let is_for = |subresource| entry.moment.object.ends_with(subresource);
+    // The answers to these writes are not the pod that they change.
+    let moves_pod = entry.is_accepted_write() && (is_for("/binding") || is_for("/eviction"));
+    entry.is_change() || moves_pod || (entry.request().is_some() && is_for("/exec"))
+}
+
+/// Returns the indices of the steps without a reaction. After a deletion, the garbage collector can do all work.
+pub(super) fn idle_steps(
+    case: &Operator,
+    run: &RunResult,
+    evidence: &Evidence,
+) -> impl Iterator<Item = usize> {
+    (0..evidence.steps.len()).filter(move |step| {
+        let time =
+            evidence.steps[*step]..evidence.steps.get(step + 1).copied().unwrap_or(Duration::MAX);
+        !matches!(case.workload[*step], Step::Delete(_))
+            && !run.history.iter().any(|it| time.contains(&it.at) && is_work(it))
+    })
+}
+
+/// The kernel refuses the connections of a command to anything but its loopback interface, so only its log has them.
+fn unreachable_pods(case: &Operator, run: &RunResult, end: &EndState) -> Option<String> {
+    let is_refusal = |line: &str| {
+        line.contains("ENETUNREACH") || line.to_lowercase().contains("network is unreachable")
+    };
+    let has_pods = end.objects.list("pods").any(|pod| pod["status"]["podIP"].is_string());
+    let is_cut_off = has_pods && !case.hosting.is_deployed();
+    (is_cut_off && run.log.iter().any(|(_, line)| is_refusal(line))).then(|| {
+        "every connection to a pod fails: only an operator that runs as an image reaches pods, and only pods whose \
+         image has a program answer"
+            .to_owned()
+    })
+}
+
+/// Describes the errors that go on into the second half of the time after the last step.
+pub(super) fn repeated_errors(run: &RunResult, evidence: &Evidence) -> Vec<Doubt> {
+    let start = evidence.steps.last().copied().unwrap_or_default();
+    let middle = start + run.simulated.saturating_sub(start) / 2;
+    let requests = run.history.iter().filter_map(|entry| {
+        let status = entry.request()?.status.filter(|it| *it >= 400 && ![404, 409].contains(it))?;
+        let text = format!("{} → {status}", entry.kind_name());
+        Some((entry.at, text.clone(), text))
+    });
+    let lines =
+        run.log.iter().filter(|(at, _)| *at >= start + SETTLING).filter_map(|(at, line)| {
+            let line = Some(LogLine::parse(line)).filter(|it| it.level == Level::Error)?;
+            Some((*at, line.kind(), line.text))
+        });
+    let mut kinds = BTreeMap::<String, (usize, Duration, String)>::new();
+    for (at, kind, text) in requests.chain(lines).filter(|it| it.0 >= start + SETTLING) {
+        let seen = kinds.entry(kind).or_default();
+        *seen = (seen.0 + 1, at, text);
+    }
+    kinds.retain(|_, (count, last, _)| *count >= REPEATS_MIN && *last >= middle);
+    let mut repeated = Vec::from_iter(kinds);
+    repeated.sort_by_key(|(_, (count, ..))| std::cmp::Reverse(*count));
+    let describe = |(kind, (count, _, text))| Doubt {
+        kind,
+        text: format!("the run without faults ends in an error, {count} times: {text}"),
+    };
+    repeated.into_iter().map(describe).collect()
+}
+
+fn bad_conditions(case: &Operator, end: &EndState) -> impl Iterator<Item = Doubt> {
+    let has_nodes = case.nodes > 0;
+    let is_judged = move |key: &str, object: &Value| {
+        let is_pod = key.starts_with("pods/") && object["status"]["phase"] != "Succeeded";
+        key != without_group(key) || (is_pod && has_nodes)
+    };
+    let objects = end.written().filter(move |(key, it)| is_judged(key, it.value()));
+    objects.filter_map(move |(key, stored)| {
+        // Pods that no node can run are never ready.
+        let waits_for_pods = !has_nodes && end.objects.list("pods").next().is_some();
+        let condition = bad_condition(stored.value(), waits_for_pods)?;
+        let [kind, status] = ["/type", "/status"].map(|it| text(condition, it));
+        let object = without_group(key);
+        let end = match case.is_shortened {
+            true => format!("{object} has {kind}={status} without faults"),
+            false => format!("without faults, {object} ends with {kind}={status}"),
+        };
+        Some(Doubt { kind: format!("{key} {kind}"), text: end + &reason(condition) })
+    })
+}

@@ -1,0 +1,81 @@
+//! Checks that the operator neither exits nor panics in the first baseline run.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use apimachinery::items;
+use harness_containers::Selector;
+use mini_apiserver::rest_client::accessors::text;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::check::{Check, Precedence};
+use super::evidence::{Finished, Purpose, Running};
+use crate::operator::compare::end_state::EndState;
+use crate::operator::setup::workloads::simulated;
+use crate::search::Violation;
+
+pub(crate) const NAME: &str = "exits";
+pub(super) const RULE: &str = "The operator neither exits nor panics in the run without faults.";
+
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(crate) struct Exits;
+
+impl Check for Exits {
+    fn precedence(&self) -> Precedence {
+        Precedence::Cause
+    }
+
+    fn during_run(&self, run: &Running<'_>) -> Option<Violation> {
+        if run.purpose == Purpose::First { find_exit(run.exits) } else { None }
+    }
+
+    fn after_run(&self, run: &Finished<'_>) -> Option<Violation> {
+        if run.purpose == Purpose::First { find_exit(&run.result.exits) } else { None }
+    }
+
+    fn explain(&self, run: &Finished<'_>, violation: &mut Violation) {
+        if run.purpose != Purpose::First || violation.check != NAME {
+            return;
+        }
+        let causes = simulated_preparations(&run.evidence.last, &run.evidence.programs);
+        if !causes.is_empty() {
+            violation.details.extend(causes);
+            violation.remedies.clear();
+        }
+    }
+}
+
+/// Finds an exit or a panic in the run without faults.
+fn find_exit(exits: &[(Duration, String)]) -> Option<Violation> {
+    let (at, exit) = exits.first()?;
+    let mut details = vec![format!("{:.3} s: {exit}", at.as_secs_f64())];
+    if exit.contains("kubeconfig") || exit.contains("Infer") {
+        details.push(
+            "the tested function has to use the client that the test passes to it; `anatomy test` runs a \
+             program that calls `Client::try_default()` unchanged"
+                .to_owned(),
+        );
+    }
+    let verb = if exit.contains("panicked") { "panics" } else { "exits" };
+    Some(
+        Violation::new(NAME, format!("the program {verb} in the run without faults"), details)
+            .skippable(true),
+    )
+}
+
+/// Names the simulated init containers of pods with a program. That program may lack their files.
+fn simulated_preparations(end: &EndState, programs: &[Selector]) -> BTreeSet<String> {
+    let has_program = |pod: &&Value| {
+        simulated(pod, "containers", programs).count() < items(&pod["spec"]["containers"]).count()
+    };
+    let pods = end.objects.list("pods").filter(has_program);
+    let describe = |it: &Value| {
+        let (name, image) = (text(it, "/name"), Selector::of(text(it, "/image")));
+        format!(
+            "the init container `{name}` was only simulated, and has written no files; give it a program with \
+             --image {image}=COMMAND"
+        )
+    };
+    pods.flat_map(|pod| simulated(pod, "initContainers", programs)).map(describe).collect()
+}

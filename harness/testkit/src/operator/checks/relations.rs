@@ -1,0 +1,44 @@
+//! The part of the end state comparison that covers addresses and other free values.
+//!
+//! `end-state` reports these differences. Skipping this check removes them from the comparison.
+
+use serde::{Deserialize, Serialize};
+
+use super::check::Check;
+use crate::operator::compare::end_state::{Difference, Kind};
+use crate::operator::compare::tolerance::Tolerance;
+use crate::operator::state::names::ADDRESS;
+
+pub(crate) const NAME: &str = "relations";
+pub(super) const RULE: &str = "Addresses, ids and other free values keep their relations: two holders have two values, a copy \
+    equals its original, and an address is that of the same pod.";
+
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(crate) struct Relations;
+
+impl Check for Relations {}
+
+/// Returns whether a difference is one of the check `relations`: only addresses differ, or a relation.
+pub(super) fn is_of_relations(difference: &Difference) -> bool {
+    let is_address = |value: &serde_json::Value| {
+        value.as_str().is_some_and(|it| {
+            it.parse::<std::net::IpAddr>().is_ok()
+                || (it.starts_with(&ADDRESS[..8]) && it.ends_with('>'))
+        })
+    };
+    match &difference.kind {
+        Kind::Field { actual, expected, .. } => {
+            actual.len() == expected.len() && actual.iter().chain(expected).all(is_address)
+        }
+        kind => matches!(kind, Kind::Relation { .. }),
+    }
+}
+
+/// Removes the differences of the check `relations` if it is off.
+pub(crate) fn without_skipped(
+    mut differences: Vec<Difference>,
+    tolerance: &Tolerance,
+) -> Vec<Difference> {
+    differences.retain(|it| !tolerance.skips_relations || !is_of_relations(it));
+    differences
+}
