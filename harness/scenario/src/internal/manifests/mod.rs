@@ -7,7 +7,7 @@ mod workloads;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use apimachinery::manifest;
+use apimachinery::{items, manifest};
 use serde_json::Value;
 
 pub(crate) use ports::{PROBES, port_warnings};
@@ -73,10 +73,6 @@ pub(crate) fn text<'v>(object: &'v Value, pointer: &str) -> &'v str {
     object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
-fn items<'v>(object: &'v Value, pointer: &str) -> &'v [Value] {
-    object.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
-}
-
 /// Whether a cluster creates an object itself, so that only an export has it: the Service of the API, and what a
 /// built-in controller owns.
 pub(crate) fn is_made_by_cluster(object: &Value) -> bool {
@@ -86,7 +82,7 @@ pub(crate) fn is_made_by_cluster(object: &Value) -> bool {
     (object["kind"] == "Service"
         && object["metadata"]["name"] == "kubernetes"
         && text(object, "/metadata/namespace") == "default")
-        || items(object, "/metadata/ownerReferences").iter().any(is_built_in)
+        || items(&object["metadata"]["ownerReferences"]).any(is_built_in)
 }
 
 /// Whether an object is a Service with an address of another cluster, as the output of `kubectl get` has.

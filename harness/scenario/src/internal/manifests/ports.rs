@@ -5,10 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use apimachinery::items;
 use serde_json::Value;
 
+use super::text;
 use super::workloads::{Services, main_container, server_containers};
-use super::{items, text};
 use crate::describe_object;
 
 pub(crate) const PROBES: [&str; 3] = ["readinessProbe", "livenessProbe", "startupProbe"];
@@ -21,9 +22,9 @@ pub fn probe_port(probe: &Value) -> &Value {
 
 /// Returns the ports that the containers of a pod declare; none if `container` declares none, and so has any.
 pub fn open_ports(pod: &Value, container: &Value) -> Option<BTreeSet<u64>> {
-    let all = server_containers(pod).flat_map(|it| items(it, "/ports"));
+    let all = server_containers(pod).flat_map(|it| items(&it["ports"]));
     let numbers = all.filter_map(|port| port["containerPort"].as_u64());
-    (!items(container, "/ports").is_empty()).then(|| numbers.collect())
+    items(&container["ports"]).next().is_some().then(|| numbers.collect())
 }
 
 fn target_port(port: &Value) -> &Value {
@@ -46,7 +47,7 @@ pub(super) fn undeclared(workload: &Value, service: Option<&Value>) -> Vec<(u64,
     }
     let main = main_container(template, text(workload, "/metadata/name"));
     if let Some(service) = service {
-        let ports = items(service, "/spec/ports").iter();
+        let ports = items(&service["spec"]["ports"]);
         let ports = ports.filter_map(|port| closed(main, target_port(port)));
         all.extend(ports.map(|port| (port, describe_object(service))));
     }
@@ -63,9 +64,8 @@ pub(crate) fn port_warnings<'v>(workload: &'v Value, services: &Services<'v>) ->
         )
     };
     let mut all = Vec::from_iter(undeclared(workload, service).into_iter().map(assume));
-    let has = |container: &Value, port: &str| {
-        items(container, "/ports").iter().any(|it| it["name"] == port)
-    };
+    let has =
+        |container: &Value, port: &str| items(&container["ports"]).any(|it| it["name"] == port);
     for container in server_containers(template) {
         for probe in PROBES {
             let port = probe_port(&container[probe]).as_str().filter(|port| !has(container, port));
@@ -76,7 +76,7 @@ pub(crate) fn port_warnings<'v>(workload: &'v Value, services: &Services<'v>) ->
             }));
         }
     }
-    let ports = service.into_iter().flat_map(|it| items(it, "/spec/ports"));
+    let ports = service.into_iter().flat_map(|it| items(&it["spec"]["ports"]));
     for port in ports.filter_map(|port| target_port(port).as_str()) {
         if !server_containers(template).any(|container| has(container, port)) {
             all.push(format!(

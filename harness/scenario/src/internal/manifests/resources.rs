@@ -1,9 +1,9 @@
 //! The resources of the API: the built-in ones, and those that manifests define.
 
-use apimachinery::Resource;
+use apimachinery::{Resource, items};
 use serde_json::Value;
 
-use super::{Manifests, items, text};
+use super::{Manifests, text};
 
 /// A kind of object in one version.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,9 +37,9 @@ impl ApiResource {
     /// Returns the versions that an object defines, if it is a CustomResourceDefinition.
     pub(crate) fn defined_by(object: &Value) -> impl Iterator<Item = ApiResource> {
         let is_definition = object["kind"] == "CustomResourceDefinition";
-        let versions = items(object, "/spec/versions").iter().filter(move |_| is_definition);
+        let versions = items(&object["spec"]["versions"]).filter(move |_| is_definition);
         versions.filter(|version| version["served"] == true).map(|version| {
-            let short_names = items(object, "/spec/names/shortNames").iter();
+            let short_names = items(&object["spec"]["names"]["shortNames"]);
             ApiResource {
                 api_version: format!("{}/{}", text(object, "/spec/group"), text(version, "/name")),
                 kind: text(object, "/spec/names/kind").to_owned(),

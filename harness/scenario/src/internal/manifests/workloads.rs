@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use apimachinery::items;
 use serde_json::Value;
 
-use super::{items, ports, text};
+use super::{ports, text};
 
 /// A Deployment, a StatefulSet or a DaemonSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,18 +33,18 @@ pub struct InstalledWorkload {
 
 /// Returns the containers of a pod or a pod template that run for as long as it does.
 pub fn server_containers(pod: &Value) -> impl Iterator<Item = &Value> {
-    let init = items(pod, "/spec/initContainers").iter();
-    items(pod, "/spec/containers").iter().chain(init.filter(|it| it["restartPolicy"] == "Always"))
+    let init = items(&pod["spec"]["initContainers"]);
+    items(&pod["spec"]["containers"]).chain(init.filter(|it| it["restartPolicy"] == "Always"))
 }
 
 /// Returns the container of a pod or a pod template that serves the requests of `workload`.
 pub fn main_container<'v>(pod: &'v Value, workload: &str) -> &'v Value {
-    let all = items(pod, "/spec/containers");
-    let named = |name: &str| all.iter().find(|container| container["name"] == name);
+    let all = || items(&pod["spec"]["containers"]);
+    let named = |name: &str| all().find(|container| container["name"] == name);
     let marked = pod["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"].as_str();
-    let with_ports = || all.iter().find(|container| !items(container, "/ports").is_empty());
+    let with_ports = || all().find(|container| items(&container["ports"]).next().is_some());
     let main = marked.and_then(named).or_else(|| named(workload)).or_else(with_ports);
-    main.or(all.first()).unwrap_or(&Value::Null)
+    main.or_else(|| all().next()).unwrap_or(&Value::Null)
 }
 
 impl InstalledWorkload {
