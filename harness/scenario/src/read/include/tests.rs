@@ -89,11 +89,11 @@ fn match_selects_by_the_included_values() {
             { match = { at = '14:12:00' }, at = '14:10:00', remove = false },
             { match = { act = 'morning', do = 'deploy' }, remove = true },
         ]
-        workload.journey = [{ match = { rate = 1 }, remove = true }]",
+        workload.journey = [{ match = { rate = 1, entry = 'app' }, remove = true }]",
     );
     assert_eq!(actions(&variant, "outage")[..2], ["rollback", "deploy"]);
     assert_eq!(actions(&variant, "morning"), ["etcd-rolling-restart"]);
-    assert_eq!(variant.workload.journeys.len(), 3);
+    assert_eq!(variant.workload.journeys.len(), 4);
 }
 
 #[test]
