@@ -358,16 +358,12 @@ async fn spawn(
     } else if spec["stdin"] == true {
         launch.open_input();
     }
+    if is_machine {
+        launch.permission_hint("a container has no special access to other users' files");
+    }
     match launch.spawn_in(shared.world).await {
         Ok(child) => Ok((program, child)),
         Err(error @ Error::Start { .. }) if !is_machine => Err(error.to_string()),
-        Err(error) if error.to_string().contains("Permission denied") => {
-            shared
-                .fail(format!(
-                    "{error}; a container has no special rights on the files of other users"
-                ))
-                .await
-        }
         Err(error) => shared.fail(error).await,
     }
 }

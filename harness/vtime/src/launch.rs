@@ -67,6 +67,7 @@ pub struct Launch {
     streams: Option<[OwnedFd; 3]>,
     input: Input,
     keeps_output: bool,
+    permission_hint: Option<&'static str>,
     is_shuffled: bool,
     counts_readings: bool,
     disk: Option<Disk>,
@@ -108,6 +109,7 @@ impl Launch {
             streams: None,
             input: Input::Empty,
             keeps_output: false,
+            permission_hint: None,
             is_shuffled: false,
             counts_readings: false,
             disk: None,
@@ -178,6 +180,13 @@ impl Launch {
     #[doc(hidden)]
     pub fn terminal(&mut self) -> &mut Self {
         self.input = Input::Terminal;
+        self
+    }
+
+    /// Sets a hint that is appended to the cause if [`Launch::spawn`] is denied access to a file.
+    #[doc(hidden)]
+    pub fn permission_hint(&mut self, hint: &'static str) -> &mut Self {
+        self.permission_hint = Some(hint);
         self
     }
 
@@ -353,8 +362,9 @@ impl Launch {
             namespaces: if container.is_some() { None } else { self.prepare_files()? },
             container,
         };
+        let spawned = kernel::spawn(&plan).map_err(|(stage, error)| (stage, self.add_hint(error)));
         let Spawned { pid, pidfd, listener, sockets, terminal } =
-            kernel::spawn(&plan).or_else(|(stage, error)| match stage {
+            spawned.or_else(|(stage, error)| match stage {
                 Stage::Namespaces => Err(error).needs(Requirement::NAMESPACES),
                 Stage::Mount(index) => mount_failure(&mounted.unwrap_or_default()[index], error),
                 Stage::Filter => Err(error).needs(Requirement::SECCOMP),
@@ -435,6 +445,15 @@ impl Launch {
 
     fn c_string(&self, text: impl AsRef<OsStr>) -> Result<CString, Error> {
         CString::new(text.as_ref().as_bytes()).map_err(|error| self.cannot_start(error))
+    }
+
+    fn add_hint(&self, error: io::Error) -> io::Error {
+        match (error.raw_os_error(), self.permission_hint) {
+            (Some(libc::EACCES), Some(hint)) => {
+                io::Error::new(error.kind(), format!("{error}; {hint}"))
+            }
+            _ => error,
+        }
     }
 
     fn cannot_start(&self, cause: impl ToString) -> Error {

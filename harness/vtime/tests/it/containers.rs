@@ -187,3 +187,18 @@ fn copy_of_the_kernel_settings_has_the_changes_of_earlier_containers() {
     assert_eq!(start("after", Some("node"), false), "12345,12345,box");
     assert_eq!(start("elsewhere", None, true), format!("{real},12345,box"));
 }
+
+#[test]
+fn permission_hint_is_added_only_when_access_is_denied() {
+    if !has_namespaces() {
+        return;
+    }
+    for (program, is_denied) in [("/etc/passwd", true), ("/no/such/file", false)] {
+        let store = Arc::new(Store::new().unwrap());
+        let root = Root::new(store, "root", &Base::of_machine(&[]).unwrap()).unwrap();
+        let mut launch = launch(&[program]);
+        launch.root(Arc::new(root), [0, 0], program.into()).permission_hint("a hint");
+        let error = launch.spawn().err().unwrap().to_string();
+        assert_eq!(error.ends_with("; a hint"), is_denied, "{error}");
+    }
+}
