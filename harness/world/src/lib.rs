@@ -29,3 +29,5 @@ pub use programs::pods::{check_images, unused_images};
 pub use run::limits::check_capacity;
 pub use run::outcome::SimulatedRun;
 pub use run::{actors, family, run, try_run};
+#[doc(hidden)]
+pub use services::network::warnings::network_warnings;

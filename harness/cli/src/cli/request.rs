@@ -26,7 +26,9 @@ pub fn scenario(name: &str) -> Result<Arc<Scenario>, CliError> {
     let unused = world::unused_images(&scenario).into_iter();
     let unused =
         unused.map(|it| format!("[[image]] `{it}` has no effect: no manifest has this image"));
-    for warning in unused.chain(world::idle_parts(&scenario)) {
+    for warning in
+        unused.chain(world::idle_parts(&scenario)).chain(world::network_warnings(&scenario))
+    {
         let text = format!("{}: {warning}", source.file);
         super::output::print_labelled("warning", &scenario::escape::terminal(&text));
     }

@@ -186,6 +186,7 @@ event_kinds! {
     POD_AUTOSCALED           "pod.autoscaled"              Always     Nodes        Neutral;
     PROGRAM_EXITED           "program.exited"              Series     Nodes        Bad .link();
     PROGRAM_WARNING          "program.warning"             Always     Other        Neutral;
+    POLICY_ASSUMED           "network-policy.assumed"      Always     Other        Neutral;
     PROGRAM_WROTE            "program.wrote"               Series     Operators    Action;
     DRAIN_BLOCKED            "drain.blocked"               Always     Operators    Neutral;
     RULE_STOPPED             "rule.stopped"                Always     Operators    Neutral;

@@ -24,7 +24,17 @@ struct Backend {
     against: i32,
 }
 
+/// Whether a healthy backend gets new connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    Preferred,
+    /// Only while no preferred backend is healthy.
+    LastResort,
+    Excluded,
+}
+
 struct Balance {
+    standing: Box<dyn Fn(usize) -> Standing + Send>,
     backends: Vec<Backend>,
     next: usize,
     /// The client and the backend of each open connection, the oldest first.
@@ -40,7 +50,23 @@ impl Backends {
         let backend =
             |address: &SocketAddr| Backend { address: *address, healthy: true, against: 0 };
         let backends = addresses.iter().map(backend).collect();
-        Backends(Arc::new(Lock::new(Balance { backends, next: 0, open: Vec::new() })))
+        let standing = Box::new(|_| Standing::Preferred);
+        Backends(Arc::new(Lock::new(Balance { standing, backends, next: 0, open: Vec::new() })))
+    }
+
+    /// Sets the function that ranks the backend with an index, for each new connection.
+    pub(crate) fn with_standing(
+        self,
+        standing: impl Fn(usize) -> Standing + Send + 'static,
+    ) -> Self {
+        self.0.lock().standing = Box::new(standing);
+        self
+    }
+
+    /// Whether the backend `n` has an open connection.
+    pub(crate) fn is_in_use(&self, n: usize) -> bool {
+        let balance = self.0.lock();
+        balance.open.iter().any(|(_, backend)| *backend == balance.backends[n].address)
     }
 
     /// Returns the backend of the oldest open connection from an address.
@@ -89,7 +115,10 @@ impl Balance {
     fn next_healthy(&mut self) -> Option<SocketAddr> {
         let count = self.backends.len();
         let turn = (self.next..self.next + count).map(|n| n % count);
-        let chosen = turn.into_iter().find(|n| self.backends[*n].healthy)?;
+        let first = |wanted| {
+            turn.clone().find(|n| self.backends[*n].healthy && (self.standing)(*n) == wanted)
+        };
+        let chosen = first(Standing::Preferred).or_else(|| first(Standing::LastResort))?;
         self.next = chosen + 1;
         Some(self.backends[chosen].address)
     }
@@ -126,11 +155,22 @@ mod tests {
     fn balancer_alternates_backends_and_skips_unhealthy_ones() {
         let backend =
             |n| Backend { address: ([10, 0, 0, 1], n).into(), healthy: n != 1, against: 0 };
-        let mut balance =
-            Balance { backends: (0..3).map(backend).collect(), next: 0, open: Vec::new() };
+        let standing = Box::new(|n| match n {
+            3 => Standing::Excluded,
+            4 => Standing::LastResort,
+            _ => Standing::Preferred,
+        });
+        let mut balance = Balance {
+            standing,
+            backends: (0..5).map(backend).collect(),
+            next: 0,
+            open: Vec::new(),
+        };
         let chosen = [(); 4].map(|()| balance.next_healthy().map(|address| address.port()));
         assert_eq!(chosen, [0, 2, 0, 2].map(Some));
-        balance.backends.iter_mut().for_each(|backend| backend.healthy = false);
+        balance.backends[..3].iter_mut().for_each(|backend| backend.healthy = false);
+        assert_eq!(balance.next_healthy().map(|address| address.port()), Some(4));
+        balance.backends[4].healthy = false;
         assert_eq!(balance.next_healthy(), None);
     }
 }

@@ -4,6 +4,7 @@ pub mod balancer;
 pub mod cloud;
 pub mod control_plane;
 pub mod downtimes;
+pub(crate) mod edge_balancer;
 pub mod etcd;
 pub mod etcd_clients;
 pub(crate) mod leases;

@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::base::topology::{Topology, Worker};
 use crate::base::unit::{SupervisedMachine, Unit, program, until_stopped};
 use crate::services::generated_objects::BANK;
-use crate::services::network::routes::KUBE_PROXY;
+use crate::services::network::kube_proxy::KUBE_PROXY;
 use crate::services::pods::model::{NodeModel, SharedModel};
 use crate::services::pods::registry::Registry;
 use crate::services::pods::{StartedPod, StartedPods, template};

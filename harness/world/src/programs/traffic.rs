@@ -9,7 +9,7 @@ use harness_sim::World;
 use mini_apiserver::rest_client::accessors::{self, items};
 
 use crate::record::telemetry::{self, Connection, Fate, Load, PodRecord};
-use crate::services::network::routes::Directory;
+use crate::services::network::directory::Directory;
 use crate::services::pods::model::service_of;
 use crate::services::pods::occupants::{Occupant, RealPod};
 use crate::services::pods::real_pods::has_program;
@@ -87,7 +87,9 @@ impl Traffic {
         let (caller, (callee, port)) = (occupants.real_at(from.into(), None)?, occupants.find(to)?);
         let routes = self.images.routes_on(&caller.machine)?;
         let (fate, address) = match port {
-            _ if !routes.allows(from.into(), to) => (Fate::Dropped, (NOWHERE, to.port()).into()),
+            _ if !routes.allows(from.into(), &callee, to) => {
+                (Fate::Dropped, (NOWHERE, to.port()).into())
+            }
             Some(port) => (Fate::Sent, (to.ip(), port).into()),
             None => (Fate::Closed, to),
         };

@@ -6,10 +6,12 @@
 //!
 //! * `trace`: the way of one request, from which follow the reason and the place of its failure
 //! * `figures`: the requests of services and journeys, live and for the outcome
+//! * `paused`: requests that wait at a paused pod
 //! * `programs`: the pods with real programs, and their connections
 //! * `rollouts`: when the pods of a service had a change
 
 mod figures;
+mod paused;
 mod programs;
 mod rollouts;
 mod trace;
@@ -27,6 +29,7 @@ use tokio::time::Instant;
 pub use figures::{Live, journey, service};
 pub(crate) use figures::{Load, Miss, PodRecord, Visit, containers, request_ended, unanswered};
 pub(super) use figures::{bucket, is_during};
+pub(crate) use paused::{paused, visit_paused};
 pub(crate) use programs::{Connection, Fate, RealServices, connects, contacts};
 pub(crate) use rollouts::{rollout_began, scaling_began};
 pub(crate) use trace::{DATABASE, FailureKind, Located, POD_START, Trace};
@@ -39,6 +42,7 @@ pub(crate) struct Record {
     reading: (Instant, f64),
     traces: BTreeMap<String, trace::Way>,
     pub figures: figures::Figures,
+    paused: Vec<paused::Paused>,
     rollouts: Vec<rollouts::Rollout>,
     /// The last call of the request whose trace has just ended with a failure.
     last_hop: Option<trace::Hop>,
@@ -75,6 +79,7 @@ pub(crate) fn begin(world: World, zero: WallTime) {
         reading: (Instant::now(), f64::MIN),
         traces: BTreeMap::new(),
         figures: figures::Figures::default(),
+        paused: Vec::new(),
         rollouts: Vec::new(),
         last_hop: None,
         last_kind: FailureKind::Other,

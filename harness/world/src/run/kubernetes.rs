@@ -21,6 +21,7 @@ use crate::base::topology::{Topology, port};
 use crate::cluster::balancer::{self, Backends};
 use crate::cluster::control_plane::{self, ControlPlane};
 use crate::cluster::downtimes::{Apiservers, Downtimes};
+use crate::cluster::edge_balancer::EdgeBalancer;
 use crate::cluster::etcd::Etcd;
 use crate::cluster::etcd_clients::{self, Certificates};
 use crate::cluster::leases::Leases;
@@ -31,7 +32,7 @@ use crate::programs::pods::{ImagePrograms, ProgramImages};
 use crate::record::causal_chain;
 use crate::record::leaders::Leaders;
 use crate::services::external_systems::ExternalSystems;
-use crate::services::generated_objects::{self, Application};
+use crate::services::generated_objects;
 use crate::services::simulated_images::{Images, KEEPALIVE};
 use crate::steps::faults::FaultInjector;
 use crate::steps::runner::StepRunner;
@@ -120,9 +121,10 @@ async fn run_cluster(
         None => ControlPlane::start_with(world, &topology, &config, limit, keys, root),
     };
     let applications = Arc::new(generated_objects::applications_with(scenario, settings));
-    let backends = balance(world, &topology, &applications);
+    let backends = balance(world, &topology);
     let apiservers = Apiservers { units: control_plane.apiservers(), backends: backends.clone() };
     let images = Arc::new(Images::new(&topology, scenario, &applications));
+    let edge_balancer = EdgeBalancer::start(world, &topology, &images);
     if scenario.has_database() {
         external.start_database(world, &topology);
     }
@@ -161,6 +163,7 @@ async fn run_cluster(
         scenario: scenario.clone(),
         workers,
         images,
+        edge_balancer,
         external: external.clone(),
     };
     let runner = StepRunner::new(world, &topology.office.name, scenario.calendar);
@@ -224,8 +227,8 @@ pub(super) fn finish(
     }
 }
 
-/// Starts the load balancers. Returns the backends of the one in front of the apiservers.
-fn balance(world: World, topology: &Topology, applications: &[Application]) -> Backends {
+/// Starts the apiservers' load balancer, and returns its backends.
+fn balance(world: World, topology: &Topology) -> Backends {
     let apiservers: Vec<_> = topology.masters.iter().map(|m| m.port(port::APISERVER)).collect();
     let backends = Backends::new(&apiservers);
     let servers = backends.clone();
@@ -234,12 +237,5 @@ fn balance(world: World, topology: &Topology, applications: &[Application]) -> B
     });
     // The probes of a client end at the balancer, so it probes the apiservers itself.
     apiservers.iter().for_each(|server| balancer.keepalive(*server, KEEPALIVE));
-    for entry in applications.iter().filter_map(|app| app.entry) {
-        let nodes = topology.workers.iter().map(|worker| worker.host.port(entry)).collect();
-        let name = format!("elb-{entry}");
-        world.start(&topology.edge_balancer.name, &name, move |env| {
-            balancer::run(env, entry, nodes)
-        });
-    }
     backends
 }

@@ -150,6 +150,7 @@ impl Customer {
             within: self.request_timeout,
         };
         let trace = Trace::begin(&request.id, FailurePlace::LoadBalancer, outgoing.host);
+        trace.sends("", outgoing.host, None);
         let answer = self.client.send(outgoing).await;
         trace.called(start, &answer);
         let ok = answer.is_ok_and(|answer| answer.status == StatusCode::OK);

@@ -28,7 +28,7 @@ use super::pods::real_pods::RealPods;
 use super::pods::resolver::Resolver;
 use super::pods::retries::Retries;
 use crate::base::http::{
-    Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, serve, to_json,
+    Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, to_json,
 };
 use crate::record::telemetry::{DATABASE, FailureKind, Trace};
 use harness_scenario::Workload;
@@ -76,12 +76,13 @@ pub(crate) async fn run_in(container: Arc<Container>, config: ServiceConfig) -> 
     let env = container.env.clone();
     let tasks = env.tasks();
     let listener = listen(&env, config.port).await?;
-    let pod = Arc::new(Pod::new(container, config));
+    let pod = Arc::new(Pod::new(container.clone(), config));
     let answer = move |incoming| {
         let pod = pod.clone();
         async move { pod.answer(incoming).await }
     };
-    serve(&tasks, listener, answer).await;
+    let cost = |path: &str| u32::from(!["/healthz", "/metrics"].contains(&path));
+    container.serve(&tasks, listener, answer, cost).await;
     Ok(())
 }
 
@@ -193,7 +194,7 @@ impl Pod {
 
     async fn handle(&self, request: Request) -> Result<(), (StatusCode, String)> {
         let trace = Trace(&request.id);
-        trace.arrives(&self.container.env, &self.config.name);
+        let waited = trace.arrives(&self.container.env, &self.config.name);
         let mut open = self.container.work(1).await.map_err(|why| {
             match why {
                 WorkError::Internal => {
@@ -204,9 +205,14 @@ impl Pod {
             (StatusCode::SERVICE_UNAVAILABLE, why.describe().to_owned())
         })?;
         open.visit.set_ok(false);
+        open.visit.add_wait(waited);
         let (env, own) = (&self.container.env, &self.config.name);
-        let passed =
-            self.container.sidecars.pass(|sidecar| trace.arrives(env, sidecar.unwrap_or(own)));
+        let passed = self.container.sidecars.pass(|sidecar| {
+            trace.arrives(env, sidecar.unwrap_or(own));
+            if let Some(sidecar) = sidecar {
+                trace.sends("", sidecar, Some(self.container.pod_ip));
+            }
+        });
         passed.await.map_err(|sidecar| {
             trace.fails(FailureReason::Error, &format!("in its sidecar {sidecar}"));
             (StatusCode::SERVICE_UNAVAILABLE, format!("{sidecar} fails"))
@@ -270,11 +276,15 @@ impl Pod {
                 ));
             }
         };
+        // A call on an idle connection skips the look-up.
+        let sends = || trace.sends(&env.identity().machine, next, target);
+        sends();
         let look_up = async {
-            if self.container.dns.is_some() {
+            if self.container.dns.is_some() || self.resolver.is_blocked() {
                 trace.resolves(env, &self.config.name);
                 self.resolver.resolve(next, trace).await?;
                 trace.heads_for(Some(env), FailurePlace::Proxy, next);
+                sends();
             }
             Ok(())
         };

@@ -10,7 +10,8 @@ use harness_env::host::BoxFuture;
 use mini_apiserver::kubelet::Sandbox;
 
 use super::generated_objects::{Application, BANK, MESH};
-use super::network::routes::{Directory, Routes};
+use super::network::directory::Directory;
+use super::network::routes::Routes;
 use super::pods::api_use::Api;
 use super::pods::container::{self, Container, Spec};
 use super::pods::mechanisms::Mechanisms;

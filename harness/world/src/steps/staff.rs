@@ -27,6 +27,7 @@ use super::faults::FaultInjector;
 use super::runner;
 use crate::base::topology::Topology;
 use crate::cluster::control_plane::ControlPlane;
+use crate::cluster::edge_balancer::EdgeBalancer;
 use crate::cluster::etcd::Etcd;
 use crate::cluster::nodes::Workers;
 use crate::services::external_systems::ExternalSystems;
@@ -74,6 +75,7 @@ pub struct StaffContext {
     pub(crate) scenario: Arc<Scenario>,
     pub(crate) workers: Arc<Workers>,
     pub(crate) images: Arc<Images>,
+    pub(crate) edge_balancer: Arc<EdgeBalancer>,
     pub(crate) external: ExternalSystems,
 }
 
@@ -97,6 +99,9 @@ impl ClusterStaff {
 
     /// Records that its step is about to change the object at a path.
     fn note_write(&self, path: &str, is_deletion: bool) {
+        if path.starts_with("/api/v1/nodes/") {
+            self.context.edge_balancer.watch_nodes();
+        }
         self.step.get().inspect(|step| crate::record::telemetry::writes(**step, path, is_deletion));
     }
 

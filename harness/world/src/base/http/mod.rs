@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use client::{Client, OutgoingRequest, RequestError};
+pub(crate) use server::serve_with_backlog;
 pub use server::{IncomingRequest, listen, serve};
 
 /// The largest body that a program reads.

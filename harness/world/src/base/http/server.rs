@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use harness_env::{Env, Listener, Tasks};
-use http::{Method, Request, Response, StatusCode};
+use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
+use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Answer, BODY_BYTES_MAX};
 
@@ -39,9 +40,49 @@ where
     harness_http::serve(tasks, listener, move |request| respond(request, answer.clone())).await;
 }
 
+/// As [`serve`]. Sends `backlog` the URI of each request whose client was gone by the time it was read, as after a
+/// pause. hyper drops such a request before `answer` sees it.
+pub(crate) async fn serve_with_backlog<H, A>(
+    tasks: &Tasks,
+    listener: Box<dyn Listener>,
+    answer: H,
+    backlog: UnboundedSender<Uri>,
+) where
+    H: Fn(IncomingRequest) -> A + Clone + Send + Sync + 'static,
+    A: Future<Output = Answer> + Send + 'static,
+{
+    let service = move |request: Request<Incoming>| {
+        let (unseen, answer) =
+            (Unseen(Some(request.uri().clone()), backlog.clone()), answer.clone());
+        respond(request, move |incoming| {
+            unseen.disarm();
+            answer(incoming)
+        })
+    };
+    harness_http::serve(tasks, listener, service).await;
+}
+
+/// Sends a request's URI when it is dropped.
+struct Unseen(Option<Uri>, UnboundedSender<Uri>);
+
+impl Unseen {
+    fn disarm(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for Unseen {
+    fn drop(&mut self) {
+        if let Some(uri) = self.0.take() {
+            // The receiver is gone only if the server has stopped.
+            let _ = self.1.send(uri);
+        }
+    }
+}
+
 async fn respond<H, A>(request: Request<Incoming>, answer: H) -> Response<Full<Bytes>>
 where
-    H: Fn(IncomingRequest) -> A,
+    H: FnOnce(IncomingRequest) -> A,
     A: Future<Output = Answer>,
 {
     let (head, body) = request.into_parts();

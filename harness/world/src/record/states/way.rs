@@ -119,8 +119,12 @@ impl<'r> Tracer<'r> {
 
     /// Returns why a look-up of a caller has failed.
     pub(super) fn look_up(self, caller: (&str, &str), period: (f64, f64)) -> Option<Finding> {
-        let service = self.scenario.platform.with_role(Role::Dns).next()?;
+        let server = self.scenario.platform.with_role(Role::Dns).next();
+        let service = server.unwrap_or("the cluster's DNS server");
         let call = Call { service, caller, target: None, period, reason: None };
+        if server.is_none() {
+            return self.policy(call);
+        }
         let cause = self
             .call(call)
             .or_else(|| self.policy(call))

@@ -1,6 +1,7 @@
 //! Records the requests of services and journeys and the lives of containers, and adds them up.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use harness_scenario::outcome::{
 use harness_scenario::platform::Profile;
 use tokio::time::Instant;
 
+use super::paused::Unread;
 use super::{FailureKind, Located, with};
 
 /// Times are seconds from the scenario's zero.
@@ -30,6 +32,8 @@ struct Ended {
     began: f64,
     seconds: f32,
     is_ok: bool,
+    /// Whether its caller gave up while the pod was paused.
+    is_unread: bool,
     /// The queue and the memory of its pod after it had arrived.
     queue: u32,
     memory: u64,
@@ -66,7 +70,9 @@ pub(super) struct Life {
     pub ended: Option<f64>,
     is_restart: bool,
     /// Its machine and its process.
-    place: [String; 2],
+    pub place: [String; 2],
+    /// The address by which callers choose it; `None` in a mesh.
+    pub address: Option<IpAddr>,
     container: Weak<dyn Load>,
 }
 
@@ -102,6 +108,12 @@ impl PodRecord {
         PodRecord::of(container, place, (service, image), &Profile::default(), is_restart)
     }
 
+    pub fn set_address(&self, address: Option<IpAddr>) {
+        with(|record| {
+            record.figures.containers.get_mut(self.0?).map(|life| life.address = address)
+        });
+    }
+
     fn of(
         container: Weak<dyn Load>,
         place: [String; 2],
@@ -118,6 +130,7 @@ impl PodRecord {
                 ended: None,
                 is_restart,
                 place,
+                address: None,
                 container,
             };
             record.figures.containers.push(life);
@@ -140,6 +153,7 @@ pub(crate) struct Visit {
     service: Arc<str>,
     arrived: Instant,
     ended: Ended,
+    is_discarded: bool,
 }
 
 impl Visit {
@@ -147,7 +161,18 @@ impl Visit {
     pub fn begin(service: &str, container: u32) -> Self {
         let began = with(super::Record::now).unwrap_or_default();
         let ended = Ended { began, container, ..Ended::default() };
-        Visit { service: service.into(), arrived: Instant::now(), ended }
+        Visit { service: service.into(), arrived: Instant::now(), ended, is_discarded: false }
+    }
+
+    /// Leaves the request out of the record, because someone else counts it.
+    pub fn discard(&mut self) {
+        self.is_discarded = true;
+    }
+
+    /// Adds the time that the request waited before the pod read it.
+    pub fn add_wait(&mut self, wait: Duration) {
+        self.arrived -= wait;
+        self.ended.began -= wait.as_secs_f64();
     }
 
     /// Notes the queue and the memory of its pod.
@@ -162,9 +187,23 @@ impl Visit {
 
 impl Drop for Visit {
     fn drop(&mut self) {
+        if self.is_discarded {
+            return;
+        }
         let ended = Ended { seconds: self.arrived.elapsed().as_secs_f32(), ..self.ended };
         with(|record| record.figures.services.entry(self.service.clone()).or_default().push(ended));
     }
+}
+
+/// Records a request that has failed before its paused pod read it.
+pub(super) fn request_unread(unread: Unread) {
+    with(|record| {
+        let (seconds, container) = (unread.since.elapsed().as_secs_f32(), unread.container as u32);
+        let began = record.now() - f64::from(seconds);
+        let ended = Ended { began, seconds, container, is_unread: true, ..Ended::default() };
+        let service = record.figures.containers[unread.container].service.clone();
+        record.figures.services.entry(service).or_default().push(ended);
+    });
 }
 
 /// Records a request of a journey, with the times of its client's clock.
@@ -249,13 +288,17 @@ pub fn service(name: &str, window: Duration) -> Live {
     live
 }
 
-/// Returns the requests of journeys that have failed on the way to a service within the last `window`.
+/// Returns the requests of journeys that have failed on the way to a service or at a paused pod within the last `window`.
 pub(crate) fn unanswered(service: &str, window: Duration) -> usize {
     with_recent(window, |figures, since| {
+        let unread = recent(figures.services.get(service), since).filter(|it| it.is_unread).count();
         let recent = figures.misses.iter().rev().take_while(|it| it.ended >= since);
-        recent
-            .filter(|it| it.failure.service == service && it.failure.place != FailurePlace::Service)
-            .count()
+        unread
+            + recent
+                .filter(|it| {
+                    it.failure.service == service && it.failure.place != FailurePlace::Service
+                })
+                .count()
     })
 }
 

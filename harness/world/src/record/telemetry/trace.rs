@@ -12,6 +12,8 @@ use harness_scenario::outcome::{Failure, FailurePlace, FailureReason};
 use http::StatusCode;
 use tokio::time::Instant;
 
+use super::figures::request_unread;
+use super::paused::Unread;
 use super::with;
 use crate::base::http::{Answer, RequestError};
 
@@ -61,6 +63,8 @@ pub(super) struct Way {
     failure: Option<Located>,
     kind: FailureKind,
     hops: Vec<Hop>,
+    /// Set while the last stay is at a paused pod.
+    unread: Option<Unread>,
 }
 
 impl Way {
@@ -113,8 +117,13 @@ pub(crate) struct Trace<'r>(pub &'r str);
 impl<'r> Trace<'r> {
     /// Begins the trace of a request that a client sends to `service`.
     pub fn begin(id: &'r str, place: FailurePlace, service: &str) -> Self {
-        let way =
-            Way { stays: Vec::new(), failure: None, kind: FailureKind::Other, hops: Vec::new() };
+        let way = Way {
+            stays: Vec::new(),
+            failure: None,
+            kind: FailureKind::Other,
+            hops: Vec::new(),
+            unread: None,
+        };
         with(|record| record.traces.insert(id.to_owned(), way));
         Trace(id).heads_for(None, place, service);
         Trace(id)
@@ -149,9 +158,35 @@ impl<'r> Trace<'r> {
         });
     }
 
-    /// Notes that a pod of `service` works on the request.
-    pub fn arrives(self, env: &Env, service: &str) {
+    /// Notes that the request leaves `machine` for a pod of `service`. If that pod is paused, the request waits there.
+    pub fn sends(self, machine: &str, service: &str, target: Option<IpAddr>) {
+        let paused = with(|record| {
+            let container = record.paused_container(machine, service, target)?;
+            Some((container, record.figures.containers[container].place[0].clone()))
+        });
+        if let Some((container, machine)) = paused.flatten() {
+            self.enters(&machine, service);
+            self.change(|way| way.unread = Some(Unread { container, since: Instant::now() }));
+        }
+    }
+
+    fn take_unread(self) -> Option<Unread> {
+        with(|record| record.traces.get_mut(self.0)?.unread.take()).flatten()
+    }
+
+    /// Notes that a pod of `service` works on the request. Returns how long a pause has held the request.
+    pub fn arrives(self, env: &Env, service: &str) -> Duration {
+        let unread = self.take_unread();
+        if unread.is_some() {
+            // A mesh proxy may have chosen another pod.
+            self.change(|way| {
+                if let Some((_, (_, machine))) = way.stays.last_mut() {
+                    machine.clone_from(&env.identity().machine);
+                }
+            });
+        }
         self.heads_for(Some(env), FailurePlace::Service, service);
+        unread.map_or(Duration::ZERO, |it| it.since.elapsed())
     }
 
     /// Notes that the real program of `service` on a machine has accepted the connection.
@@ -209,6 +244,7 @@ impl<'r> Trace<'r> {
 
     /// Notes that a pod of `service` looks up the name of the next one.
     pub fn resolves(self, env: &Env, service: &str) {
+        self.take_unread();
         self.stay(Some(env), || Failure::at(service, FailureReason::NoName, "no answer in time"));
     }
 
@@ -238,6 +274,14 @@ impl<'r> Trace<'r> {
 
     /// Notes the result of a call that began at `from`.
     pub fn called(self, from: Instant, result: &Result<Answer, RequestError>) {
+        match (self.take_unread(), result) {
+            (Some(unread), Err(RequestError::TimedOut(_) | RequestError::Broken(..))) => {
+                request_unread(unread)
+            }
+            // The request has not reached the paused pod after all.
+            (Some(_), _) => self.change(|way| drop(way.stays.pop())),
+            (None, _) => {}
+        }
         if !result.as_ref().is_ok_and(|answer| answer.status == StatusCode::OK) {
             self.change(|way| {
                 way.failure = way.failure.take().or_else(|| way.explain(from, result));

@@ -1,4 +1,21 @@
-//! The network of a cluster without a mesh: kube-proxy (`routes`) and NetworkPolicies (`policy`).
+//! The network of a cluster without a mesh.
+//!
+//! * `directory`: what all workers know about the scenario's services
+//! * `kube_proxy`: the watches that fill a worker's tables; `routes`: routes a call with those tables
+//! * `endpoints`: kube-proxy's rules for choosing endpoints
+//! * `policy`: NetworkPolicy rules; `pod_index`: finds the pod that has an address
+//! * `node_ports`: forwards users' requests from the load balancer to a pod
+//! * `assumptions`: what the model assumes where clusters differ; `warnings`: finds those cases before a run
 
+mod assumptions;
+pub mod directory;
+mod endpoints;
+pub mod kube_proxy;
+mod node_ports;
+mod pod_index;
 mod policy;
 pub mod routes;
+pub mod warnings;
+
+#[cfg(test)]
+mod tests;

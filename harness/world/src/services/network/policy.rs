@@ -1,77 +1,225 @@
-//! Decides whether the NetworkPolicies of a cluster let a connection through.
+//! Decides whether a cluster's NetworkPolicies allow a connection, as `networking.k8s.io/v1` specifies.
 //!
-//! Follows `networking.k8s.io/v1`: a pod that no policy selects for a direction is open in it. Otherwise one rule of
-//! one such policy has to allow the connection, at both of its ends.
+//! A pod that no policy selects for a direction is open in that direction. Otherwise a rule of a selecting policy must
+//! match. The source's egress and the destination's ingress must both allow the connection.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use apimachinery::selector::Selector;
+use harness_scenario::manifests::server_containers;
 use mini_apiserver::rest_client::accessors::{self, items, text};
-use serde_json::Value;
+use serde_json::{Value, json};
+
+use super::assumptions::{Assumption, Verdict};
+use super::endpoints::{Port, protocol};
+
+/// The label that the apiserver sets on every Namespace.
+pub const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
+const KUBE_SYSTEM: &str = "kube-system";
+/// A public address, from the range for documentation.
+const USER: IpAddr = IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1));
+
+/// The pod and the Namespace of CoreDNS as kubeadm installs it.
+static KUBE_DNS: LazyLock<[Value; 2]> = LazyLock::new(|| {
+    let ports = json!([{ "name": "dns", "containerPort": 53, "protocol": "UDP" }]);
+    let metadata = json!({ "namespace": KUBE_SYSTEM, "labels": { "k8s-app": "kube-dns" } });
+    [
+        json!({ "metadata": metadata, "spec": { "containers": [{ "ports": ports }] } }),
+        json!({ "metadata": { "labels": { NAMESPACE_NAME: KUBE_SYSTEM } } }),
+    ]
+});
 
 /// One end of a connection.
+pub enum End {
+    Pod {
+        ip: IpAddr,
+        pod: Arc<Value>,
+        namespace: Arc<Value>,
+    },
+    /// A pod address that belongs to no known pod.
+    Unassigned(IpAddr),
+    /// A pod with its node's address.
+    HostNetwork(IpAddr),
+    /// A user whose address kube-proxy has replaced with the node's.
+    Masqueraded(IpAddr),
+    /// A user with a public address.
+    User,
+    /// An Ingress controller that the manifests lack.
+    IngressController,
+    /// A DNS server that the manifests lack.
+    ClusterDns,
+}
+
+impl End {
+    /// Returns the source that a pod sees for a user's request that enters at `node`.
+    pub fn of_user(has_ingress: bool, is_local_only: bool, node: IpAddr) -> Self {
+        match (has_ingress, is_local_only) {
+            (true, _) => End::IngressController,
+            (false, true) => End::User,
+            (false, false) => End::Masqueraded(node),
+        }
+    }
+
+    pub fn pod(&self) -> &Value {
+        match self {
+            End::Pod { pod, .. } => pod,
+            End::ClusterDns => &KUBE_DNS[0],
+            _ => &Value::Null,
+        }
+    }
+}
+
 #[derive(Clone, Copy)]
-pub struct End<'e> {
-    pub ip: IpAddr,
-    /// Null outside the pod network.
-    pub pod: &'e Value,
-    /// The Namespace of the pod.
-    pub namespace: &'e Value,
+enum Direction {
+    Ingress,
+    Egress,
 }
 
-/// Whether a connection may be opened to one of `ports`, which are those of Endpoints.
-pub fn allows(policies: &[Arc<Value>], from: End, to: End, ports: &[Value]) -> bool {
-    let passes = |port: &Value| {
-        [
-            (from, to, "Egress", "/spec/egress", "/to"),
-            (to, from, "Ingress", "/spec/ingress", "/from"),
-        ]
-        .into_iter()
-        .all(|(own, other, kind, rules, peers)| {
-            let selects = |policy: &&Arc<Value>| {
-                !own.pod.is_null()
-                    && accessors::namespace(policy) == accessors::namespace(own.pod)
-                    && items(policy, "/spec/policyTypes").iter().any(|it| it == kind)
-                    && has_labels(own.pod, &policy["spec"]["podSelector"])
-            };
-            let admits = |policy: &Arc<Value>| {
-                items(policy, rules).iter().any(|rule| {
-                    any_or_empty(items(rule, peers), |peer| {
-                        is_peer(peer, accessors::namespace(policy), other)
-                    }) && any_or_empty(items(rule, "/ports"), |allowed| {
-                        is_port(allowed, port, to.pod)
-                    })
-                })
-            };
-            let mut selecting = policies.iter().filter(selects).peekable();
-            selecting.peek().is_none() || selecting.any(admits)
-        })
-    };
-    // A pod cannot block itself.
-    from.ip == to.ip || ports.iter().any(passes) || (ports.is_empty() && passes(&Value::Null))
+/// The policies by namespace and by one label that their pods must have, so that a call evaluates only a few.
+#[derive(Default)]
+pub struct Policies(BTreeMap<[String; 3], Vec<Arc<Value>>>);
+
+/// Returns an index key for each label, and then the key for policies without `matchLabels`.
+fn keys(object: &Value, labels: &Value) -> Vec<[String; 3]> {
+    let labels = labels.as_object().into_iter().flatten();
+    let labels = labels.map(|(key, value)| (key.as_str(), value.as_str().unwrap_or_default()));
+    let key = |(key, value)| [accessors::namespace(object), key, value].map(str::to_owned);
+    labels.chain([("", "")]).map(key).collect()
 }
 
-fn any_or_empty(all: &[Value], has: impl Fn(&Value) -> bool) -> bool {
-    all.is_empty() || all.iter().any(has)
+impl Policies {
+    pub fn new(policies: impl IntoIterator<Item = Arc<Value>>) -> Self {
+        let mut index: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for policy in policies {
+            let keys = keys(&policy, &policy["spec"]["podSelector"]["matchLabels"]).into_iter();
+            let rarest =
+                keys.min_by_key(|it| (it[1].is_empty(), index.get(it).map_or(0, Vec::len)));
+            index.entry(rarest.unwrap_or_default()).or_default().push(policy);
+        }
+        Policies(index)
+    }
+
+    /// Decides a call that can use any of `ports`.
+    pub fn decide(&self, from: &End, to: &End, ports: &[Port]) -> Verdict {
+        let verdicts = Vec::from_iter(ports.iter().map(|port| {
+            let egress = self.at(Direction::Egress, from, to, port);
+            egress.min(self.at(Direction::Ingress, from, to, port))
+        }));
+        let is_clear = verdicts.iter().all(|it| it.is_allowed())
+            || ports.iter().zip(&verdicts).any(|(port, it)| port.is_http && it.is_allowed());
+        let best = verdicts.into_iter().max().unwrap_or(Verdict::Deny);
+        if is_clear { best } else { best.min(Verdict::AssumeAllow(Assumption::Port)) }
+    }
+
+    /// Decides a query to a DNS server that the manifests lack. A denial is uncertain, because the real program may
+    /// not call by name.
+    pub fn decide_dns(&self, from: &End) -> Verdict {
+        let verdict = self.decide(from, &End::ClusterDns, &[Port::DNS]);
+        verdict.max(Verdict::AssumeDeny(Assumption::ClusterDns))
+    }
+
+    fn at(&self, direction: Direction, from: &End, to: &End, port: &Port) -> Verdict {
+        let (own, other, rules, peers) = match direction {
+            Direction::Ingress => (to, from, "/spec/ingress", "/from"),
+            Direction::Egress => (from, to, "/spec/egress", "/to"),
+        };
+        let End::Pod { ip, pod, .. } = own else { return Verdict::Allow };
+        // No policy separates a pod from itself or from its node.
+        match other {
+            End::Pod { ip: other, .. } if other == ip => return Verdict::Allow,
+            End::HostNetwork(node) if text(pod, "/status/hostIP").parse() == Ok(*node) => {
+                return Verdict::Allow;
+            }
+            _ => {}
+        }
+        let matches = |rule: &Value| {
+            let peer = |it: &Value| match_peer(it, accessors::namespace(pod), other);
+            let ports = items(rule, "/ports").iter().map(|it| match_port(it, port, to.pod())).max();
+            let peers = items(rule, peers).iter().map(peer).max();
+            ports.unwrap_or(Verdict::Allow).min(peers.unwrap_or(Verdict::Allow))
+        };
+        keys(pod, &pod["metadata"]["labels"])
+            .iter()
+            .filter_map(|key| self.0.get(key))
+            .flatten()
+            .filter(|it| isolates(it, direction) && has_labels(pod, &it["spec"]["podSelector"]))
+            .map(|it| items(it, rules).iter().map(matches).max().unwrap_or(Verdict::Deny))
+            .max()
+            .unwrap_or(Verdict::Allow)
+    }
+}
+
+/// Applies the default of `policyTypes` too, because the warnings read manifests that no apiserver has seen.
+fn isolates(policy: &Value, direction: Direction) -> bool {
+    match (items(policy, "/spec/policyTypes"), direction) {
+        ([], Direction::Ingress) => true,
+        ([], Direction::Egress) => !items(policy, "/spec/egress").is_empty(),
+        (types, Direction::Ingress) => types.iter().any(|it| it == "Ingress"),
+        (types, Direction::Egress) => types.iter().any(|it| it == "Egress"),
+    }
 }
 
 fn has_labels(object: &Value, selector: &Value) -> bool {
-    selector.is_null()
-        || Selector::of_labels(selector).matches_labels(&object["metadata"]["labels"])
+    Selector::of_labels(selector).matches_labels(&object["metadata"]["labels"])
 }
 
-fn is_peer(peer: &Value, namespace: &str, end: End) -> bool {
-    if let Some(block) = peer.get("ipBlock") {
-        let contains =
-            |cidr: &Value| is_within(end.ip, cidr.as_str().unwrap_or_default()).unwrap_or(false);
-        return contains(&block["cidr"]) && !items(block, "/except").iter().any(contains);
+/// Matches an item of `from` or `to`, in a policy of the namespace `home`.
+fn match_peer(peer: &Value, home: &str, end: &End) -> Verdict {
+    if peer["ipBlock"].is_object() {
+        return match_block(&peer["ipBlock"], end);
     }
-    let is_near = match peer.get("namespaceSelector") {
-        Some(selector) => has_labels(end.namespace, selector),
-        None => accessors::namespace(end.pod) == namespace,
+    let (namespaces, pods) = (&peer["namespaceSelector"], &peer["podSelector"]);
+    let selects = |pod: &Value, namespace: &Value| {
+        has_labels(pod, pods)
+            && match namespaces {
+                Value::Null => accessors::namespace(pod) == home,
+                selector => has_labels(namespace, selector),
+            }
     };
-    !end.pod.is_null() && is_near && has_labels(end.pod, &peer["podSelector"])
+    let only_namespace = match namespaces {
+        Value::Null => Some(home),
+        selector => selector["matchLabels"][NAMESPACE_NAME].as_str(),
+    };
+    let is_empty = |selector| Selector::of_labels(selector).is_empty();
+    match end {
+        End::Pod { pod, namespace, .. } => Verdict::certain(selects(pod, namespace)),
+        End::Unassigned(_) => Verdict::Deny,
+        End::HostNetwork(_) => Verdict::AssumeDeny(Assumption::HostNetwork),
+        End::Masqueraded(_) | End::User => Verdict::AssumeDeny(Assumption::NoIngress),
+        End::IngressController
+            if namespaces.is_object() && is_empty(namespaces) && is_empty(pods) =>
+        {
+            Verdict::Allow
+        }
+        End::IngressController => {
+            Verdict::assumed(only_namespace != Some(home), Assumption::IngressController)
+        }
+        End::ClusterDns if selects(&KUBE_DNS[0], &KUBE_DNS[1]) => Verdict::Allow,
+        End::ClusterDns => Verdict::assumed(
+            only_namespace.is_none_or(|it| it == KUBE_SYSTEM),
+            Assumption::ClusterDns,
+        ),
+    }
+}
+
+fn match_block(block: &Value, end: &End) -> Verdict {
+    let (is_everything, except) = (block["cidr"] == "0.0.0.0/0", items(block, "/except"));
+    let ip = match end {
+        _ if is_everything && except.is_empty() => return Verdict::Allow,
+        End::IngressController => return Verdict::AssumeAllow(Assumption::IngressController),
+        End::ClusterDns => return Verdict::AssumeAllow(Assumption::ClusterDns),
+        End::User => USER,
+        End::Pod { ip, .. } | End::Unassigned(ip) | End::HostNetwork(ip) | End::Masqueraded(ip) => {
+            *ip
+        }
+    };
+    let contains = |cidr: &Value| is_within(ip, cidr.as_str().unwrap_or_default()) == Some(true);
+    match contains(&block["cidr"]) && !except.iter().any(contains) {
+        true if is_everything && ip == USER => Verdict::Allow,
+        is_inside => Verdict::assumed(is_inside, Assumption::Addresses),
+    }
 }
 
 fn is_within(ip: IpAddr, cidr: &str) -> Option<bool> {
@@ -80,86 +228,31 @@ fn is_within(ip: IpAddr, cidr: &str) -> Option<bool> {
     Some(differing.leading_zeros() >= bits.parse().ok()?)
 }
 
-fn is_port(allowed: &Value, port: &Value, pod: &Value) -> bool {
-    let protocol = |it: &Value| it["protocol"].as_str().unwrap_or("TCP").to_owned();
-    let number = port["port"].as_u64();
-    protocol(allowed) == protocol(port)
-        && match &allowed["port"] {
-            Value::Null => true,
-            Value::String(name) => {
-                let mut declared =
-                    items(pod, "/spec/containers").iter().flat_map(|it| items(it, "/ports"));
-                declared
-                    .any(|it| text(it, "/name") == name && it["containerPort"].as_u64() == number)
-            }
-            first => {
-                (first.as_u64()..=allowed["endPort"].as_u64().or(first.as_u64())).contains(&number)
-            }
+/// Matches an item of `ports`. A name refers to a port of the destination `pod`.
+fn match_port(allowed: &Value, port: &Port, pod: &Value) -> Verdict {
+    match (&allowed["port"], port.number) {
+        _ if protocol(allowed) != port.protocol => Verdict::Deny,
+        (Value::Null, _) => Verdict::Allow,
+        (Value::String(name), number) => {
+            let mut declared = declared_ports(pod).filter(|it| it.protocol == port.protocol);
+            Verdict::certain(declared.any(|it| it.name == name && it.number == number))
         }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn connection_needs_a_rule_at_each_selected_end() {
-        let pod = |namespace: &str, app: &str| {
-            let containers = json!([{ "ports": [{ "name": "http", "containerPort": 8080 }] }]);
-            json!({ "metadata": { "namespace": namespace, "labels": { "app": app } }, "spec": { "containers": containers } })
-        };
-        let (web, api, team) = (
-            pod("front", "web"),
-            pod("back", "api"),
-            json!({ "metadata": { "labels": { "team": "a" } } }),
-        );
-        let from = End { ip: [100, 64, 1, 2].into(), pod: &web, namespace: &team };
-        let to = End { ip: [100, 64, 2, 2].into(), pod: &api, namespace: &Value::Null };
-        let selector = |key: &str, to: &str| json!({ "matchLabels": { key: to } });
-        let ingress = |rule: Value| {
-            ("back", json!({ "podSelector": {}, "policyTypes": ["Ingress"], "ingress": [rule] }))
-        };
-        for ((namespace, spec), expected) in [
-            (("back", json!({ "podSelector": {}, "policyTypes": ["Ingress"] })), false),
-            (("back", json!({ "podSelector": {}, "policyTypes": ["Egress"] })), true),
-            (("front", json!({ "podSelector": {}, "policyTypes": ["Egress"] })), false),
-            (
-                (
-                    "back",
-                    json!({ "podSelector": selector("app", "db"), "policyTypes": ["Ingress"] }),
-                ),
-                true,
-            ),
-            (ingress(json!({})), true),
-            (ingress(json!({ "from": [{ "podSelector": selector("app", "web") }] })), false),
-            (
-                ingress(
-                    json!({ "from": [{ "podSelector": selector("app", "web"), "namespaceSelector": {} }] }),
-                ),
-                true,
-            ),
-            (ingress(json!({ "from": [{ "namespaceSelector": selector("team", "a") }] })), true),
-            (ingress(json!({ "from": [{ "namespaceSelector": selector("team", "b") }] })), false),
-            (ingress(json!({ "from": [{ "ipBlock": { "cidr": "0.0.0.0/0" } }] })), true),
-            (
-                ingress(
-                    json!({ "from": [{ "ipBlock": { "cidr": "100.64.0.0/16", "except": ["100.64.1.0/24"] } }] }),
-                ),
-                false,
-            ),
-            (ingress(json!({ "ports": [{ "port": 80 }] })), false),
-            (ingress(json!({ "ports": [{ "port": 8000, "endPort": 9000 }] })), true),
-            (ingress(json!({ "ports": [{ "port": "http" }] })), true),
-            (ingress(json!({ "ports": [{ "port": 8080, "protocol": "UDP" }] })), false),
-        ] {
-            let policy = Arc::new(json!({ "metadata": { "namespace": namespace }, "spec": spec }));
-            assert_eq!(
-                allows(std::slice::from_ref(&policy), from, to, &[json!({ "port": 8080 })]),
-                expected,
-                "{policy}"
-            );
+        (_, None) => Verdict::AssumeAllow(Assumption::Port),
+        (first, number) => {
+            let last = allowed["endPort"].as_u64().or(first.as_u64());
+            Verdict::certain((first.as_u64()..=last).contains(&number))
         }
     }
+}
+
+/// Returns the ports of a pod's containers, including native sidecars.
+pub fn declared_ports(pod: &Value) -> impl Iterator<Item = Port<'_>> {
+    let ports = server_containers(pod).flat_map(|it| items(it, "/ports"));
+    ports.map(|it| Port { number: it["containerPort"].as_u64(), ..Port::of(it) })
+}
+
+/// Returns the ports that a call through a headless Service without ports can use.
+pub fn any_port(to: &End) -> Vec<Port<'_>> {
+    let declared = Vec::from_iter(declared_ports(to.pod()));
+    if declared.is_empty() { vec![Port::tcp(None)] } else { declared }
 }

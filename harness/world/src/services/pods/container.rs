@@ -1,21 +1,22 @@
 //! A container: its start, the cost of its requests, and its end for lack of memory.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use harness_env::tasks::Executor;
-use harness_env::{Env, Lock, Rng};
+use harness_env::{Env, Listener, Lock, Rng, Tasks};
 use harness_scenario::outcome::event_kind::{API_FORGOTTEN, POD_OUT_OF_MEMORY, POD_OVERLOADED};
 use harness_scenario::platform::Profile;
 use hyper::rt::Executor as _;
 use mini_apiserver::rest_client::throttle::Throttle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use super::memory::{Account, NodeMemory};
 use super::modelled::Sidecars;
+use crate::base::http::{Answer, IncomingRequest, serve_with_backlog};
 use crate::base::retry::wait;
 use crate::base::wording::info_with_detail;
 use crate::record::telemetry::{Load, PodRecord, Visit};
@@ -63,6 +64,8 @@ pub struct Spec {
     /// The table of its node, if the cluster has no mesh.
     pub routes: Option<Routes>,
     pub sidecars: Sidecars,
+    /// The address of its pod, if its process has another.
+    pub pod_ip: Option<IpAddr>,
 }
 
 /// A running container.
@@ -73,6 +76,7 @@ pub struct Container {
     pub dns: Option<String>,
     pub routes: Option<Routes>,
     pub sidecars: Sidecars,
+    pub pod_ip: IpAddr,
     /// Chooses among the pods of a service.
     choices: Lock<Rng>,
     cpu_time: Lock<Duration>,
@@ -128,7 +132,7 @@ pub async fn run<F>(
 where
     F: Future<Output = Result<(), String>>,
 {
-    let (tasks, Spec { service, profile, image, dns, cores, memory, routes, sidecars }) =
+    let (tasks, Spec { service, profile, image, dns, cores, memory, routes, sidecars, pod_ip }) =
         (env.tasks(), spec);
     let threads = profile.cpu_limit.map_or(cores, |limit| limit.div_ceil(1000) as usize);
     let container = Arc::new(Container {
@@ -146,6 +150,7 @@ where
         cpu_time: Lock::default(),
         routes,
         sidecars,
+        pod_ip: pod_ip.unwrap_or(env.ip()),
         env,
         service,
         profile,
@@ -155,6 +160,7 @@ where
     let record =
         PodRecord::start(Arc::<Container>::downgrade(&container), env, service, image, profile);
     container.number.store(record.0.unwrap_or_default() as u32, Ordering::Relaxed);
+    record.set_address(container.routes.as_ref().map(|_| container.pod_ip));
     let running = async {
         wait(container.profile.start_time).await;
         program(container.clone()).await
@@ -218,7 +224,7 @@ impl Container {
         proxy: SocketAddr,
     ) -> Result<SocketAddr, Unrouted> {
         self.routes.as_ref().map_or(Ok(proxy), |it| {
-            it.pick(service, port, Some(self.env.ip()), &mut self.choices.lock())
+            it.pick(service, port, Some(self.pod_ip), &mut self.choices.lock())
         })
     }
 
@@ -227,13 +233,57 @@ impl Container {
         *self.cpu_time.lock() += cpu;
     }
 
+    /// Answers the requests on `listener`. Never returns. `cost` returns the number of requests that a path stands for.
+    pub async fn serve<H, A>(
+        self: &Arc<Self>,
+        tasks: &Tasks,
+        listener: Box<dyn Listener>,
+        answer: H,
+        cost: fn(&str) -> u32,
+    ) where
+        H: Fn(IncomingRequest) -> A + Clone + Send + Sync + 'static,
+        A: Future<Output = Answer> + Send + 'static,
+    {
+        let (backlog, mut abandoned) = mpsc::unbounded_channel::<http::Uri>();
+        let work = async {
+            while let Some(uri) = abandoned.recv().await {
+                self.work_in_vain(cost(uri.path()));
+            }
+        };
+        tokio::join!(serve_with_backlog(tasks, listener, answer, backlog), work);
+    }
+
+    /// Starts the work for requests whose callers gave up before the pod read them, unless the pod cancels.
+    pub fn work_in_vain(self: &Arc<Self>, count: u32) {
+        if count > 0 && !self.profile.cancels && !self.is_trivial(count) {
+            let (container, mut visit) = (self.clone(), Visit::begin(&self.service, 0));
+            visit.discard();
+            self.spawn(async move { drop(container.work_on(count, visit).await) });
+        }
+    }
+
+    /// Whether `count` requests are too little work to build a queue.
+    fn is_trivial(&self, count: u32) -> bool {
+        let Profile { cpu_per_request, cpu_limit, delay, .. } = self.profile;
+        cpu_per_request * count <= Duration::from_millis(1)
+            && cpu_limit.is_none()
+            && delay.is_zero()
+    }
+
     /// Does the pod's own work for `count` requests that arrive together.
     ///
     /// # Errors
     /// Why it refuses them.
     pub async fn work(self: &Arc<Self>, count: u32) -> Result<OpenRequest, WorkError> {
-        let (profile, mut visit) =
-            (&self.profile, Visit::begin(&self.service, self.number.load(Ordering::Relaxed)));
+        self.work_on(count, Visit::begin(&self.service, self.number.load(Ordering::Relaxed))).await
+    }
+
+    async fn work_on(
+        self: &Arc<Self>,
+        count: u32,
+        mut visit: Visit,
+    ) -> Result<OpenRequest, WorkError> {
+        let profile = &self.profile;
         let (queue, memory) = self.load();
         visit.set_load(queue, memory);
         let Ok(place) = self.places.clone().try_acquire_owned() else {
@@ -250,9 +300,7 @@ impl Container {
         visit.set_load(queue, self.memory.used());
         let mut request = OpenRequest { memory: self.memory.clone(), bytes, _place: place, visit };
         let cpu = profile.cpu_per_request * count;
-        if cpu <= Duration::from_millis(1) && profile.cpu_limit.is_none() && profile.delay.is_zero()
-        {
-            // So little work builds no queue.
+        if self.is_trivial(count) {
             self.use_cpu(cpu).await;
         } else if profile.cancels {
             self.compute(cpu).await;

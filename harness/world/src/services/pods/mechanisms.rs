@@ -18,6 +18,11 @@ pub struct Mechanisms {
     pub network_policies: bool,
     /// Workers watch Services, for their traffic policies and ports.
     pub services: bool,
+    /// Workers watch EndpointSlices in place of Endpoints. Otherwise the two are equivalent: a simulated pod stops as
+    /// soon as it terminates, unless it has a `preStop` hook.
+    pub endpoint_slices: bool,
+    /// Something other than a step can take a node out of the load balancer.
+    pub node_changes: bool,
     /// Workers report their ephemeral storage.
     pub ephemeral_storage: bool,
     /// The horizontal pod autoscaler runs.
@@ -42,6 +47,12 @@ impl Mechanisms {
         Mechanisms {
             network_policies: has_programs || has_kind("NetworkPolicy"),
             services: has_programs || TRAFFIC_POLICIES.into_iter().any(can_be_local),
+            endpoint_slices: has_programs
+                || has_kind("EndpointSlice")
+                || is_patched("preStop")
+                || objects.iter().any(|it| has_key(it, "preStop")),
+            node_changes: has_programs && !scenario.has_mesh()
+                || scenario.manifests.objects.iter().any(|it| it["kind"] == "Node"),
             ephemeral_storage: has_programs
                 || is_patched(STORAGE)
                 || objects.iter().any(|it| has_key(it, STORAGE))

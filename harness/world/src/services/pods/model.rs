@@ -125,6 +125,7 @@ impl NodeModel {
         let sidecars = self.pods.lock().entry(uid.to_owned()).or_default().sidecars.clone();
         let mut spec =
             self.images.spec(&self.worker, &service, profile, text(&container, "/image"));
+        spec.pod_ip = Some(ip);
         let port = spec
             .routes
             .as_ref()

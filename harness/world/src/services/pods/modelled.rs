@@ -155,6 +155,9 @@ async fn answer_jobs(
     mut inbox: mpsc::UnboundedReceiver<(Job, Reply)>,
 ) {
     while let Some((job, mut reply)) = inbox.recv().await {
+        if reply.is_closed() {
+            container.work_in_vain(1);
+        }
         let (prober, own) = (prober.clone(), container.clone());
         container.spawn(async move {
             let calls = match job {

@@ -13,14 +13,14 @@ const HEADER: [u8; 10] = [1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
 /// The type `A` and the class `IN`.
 const ADDRESS: [u8; 4] = [0, 1, 0, 1];
 
-/// Sends `count` queries for a name at once, and waits for all answers. `address` is that of the Service, if it has one.
+/// Sends `count` queries for a name at once, and waits for all answers. `is_right` checks an address.
 ///
 /// # Errors
-/// The first answer that is not the address.
+/// The first answer without a right address.
 pub async fn ask(
     port: &dyn DatagramPort,
     server: SocketAddr,
-    (name, address): (&str, Option<Ipv4Addr>),
+    (name, is_right): (&str, impl Fn(Ipv4Addr) -> bool),
     count: u16,
 ) -> Result<(), LookupError> {
     let mut open = BTreeSet::from_iter((0..count).map(u16::to_be_bytes));
@@ -33,7 +33,7 @@ pub async fn ask(
             Arrival::Datagram(from, bytes)
                 if from == server && bytes.first_chunk::<2>().is_some_and(|id| open.remove(id)) =>
             {
-                check(&bytes, address)?;
+                check(&bytes, &is_right)?;
             }
             Arrival::Refusal(from) if from == server => return Err(LookupError::NoResponse),
             _ => {}
@@ -43,16 +43,14 @@ pub async fn ask(
 }
 
 /// Checks an answer. A record of an address ends with fields of a fixed size, so no name has to be decoded.
-fn check(answer: &[u8], address: Option<Ipv4Addr>) -> Result<(), LookupError> {
+fn check(answer: &[u8], is_right: impl Fn(Ipv4Addr) -> bool) -> Result<(), LookupError> {
     let (header, body) = answer.split_first_chunk::<12>().ok_or(LookupError::NoResponse)?;
     // The type, the class, the time to live, the length, and the address.
     let records = body.windows(14).filter(|it| it[..4] == ADDRESS && it[8..10] == [0, 4]);
-    let mut addresses = records.map(|it| &it[10..]).peekable();
+    let mut addresses = records.map(|it| Ipv4Addr::new(it[10], it[11], it[12], it[13])).peekable();
     match header[3] & 0xf {
         0 if header[6..8] == [0, 0] || addresses.peek().is_none() => Err(LookupError::NoAddress),
-        0 if address.is_some_and(|own| addresses.all(|it| it != own.octets())) => {
-            Err(LookupError::WrongAddress)
-        }
+        0 if !addresses.any(&is_right) => Err(LookupError::WrongAddress),
         0 => Ok(()),
         3 => Err(LookupError::NxDomain),
         5 => Err(LookupError::Refused),
@@ -71,9 +69,9 @@ mod tests {
             let record = [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 30, 0, 4, 10, 96, 0, 7];
             [&header[..], b"\x01a\0", &ADDRESS, &record.repeat(count.into())].concat()
         };
-        let own = Some(Ipv4Addr::new(10, 96, 0, 7));
-        assert_eq!([check(&answer(0, 1), own), check(&answer(0, 2), None)], [Ok(()); 2]);
-        assert_eq!(check(&answer(0, 1), Some(Ipv4Addr::LOCALHOST)), Err(LookupError::WrongAddress));
+        let own = |it| it == Ipv4Addr::new(10, 96, 0, 7);
+        assert_eq!([check(&answer(0, 1), own), check(&answer(0, 2), |_| true)], [Ok(()); 2]);
+        assert_eq!(check(&answer(0, 1), |it| it.is_loopback()), Err(LookupError::WrongAddress));
         let errors = [0, 2, 3, 5].map(|code| check(&answer(code, 0), own));
         assert_eq!(
             errors,

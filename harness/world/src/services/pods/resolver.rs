@@ -20,7 +20,7 @@ use super::lookup_error::LookupError;
 use super::name_query;
 use super::occupants::RealPod;
 use crate::base::http::{Client, OutgoingRequest};
-use crate::record::telemetry::{Trace, Visit};
+use crate::record::telemetry::{Trace, Visit, visit_paused};
 use crate::services::network::routes::ServicePort;
 
 /// The default of `attempts` in resolv.conf(5).
@@ -46,9 +46,19 @@ impl Resolver {
         Arc::new(Resolver { container: container.clone(), client, proxy, cache, ports })
     }
 
+    /// Whether a NetworkPolicy keeps the pod from the DNS server, in a scenario that simulates none.
+    pub fn is_blocked(&self) -> bool {
+        let Container { dns, routes, pod_ip, .. } = &*self.container;
+        dns.is_none() && routes.as_ref().is_some_and(|it| !it.reaches_cluster_dns(*pod_ip))
+    }
+
     /// Resolves a name, if the cluster has DNS.
     pub async fn resolve(self: &Arc<Self>, name: &str, trace: Trace<'_>) -> Result<(), String> {
         let profile = &self.container.profile;
+        if self.is_blocked() {
+            tokio::time::sleep(profile.dns_timeout * ATTEMPTS as u32).await;
+            return Err(format!("cannot resolve {name}: {}", LookupError::NoResponse.describe()));
+        }
         let Some(dns) = self.container.dns.clone().filter(|_| profile.dns_lookups > 0) else {
             return Ok(());
         };
@@ -106,7 +116,13 @@ impl Resolver {
         let (method, body, within) =
             (Method::GET, Bytes::new(), self.container.profile.dns_timeout);
         let query = OutgoingRequest { method, to, host: dns, path, body, within };
-        match self.client.send(query).await.map(|answer| answer.status) {
+        let target = self.container.routes.as_ref().map(|_| to.ip());
+        let unread = visit_paused(&self.container.env.identity().machine, dns, target);
+        let answer = self.client.send(query).await;
+        if let (Some(mut visit), Ok(_)) = (unread, &answer) {
+            visit.discard();
+        }
+        match answer.map(|answer| answer.status) {
             Ok(StatusCode::OK) => Ok(()),
             Ok(StatusCode::NOT_FOUND) => Err(LookupError::NxDomain),
             Ok(StatusCode::SERVICE_UNAVAILABLE) => Err(LookupError::ServFail),
@@ -127,9 +143,9 @@ impl Resolver {
             .find_map(|n| env.bind_datagrams(FIRST_PORT + n).ok())
             .ok_or(LookupError::NoResponse)?;
         let name = format!("{host}.svc.cluster.local");
-        let address = routes.as_ref().and_then(|it| it.cluster_ip(service));
+        let is_right = |address| routes.as_ref().is_none_or(|it| it.leads_to(address, service));
         let mut visit = Visit::begin(&pod.service, pod.container);
-        let answers = name_query::ask(&*port, to, (&name, address), profile.dns_lookups as u16);
+        let answers = name_query::ask(&*port, to, (&name, is_right), profile.dns_lookups as u16);
         let result = tokio::time::timeout(profile.dns_timeout, answers)
             .await
             .unwrap_or(Err(LookupError::NoResponse));

@@ -9,7 +9,7 @@ use harness_sim::{Fault, Process, ProcessFilter, Scope, Side};
 use super::record::Injection;
 use super::text::describe_side;
 use super::{FaultInjector, pairs, side, undirected_pairs};
-use crate::services::network::routes::KUBE_PROXY;
+use crate::services::network::kube_proxy::KUBE_PROXY;
 use crate::services::pods::StartedPods;
 use crate::services::pods::registry::Registry;
 

@@ -97,6 +97,14 @@ impl FaultInjector {
 
     /// Records faults that have begun. Returns when they have ended, or at once without a duration.
     pub(super) async fn hold(&self, injection: Injection, duration: FaultDuration) {
+        if let Injection::Pause(paused) = &injection {
+            for (name, pod) in &*self.pods.lock() {
+                if paused.iter().any(|it| it.id == pod.process.id) {
+                    let place = [pod.machine.clone(), name.clone()];
+                    crate::record::telemetry::paused(&pod.process, place, pod.service.is_empty());
+                }
+            }
+        }
         let (sender, mut gaps) = mpsc::unbounded_channel();
         let key = {
             let mut record = self.record.lock();

@@ -65,7 +65,17 @@ impl ClusterStaff {
                 tracing::info!(kind, because, "{}", self.describe(change));
                 Box::pin(self.change(change)).await
             }
-            Action::Fault(fault) => self.context.faults.inject(fault, because).await,
+            Action::Fault(fault) => {
+                let context = &self.context;
+                // A fault on the kubelets' path to the API can make nodes NotReady.
+                let api = &context.topology.api_balancer.name;
+                if !context.scenario.has_mesh()
+                    && context.faults.affected(&step.action).contains(api)
+                {
+                    context.edge_balancer.watch_nodes();
+                }
+                context.faults.inject(fault, because).await
+            }
             Action::Etcdctl(command) => {
                 Err(format!("a cluster with Kubernetes has no action {}", command.name()))
             }

@@ -49,6 +49,7 @@ impl ClusterStaff {
 
     /// Sets `unschedulable`, and returns whether that changed a node.
     async fn cordon(&self, nodes: &[String], is_on: bool) -> Result<bool, String> {
+        self.context.edge_balancer.watch_nodes();
         let (patch, mut has_changed) = (json!({ "spec": { "unschedulable": is_on } }), false);
         for path in nodes.iter().map(|node| format!("/api/v1/nodes/{node}")) {
             let node = retry(RETRY_LIMIT, || self.api.get(&path)).await?;
@@ -98,6 +99,7 @@ impl ClusterStaff {
         let (world, workers) = (self.context.world, &self.context.workers);
         for (n, node) in workers.names().iter().enumerate() {
             self.drain_all(std::slice::from_ref(node)).await?;
+            self.context.edge_balancer.drain(n, self.context.scenario.workload.patience).await;
             world.power_off(node);
             if let Some(to) = release(to) {
                 workers.set_version(n, to);

@@ -1,0 +1,119 @@
+//! What all workers know about a scenario's services.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Once};
+
+use harness_env::Lock;
+use harness_scenario::Scenario;
+use harness_scenario::outcome::event_kind::POLICY_ASSUMED;
+use harness_scenario::platform::Role;
+use harness_sim::World;
+use mini_apiserver::rest_client::accessors::{self, items};
+use serde_json::Value;
+
+use super::assumptions::Verdict;
+use super::endpoints::protocol;
+use super::pod_index::PodIndex;
+use super::routes::Ports;
+use crate::base::topology::{Topology, port};
+use crate::services::pods::mechanisms::Mechanisms;
+use crate::services::pods::occupants::Occupants;
+use crate::services::pods::real_pods::{RealPods, all_objects, rule_for};
+
+/// How a service is called.
+pub(super) struct Entry {
+    /// `NAMESPACE/NAME` of its Service.
+    pub key: String,
+    /// The port on which its simulated hostNetwork pods listen.
+    pub host_port: u16,
+    /// The protocol of simulated calls: UDP for DNS and otherwise TCP, unless its initial Service has no such port.
+    pub protocol: String,
+    pub has_ingress: bool,
+    pub has_manifest: bool,
+}
+
+pub(super) fn entries(scenario: &Scenario, objects: &[Value]) -> BTreeMap<String, Entry> {
+    let of_kind = |kind: &'static str| objects.iter().filter(move |it| it["kind"] == kind);
+    let initial = BTreeMap::from_iter(of_kind("Service").rev().map(|it| (accessors::key(it), it)));
+    let ingresses = Vec::from_iter(of_kind("Ingress"));
+    let dns = scenario.platform.with_role(Role::Dns).next();
+    let entry = |(name, host_port): (&str, u16)| {
+        let workload = scenario.manifests.workload(name);
+        let key = workload.and_then(|it| it.route.clone());
+        let key = key.unwrap_or_else(|| format!("{}/{name}", scenario.cluster.namespace));
+        let usual = if dns == Some(name) { "UDP" } else { "TCP" };
+        let ports = initial.get(&key).into_iter().flat_map(|it| items(it, "/spec/ports"));
+        let protocol =
+            ports.map(protocol).min_by_key(|it| *it != usual).unwrap_or("TCP").to_owned();
+        let has_ingress = ingresses.iter().any(|it| rule_for(scenario, it, name).is_some());
+        let has_manifest = workload.is_some();
+        (name.to_owned(), Entry { key, host_port, protocol, has_ingress, has_manifest })
+    };
+    scenario
+        .services
+        .iter()
+        .map(|it| it.name.as_str())
+        .zip(port::HOST_NETWORK..)
+        .map(entry)
+        .collect()
+}
+
+pub struct Directory {
+    pub real: RealPods,
+    pub occupants: Occupants,
+    /// Whether a pod runs a real program.
+    pub(super) has_programs: bool,
+    pub(super) services: BTreeMap<String, Entry>,
+    /// The ports of the last pod of each service at each address.
+    pub(super) ports: Lock<BTreeMap<(IpAddr, String), Ports>>,
+    pub(super) nodes: Vec<IpAddr>,
+    pub(super) api: SocketAddr,
+    pub(super) mechanisms: Mechanisms,
+    pub(super) pods: Arc<PodIndex>,
+    /// The uncertain verdicts so far, with their traffic.
+    pub(super) assumed: Lock<BTreeSet<(Verdict, String)>>,
+    pod_watch: Once,
+    /// The machine that runs the pod watch.
+    office: String,
+}
+
+impl Directory {
+    pub fn of(scenario: &Scenario, topology: &Topology, mechanisms: Mechanisms) -> Arc<Self> {
+        let nodes = Vec::from_iter(topology.workers.iter().map(|it| it.host.ip));
+        Arc::new(Directory {
+            real: RealPods::of(scenario),
+            occupants: Occupants::new(nodes.clone()),
+            has_programs: !scenario.manifests.images.is_empty(),
+            services: entries(scenario, &all_objects(scenario)),
+            ports: Lock::default(),
+            nodes,
+            api: topology.api(),
+            mechanisms,
+            pods: Arc::default(),
+            assumed: Lock::default(),
+            pod_watch: Once::new(),
+            office: topology.office.name.clone(),
+        })
+    }
+
+    /// Starts the watch behind `pods`, unless it runs.
+    pub(super) fn watch_pods(&self, world: World) {
+        let (pods, api) = (self.pods.clone(), self.api);
+        self.pod_watch.call_once(|| {
+            world.start(&self.office, "network-plugin", move |env| pods.follow(env, api));
+        });
+    }
+
+    /// Returns whether a verdict allows the traffic. Puts an uncertain one on the timeline, because the warnings
+    /// before a run cannot foresee patches and real programs.
+    pub(super) fn enforce(&self, verdict: Verdict, traffic: std::fmt::Arguments) -> bool {
+        if !verdict.is_certain()
+            && self.assumed.lock().insert((verdict, traffic.to_string()))
+            && let Some(warning) = verdict.warning(&traffic.to_string())
+        {
+            tracing::info!(kind = POLICY_ASSUMED, "{warning}");
+        }
+        verdict.is_allowed()
+    }
+}

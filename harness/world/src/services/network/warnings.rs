@@ -1,0 +1,147 @@
+//! Evaluates the journeys' calls against the manifests, and warns where a run will have to assume the result.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use harness_scenario::platform::Role;
+use harness_scenario::{Calls, Scenario};
+use mini_apiserver::rest_client::accessors::{self, items, text};
+use serde_json::{Value, json};
+
+use super::assumptions::Verdict;
+use super::directory::{Entry, entries};
+use super::endpoints::Port;
+use super::policy::{End, NAMESPACE_NAME, Policies, any_port, declared_ports};
+use crate::base::wording::join_names;
+use crate::services::pods::real_pods::{RealPods, all_objects};
+
+/// Returns a warning for each assumption that decides whether a journey's call gets through.
+pub fn network_warnings(scenario: &Scenario) -> BTreeSet<String> {
+    let mut warnings = BTreeSet::new();
+    if !scenario.manifests.is_given {
+        return warnings;
+    }
+    let (objects, calls) = (all_objects(scenario), Calls::of(scenario, &scenario.defaults()));
+    let (entries, real) = (entries(scenario, &objects), RealPods::of(scenario));
+    let hops = scenario.workload.journeys.iter().flat_map(|it| calls.hops(&it.name));
+    let hops = BTreeSet::from_iter(hops.map(|it| (it.from.as_deref(), it.to.as_str())));
+    let dns = scenario.platform.with_role(Role::Dns).next();
+    let callees = hops.iter().map(|(_, to)| (*to, "TCP")).chain(dns.map(|it| (it, "UDP")));
+    for (name, usual) in callees.filter(|(name, _)| !real.services.contains(*name)) {
+        let unusual = entries.get(name).filter(|it| it.has_manifest && it.protocol != usual);
+        warnings.extend(unusual.map(|Entry { key, protocol, .. }| {
+            format!("the Service {key} has no {usual} port; the run assumes that its clients use {protocol}")
+        }));
+    }
+    let mut assumed: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
+    // The cluster before the first step, and after the last.
+    for count in BTreeSet::from([scenario.manifests.objects.len(), objects.len()]) {
+        let cluster = Cluster::new(scenario, &entries, &objects[..count]);
+        for &(from, to) in &hops {
+            if let Some(verdict) = cluster.call(from, to) {
+                assumed.entry((verdict, "calls to")).or_default().insert(to.to_owned());
+            }
+            let from = from.filter(|it| scenario.platform.profile(it).dns_lookups > 0);
+            match from.and_then(|it| Some((it, cluster.lookup(it, dns)?))) {
+                Some((from, verdict)) if !real.services.contains(from) => {
+                    assumed
+                        .entry((verdict, "DNS queries from"))
+                        .or_default()
+                        .insert(from.to_owned());
+                }
+                Some((from, verdict)) if !verdict.is_allowed() => {
+                    warnings.insert(format!(
+                        "NetworkPolicy: no policy allows DNS queries from {from}, but the run does not filter \
+                         a real program's UDP traffic"
+                    ));
+                }
+                _ => {}
+            }
+        }
+    }
+    warnings.extend(assumed.into_iter().filter_map(|((verdict, traffic), names)| {
+        verdict.warning(&format!("{traffic} {}", join_names(&Vec::from_iter(names))))
+    }));
+    warnings
+}
+
+/// The manifests as a cluster in which a call crosses nodes, unless its traffic policy is Local.
+struct Cluster<'s> {
+    scenario: &'s Scenario,
+    entries: &'s BTreeMap<String, Entry>,
+    /// The last version of each object, by kind and key.
+    objects: BTreeMap<(&'s str, String), &'s Value>,
+    policies: Policies,
+}
+
+fn node_address(worker: u8) -> IpAddr {
+    [10, 3, 0, worker + 1].into()
+}
+
+impl<'s> Cluster<'s> {
+    fn new(scenario: &'s Scenario, entries: &'s BTreeMap<String, Entry>, all: &'s [Value]) -> Self {
+        let objects =
+            BTreeMap::from_iter(all.iter().map(|it| ((text(it, "/kind"), accessors::key(it)), it)));
+        let policies = objects.values().filter(|it| {
+            it["kind"] == "NetworkPolicy" && it["apiVersion"] == "networking.k8s.io/v1"
+        });
+        let policies = Policies::new(policies.map(|it| Arc::new((*it).clone())));
+        Cluster { scenario, entries, objects, policies }
+    }
+
+    fn pod(&self, service: &str, worker: u8, number: u8) -> Option<End> {
+        let workload = self.scenario.manifests.workload(service)?;
+        let (home, key) =
+            (&workload.namespace, accessors::join(&workload.namespace, &workload.name));
+        let mut pod = self.objects.get(&(workload.kind.as_str(), key))?["spec"]["template"].clone();
+        if pod["spec"]["hostNetwork"] == true {
+            return Some(End::HostNetwork(node_address(worker)));
+        }
+        pod["metadata"]["namespace"] = json!(home);
+        pod["status"]["hostIP"] = json!(node_address(worker));
+        let namespace = self.objects.get(&("Namespace", home.clone()));
+        let mut namespace = namespace.map_or(Value::Null, |it| (*it).clone());
+        namespace["metadata"]["labels"][NAMESPACE_NAME] = json!(home);
+        Some(End::Pod {
+            ip: [100, 64, worker, number].into(),
+            pod: pod.into(),
+            namespace: namespace.into(),
+        })
+    }
+
+    fn call(&self, from: Option<&str>, to: &str) -> Option<Verdict> {
+        let (entry, to) = (self.entries.get(to)?, self.pod(to, 1, 2)?);
+        let service: &'s Value = self.objects.get(&("Service", entry.key.clone()))?;
+        let spec = &service["spec"];
+        let from = match from {
+            Some(from) => self.pod(from, u8::from(spec["internalTrafficPolicy"] == "Local"), 1)?,
+            None => End::of_user(
+                entry.has_ingress,
+                spec["externalTrafficPolicy"] == "Local",
+                node_address(0),
+            ),
+        };
+        let resolve = |port: &'s Value| {
+            let number = match &port["targetPort"] {
+                Value::String(name) if !name.is_empty() => {
+                    declared_ports(to.pod()).find(|it| it.name == name)?.number
+                }
+                number => number.as_u64().filter(|it| *it != 0).or(port["port"].as_u64()),
+            };
+            Some(Port { number, ..Port::of(port) }).filter(|it| it.protocol == entry.protocol)
+        };
+        let ports = match items(spec, "/ports") {
+            [] => any_port(&to),
+            ports => ports.iter().filter_map(resolve).collect(),
+        };
+        Some(self.policies.decide(&from, &to, &ports))
+    }
+
+    fn lookup(&self, from: &str, server: Option<&str>) -> Option<Verdict> {
+        match server.filter(|it| self.scenario.manifests.has_service(it)) {
+            Some(server) => self.call(Some(from), server),
+            None => Some(self.policies.decide_dns(&self.pod(from, 0, 1)?)),
+        }
+    }
+}
