@@ -293,7 +293,7 @@ impl Located<'_> {
         };
         let mut all =
             Vec::from_iter(ignored.iter().map(|it| format!("{name}: the run ignores {it}")));
-        let is_set = |it: &Value| !it.is_null() && *it != "None";
+        let is_set = |it: &Value| ![Value::Null, json!("None"), json!(""), json!([])].contains(it);
         if has_foreign_address(&self.object) && spec["clusterIP"] != "" {
             all.push(format!(
                 "{name}: the run ignores spec.clusterIP, which is outside of 10.96.0.0/16"

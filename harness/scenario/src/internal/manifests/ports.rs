@@ -27,8 +27,11 @@ pub fn open_ports(pod: &Value, container: &Value) -> Option<BTreeSet<u64>> {
     items(&container["ports"]).next().is_some().then(|| numbers.collect())
 }
 
+/// Kubernetes replaces a zero value with `port`.
 fn target_port(port: &Value) -> &Value {
-    port.get("targetPort").unwrap_or(&port["port"])
+    port.get("targetPort")
+        .filter(|it| !it.is_null() && **it != 0 && **it != "")
+        .unwrap_or(&port["port"])
 }
 
 /// Returns the ports that a workload and its Service use and that it does not declare, each with its user.
