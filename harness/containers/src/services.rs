@@ -56,7 +56,7 @@ struct Objects {
     pods: Store,
 }
 
-/// A ready endpoint of a Service.
+/// An endpoint of a Service.
 struct Endpoint {
     ip: Ipv4Addr,
     /// The first label of its name.
@@ -123,9 +123,7 @@ impl Services {
         let mut ports = items(service, "/spec/ports").iter();
         let port = ports
             .find(|it| number(it) == Some(to.port()) && (it["protocol"] == "UDP") == is_udp)?;
-        let endpoints = objects.endpoints(service).into_iter();
-        let addresses: Vec<SocketAddr> =
-            endpoints.filter_map(|it| Some((it.ip, it.port(port)?).into())).collect();
+        let addresses = objects.backends(service, port, from);
         if former.is_some_and(|it| addresses.contains(&it)) {
             return former;
         }
@@ -207,13 +205,41 @@ impl Objects {
         self.services.all().into_iter().find(|it| cluster_ip(it).is_some_and(|ip| to.ip() == ip))
     }
 
+    /// Returns the addresses among which kube-proxy chooses for the pod at `from`. Terminating pods are the fallback.
+    fn backends(&self, service: &Value, port: &Value, from: Ipv4Addr) -> Vec<SocketAddr> {
+        let is_caller = |pod: &Arc<Value>| {
+            text(pod, "/status/podIP").parse() == Ok(from) && !accessors::is_finished(pod)
+        };
+        let is_local = service["spec"]["internalTrafficPolicy"] == "Local";
+        let caller = is_local.then(|| self.pods.all()).into_iter().flatten().find(is_caller);
+        let usable = |has_state: fn(&Value) -> bool| {
+            let endpoints = self.endpoints_where(service, |it| {
+                has_state(&it["conditions"])
+                    && caller.as_ref().is_none_or(|pod| pod["spec"]["nodeName"] == it["nodeName"])
+            });
+            Vec::from_iter(
+                endpoints.iter().filter_map(|it| Some(SocketAddr::from((it.ip, it.port(port)?)))),
+            )
+        };
+        match usable(|it| it["ready"] != false) {
+            ready if ready.is_empty() => {
+                usable(|it| it["serving"] != false && it["terminating"] == true)
+            }
+            ready => ready,
+        }
+    }
+
+    /// Returns the ready endpoints.
     fn endpoints(&self, service: &Value) -> Vec<Endpoint> {
+        self.endpoints_where(service, |it| it["conditions"]["ready"] != false)
+    }
+
+    fn endpoints_where(&self, service: &Value, keep: impl Fn(&Value) -> bool) -> Vec<Endpoint> {
         let label = ("kubernetes.io/service-name".to_owned(), accessors::name(service).to_owned());
         let mut endpoints = Vec::new();
         for slice in self.slices.with_labels(accessors::namespace(service), &[label].into()) {
-            let ready =
-                items(&slice, "/endpoints").iter().filter(|it| it["conditions"]["ready"] != false);
-            endpoints.extend(ready.filter_map(|endpoint| {
+            let kept = items(&slice, "/endpoints").iter().filter(|it| keep(it));
+            endpoints.extend(kept.filter_map(|endpoint| {
                 let ip: Ipv4Addr = endpoint["addresses"][0].as_str()?.parse().ok()?;
                 let host = endpoint["hostname"].as_str().map(str::to_owned);
                 let host = host.unwrap_or_else(|| ip.to_string().replace('.', "-"));
@@ -282,5 +308,29 @@ impl Objects {
                 .chain(endpoints.map(move |it| format!("{}.{}", it.host, full_name(&service))))
         });
         names.map(Record::Pointer).collect()
+    }
+}
+
+#[test]
+fn connection_falls_back_to_a_terminating_pod_within_its_traffic_policy() {
+    use mini_apiserver::rest_client::reflector::Delta;
+    use serde_json::json;
+
+    let objects = Objects::default();
+    let metadata =
+        json!({ "namespace": "n", "name": "s", "labels": { "kubernetes.io/service-name": "s" } });
+    let draining = json!({ "ready": false, "serving": true, "terminating": true });
+    let endpoints = json!([
+        { "addresses": ["10.0.0.1"], "nodeName": "a", "conditions": draining },
+        { "addresses": ["10.0.0.2"], "nodeName": "b" },
+    ]);
+    let slice = json!({ "metadata": metadata, "ports": [{ "port": 80 }], "endpoints": endpoints });
+    objects.slices.apply(Delta::Upsert(slice));
+    let caller = json!({ "spec": { "nodeName": "a" }, "status": { "podIP": "10.0.0.9" } });
+    objects.pods.apply(Delta::Upsert(caller));
+    for (policy, pod) in [("Cluster", 2), ("Local", 1)] {
+        let service = json!({ "metadata": metadata, "spec": { "internalTrafficPolicy": policy } });
+        let found = objects.backends(&service, &json!({}), Ipv4Addr::new(10, 0, 0, 9));
+        assert_eq!(found, [SocketAddr::from(([10, 0, 0, pod], 80))]);
     }
 }
