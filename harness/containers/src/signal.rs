@@ -1,9 +1,8 @@
 //! The names of signals in the `StopSignal` of an image.
 
+use harness_vtime::signal_name;
+
 pub(crate) const TERMINATE: i32 = 15;
-/// The signals from 1 on, as Linux numbers them on x86-64.
-const NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP \
-                     TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
 const ALIASES: [(&str, &str); 3] = [("IOT", "ABRT"), ("CLD", "CHLD"), ("POLL", "IO")];
 const REAL_TIME_MIN: i32 = 34;
 const REAL_TIME_MAX: i32 = 64;
@@ -17,7 +16,7 @@ pub(crate) fn parse(text: &str) -> Option<i32> {
         let offset = name.strip_prefix(prefix)?;
         base.checked_add(if offset.is_empty() { 0 } else { offset.parse().ok()? })
     };
-    let number = (1..).zip(NAMES.split(' ')).find(|(_, it)| *it == name).map(|it| it.0);
+    let number = (1..32).find(|it| signal_name(*it) == Some(name));
     let number = number.or(real_time("RTMIN", REAL_TIME_MIN)).or(real_time("RTMAX", REAL_TIME_MAX));
     number.or(text.parse().ok()).filter(|it| matches!(it, 1..32 | REAL_TIME_MIN..=REAL_TIME_MAX))
 }

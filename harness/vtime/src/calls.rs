@@ -70,6 +70,7 @@ calls! {
     clock_gettime = 228, gettimeofday = 96, time = 201, getrandom = 318, sched_getaffinity = 204,
     open = 2, openat = 257, utimensat = 280, times = 100, getrusage = 98, sysinfo = 99, adjtimex = 159,
     clock_adjtime = 305, getcpu = 309, rseq = 334, sched_setaffinity = 203,
+    getrlimit = 97, setrlimit = 160, prlimit64 = 302,
     stat = 4, fstat = 5, lstat = 6, newfstatat = 262, statx = 332, statfs = 137, fstatfs = 138,
     // Reads, and other calls that can block in the kernel.
     read = 0, readv = 19, wait4 = 61, waitid = 247, pause = 34, rt_sigsuspend = 130,
@@ -84,15 +85,16 @@ calls! {
     alarm = 37, getitimer = 36, setitimer = 38, timerfd_settime = 286, timerfd_gettime = 287,
     timer_create = 222, timer_settime = 223, timer_gettime = 224, timer_getoverrun = 225, timer_delete = 226,
     // Time limits that would run in real time.
-    semtimedop = 220, mq_timedsend = 242, mq_timedreceive = 243, io_getevents = 208, io_pgetevents = 333,
-    recvmmsg = 299,
+    semtimedop = 220, mq_timedsend = 242, mq_timedreceive = 243, recvmmsg = 299,
+    // Asynchronous file I/O.
+    io_destroy = 207, io_getevents = 208, io_submit = 209, io_pgetevents = 333,
     // Other ways to wait. Programs fall back to the first ones where a kernel lacks these.
     io_uring_setup = 425, futex_waitv = 449, futex_wait = 455,
     // Owners of files and groups, in a container.
     chown = 92, fchown = 93, lchown = 94, fchownat = 260, getgroups = 115,
     // Changes to the files of a disk.
     write = 1, pwrite64 = 18, writev = 20, pwritev = 296, pwritev2 = 328, sendfile = 40, splice = 275,
-    copy_file_range = 326, fallocate = 285, ftruncate = 77, truncate = 76, mmap = 9, io_submit = 209,
+    copy_file_range = 326, fallocate = 285, ftruncate = 77, truncate = 76, mmap = 9,
     creat = 85, openat2 = 437, mkdir = 83, mkdirat = 258, link = 86, linkat = 265, symlink = 88, symlinkat = 266,
     unlink = 87, unlinkat = 263, rmdir = 84, rename = 82, renameat = 264, renameat2 = 316,
     fsync = 74, fdatasync = 75, sync = 162, syncfs = 306, msync = 26,
@@ -102,6 +104,8 @@ calls! {
     setsockopt = 54, getsockopt = 55, socket = 41, bind = 49, listen = 50, accept = 43, accept4 = 288, connect = 42,
     getsockname = 51, getpeername = 52, sendto = 44, recvfrom = 45, sendmsg = 46, recvmsg = 47, ioctl = 16,
     sendmmsg = 307,
+    // The links from /proc to sockets.
+    readlink = 89, readlinkat = 267,
 }
 
 impl Call {
@@ -121,7 +125,7 @@ impl Call {
         use Call::*;
         let content =
             [write, pwrite64, writev, pwritev, pwritev2, sendfile, splice, copy_file_range];
-        let others = [fallocate, ftruncate, truncate, mmap, io_submit, creat, openat2];
+        let others = [fallocate, ftruncate, truncate, mmap, creat, openat2];
         let names = [mkdir, mkdirat, link, linkat, symlink, symlinkat, unlink, unlinkat, rmdir];
         let last = [rename, renameat, renameat2, fsync, fdatasync, sync, syncfs, msync];
         [&content[..], &others, &names, &last].iter().any(|calls| calls.contains(&self))
@@ -201,6 +205,7 @@ impl Call {
             {
                 return None;
             }
+            Call::readlink | Call::readlinkat if !has_own_address => return None,
             Call::socket => [libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK]
                 .map(|it| vec![int(0, Eq, it as u64)])
                 .into(),

@@ -92,6 +92,18 @@ impl Child {
         self.lingers = true;
     }
 
+    /// Returns how the program would have ended if it had not been process 1, given its actual `exit`.
+    ///
+    /// Many runtimes handle `SIGTERM` by restoring the default action and raising it again. Linux ignores that signal
+    /// for process 1, so they fall through to a last resort: Go exits with status 2, and others abort.
+    #[doc(hidden)]
+    pub fn intended_exit(&self, exit: Exit) -> Exit {
+        match self.scheduler.signals.reraised(self.scheduler.clock.elapsed) {
+            Some(signal) if exit != Exit::Status(0) => Exit::Signal(signal),
+            _ => exit,
+        }
+    }
+
     /// Sets a trap at the [points](crate::Launch::points) of the program, in place of the last one, or removes that.
     pub fn set_trap(&mut self, trap: Option<Trap>) {
         self.scheduler.set_trap(trap);

@@ -7,6 +7,8 @@ use std::time::Duration;
 pub(crate) const UPTIME: Duration = Duration::from_secs(100_000);
 /// Longer waits have no deadline.
 pub(crate) const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+/// A CPU-time clock runs this many times slower than the others.
+pub(crate) const IDLENESS: u32 = 100;
 
 /// A moment of virtual time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,6 +40,12 @@ impl Clock {
             _ => None,
         }
     }
+}
+
+/// Returns whether a clock measures CPU time. Negative IDs name a thread, a process or, with both low bits set, a device.
+pub(crate) fn is_cpu(id: i32) -> bool {
+    matches!(id, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID)
+        || id < 0 && id & 3 != 3
 }
 
 pub(crate) fn is_wall(id: i32) -> bool {

@@ -41,6 +41,7 @@ mod go;
 mod kernel;
 mod launch;
 mod libraries;
+mod limits;
 mod loopback;
 mod output;
 mod points;
@@ -62,6 +63,8 @@ pub use driver::Host;
 pub use error::Error;
 pub use event::{Connection, Event};
 pub use exit::Exit;
+#[doc(hidden)]
+pub use exit::signal_name;
 pub use kernel::open_terminal;
 pub use launch::{Isolation, Launch};
 pub use points::{Points, Trap};

@@ -1,12 +1,13 @@
 //! State that a container's main program shares with the commands that run inside it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use harness_env::Lock;
 
 use super::dates::Dates;
+use crate::limits::Limits;
 
 /// What a container shares with its commands.
 #[derive(Clone, Default)]
@@ -14,6 +15,8 @@ pub(crate) struct Shared {
     pub hostname: String,
     pub dates: Dates,
     pub groups: Groups,
+    /// Each process's ID in the container and its resource limits, by its real ID.
+    pub limits: Arc<Lock<BTreeMap<i32, (i32, Limits)>>>,
     /// The threads of the commands.
     pub guests: Arc<Lock<BTreeSet<i32>>>,
 }

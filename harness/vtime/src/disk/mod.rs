@@ -10,8 +10,8 @@ mod files;
 mod mapping;
 mod names;
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::ops::Range;
@@ -63,7 +63,6 @@ struct State {
     now: Moment,
     /// The file whose writes and syncs decide the errors and the latency, and the tasks of the syncs.
     device: Option<(Arc<dyn File>, Tasks)>,
-    unfollowed: BTreeSet<String>,
 }
 
 /// When a change was made.
@@ -124,7 +123,6 @@ impl Disk {
             folders: [store.path(&name), store.path(kept)],
             now: Moment::default(),
             device: None,
-            unfollowed: BTreeSet::new(),
         };
         Ok(Disk { store, name, state: Arc::new(Lock::new(state)) })
     }
@@ -169,13 +167,9 @@ impl Disk {
         Ok(loss)
     }
 
-    /// Returns a sentence for each way of writing that a program has used and that a power loss cannot undo.
+    /// Returns an empty list. It used to name the programs that call `io_submit`, whose writes a power loss now undoes.
     pub fn unfollowed(&self) -> Vec<String> {
-        self.state.lock().unfollowed.iter().cloned().collect()
-    }
-
-    pub(crate) fn note_unfollowed(&self, sentence: String) {
-        self.state.lock().unfollowed.insert(sentence);
+        Vec::new()
     }
 
     /// Sets the time, and makes old changes durable.

@@ -153,6 +153,8 @@ pub(crate) fn spawn(plan: &Plan<'_>) -> Result<Spawned, (Stage, io::Error)> {
         if let Some(directory) = &plan.directory {
             process::chdir(directory.as_c_str()).map_err(|error| (Stage::Directory, error))?;
         }
+        // `execve` lays out the address space according to the stack limit.
+        crate::limits::enforce_initial().map_err(|error| (Stage::Process, error))?;
         // A call that the filter reports would wait forever from here on, because its receiver is
         // suspended. So the filter reports neither `execve` nor the helper's `exit`.
         listener = Some(install(&plan.filter).map_err(|error| (Stage::Filter, error))?);

@@ -150,6 +150,13 @@ impl Tracee {
         information[2] > 0
     }
 
+    /// Returns the process that has sent the signal at which it has stopped, as its own namespace numbers it.
+    pub fn signal_sender(self) -> i32 {
+        // SAFETY: the request writes the 128 bytes of a `siginfo_t`, whose fifth number is the sender.
+        let information = unsafe { self.get(libc::PTRACE_GETSIGINFO as _, 0, [0_i32; 32]) };
+        information[4]
+    }
+
     fn stop(self, options: c_int) -> Option<Stop> {
         let mut status = 0;
         loop {

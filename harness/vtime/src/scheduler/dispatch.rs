@@ -2,6 +2,8 @@
 
 use std::os::fd::AsFd;
 
+use rustix::io::Errno;
+
 use super::Scheduler;
 use super::spins::{EXPIRED, LOCKS, READINGS};
 use super::syscalls::{CONTINUE, DONE, Effect};
@@ -56,6 +58,10 @@ impl Scheduler {
             _ => Ok(CONTINUE),
         };
         match effect {
+            Err(Errno::MFILE) => {
+                self.doubt("has made anatomy reach its own limit on open files (`ulimit -Hn`)");
+                self.release(index, Reply::Fail(Errno::MFILE));
+            }
             Err(error) => self.release(index, Reply::Fail(error)),
             Ok(Effect::Reply(reply)) => self.release(index, reply),
             Ok(Effect::Poll(amount, reply)) => match self.strain(index, amount, reply) {

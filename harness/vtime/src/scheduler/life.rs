@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::Scheduler;
 use super::census::PATIENCE_MIN;
+use super::signals::STOP_REQUESTS;
 use super::thread::{Parked, State, Thread, Wait};
 use crate::clock::real_time;
 use crate::error::{Context, Error, Requirement};
@@ -42,6 +43,11 @@ impl Scheduler {
             let image = self.processes[&parent].image.clone();
             let process = self.processes.get_mut(&thread.pid).expect("it was just added");
             process.inherit(image);
+        }
+        if creator != Some(thread.pid) {
+            let mut limits = self.settings.shared.limits.lock();
+            let inherited = creator.and_then(|it| limits.get(&it)).map(|(_, it)| it.clone());
+            limits.insert(thread.pid, (thread.number, inherited.unwrap_or_default()));
         }
         if self.settings.is_guest {
             self.settings.shared.guests.lock().insert(tid);
@@ -173,6 +179,7 @@ impl Scheduler {
         (self.threads[index].is_leaving, self.threads[index].followed) = (false, None);
         self.end_suspension(pid);
         self.timers.remove_owned(pid, false);
+        self.aio.retain(|it| it.pid != pid);
         let process = self.processes.get_mut(&pid).expect("a thread has a process");
         let result = process.attach(pid, &self.settings.patch, &words);
         process.replace_counter(|| self.random.u32(..).into());
@@ -189,7 +196,16 @@ impl Scheduler {
 
     /// Passes a signal on to the thread that is about to handle it.
     fn deliver(&mut self, index: usize, signal: i32) {
+        self.check_limit_signal(index, signal);
         let thread = &self.threads[index];
+        if thread.pid == self.first
+            && self.process(index).number == 1
+            && STOP_REQUESTS.contains(&signal)
+            && let Some(status) = thread.task.status()
+        {
+            let sender = thread.tracee().signal_sender();
+            self.signals.note_stop_request(signal, status, sender, self.clock.elapsed);
+        }
         // The first process of a namespace ignores signals without a handler. If it is traced, it also ignores faults.
         if self.process(index).number == 1
             && FAULTS.contains(&signal)
@@ -212,7 +228,9 @@ impl Scheduler {
         self.end_suspension(task.tid);
         if self.threads.iter().all(|thread| thread.pid != pid) {
             self.processes.remove(&pid);
+            self.settings.shared.limits.lock().remove(&pid);
             self.timers.remove_owned(pid, true);
+            self.aio.retain(|it| it.pid != pid);
             return self.note_end(false);
         }
         if let Some(leader) =
@@ -248,6 +266,7 @@ impl Scheduler {
 impl Drop for Scheduler {
     fn drop(&mut self) {
         self.processes.values().for_each(|process| process.signal(rustix::process::Signal::KILL));
+        self.settings.shared.limits.lock().retain(|pid, _| !self.processes.contains_key(pid));
         let mut guests = self.settings.shared.guests.lock();
         // The container of a guest can have taken its ends.
         self.threads.retain(|it| guests.remove(&it.task.tid) || !self.settings.is_guest);

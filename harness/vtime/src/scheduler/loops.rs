@@ -80,6 +80,7 @@ impl Scheduler {
                 return Ok(());
             }
         }
+        self.timers.charge(self.threads[index].pid, LONG_SLEEP);
         let end = self.clock.elapsed + LONG_SLEEP;
         self.watchdog.spins_until = Some(end);
         self.hold(index, Wait::Pause(Reply::Continue), Some(end));

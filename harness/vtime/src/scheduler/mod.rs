@@ -33,7 +33,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 use rustix::process::pidfd_send_signal;
 
-use self::syscalls::{Device, Direction};
+use self::syscalls::{AioRequest, Device, Direction};
 use crate::clock::Clock;
 use crate::container::Shared;
 use crate::disk::Disk;
@@ -79,7 +79,7 @@ pub(crate) struct Scheduler {
     root: OwnedFd,
     settings: Settings,
     random: fastrand::Rng,
-    clock: Clock,
+    pub clock: Clock,
     /// Counts the changes of what a process reads as its clock.
     clock_number: u64,
     /// The ticks of the readings at this moment.
@@ -108,6 +108,7 @@ pub(crate) struct Scheduler {
     /// The time limits of sockets, by their inodes.
     time_limits: BTreeMap<(u64, Direction), Duration>,
     devices: Vec<Device>,
+    aio: Vec<AioRequest>,
     /// The files for assertions, by their processes, and the lines that were read from them early.
     reports: BTreeMap<i32, reports::Report>,
     reported: Vec<String>,
@@ -154,6 +155,7 @@ impl Scheduler {
             timers: Timers::default(),
             time_limits: BTreeMap::new(),
             devices: Vec::new(),
+            aio: Vec::new(),
             reports: BTreeMap::new(),
             reported: Vec::new(),
             member: None,
@@ -183,6 +185,7 @@ impl Scheduler {
                 self.signals.disturb();
             }
         }
+        self.complete_aio();
         // The end of a container ends its commands.
         let guests = self.settings.shared.guests.lock();
         if self.settings.is_guest && self.threads.iter().any(|it| !guests.contains(&it.task.tid)) {

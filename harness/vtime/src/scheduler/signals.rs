@@ -4,6 +4,7 @@
 //! every other thread waits: the sender stops after its call, and `SIGCHLD` follows our own look at an ended process.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use rustix::process::Signal;
 
@@ -11,6 +12,10 @@ use crate::task::Status;
 
 /// The signals that have no effect without a handler.
 const HARMLESS: u64 = bit(libc::SIGCHLD) | bit(libc::SIGURG) | bit(libc::SIGWINCH);
+/// The signals that ask a program to stop.
+pub(super) const STOP_REQUESTS: [i32; 3] = [libc::SIGHUP, libc::SIGINT, libc::SIGTERM];
+/// How soon an exit must follow a re-raised signal to count as its result. Go yields a few times in between.
+const RERAISE_WINDOW: Duration = Duration::from_millis(100);
 
 pub(super) const fn bit(signal: i32) -> u64 {
     1 << (signal - 1)
@@ -29,6 +34,10 @@ pub(crate) struct Signals {
     addressee: Option<i32>,
     /// Whether a signal was sent at this moment.
     was_sent: bool,
+    /// The stop requests that process 1 has handled.
+    handled: u64,
+    /// The last one that it has then sent to itself without a handler, and when.
+    reraised: Option<(i32, Duration)>,
 }
 
 impl Signals {
@@ -40,6 +49,19 @@ impl Signals {
     /// Records a signal that can reach only one thread.
     pub fn note_sent_to(&mut self, tid: i32) {
         self.addressee = Some(tid);
+    }
+
+    /// Records that process 1 is about to receive one of the [`STOP_REQUESTS`].
+    pub fn note_stop_request(&mut self, signal: i32, status: Status, sender: i32, now: Duration) {
+        self.handled |= status.caught & bit(signal);
+        if sender == 1 && self.handled & !(status.caught | status.ignored) & bit(signal) != 0 {
+            self.reraised = Some((signal, now));
+        }
+    }
+
+    /// Returns the signal that process 1 has just re-raised in order to die from it.
+    pub fn reraised(&self, now: Duration) -> Option<i32> {
+        self.reraised.filter(|(_, at)| now <= *at + RERAISE_WINDOW).map(|(signal, _)| signal)
     }
 
     /// Makes the next census check every thread.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::loops::Slice;
 use super::spins::Strain;
-use super::syscalls::Descriptors;
+use super::syscalls::{AioWait, Descriptors};
 use crate::clock::is_wall;
 use crate::disk::Synced;
 use crate::kernel::{Notification, Reply, Tracee};
@@ -111,6 +111,7 @@ pub(super) enum Wait {
     Sleep(Option<u64>),
     Futex(Futex),
     Descriptors(Descriptors),
+    Aio(AioWait),
     /// `sigtimedwait` for this set.
     Signals(u64),
     /// A sync, after which the kernel executes the call. No signal ends it.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::clock::{Clock, FOREVER, is_wall};
+use crate::clock::{Clock, FOREVER, IDLENESS, is_cpu, is_wall};
 
 /// Our timer numbers start above this one, so that they cannot collide with the kernel's.
 const FIRST: i32 = 1 << 20;
@@ -16,6 +16,13 @@ pub(super) struct Timer {
     /// Whether it was set to a time of the wall clock.
     follows_wall: bool,
     interval: Duration,
+}
+
+impl Timer {
+    /// Returns how many seconds of virtual time make one second on its clock.
+    fn slowness(&self) -> u32 {
+        if is_cpu(self.clock) { IDLENESS } else { 1 }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -91,6 +98,7 @@ impl Timers {
         is_absolute: bool,
     ) {
         let timer = self.all.get_mut(&number).expect("the caller has found it");
+        let [interval, first] = [interval, first].map(|it| it.saturating_mul(timer.slowness()));
         let first = Some(first).filter(|first| !first.is_zero());
         timer.due = if is_absolute { now.at(timer.clock, first) } else { now.after(first) };
         timer.follows_wall = is_absolute && is_wall(timer.clock);
@@ -102,7 +110,15 @@ impl Timers {
     pub fn setting(&self, now: Clock, number: i32) -> [Duration; 2] {
         self.get(number).map_or_else(Default::default, |timer| {
             [timer.interval, timer.due.unwrap_or_default().saturating_sub(now.elapsed)]
+                .map(|it| it / timer.slowness())
         })
+    }
+
+    /// Advances a process's CPU-time timers by the time that it has spent in a busy loop.
+    pub fn charge(&mut self, pid: i32, busy: Duration) {
+        for timer in self.all.values_mut().filter(|it| it.pid == pid && is_cpu(it.clock)) {
+            timer.due = timer.due.map(|due| due.saturating_sub(busy * (IDLENESS - 1)));
+        }
     }
 
     pub fn next_deadline(&self) -> Option<Duration> {

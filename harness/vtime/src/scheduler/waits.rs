@@ -77,7 +77,8 @@ impl Scheduler {
 
     fn outside_cause(&self, index: usize, parked: &Parked, ready: &[usize]) -> Option<Cause> {
         let is_due = parked.deadline.is_some_and(|it| it <= self.clock.elapsed);
-        let ready = ready.contains(&index).then_some(Cause::Ready);
+        let has_events = matches!(&parked.wait, Wait::Aio(it) if it.is_over(self.process(index)));
+        let ready = (has_events || ready.contains(&index)).then_some(Cause::Ready);
         ready.or_else(|| self.signal_cause(index, parked)).or(is_due.then_some(Cause::Timeout))
     }
 
@@ -128,6 +129,10 @@ impl Scheduler {
                 Ok(Reply::Return(std::mem::take(&mut self.threads[index].written) as i64))
             }
             (Wait::Disk(synced), _) => synced.get().unwrap_or(&Ok(())).map(|()| Reply::Continue),
+            (Wait::Aio(wait), _) => match wait.reap(self.process(index)) {
+                Ok(0) if cause == Cause::Signal => Err(Errno::INTR),
+                result => result.map(Reply::Return),
+            },
             (Wait::Point, _) => {
                 self.clock_number += 1;
                 Ok(Reply::Return(0))

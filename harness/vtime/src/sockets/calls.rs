@@ -318,7 +318,8 @@ impl Stack {
             self.connect_within(from, to)
         } else if self.is_name_server(to, None) {
             let [client, server] = local::pair(from, to);
-            self.tasks.spawn(dns::serve(server, directory));
+            let ip = self.ip;
+            self.tasks.spawn(dns::serve(server, move |name| directory.resolve_at(ip, to, name)));
             Ok(client)
         } else {
             match directory.route(self.ip, to) {

@@ -46,6 +46,13 @@ pub trait Directory: Send + Sync + 'static {
     /// final dot.
     fn resolve(&self, name: &str) -> Vec<Record>;
 
+    /// As [`Directory::resolve`], for a query that `client` has sent to `server`.
+    #[doc(hidden)]
+    fn resolve_at(&self, client: Ipv4Addr, server: SocketAddr, name: &str) -> Vec<Record> {
+        let _ = (client, server);
+        self.resolve(name)
+    }
+
     /// Returns the address that a connection from the address `from` to `to` reaches, or `None` to refuse it. The
     /// program still sees `to` as its peer.
     fn route(&self, from: Ipv4Addr, to: SocketAddr) -> Option<SocketAddr> {
@@ -196,6 +203,11 @@ impl Member {
     /// Returns a file of `/proc/net`, if it depends on the interface.
     pub fn table(&self, name: &str) -> Option<String> {
         self.stack.lock().table(name)
+    }
+
+    /// Returns the inode under which `/proc/net` lists the socket with this real inode.
+    pub fn listed_inode(&self, real: u64) -> Option<u64> {
+        self.stack.lock().listed_inode(real)
     }
 
     /// Moves connections and bytes. Returns whether that can have woken a program.

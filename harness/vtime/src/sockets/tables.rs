@@ -11,10 +11,15 @@ const V6_HEAD: &str = "  sl  local_address                         remote_addres
                        rx_queue tr tm->when retrnsmt   uid  timeout inode";
 const ROUTE_HEAD: &str =
     "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT";
-/// The real inodes would differ between runs, so the sockets are numbered from here.
-const FIRST_INODE: u64 = 10_000;
+/// The real inodes would differ between runs, so the sockets are numbered from here. The start is high, so that
+/// a Unix socket, which keeps its real inode, is not mistaken for one of them.
+const FIRST_INODE: u64 = 2_000_000_000;
 
 impl Stack {
+    pub fn listed_inode(&self, real: u64) -> Option<u64> {
+        self.numbers.get(&real).map(|number| FIRST_INODE + number)
+    }
+
     /// Returns the file with this name.
     pub fn table(&mut self, name: &str) -> Option<String> {
         let (is_udp, is_v6) = match name {

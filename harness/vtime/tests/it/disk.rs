@@ -8,6 +8,8 @@ use harness_vtime::{Base, Disk, Exit, Root, Store};
 
 use crate::driver::{finish, has_namespaces, has_python, launch};
 
+const AIO: &str = include_str!("../programs/aio.py");
+
 /// Runs a command on a new disk.
 fn written(command: &[&str]) -> Disk {
     let store = Arc::new(Store::new().unwrap());
@@ -61,15 +63,19 @@ fn file_is_replaced_safely_only_with_both_syncs() {
     assert_eq!(outcomes("printf 1 > new; mv new old; sync ."), ["old=", "old=1"]);
 }
 
-/// Returns what a power loss leaves of the first bytes of two pages, after statements of Python on their mapping `m`.
-/// `f` is the descriptor of the file.
+/// As [`page_outcomes`], with the file mapped as `m`.
 fn mapped_outcomes(statements: &str) -> Vec<String> {
+    page_outcomes(&format!("m = mmap.mmap(f, 0); {statements}"))
+}
+
+/// Runs Python statements on the descriptor `f` of a two-page file. Returns each page's first byte after a power loss.
+fn page_outcomes(statements: &str) -> Vec<String> {
     let script = format!(
-        "import mmap, os, time
+        "{AIO}
+import mmap, os, time
 for seed in range(40):
     f = os.open(str(seed), os.O_RDWR | os.O_CREAT)
     os.write(f, b'o' * 8192); os.fsync(f)
-    m = mmap.mmap(f, 0)
     {statements}"
     );
     let disk = written(&["/usr/bin/python3", "-c", &script]);
@@ -95,6 +101,23 @@ fn power_loss_undoes_unsynced_writes_through_a_mapping() {
     assert_eq!(mapped_outcomes("m[0] = ord('n'); os.pwrite(f, b'x', 1)"), ["no", "oo"]);
     assert_eq!(mapped_outcomes("os.pwritev(f, [b'n'], 0, os.RWF_DSYNC)"), ["no"]);
     assert_eq!(mapped_outcomes("m = mmap.mmap(f, 0, mmap.MAP_PRIVATE); m[0] = 1"), ["oo"]);
+}
+
+#[test]
+fn power_loss_undoes_unsynced_writes_through_aio() {
+    if !has_namespaces() || !has_python() {
+        return;
+    }
+    // An unmapped file, because comparing a mapped one with its copy would find the writes too.
+    let outcomes =
+        |statements| page_outcomes(&format!("data = b'n' * 8192; {statements}; result()"));
+    assert_eq!(outcomes("submit(PWRITE, f, data)"), ["nn", "no", "on", "oo"]);
+    assert_eq!(outcomes("submit(PWRITE, f, data, flags=os.RWF_DSYNC)"), ["nn"]);
+    assert_eq!(
+        outcomes("submit(PWRITE, os.open(str(seed), os.O_RDWR | os.O_DSYNC), data)"),
+        ["nn"]
+    );
+    assert_eq!(outcomes("os.pwrite(f, data, 0); submit(FSYNC, f)"), ["nn"]);
 }
 
 #[test]

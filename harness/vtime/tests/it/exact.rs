@@ -182,3 +182,18 @@ fn traced_child_is_refused_by_name() {
     let error = run(program("traces")).unwrap_err().to_string();
     assert_eq!(error, "`exact` traces a process with ptrace, which virtual time cannot follow");
 }
+
+#[test]
+fn posix_timer_follows_the_virtual_cpu_clock() {
+    if !can_trace() {
+        return;
+    }
+    let expected = [
+        "100 500 ms were left",
+        "200 500 ms were left",
+        "499 2490 ms were left",
+        "499 interrupted",
+    ];
+    assert_eq!(repeated(|| program("watchdogs")), expected);
+    assert_eq!(with_seed(program("profiles"), 1), (vec![], false));
+}

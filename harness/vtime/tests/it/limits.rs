@@ -160,3 +160,17 @@ fn killed_parent_leaves_no_process() {
         });
     }
 }
+
+#[test]
+fn resource_limits_are_fixed_inherited_and_enforced() {
+    if !can_trace() {
+        return;
+    }
+    let script = "exec 2>/dev/null; ulimit -Sn; ulimit -Hn; ulimit -s
+        ulimit -n 20; ulimit -n 21 || echo refused
+        bash -c 'ulimit -n; ulimit -n 15'; echo $(grep 'open files' /proc/$$/limits)
+        (exec 19</dev/null) && ! (exec 20</dev/null) && echo enforced";
+    let expected =
+        ["65536", "1048576", "8192", "refused", "20", "Max open files 20 20 files", "enforced"];
+    assert_eq!(run(launch(&["bash", "-c", script])).unwrap(), expected.map(|it| format!("0 {it}")));
+}

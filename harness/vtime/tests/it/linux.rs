@@ -91,3 +91,8 @@ fn timers_are_as_on_linux() {
 fn sockets_are_as_on_linux() {
     compare_as_each_user("sockets");
 }
+
+#[test]
+fn aio_calls_are_as_on_linux() {
+    compare_as_each_user("aio_calls");
+}

@@ -202,3 +202,33 @@ fn counted_readings_of_the_wall_clock_all_differ() {
     assert!(run(usual).unwrap()[0].ends_with(" 5998 stale"));
     assert!(run(counted).unwrap()[0].ends_with(" 0 stale"));
 }
+
+#[test]
+fn reraised_stop_signal_is_the_intended_exit_of_process_1() {
+    if !has_namespaces() {
+        return;
+    }
+    let stop = |command: &[&str], signal| {
+        let mut child = launch(command).spawn().unwrap();
+        child.advance(at(Duration::ZERO)).unwrap();
+        child.signal(signal);
+        let exit = finish(&mut child, Duration::ZERO).unwrap().1.unwrap();
+        [exit, child.intended_exit(exit)]
+    };
+    let failed = Exit::Status(2);
+    for (handler, intended) in [
+        ("trap - TERM; kill $$", Exit::Signal(libc::SIGTERM)),
+        ("trap - TERM; kill $$; sleep 1", failed),
+        ("trap - TERM; (kill $$)", failed),
+        ("kill -HUP $$", failed),
+        ("true", failed),
+    ] {
+        let script = format!("trap '{handler}; exit 2' TERM; sleep 9 & wait");
+        assert_eq!(stop(&["sh", "-c", &script], libc::SIGTERM), [failed, intended], "{handler}");
+    }
+    let Some(program) = go() else { return };
+    for signal in [libc::SIGHUP, libc::SIGINT, libc::SIGTERM] {
+        assert_eq!(stop(&[program, "sleep"], signal)[1], Exit::Signal(signal));
+    }
+    assert_eq!(stop(&[program, "sleep"], libc::SIGQUIT), [failed; 2]);
+}

@@ -14,6 +14,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/sysinfo.h>
+#include <sys/time.h>
 #include <sys/times.h>
 #include <sys/timex.h>
 #include <sys/un.h>
@@ -266,9 +267,35 @@ static void traces(void) {
     wait(NULL);
 }
 
+static volatile sig_atomic_t expired;
+static void expire(int signal) { expired = signal; }
+
+static void watchdogs(void) {
+    clockid_t clocks[] = {CLOCK_PROCESS_CPUTIME_ID, CLOCK_THREAD_CPUTIME_ID, 0};
+    struct itimerspec left;
+    timer_t timer;
+    pthread_getcpuclockid(pthread_self(), &clocks[2]);
+    signal(SIGALRM, expire);
+    for (int n = 0; n < 3; n++) {
+        timer_create(clocks[n], NULL, &timer);
+        timer_settime(timer, n == 2 ? TIMER_ABSTIME : 0, &(struct itimerspec){.it_value = {n == 2 ? 5 : 1, 0}}, NULL);
+        sleep(50), timer_gettime(timer, &left), pause();
+        printf("%ld ms were left\n", left.it_value.tv_sec * 1000 + left.it_value.tv_nsec / 1000000), fflush(stdout);
+    }
+    expired = 0;
+    timer_settime(timer, 0, &(struct itimerspec){.it_value = {0, 100000000}}, NULL);
+    while (!expired) {}
+    puts("interrupted");
+}
+
+static void profiles(void) {
+    setitimer(ITIMER_PROF, &(struct itimerval){.it_value = {100, 0}}, NULL);
+}
+
 int main(int argc, char **argv) {
 #define CASE(name) if (argc > 1 && !strcmp(argv[1], #name)) name();
     chdir(getenv("TMPDIR"));
     CASE(reads) CASE(writes) CASE(accepts) CASE(locks) CASE(children) CASE(spins) CASE(counts) CASE(works)
     CASE(inputs) CASE(dates) CASE(outlives) CASE(replaces) CASE(crashes) CASE(traces)
+    CASE(watchdogs) CASE(profiles)
 }

@@ -165,5 +165,6 @@ func main() {
 	map[string]func(){
 		"names": names, "spin": spin, "endless": endless, "ticks": ticks,
 		"race": race, "frames": frames, "ticker": ticker, "readings": readings,
+		"sleep": func() { time.Sleep(time.Hour) },
 	}[os.Args[1]]()
 }

@@ -66,9 +66,6 @@ impl Scheduler {
         words: [u64; 6],
     ) -> Result<Effect, Errno> {
         let Some(access) = self.access(index) else { return Ok(CONTINUE) };
-        if call == Call::io_submit {
-            access.disk.note_unfollowed(format!("{} uses io_submit", access.process.name()));
-        }
         intent(access.process, call, words)?.map_or(Ok(CONTINUE), |intent| access.execute(intent))
     }
 

@@ -3,6 +3,7 @@
 //! To add a call, list it in `crate::calls` so that the seccomp filter sends it here, and route it in
 //! [`Scheduler::execute`]. A handler never blocks: it returns an [`Effect`], which the scheduler applies to the thread.
 
+mod aio;
 mod chown;
 mod file_times;
 mod fs;
@@ -12,6 +13,8 @@ mod kill;
 mod poll;
 mod procfs;
 mod read_write;
+mod readlink;
+mod rlimit;
 mod socket;
 mod sysinfo;
 mod timer;
@@ -28,6 +31,7 @@ use crate::calls::{Call, NOT_READING, RESIZE};
 use crate::clock::has_timers;
 use crate::kernel::Reply;
 use crate::process::Process;
+pub(super) use aio::{AioRequest, AioWait};
 pub(super) use getrandom::Device;
 pub(super) use poll::Descriptors;
 pub(super) use socket::Direction;
@@ -79,6 +83,9 @@ impl Scheduler {
             });
         }
         self.preemption.reads = 0;
+        if matches!(call, Call::open | Call::openat | Call::socket | Call::accept | Call::accept4) {
+            self.check_file_limit(index);
+        }
         self.note_change(index, call, arguments);
         if let Some(effect) = self.interrupt_polls(index, call, arguments) {
             return Ok(effect);
@@ -117,6 +124,15 @@ impl Scheduler {
             }
             Call::poll | Call::ppoll => self.poll(index, call, arguments)?,
             Call::select | Call::pselect6 => self.select(index, call, arguments)?,
+            Call::io_submit => self.io_submit(index, arguments)?,
+            Call::io_getevents | Call::io_pgetevents => {
+                self.io_getevents(index, call, arguments)?
+            }
+            Call::io_destroy => self.io_destroy(index, first),
+            Call::readlink | Call::readlinkat => self.readlink(index, call, arguments)?,
+            Call::getrlimit | Call::setrlimit | Call::prlimit64 => {
+                self.prlimit(index, call, arguments)?
+            }
             Call::getrandom => self.getrandom(index, arguments)?,
             Call::open if second as i32 & NOT_READING == 0 => {
                 self.open(index, (libc::AT_FDCWD, first), second as i32)?
@@ -202,7 +218,6 @@ impl Scheduler {
         let address = match call {
             Call::semtimedop => arguments[3],
             Call::mq_timedsend | Call::mq_timedreceive | Call::recvmmsg => arguments[4],
-            Call::io_getevents | Call::io_pgetevents => arguments[4],
             _ => return Ok(false),
         };
         Ok(address != 0 && self.process(index).read_words(address)? != [0, 0])

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::Errno;
+use rustix::process::Resource;
 
 use super::sysinfo::{FREE_MEMORY, GIGAHERTZ, MEMORY, RESIDENT, cpu_time, ticks};
 use super::{CONTINUE, Effect};
@@ -15,7 +16,8 @@ use crate::scheduler::Scheduler;
 
 const PAGE_SIZE: u64 = 4096;
 /// The names of those files that programs open relative to a folder.
-const NAMES: [&str; 13] = [
+const NAMES: [&str; 14] = [
+    "limits",
     "stat",
     "statm",
     "status",
@@ -181,14 +183,27 @@ impl Scheduler {
             .map_or(Duration::ZERO, |it| it.began);
         let time = cpu_time(self.clock.elapsed.saturating_sub(began));
         let is_reader = thread.parse().unwrap_or(process) == reader;
+        let rss_limit = || {
+            self.with_limits(index, process, |_, it| it.get(Resource::Rss as usize).ok()).flatten()
+        };
         let (kilobytes, pages) = (RESIDENT >> 10, RESIDENT / PAGE_SIZE);
         match name {
-            "stat" => revise_stat(&real()?, is_reader, [ticks(time), ticks(UPTIME + began), pages]),
+            "stat" => revise_stat(
+                &real()?,
+                is_reader,
+                [
+                    ticks(time),
+                    ticks(UPTIME + began),
+                    pages,
+                    rss_limit().map_or(u64::MAX, |[soft, _]| soft),
+                ],
+            ),
             "statm" => Some(format!("{} {pages} 0 1 0 {pages} 0\n", real()?.split(' ').next()?)),
             "status" => {
                 let groups = &self.settings.shared.groups.members;
                 Some(revise_status(&real()?, is_reader, groups, |map, id| own.inner_id(map, id)))
             }
+            "limits" => self.with_limits(index, process, |_, limits| limits.table()),
             "schedstat" => real().map(|_| format!("{} 0 1\n", time.as_nanos())),
             "cgroup" => real().map(|_| "0::/\n".to_owned()),
             "mountinfo" => real().map(|text| revise_mounts(&text)),
@@ -251,7 +266,11 @@ fn state(real: &str, is_reader: bool) -> &'static str {
 }
 
 /// Replaces the real inputs in a file `stat`, whose fields have the numbers of proc_pid_stat(5).
-fn revise_stat(real: &str, is_reader: bool, [used, began, pages]: [u64; 3]) -> Option<String> {
+fn revise_stat(
+    real: &str,
+    is_reader: bool,
+    [used, began, pages, rss_limit]: [u64; 4],
+) -> Option<String> {
     let (start, rest) = real.rsplit_once(") ")?;
     let fields = (3..).zip(rest.split_whitespace()).map(|(number, field)| match number {
         3 => state(field, is_reader)[..1].to_owned(),
@@ -259,6 +278,7 @@ fn revise_stat(real: &str, is_reader: bool, [used, began, pages]: [u64; 3]) -> O
         18 => "20".to_owned(),
         22 => began.to_string(),
         24 => pages.to_string(),
+        25 => rss_limit.to_string(),
         10..=13 | 15..=17 | 19 | 35 | 39 | 42..=44 | 52 => "0".to_owned(),
         _ => field.to_owned(),
     });
@@ -331,9 +351,9 @@ fn mounts_keep_their_tree_and_have_the_same_length_with_any_numbers() {
 #[test]
 fn stat_keeps_a_name_with_parentheses_and_the_parent() {
     let real = format!("7 (a) b) t 1 7 7 0 -1 4194560 {}", "999 ".repeat(43));
-    let text = revise_stat(&real, false, [5, 6, 8]).unwrap();
+    let text = revise_stat(&real, false, [5, 6, 8, 9]).unwrap();
     assert!(
-        text.starts_with("7 (a) b) S 1 7 7 0 -1 4194560 0 0 0 0 5 0 0 0 20 0 999 999 6 999 8 "),
+        text.starts_with("7 (a) b) S 1 7 7 0 -1 4194560 0 0 0 0 5 0 0 0 20 0 999 999 6 999 8 9 "),
         "{text}"
     );
 }

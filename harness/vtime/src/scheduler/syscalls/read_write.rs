@@ -174,20 +174,28 @@ impl Scheduler {
     }
 }
 
-fn events(fd: &OwnedFd, wanted: PollFlags) -> PollFlags {
+pub(super) fn events(fd: &OwnedFd, wanted: PollFlags) -> PollFlags {
     let mut fds = [PollFd::new(fd, wanted)];
     poll_now(&mut fds);
     fds[0].revents()
 }
 
+/// Reads an array of `struct iovec` as addresses and sizes.
+pub(super) fn read_iovecs(
+    process: &Process,
+    address: u64,
+    count: u64,
+) -> Result<Vec<[u64; 2]>, Errno> {
+    if count > PIECES_MAX {
+        return Err(Errno::INVAL);
+    }
+    (0..count).map(|n| process.read_words(address.wrapping_add(16 * n))).collect()
+}
+
 /// Returns what a call writes, and whether it has neither an address nor control messages.
 fn source(process: &Process, call: Call, arguments: [u64; 6]) -> Result<(Source, bool), Errno> {
     let [_, second, third, fourth, fifth, _] = arguments;
-    let pieces = |address: u64, count: u64| {
-        let count = if count <= PIECES_MAX { Ok(count) } else { Err(Errno::INVAL) };
-        let pieces = (0..count?).map(|n| process.read_words(address.wrapping_add(16 * n)));
-        pieces.collect::<Result<_, _>>().map(Source::Memory)
-    };
+    let pieces = |address, count| read_iovecs(process, address, count).map(Source::Memory);
     Ok(match call {
         Call::writev => (pieces(second, third)?, true),
         Call::sendmsg => {

@@ -6,7 +6,7 @@ use rustix::io::Errno;
 
 use super::{CONTINUE, DONE, Effect, MICROS, NANOS};
 use crate::calls::Call;
-use crate::clock::UPTIME;
+use crate::clock::{IDLENESS, UPTIME, is_cpu};
 use crate::kernel::Reply;
 use crate::scheduler::Scheduler;
 use crate::scheduler::spins::ATTEMPT;
@@ -23,7 +23,6 @@ const INODES: u64 = 1 << 22;
 const CLOCK_TICK: Duration = Duration::from_millis(10);
 /// A process has used this much CPU time at its start, and then uses one part in a hundred of its age.
 const FIRST_CPU_TIME: Duration = Duration::from_millis(10);
-const IDLENESS: u32 = 100;
 /// The frequency of `rdtsc` in GHz, and the cycles that one reading takes.
 pub(super) const GIGAHERTZ: u64 = 2;
 const CYCLES: u64 = 25;
@@ -51,11 +50,7 @@ impl Scheduler {
         let result = match call {
             Call::clock_gettime => {
                 let id = first as i32;
-                // Negative numbers are the clocks of other threads and processes, unless they are those of devices.
-                let is_cpu =
-                    matches!(id, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID)
-                        || id < 0 && id & 3 != 3;
-                match self.clock.read(id).or(is_cpu.then(|| self.cpu_time(index))) {
+                match self.clock.read(id).or(is_cpu(id).then(|| self.cpu_time(index))) {
                     Some(_) if second == 0 => Err(Errno::FAULT),
                     Some(time) => process.write_time(second, time, NANOS).map(|()| 0),
                     None => return Some(Reply::Continue),
@@ -207,7 +202,7 @@ impl Scheduler {
         UPTIME + self.clock.elapsed
     }
 
-    fn cpu_time(&self, index: usize) -> Duration {
+    pub(super) fn cpu_time(&self, index: usize) -> Duration {
         cpu_time(self.clock.elapsed.saturating_sub(self.process(index).began))
     }
 }

@@ -1,6 +1,7 @@
 //! `alarm`, `setitimer`, POSIX timers and `timerfd`.
 //!
-//! No timer of the kernel is ever armed. A `timerfd` keeps the number of our timer as its interval, so we find it again
+//! Only `ITIMER_PROF` and `ITIMER_VIRTUAL` stay in the kernel, because their purpose is to interrupt a computation,
+//! which takes no virtual time. A `timerfd` keeps the number of our timer as its interval, so we find it again
 //! in any process, and hold no copy that would keep it open.
 
 use std::os::fd::{AsFd, OwnedFd};
@@ -12,14 +13,14 @@ use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec, timerfd_gettime, tim
 
 use super::{CONTINUE, DONE, Effect, MICROS, NANOS, TIME_SIZE};
 use crate::calls::Call;
-use crate::clock::has_timers;
+use crate::clock::{has_timers, is_cpu};
 use crate::error::{Context, Error, Requirement};
 use crate::kernel::{self, Reply};
 use crate::process::Process;
 use crate::scheduler::Scheduler;
 use crate::scheduler::timers::{Target, Timer};
 
-const REAL_TIMER: &str = "has a timer of CPU time, which is real";
+const REAL_TIMER: &str = "has set a profiling timer with `setitimer`, which counts real CPU time";
 const SIGNAL_MAX: i32 = 64;
 
 impl Scheduler {
@@ -83,14 +84,20 @@ impl Scheduler {
             _ if !is_ours(first as i32) => return Ok(CONTINUE),
             Call::timer_settime if third == 0 => return Err(Errno::INVAL),
             Call::timer_settime => {
-                let new = read_setting(process, third, NANOS)?;
-                self.write_setting(index, first as i32, fourth, NANOS)?;
-                self.timers.arm(
-                    self.clock,
-                    first as i32,
-                    new,
-                    second as i32 & libc::TIMER_ABSTIME != 0,
-                );
+                let (number, [interval, mut expiry]) =
+                    (first as i32, read_setting(process, third, NANOS)?);
+                self.write_setting(index, number, fourth, NANOS)?;
+                let mut is_absolute = second as i32 & libc::TIMER_ABSTIME != 0;
+                if is_absolute
+                    && !expiry.is_zero()
+                    && self.timers.get(number).is_some_and(|it| is_cpu(it.clock))
+                {
+                    // Zero would disarm a timer that is already due.
+                    expiry =
+                        expiry.saturating_sub(self.cpu_time(index)).max(Duration::from_nanos(1));
+                    is_absolute = false;
+                }
+                self.timers.arm(self.clock, number, [interval, expiry], is_absolute);
             }
             Call::timer_gettime => self.write_setting(index, first as i32, second, NANOS)?,
             Call::timer_getoverrun => {
@@ -141,11 +148,7 @@ impl Scheduler {
         event: u64,
         result: u64,
     ) -> Result<Effect, Errno> {
-        if !has_timers(clock) {
-            if matches!(clock, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID | ..0)
-            {
-                self.doubt(REAL_TIMER);
-            }
+        if !has_timers(clock) && !is_cpu(clock) {
             return Ok(CONTINUE);
         }
         let pid = self.threads[index].pid;
