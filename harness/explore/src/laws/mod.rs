@@ -233,7 +233,7 @@ impl Checker<'_> {
     fn replay(&self, case: &Case, path: &Path, request: &Request, outcome: &Outcome) -> Finding {
         std::fs::write(path, case.text())
             .map_err(|error| format!("{}: {error}", path.display()))?;
-        let command = outcome.replay(&request.scenario) + " --json -";
+        let command = outcome.replay(&request.scenario) + " --json=-";
         let output = (self.shell)(&command);
         let _ = std::fs::remove_file(path);
         // Warnings can precede or follow the JSON.
