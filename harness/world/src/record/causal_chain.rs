@@ -3,6 +3,7 @@
 //! One run cannot show what was necessary. So no step is left out because it looks harmless: only
 //! those that changed nothing, and those that came too late.
 
+use harness_scenario::internal::FaultEffect;
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{Outage, Severity, StepOutcome, TimelineEntry};
 use harness_scenario::{Action, Calls, FaultAction, Outcome, Scenario};
@@ -112,9 +113,9 @@ fn program_writes<'o>(
 }
 
 fn may_have_mattered(step: &StepOutcome, failures: &Failures, scenario: &Scenario) -> bool {
-    let latest = match step.action_in(scenario) {
+    let latest = match step.action_in(scenario).and_then(Action::fault_effect) {
         // The end of a fault can begin an outage, but it does not prolong one.
-        Some(Action::Fault(FaultAction::Heal | FaultAction::PowerOn(_))) => failures.last_onset,
+        Some(FaultEffect::Repair) => failures.last_onset,
         _ => failures.end,
     };
     step.result.may_matter() && step.decided_at() < latest

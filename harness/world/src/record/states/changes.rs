@@ -1,5 +1,6 @@
 //! The steps, faults and events behind a change of state.
 
+use harness_scenario::internal::FaultEffect;
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{ComponentState, FaultRecord, Link, StateChange, StepOutcome};
 use harness_scenario::{Action, FaultAction, Programs, ResolvedTarget, Target};
@@ -51,11 +52,9 @@ impl<'r> Tracer<'r> {
 
     /// Returns the seconds by which a fault delays a packet or disk access; infinite if it does more than that.
     pub(super) fn delay(self, fault: &FaultRecord) -> f64 {
-        match self.action_of(fault) {
-            Some(Action::Fault(
-                FaultAction::SlowLink(.., by, _) | FaultAction::SlowDisk(_, by, _),
-            )) => by.as_secs_f64(),
-            Some(Action::Fault(FaultAction::PacketLoss(.., rate, _))) => {
+        match self.action_of(fault).and_then(Action::fault_effect) {
+            Some(FaultEffect::Delay(by)) => by.as_secs_f64(),
+            Some(FaultEffect::Loss(rate)) => {
                 // Take the longest series of losses that is frequent enough to explain the failures. A request meets
                 // it once, but meets a latency at each crossing.
                 let losses = (self.failed_share / PACKETS_MAX).log(rate.probability()).floor();
@@ -147,8 +146,7 @@ impl<'r> Tracer<'r> {
 
     /// Returns what ends a fault or an action of the step `n` at a time: a repair, a rule, or its duration.
     pub(super) fn ending(self, n: usize, at: f64) -> Link {
-        let repairs =
-            |it: &Action| matches!(it, Action::Fault(FaultAction::Heal | FaultAction::PowerOn(_)));
+        let repairs = |it: &Action| it.fault_effect() == Some(FaultEffect::Repair);
         let is_off = matches!(self.action(n), Some(Action::Fault(FaultAction::PowerOff(_))));
         let lag = if is_off { BOOT_TIME } else { INSTANT };
         let repair = self.last_step(at, repairs).filter(|it| at - it.at < lag);

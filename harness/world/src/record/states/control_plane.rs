@@ -1,5 +1,6 @@
 //! Why etcd or the apiservers do not serve, and why a node is off or lost.
 
+use harness_scenario::internal::FaultEffect;
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{ComponentState, FailureReason, Link};
 use harness_scenario::platform::Role;
@@ -129,9 +130,7 @@ impl Tracer<'_> {
                 .map(|it| if self.tied.is_some() && is_new(&it) { it.inferred() } else { it });
         }
         let is_command = |it: &Action| matches!(it, Action::Fault(FaultAction::Command(..)));
-        let is_damage = |it: &Action| {
-            matches!(it, Action::Fault(FaultAction::FlipBit(..) | FaultAction::TruncateFile(..)))
-        };
+        let is_damage = |it: &Action| it.fault_effect() == Some(FaultEffect::Damage);
         let last = self.last_step(self.own_onset, |it| is_command(it) || is_damage(it));
         let changed = last.filter(|it| self.own_onset - it.at < LAG).map(|link| {
             let later = self.later(link.at, is_command);
@@ -246,11 +245,11 @@ impl Tracer<'_> {
                 Some(chaos @ Action::Fault(FaultAction::Chaos(_))) => {
                     stops.extend(self.running(to, to - from, |it| std::ptr::eq(it, chaos)));
                 }
-                Some(Action::Fault(
-                    FaultAction::SlowDisk(..)
-                    | FaultAction::SlowLink(..)
-                    | FaultAction::PacketLoss(..),
-                )) => delays.push(fault),
+                Some(Action::Fault(it))
+                    if matches!(it.effect(), FaultEffect::Delay(_) | FaultEffect::Loss(_)) =>
+                {
+                    delays.push(fault)
+                }
                 _ => stops.extend(self.fault(fault)),
             }
         }
