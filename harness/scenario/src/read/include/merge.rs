@@ -151,6 +151,9 @@ fn matching(list: &str, base: &[Item<'_>], pattern: &Item<'_>) -> Result<Vec<usi
         let message = "expected keys with their values, such as { action = \"deploy\" }";
         return Err(problem(pattern.span(), message));
     }
+    if base.is_empty() {
+        return Err(problem(pattern.span(), format!("no included file has a [[{list}]]")));
+    }
     let found: Vec<usize> =
         (0..base.len()).filter(|index| is_match(&base[*index], pattern)).collect();
     if found.is_empty() {

@@ -195,7 +195,7 @@ fn invalid_change_is_reported_in_the_including_file() {
         ("remove = true", "the name of an included key"),
         ("step = [{ action = 'report', remove = true }]", "needs `match`"),
         ("step = [{ match = { at = '14:11:00' } }]", "no included step"),
-        ("rule = [{ match = { name = 'a' } }]", "no included rule"),
+        ("rule = [{ match = { name = 'a' } }]", "no included file has a [[rule]]"),
         ("step = [{ match = {} }]", "expected keys"),
         ("step = [{ match = { action = 'rollback' }, at = '16:00' }]", "later than the end"),
     ] {
