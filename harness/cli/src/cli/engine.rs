@@ -9,8 +9,9 @@ use super::request;
 use harness_explore::runs::{Execute, ExecuteFamily, ProgressReporter, RunCache, Runs};
 use harness_explore::sweep::pool;
 use harness_explore::workers::{Failure, Workers};
+use harness_scenario::internal::RunError;
 use harness_scenario::outcome::migration;
-use harness_scenario::{Outcome, Request, RunError};
+use harness_scenario::{Outcome, Request};
 
 /// Executes a run in this process.
 #[derive(Clone, Copy)]

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use super::args::RunOptions;
 use super::error::CliError;
+use harness_scenario::internal::given_programs;
 use harness_scenario::recipe::{Change, RecipeError};
-use harness_scenario::{self as scenario, given_programs, suggest};
+use harness_scenario::{self as scenario, suggest};
 use harness_scenario::{Request, Scenario, Settings};
 use harness_world as world;
 
@@ -67,8 +68,10 @@ pub fn request(
         let message = format!("--until {until}: `{}` has no such act; {help}", scenario.name);
         return Err(CliError::Usage(message));
     }
-    let has_set =
-        options.set.iter().any(|it| !it.starts_with(harness_scenario::given_programs::PREFIX));
+    let has_set = options
+        .set
+        .iter()
+        .any(|it| !it.starts_with(harness_scenario::internal::given_programs::PREFIX));
     let origin = if has_set { "--set" } else { scenario.found_by.as_str() };
     world::check_capacity(scenario, &settings)
         .map_err(|why| CliError::Combination { origin: origin.to_owned(), why })?;

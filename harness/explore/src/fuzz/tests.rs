@@ -8,8 +8,9 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::runs::{RunCache, RunCounter, Runs};
+use harness_scenario::internal::{ActionClass, ActionKind};
 use harness_scenario::outcome::{Severity, Violation, fixtures};
-use harness_scenario::{self as scenario, Action, ActionClass, ActionKind, Kind};
+use harness_scenario::{self as scenario, Action, Kind};
 use harness_scenario::{Outcome, Request, Runner, Scenario};
 
 /// The built-in scenarios without faults.

@@ -184,7 +184,8 @@ impl Case {
 mod tests {
     use std::path::Path;
 
-    use harness_scenario::{ActionKind, SystemKind};
+    use harness_scenario::SystemKind;
+    use harness_scenario::internal::ActionKind;
 
     use super::super::request;
     use super::*;

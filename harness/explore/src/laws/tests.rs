@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use harness_scenario::internal::ActionKind;
 use harness_scenario::outcome::{Severity, fixtures};
-use harness_scenario::{Action, ActionKind, Request, SystemKind};
+use harness_scenario::{Action, Request, SystemKind};
 
 use super::{Case, Checker, Law, request, severity, steps};
 

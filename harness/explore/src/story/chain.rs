@@ -1,9 +1,10 @@
 //! Relates the entries of a timeline to each other and to an outage. All results are indexes of the timeline.
 
 use crate::runs::RunSummary;
+use harness_scenario::Scenario;
+use harness_scenario::internal::Calls;
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{Link, OutagePeriod, StepOutcome, TimelineEntry};
-use harness_scenario::{Calls, Scenario};
 
 /// Whether an entry is about something that the journeys of an outage need, or about no single service.
 pub fn concerns(

@@ -15,8 +15,9 @@ use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
 use crate::sweep::RunKey;
 use crate::wording::sentence;
+use harness_scenario::internal::Calls;
 use harness_scenario::outcome::{Link, OutagePeriod};
-use harness_scenario::{Calls, Outcome, Request, Scenario};
+use harness_scenario::{Outcome, Request, Scenario};
 use part::Part;
 
 #[doc(hidden)]

@@ -7,13 +7,14 @@ use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Cause, Explanation, OutageCauses, Role};
 use crate::runs::RunSummary;
 use crate::wording::{Basis, Sentence, sentence};
+use harness_scenario::internal::Calls;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::event_kind::{self as kinds, Tone};
 use harness_scenario::outcome::{
     Account, EventKind, FailureCount, FailureReason, Link, OutagePeriod, Severity, StepOutcome,
     TimelineEntry,
 };
-use harness_scenario::{Calls, Scenario, describe_duration};
+use harness_scenario::{Scenario, describe_duration};
 
 /// The number of events during an outage that a story names.
 const EVENTS_MAX: usize = 4;

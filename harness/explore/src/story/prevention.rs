@@ -6,8 +6,9 @@ use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
 use crate::wording::{Basis, Sentence, sentence};
+use harness_scenario::internal::lists;
 use harness_scenario::outcome::Severity;
-use harness_scenario::{Scenario, describe_duration, lists};
+use harness_scenario::{Scenario, describe_duration};
 
 /// The number of changes that one clause names.
 const CHANGES_MAX: usize = 4;

@@ -16,7 +16,7 @@ use harness_explore::runs::RunSummary;
 use harness_explore::story::{
     clause, concerns, ending_steps, likely_chain, short_clause, summarize, trace_back,
 };
-use harness_scenario::Calls;
+use harness_scenario::internal::Calls;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::event_kind::{API_REQUEST_FAILED, Tone};
 use harness_scenario::outcome::{EventKind, Outage, OutagePeriod, Severity, StepOutcome};

@@ -3,7 +3,8 @@
 use std::fmt::Write as _;
 
 use super::text::{Paint, paint, paragraph};
-use harness_scenario::{Outcome, Scenario, escape, given_programs, recipe};
+use harness_scenario::internal::given_programs;
+use harness_scenario::{Outcome, Scenario, escape, recipe};
 
 /// Renders the header.
 pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::event_kind::{APISERVER_TIMEOUT, ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED};
 use super::meta;
 use super::step_result::{StepId, StepResult};
-use crate::{Action, ActionKind, Scenario, Step};
+use crate::internal::ActionKind;
+use crate::{Action, Scenario, Step};
 
 /// A `tracing` event of a run. `--events` writes one per line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use super::{
     CANNOT_RUN, Classification, DowntimeKind, DowntimeReason, FailureReason, FaultRecord, Outcome,
     TimelineEntry, meta,
 };
-use crate::RunError;
+use crate::internal::RunError;
 
 /// Adds the classification and the `meta.*` fields to an outcome that was stored without them.
 pub fn upgrade(mut outcome: Outcome) -> Outcome {

@@ -10,9 +10,10 @@ use super::inventory::Inventory;
 use super::keys;
 use super::values::{self, Named, duration};
 use crate::error::{Problem, not_among, problem};
+use crate::internal::ActionKind;
 use crate::platform::{ControlPlane, Keys, Profile, Schema, Webhook};
 use crate::{
-    Action, ActionKind, ChangeAction, EtcdctlAction, Factor, FaultAction, LossRate, ObjectAction,
+    Action, ChangeAction, EtcdctlAction, Factor, FaultAction, LossRate, ObjectAction,
     ResolvedTarget, known_names,
 };
 

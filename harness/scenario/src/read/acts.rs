@@ -11,11 +11,12 @@ use super::limits::SERVICES_MAX;
 use super::values::{Named, distinct, duration, label, time_text, within};
 use super::{action, rule};
 use crate::error::{Problem, not_among, problem};
+use crate::internal::ActionKind;
 use crate::settings::factor::{Factor, Kind};
 use crate::settings::step_time;
 use crate::{
-    Act, Action, ActionKind, Calendar, End, FaultAction, Repeat, Service, Step, Symptom,
-    SystemKind, known_names, parse_duration, placeholder,
+    Act, Action, Calendar, End, FaultAction, Repeat, Service, Step, Symptom, SystemKind,
+    known_names, parse_duration, placeholder,
 };
 
 const DAY: Duration = Duration::from_secs(86_400);

@@ -9,9 +9,10 @@ use super::inventory::{Inventory, Reach};
 use super::target;
 use super::values::{Named, distinct};
 use crate::error::{Problem, not_among, problem};
+use crate::internal::ActionKind;
 use crate::internal::commands::{CLIENTS, Commands, DeclaredFault, Role};
 use crate::internal::reference::one_of;
-use crate::{ActionKind, Factor, FaultAction, ResolvedTarget, Target, placeholder, tables};
+use crate::{Factor, FaultAction, ResolvedTarget, Target, placeholder, tables};
 
 /// The actions that a `[[fault]]` can have.
 const ACTIONS: [&str; 3] = ["command", "flip-bit", "truncate-file"];

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use super::file::File;
 use crate::internal::commands::Commands;
 use crate::internal::manifests::Manifests;
+use crate::internal::{ActionClass, ActionKind};
 use crate::platform::Platform;
-use crate::{ActionClass, ActionKind, Number, SystemKind, known_names, placeholder};
+use crate::{Number, SystemKind, known_names, placeholder};
 
 pub(super) const MEMBERS_MAX: u32 = 9;
 

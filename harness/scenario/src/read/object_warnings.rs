@@ -8,8 +8,9 @@ use std::ops::Range;
 use serde_json::Value;
 
 use super::file::File;
+use crate::internal::describe_object;
 use crate::internal::manifests::{Services, port_warnings, text};
-use crate::{Action, ObjectAction, Scenario, describe_object, placeholder, suggest};
+use crate::{Action, ObjectAction, Scenario, placeholder, suggest};
 
 /// The kinds whose objects no controller of the cluster creates in the namespaces of manifests.
 const ONLY_APPLIED: [&str; 6] = [

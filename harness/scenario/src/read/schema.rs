@@ -6,11 +6,12 @@ use super::document::{NUMERALS, UNQUOTED};
 use super::file::{File, Service, Step, WrittenManifest};
 use super::platform::CURRENT_KEYS;
 use super::rule::RULE_KEYS;
+use crate::internal::ActionKind;
 use crate::internal::reference::{
     CURRENT, Described, RANGE, REQUIRED, VALUES, described, keys, one_of, push, table, text_or_list,
 };
 use crate::platform::{ControlPlane, Profile, Schema, Webhook};
-use crate::{ActionKind, Kind, Symptom, SystemKind, known_names};
+use crate::{Kind, Symptom, SystemKind, known_names};
 
 /// Returns the schema of a scenario file.
 pub fn scenario() -> Value {

@@ -3,7 +3,8 @@
 use harness_sim::MachineSpec;
 
 use super::topology::Host;
-use harness_scenario::{Scenario, Settings, commands};
+use harness_scenario::internal::commands;
+use harness_scenario::{Scenario, Settings};
 
 /// Machines for nine members and their replacements.
 const MEMBERS_MAX: usize = 18;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use harness_env::Env;
 use harness_env::disk::{File, Open};
-use harness_scenario::commands::Command;
+use harness_scenario::internal::commands::Command;
 use harness_scenario::outcome::event_kind::DISK_WRITES_LOST;
 use harness_sim::World;
 use harness_vtime::{Disk, Interface, Loss};

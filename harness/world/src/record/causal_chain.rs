@@ -3,10 +3,10 @@
 //! One run cannot show what was necessary. So no step is left out because it looks harmless: only
 //! those that changed nothing, and those that came too late.
 
-use harness_scenario::internal::FaultEffect;
+use harness_scenario::internal::{Calls, FaultEffect};
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{Outage, Severity, StepOutcome, TimelineEntry};
-use harness_scenario::{Action, Calls, FaultAction, Outcome, Scenario};
+use harness_scenario::{Action, FaultAction, Outcome, Scenario};
 use harness_sim::{Event, FaultReport};
 
 use super::injected_faults::is_inert;

@@ -1,6 +1,6 @@
 //! The actors whose luck a recipe can change: kinds of draws, groups of machines, and single machines.
 
-use harness_scenario::lists::distinct;
+use harness_scenario::internal::lists::distinct;
 use harness_scenario::recipe::{Effect, RecipeError};
 use harness_scenario::{Request, suggest};
 use harness_sim::LuckScope;

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
+use harness_scenario::internal::RunError;
 use harness_scenario::platform::{self, Schema};
-use harness_scenario::{Action, Request, RunError, Scenario};
+use harness_scenario::{Action, Request, Scenario};
 use harness_sim::{Event, World};
 use mini_apiserver::Version;
 use mini_apiserver::cluster::Description;

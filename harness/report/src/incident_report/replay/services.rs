@@ -10,10 +10,11 @@ use super::cluster::Cluster;
 use super::service_state;
 use super::track::{Health, Track};
 use super::{Area, BOX_HEIGHT, Part, Report};
+use harness_scenario::internal::Calls;
 use harness_scenario::outcome::ComponentState;
 use harness_scenario::outcome::buckets::Bucket;
 use harness_scenario::platform::Role;
-use harness_scenario::{Action, Calls, Journey};
+use harness_scenario::{Action, Journey};
 
 const TOP: f64 = 34.0;
 const ROW: f64 = 48.0;

@@ -23,11 +23,12 @@ mod way;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use harness_scenario::internal::Calls;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
     Account, Chain, Link, OutagePeriod, ServiceFigures, ServiceOutcome,
 };
-use harness_scenario::{Calls, Outcome, Scenario, SystemKind};
+use harness_scenario::{Outcome, Scenario, SystemKind};
 use harness_sim::Event;
 
 use super::telemetry::{FailureKind, Miss, RealServices, Record, Write, bucket, is_during};

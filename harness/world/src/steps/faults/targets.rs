@@ -1,7 +1,7 @@
 //! Selects the machines of a target.
 
-use harness_scenario::commands::Commands;
-use harness_scenario::lists::distinct;
+use harness_scenario::internal::commands::Commands;
+use harness_scenario::internal::lists::distinct;
 use harness_scenario::{Action, FaultAction, ResolvedTarget, Target};
 
 use super::FaultInjector;

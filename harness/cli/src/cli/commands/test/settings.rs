@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use harness_scenario::reference::{Described, Value, json, table, text_or_list};
+use harness_scenario::internal::reference::{Described, Value, json, table, text_or_list};
 use harness_scenario::{Format, format_duration, read_text, read_toml, tables};
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{self, IntoDeserializer, SeqAccess, Visitor};

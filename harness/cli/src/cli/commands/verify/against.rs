@@ -9,7 +9,7 @@ use crate::cli::{output, request};
 use harness_explore::fidelity;
 use harness_explore::runs::Execute;
 use harness_report::terminal;
-use harness_scenario::given_programs::{ETCD, KUBERNETES, PREFIX};
+use harness_scenario::internal::given_programs::{ETCD, KUBERNETES, PREFIX};
 use harness_scenario::{Outcome, Request};
 
 const SEEDS: Range<u64> = 0..5;
