@@ -1,97 +1,204 @@
-//! Sets: the last read returns every element that was acknowledged before it, and only elements that a client added.
+//! Checks every read of a grow-only set, like Jepsen's `set-full`.
 //!
-//! This is the checker `set` of Jepsen, with two differences. An element whose addition ended after the read began may
-//! be missing, and one whose additions have all failed must be.
+//! An element is *known* once its add is acknowledged or a read returns it. It is lost if the last read began after
+//! that and lacks it. Unlike Jepsen, this also reports elements whose add had failed or had not begun.
+//!
+//! Times are positions in the order of all calls and responses.
 
 use std::collections::BTreeMap;
 
-use crate::Violation;
-
-/// The name in [`Violation::checker`].
+/// The name in [`crate::Violation::checker`].
 pub const NAME: &str = "set";
-/// The most elements that a violation names.
-const NAMED_MAX: usize = 5;
 
-/// What the read can expect of an addition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Addition {
-    /// It certainly had no effect on the read.
-    Failed,
-    /// It may have had one.
-    Possible,
-    /// It was acknowledged before the read began.
-    Acknowledged,
+/// The call and response times of a successful operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Span {
+    /// The time of the call.
+    pub called: u64,
+    /// The time of the response.
+    pub returned: u64,
 }
 
-/// Compares the additions to the set `name` with the elements that a read has returned. Also returns the places of the
-/// additions that the violations are about.
-pub fn check<'e>(
-    name: &str,
-    additions: impl IntoIterator<Item = (&'e [u8], Addition)>,
-    read: impl IntoIterator<Item = &'e [u8]>,
-) -> (Vec<Violation>, Vec<usize>) {
-    // The strongest addition of each element with its place among them, and whether the read has the element.
-    let mut elements: BTreeMap<&[u8], (Addition, usize, bool)> = BTreeMap::new();
-    for (place, (element, addition)) in additions.into_iter().enumerate() {
-        let known = elements.entry(element).or_insert((addition, place, false));
-        if addition > known.0 {
-            *known = (addition, place, false);
+/// The result of an add.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Addition {
+    /// It had no effect.
+    Failed,
+    /// It may have taken effect.
+    Unknown,
+    /// It was acknowledged at this time.
+    Acknowledged(u64),
+}
+
+/// The operations on one set, which can be recorded in any order.
+pub struct Set<E> {
+    indices: BTreeMap<E, u32>,
+    elements: Vec<Element>,
+    /// Each read with the sorted indices of its elements.
+    reads: Vec<(Span, Vec<u32>)>,
+}
+
+/// The time of something that did not happen.
+const NEVER: u64 = u64::MAX;
+
+struct Element {
+    /// The first call of an add that did not fail.
+    possible: u64,
+    /// The add that was acknowledged first, or else any add.
+    added: Span,
+    /// The read that returned it first.
+    seen: Span,
+}
+
+impl Element {
+    fn known(&self) -> u64 {
+        self.added.returned.min(self.seen.returned)
+    }
+}
+
+/// An element that breaks a rule, with the call times of the operations that show it.
+pub type Anomaly<E> = (E, Vec<u64>);
+
+/// The result of a check. Elements are listed in the order in which they were recorded.
+#[derive(Debug)]
+pub struct Report<E> {
+    /// The number of elements that were acknowledged before the last read began.
+    pub acknowledged: usize,
+    /// The lost elements among them.
+    pub lost: Vec<Anomaly<E>>,
+    /// The lost elements that were known only from a read.
+    pub vanished: Vec<Anomaly<E>>,
+    /// The elements that a read returned although no add could have taken effect.
+    pub unexpected: Vec<Anomaly<E>>,
+    /// The number of reads that lack a known element which came back later.
+    pub stale_reads: usize,
+}
+
+impl<E> Default for Set<E> {
+    fn default() -> Self {
+        Set { indices: BTreeMap::new(), elements: Vec::new(), reads: Vec::new() }
+    }
+}
+
+impl<E: Ord> Set<E> {
+    fn entry(&mut self, element: E) -> (u32, &mut Element) {
+        let index = *self.indices.entry(element).or_insert_with(|| {
+            let never = Span { called: NEVER, returned: NEVER };
+            self.elements.push(Element { possible: NEVER, added: never, seen: never });
+            self.elements.len() as u32 - 1
+        });
+        (index, &mut self.elements[index as usize])
+    }
+
+    /// Records an add.
+    pub fn add(&mut self, element: E, called: u64, result: Addition) {
+        let (_, element) = self.entry(element);
+        if result != Addition::Failed {
+            element.possible = element.possible.min(called);
+        }
+        let returned = if let Addition::Acknowledged(at) = result { at } else { NEVER };
+        if returned <= element.added.returned {
+            element.added = Span { called, returned };
         }
     }
-    for element in read {
-        elements.entry(element).or_insert((Addition::Failed, usize::MAX, false)).2 = true;
+
+    /// Records a successful read.
+    pub fn read(&mut self, span: Span, elements: impl IntoIterator<Item = E>) {
+        let mut indices = Vec::new();
+        for element in elements {
+            let (index, element) = self.entry(element);
+            if span.returned < element.seen.returned {
+                element.seen = span;
+            }
+            indices.push(index);
+        }
+        indices.sort_unstable();
+        indices.dedup();
+        self.reads.push((span, indices));
     }
-    let mut places = Vec::new();
-    let mut violation = |wanted, is_read, text: &dyn Fn(usize) -> String| {
-        let found = elements.iter().filter(|(_, it)| (it.0, it.2) == (wanted, is_read));
-        let mut found = Vec::from_iter(found.map(|(element, it)| (it.1, *element)));
-        found.sort_unstable();
-        places.extend(found.iter().map(|it| it.0).filter(|it| *it != usize::MAX));
-        let named = found.iter().take(NAMED_MAX).map(|(_, it)| String::from_utf8_lossy(it));
-        let more = if found.len() > NAMED_MAX { " and more" } else { "" };
-        let text = format!("{}: {}{more}", text(found.len()), Vec::from_iter(named).join(", "));
-        let data_loss = !is_read;
-        (!found.is_empty()).then(|| Violation { checker: NAME.to_owned(), text, data_loss })
-    };
-    let all = elements.values().filter(|it| it.0 == Addition::Acknowledged).count();
-    let lost = |count| format!("{name} has lost {count} of {all} acknowledged elements");
-    let unexpected =
-        |count| format!("{name} has elements that no client has added, {count} in all");
-    let found = [
-        violation(Addition::Acknowledged, false, &lost),
-        violation(Addition::Failed, true, &unexpected),
-    ];
-    (found.into_iter().flatten().collect(), places)
+
+    /// Checks the reads. Returns `None` if there are none.
+    pub fn check(self) -> Option<Report<E>> {
+        let (last, present) = self.reads.iter().max_by_key(|(span, _)| span.called)?;
+        let is_acknowledged = |it: &Element| it.added.returned < last.called;
+        let mut report = Report {
+            acknowledged: self.elements.iter().filter(|it| is_acknowledged(it)).count(),
+            lost: Vec::new(),
+            vanished: Vec::new(),
+            unexpected: Vec::new(),
+            stale_reads: self.count_stale_reads(present),
+        };
+        let mut names = Vec::from_iter(self.indices);
+        names.sort_unstable_by_key(|(_, index)| *index);
+        for ((name, index), element) in names.into_iter().zip(&self.elements) {
+            let is_lost = element.known() < last.called && present.binary_search(&index).is_err();
+            let (add, read) = (element.added.called, element.seen.called);
+            let (list, mut calls) = if is_lost && is_acknowledged(element) {
+                (&mut report.lost, vec![add, last.called])
+            } else if element.seen.returned < element.possible {
+                (&mut report.unexpected, vec![add, read])
+            } else if is_lost {
+                (&mut report.vanished, vec![add, read, last.called])
+            } else {
+                continue;
+            };
+            calls.retain(|call| *call != NEVER);
+            list.push((name, calls));
+        }
+        Some(report)
+    }
+
+    /// Compares counts, so that the time is linear in the size of the reads.
+    fn count_stale_reads(&self, survivors: &[u32]) -> usize {
+        let mut known = vec![NEVER; self.elements.len()];
+        for index in survivors {
+            known[*index as usize] = self.elements[*index as usize].known();
+        }
+        let mut sorted = known.clone();
+        sorted.sort_unstable();
+        let is_stale = |(span, indices): &&(Span, Vec<u32>)| {
+            let returned = indices.iter().filter(|it| known[**it as usize] < span.called).count();
+            returned < sorted.partition_point(|at| *at < span.called)
+        };
+        self.reads.iter().filter(is_stale).count()
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Addition::{Acknowledged, Failed, Possible};
     use super::*;
 
-    fn found(read: &[&str]) -> Vec<(String, bool)> {
-        let additions = [
-            ("b", Failed),
-            ("b", Acknowledged),
-            ("a", Acknowledged),
-            ("c", Possible),
-            ("d", Failed),
-        ];
-        let additions = additions.map(|(element, it)| (element.as_bytes(), it));
-        let (found, _) = check("s", additions, read.iter().map(|it| it.as_bytes()));
-        found.into_iter().map(|it| (it.text, it.data_loss)).collect()
+    /// Returns the lost, vanished and unexpected elements, and the number of stale reads.
+    fn check(reads: &[(u64, u64, &str)]) -> ([String; 3], usize) {
+        let mut set = Set::default();
+        set.add('a', 10, Addition::Failed);
+        set.add('a', 11, Addition::Acknowledged(15));
+        set.add('u', 16, Addition::Unknown);
+        set.add('f', 17, Addition::Failed);
+        for &(called, returned, elements) in reads {
+            set.read(Span { called, returned }, elements.chars());
+        }
+        let report = set.check().expect("a read");
+        let lists = [report.lost, report.vanished, report.unexpected];
+        (lists.map(|list| list.iter().map(|it| it.0).collect()), report.stale_reads)
     }
 
     #[test]
-    fn possible_element_may_be_present_or_missing() {
-        assert_eq!([found(&["a", "b"]), found(&["c", "b", "a", "a"])], [[], []]);
-    }
-
-    #[test]
-    fn lost_elements_are_data_loss_and_unexpected_ones_are_not() {
-        let lost = ("s has lost 2 of 2 acknowledged elements: b, a".to_owned(), true);
-        let unexpected =
-            ("s has elements that no client has added, 2 in all: d, x".to_owned(), false);
-        assert_eq!(found(&["x", "d"]), [lost, unexpected]);
+    fn every_read_is_checked() {
+        for (reads, expected, stale) in [
+            (&[(20, 21, "a")][..], ["", "", ""], 0),
+            (&[(20, 21, "uaa")], ["", "", ""], 0),
+            (&[(14, 21, "")], ["", "", ""], 0),
+            (&[(20, 21, "xf")], ["a", "", "fx"], 0),
+            (&[(20, 21, "au"), (22, 23, "a")], ["", "u", ""], 0),
+            // The reads overlap, so the second can have come first.
+            (&[(20, 23, "au"), (21, 22, "a")], ["", "", ""], 0),
+            (&[(20, 21, "uu"), (22, 23, "a"), (24, 25, "au")], ["", "", ""], 2),
+            (&[(20, 21, "af"), (22, 23, "a")], ["", "", "f"], 0),
+            (&[(1, 2, "a"), (22, 23, "a")], ["", "", "a"], 0),
+            (&[(1, 12, "a"), (22, 23, "a")], ["", "", ""], 0),
+        ] {
+            assert_eq!(check(reads), (expected.map(str::to_owned), stale), "{reads:?}");
+        }
     }
 }

@@ -3,7 +3,7 @@
 //! Each line is a JSON object. An SDK reports an assertion when the program starts, if it has a catalog, and then the
 //! first time that it holds and the first time that it fails. The message identifies it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -22,7 +22,9 @@ pub struct Assertions {
     /// Each by its kind and its message.
     known: BTreeMap<String, Assertion>,
     /// A sentence on the first report that could not be read.
-    pub unread: Option<String>,
+    unread: Option<String>,
+    /// Programs and the lines that they have begun but not finished. Opening the file begins an empty line.
+    unfinished: BTreeSet<(String, String)>,
 }
 
 /// What the reports of one assertion have shown.
@@ -54,7 +56,7 @@ struct Report {
     assert_type: Kind,
     display_type: String,
     message: String,
-    condition: bool,
+    condition: Value,
     hit: bool,
     must_hit: bool,
     #[serde(default)]
@@ -72,11 +74,20 @@ enum Kind {
 }
 
 impl Assertions {
-    /// Reads a line that `program` has written at a virtual time and a time of the wall clock.
+    /// Reads a line that `program` has written at a virtual time and a time of the wall clock. An unfinished line
+    /// is passed again when it has grown.
     pub fn read(&mut self, line: &str, program: &str, (at, wall): (Duration, i64)) {
-        let report = match serde_json::from_str::<Value>(line) {
+        self.unfinished.retain(|(own, start)| own != program || !line.starts_with(start));
+        // Python writes lone surrogates, which `serde_json` rejects.
+        let entry = serde_json::from_str::<Value>(line)
+            .or_else(|_| serde_json::from_str(&line.replace(r"\ud", r"\\ud")));
+        let report = match entry {
             Ok(entry) if entry.get(KEY).is_none() => return,
-            Err(_) if line.trim().is_empty() => return,
+            Err(error) if error.is_eof() => {
+                let start = line.trim_end_matches(char::REPLACEMENT_CHARACTER);
+                self.unfinished.insert((program.to_owned(), start.to_owned()));
+                return;
+            }
             entry => entry.and_then(|entry| Report::deserialize(&entry[KEY])),
         };
         let report = match report {
@@ -89,14 +100,15 @@ impl Assertions {
                 return;
             }
         };
-        let Report { assert_type: kind, condition, hit, must_hit, .. } = &report;
+        let Report { assert_type: kind, hit, must_hit, .. } = &report;
+        let condition = is_true(&report.condition);
         let name = format!("{} `{}`", shorten(&report.display_type), shorten(&report.message));
         let place = shorten(&place(&report.location));
         let new = || Assertion { place: place.clone(), ..Assertion::default() };
         let known = self.known.entry(name.clone()).or_insert_with(new);
         known.is_reached |= hit;
         if *must_hit {
-            *known.is_met.get_or_insert(false) |= *hit && (*condition || *kind != Kind::Sometimes);
+            *known.is_met.get_or_insert(false) |= *hit && (condition || *kind != Kind::Sometimes);
         }
         let verb = match kind {
             Kind::Always if *hit && !condition => "fails",
@@ -121,6 +133,26 @@ impl Assertions {
             known.failure = failures.min_by_key(|it| it.at);
         }
         self.unread = self.unread.take().or(other.unread);
+        self.unfinished.extend(other.unfinished);
+    }
+
+    /// Describes the first report that could not be read or was never finished.
+    pub fn unreadable(&self) -> Option<String> {
+        self.unread.clone().or_else(|| {
+            let (program, line) = self.unfinished.iter().find(|(_, line)| !line.is_empty())?;
+            Some(format!(
+                "an assertion of {program} is incomplete; flush after each line: {}",
+                shorten(line)
+            ))
+        })
+    }
+
+    /// Warns about a program that may hold its reports in a buffer.
+    pub fn silence(&self) -> Option<String> {
+        let (program, _) = self.unfinished.iter().find(|(_, line)| line.is_empty())?;
+        Some(format!(
+            "{program} opened the assertion file but wrote nothing; if it has assertions, flush after each line"
+        ))
     }
 
     /// Returns each assertion with its name, which is its kind and its message.
@@ -134,6 +166,18 @@ impl Assertions {
         let mut all = Vec::from_iter(all);
         all.sort_by_key(|(_, failure)| failure.at);
         all
+    }
+}
+
+/// The Python SDK passes on any value as the condition, so this follows Python's rules.
+fn is_true(condition: &Value) -> bool {
+    match condition {
+        Value::Null => false,
+        Value::Bool(value) => *value,
+        Value::Number(number) => number.as_f64() != Some(0.0),
+        Value::String(text) => !text.is_empty(),
+        Value::Array(items) => !items.is_empty(),
+        Value::Object(members) => !members.is_empty(),
     }
 }
 
@@ -195,6 +239,38 @@ mod tests {
         assert_eq!(all.failures()[0].1.text, r#"Kind `m` fails in p, at a.go:7 (f), with {"n":1}"#);
     }
 
+    fn always(condition: &str) -> String {
+        let start = r#"{"antithesis_assert": {"assert_type": "always", "display_type": "A", "message": "m", "hit": true"#;
+        format!(r#"{start}, "must_hit": true, "details": "\udc80", "condition": {condition}}}}}"#)
+    }
+
+    #[test]
+    fn python_conditions_and_lone_surrogates_are_read() {
+        for (conditions, failures) in [(r#"null [] {} "" 0 0.0"#, 1), (r#"[0] {"a":0} "0" -1"#, 0)]
+        {
+            for condition in conditions.split(' ') {
+                let mut all = Assertions::default();
+                all.read(&always(condition), "p", Default::default());
+                assert_eq!(
+                    (all.failures().len(), all.unreadable()),
+                    (failures, None),
+                    "{condition}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn unfinished_line_counts_until_it_is_complete() {
+        let (mut all, line) = (Assertions::default(), always("false"));
+        for end in 0..=line.len() {
+            all.read(&line[..end], "p", Default::default());
+            let state = (all.silence().is_some(), all.unreadable().is_some());
+            assert_eq!(state, (end == 0, (1..line.len()).contains(&end)), "{end}");
+        }
+        assert_eq!(all.failures().len(), 1);
+    }
+
     #[test]
     fn other_lines_are_skipped_and_a_damaged_one_is_named() {
         for (line, is_named) in [
@@ -205,7 +281,7 @@ mod tests {
         ] {
             let mut all = Assertions::default();
             all.read(line, "p", Default::default());
-            assert_eq!((all.all().count(), all.unread.is_some()), (0, is_named), "{line}");
+            assert_eq!((all.all().count(), all.unreadable().is_some()), (0, is_named), "{line}");
         }
     }
 }

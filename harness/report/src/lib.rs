@@ -2,6 +2,7 @@
 
 pub mod export;
 mod figures;
+mod headline;
 pub mod incident_report;
 mod map_view;
 pub mod terminal;

@@ -72,7 +72,8 @@ impl ScenarioTest {
     ///
     /// # Panics
     /// If the scenario, a setting or `ANATOMY_SEED` is invalid, if the system cannot start, or if a
-    /// checker finds a violation, such as a lost write.
+    /// checker finds a violation, such as a lost write. Also if the run is inconclusive, unless the
+    /// scenario sets `allow-inconclusive = true`.
     #[track_caller]
     pub fn run(self) -> ScenarioOutcome {
         let request = self.request(number_from_env("ANATOMY_SEED").or(self.seed)).or_panic();
@@ -83,6 +84,11 @@ impl ScenarioTest {
         assert!(
             self.allows_violations || outcome.violations().is_empty(),
             "a check failed with ANATOMY_SEED={seed}; if you expect that, call `allow_violations`\n{outcome}"
+        );
+        assert!(
+            !outcome.is_inconclusive(),
+            "the run with ANATOMY_SEED={seed} is inconclusive; if you expect that, set `allow-inconclusive = true` \
+             in the scenario\n{outcome}"
         );
         outcome
     }

@@ -27,7 +27,8 @@ pub trait Host: Send {
     /// Takes an action of the program.
     fn take(&mut self, event: Event) -> impl Future<Output = ()> + Send;
 
-    /// Takes a line that the program has written to the file of [`ASSERTIONS`](crate::ASSERTIONS).
+    /// Takes a line that the program has written to the file of [`ASSERTIONS`](crate::ASSERTIONS). The line is
+    /// empty when a process opens the file, and an unfinished line is passed again when it has grown.
     fn report(&mut self, _line: &str) {}
 
     /// Takes the reason why another run with the same seed can differ. It is a sentence without its subject.

@@ -9,6 +9,7 @@ mod assertions;
 libfuzzer_sys::fuzz_target!(|text: &str| {
     let mut all = assertions::Assertions::default();
     text.lines().for_each(|line| all.read(line, "a program", Default::default()));
-    let mut sentences = all.failures().into_iter().map(|(_, it)| &it.text).chain(&all.unread);
+    let unreadable = all.unreadable();
+    let mut sentences = all.failures().into_iter().map(|(_, it)| &it.text).chain(&unreadable);
     assert!(sentences.all(|it| !it.contains(char::is_control)));
 });

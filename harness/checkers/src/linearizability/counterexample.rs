@@ -4,16 +4,15 @@
 //! finds it.
 
 use super::Counterexample;
+use super::evidence;
 use super::history::{Operation, Outcome};
 use super::search::{SearchOutcome, search};
 use super::timeline::Timeline;
 
-/// How many earlier writes a counterexample contains.
-const CONTEXT_OPERATIONS: usize = 8;
-
 /// Returns the counterexample of a part of a history that has no order. A prefix that exceeds the
 /// budget counts as linearizable, so the counterexample can be longer than necessary.
-pub(super) fn shortest_counterexample(part: &[&Operation], mut budget: u64) -> Counterexample {
+pub(super) fn shortest_counterexample(part: &[&Operation], budget: u64) -> Counterexample {
+    let mut left = budget;
     let mut ends: Vec<u64> = part.iter().filter_map(|one| Some(one.returned()?.order)).collect();
     ends.sort_unstable();
     let (mut explained, mut impossible) = (0, ends.len());
@@ -21,7 +20,7 @@ pub(super) fn shortest_counterexample(part: &[&Operation], mut budget: u64) -> C
         let middle = explained + (impossible - explained) / 2;
         let prefix = until(part, ends[middle - 1]);
         let timeline = Timeline::new(&prefix.iter().collect::<Vec<_>>());
-        match search(&timeline, &mut budget) {
+        match search(&timeline, &mut left) {
             SearchOutcome::NoOrder => impossible = middle,
             SearchOutcome::Order | SearchOutcome::OutOfBudget => explained = middle,
         }
@@ -29,17 +28,10 @@ pub(super) fn shortest_counterexample(part: &[&Operation], mut budget: u64) -> C
     let end = ends[impossible - 1];
     let is_last = |one: &&&Operation| one.returned().is_some_and(|moment| moment.order == end);
     let operation = (*part.iter().find(is_last).expect("an answer ends there")).clone();
-    let before = part.iter().filter(|other| {
-        let changes = !other.request.had_no_effect(other.answer());
-        changes
-            && other.outcome != Outcome::Failed
-            && ***other != operation
-            && other.called.order < end
-    });
-    let mut before: Vec<&Operation> = before.copied().collect();
-    before.sort_by_key(|other| other.returned().unwrap_or(other.called));
-    let recent = before.split_off(before.len().saturating_sub(CONTEXT_OPERATIONS));
-    let mut before: Vec<Operation> = recent.into_iter().cloned().collect();
+    let mut calls = evidence::shrink(until(part, end), budget);
+    calls.remove(&operation.called.order);
+    let before = part.iter().copied().filter(|other| calls.contains(&other.called.order));
+    let mut before: Vec<Operation> = before.cloned().collect();
     before.sort_by_key(|other| other.called);
     Counterexample { operation, before, explained }
 }

@@ -9,6 +9,7 @@
 mod counterexample;
 #[cfg(test)]
 mod differential;
+mod evidence;
 pub mod generate;
 mod history;
 pub mod kv;
@@ -53,12 +54,13 @@ pub struct Report {
     pub searched: u64,
 }
 
-/// The shortest prefix of a history that no order explains.
+/// A small sub-history that is not linearizable: `before` and `operation` together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample {
-    /// The last operation of the prefix: it has no place in any order.
+    /// The first operation whose answer no order explains.
     pub operation: Operation,
-    /// The last writes to the same keys before it, in the order of their calls.
+    /// The operations that it conflicts with and the writes that they may have observed, in
+    /// the order of their calls.
     pub before: Vec<Operation>,
     /// How many earlier answers for the same keys have an order.
     pub explained: usize,
@@ -98,6 +100,8 @@ impl fmt::Display for Counterexample {
         let Counterexample { operation, explained, .. } = self;
         write!(f, "no order explains {operation}; the {explained} earlier answers have an order")?;
         let before: Vec<String> = self.before.iter().map(Operation::to_string).collect();
-        if before.is_empty() { Ok(()) } else { write!(f, "; last writes: {}", before.join("; ")) }
+        let has_reads = self.before.iter().any(|it| it.request.had_no_effect(it.answer()));
+        let label = if has_reads { "conflicting reads and writes" } else { "last writes" };
+        if before.is_empty() { Ok(()) } else { write!(f, "; {label}: {}", before.join("; ")) }
     }
 }

@@ -107,6 +107,25 @@ fn counterexample_is_the_shortest_prefix_without_an_order() {
 }
 
 #[test]
+fn evidence_has_only_the_operations_that_matter() {
+    let calls = |history: &[Operation]| match check(history, BUDGET).verdict {
+        Verdict::NotLinearizable(it) => Vec::from_iter(it.before.iter().map(|it| it.called.order)),
+        other => panic!("{other:?}"),
+    };
+    let mut history = vec![wrote(1, 2, "x", "7"), ended(3, put("x", "11"), Outcome::Unknown)];
+    history.extend((4..20).map(|n| ended(n, put("x", "12"), Outcome::Unknown)));
+    history.extend([read(20, 21, "x", "11"), read(22, 23, "x", "11"), read(24, 25, "x", "7")]);
+    assert_eq!(calls(&history), [1, 3, 22]);
+
+    let step = |n: u64| if n % 2 == 1 { swap("x", "a", "b") } else { swap("x", "b", "a") };
+    let mut chain = vec![wrote(0, 1, "x", "a")];
+    chain.extend((1..=100).map(|n| ok(2 * n, 2 * n + 1, step(n), swapped(true))));
+    chain.push(read(300, 301, "x", "b"));
+    assert_eq!(calls(&chain), [198, 200]);
+    assert_eq!(calls(&[ended(1, put("x", "1"), Outcome::Failed), read(5, 6, "x", "1")]), [1]);
+}
+
+#[test]
 fn earliest_counterexample_is_reported_if_two_keys_have_one() {
     let x = [wrote(1, 2, "x", "1"), read(20, 21, "x", "9")];
     let y = [wrote(3, 4, "y", "1"), read(10, 11, "y", "9")];

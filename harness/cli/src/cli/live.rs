@@ -18,7 +18,7 @@ use indicatif::{ProgressBar, ProgressState, ProgressStyle};
 use super::analysis::Clock;
 use super::output::{self, LINE_INTERVAL};
 use super::run_cost::{ExpectedTimes, RunCost};
-use harness_report::terminal::{Paint, WIDTH, duration};
+use harness_report::terminal::{Paint, WIDTH, duration, speedup};
 use harness_scenario::{Calendar, Progress, Request, escape};
 
 /// A run that takes longer, in seconds, is announced with its cost.
@@ -129,7 +129,8 @@ impl State {
         let speed = self.simulated.as_secs_f64() / elapsed.max(0.001);
         let (date, time) = (self.calendar.date(self.at), self.calendar.time(self.at));
         let left = duration(self.times.after(self.at) / speed);
-        format!("{name} {date} {time} {dim}· {speed:.0}× real time · about {left} left{dim:#}")
+        let speed = speedup(speed);
+        format!("{name} {date} {time} {dim}· {speed} real time · about {left} left{dim:#}")
     }
 }
 

@@ -3,7 +3,9 @@
 //! Styles are removed if the stream is not a terminal or `NO_COLOR` is set. Write errors are
 //! ignored, so that `anatomy list | head` succeeds.
 
-use std::io::{IsTerminal, Write};
+use std::fs::File;
+use std::io::{IsTerminal, Seek, SeekFrom, Write};
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::Duration;
 
@@ -13,13 +15,21 @@ use indicatif::{ProgressBar, ProgressStyle};
 /// Seconds between two lines of progress if standard error is not a terminal.
 pub const LINE_INTERVAL: f64 = 60.0;
 
+/// Moves a redirected stream past what an option such as `--events /dev/stdout` has appended to its file.
+fn seek_to_end(stream: impl AsFd) {
+    let _ =
+        stream.as_fd().try_clone_to_owned().and_then(|it| File::from(it).seek(SeekFrom::End(0)));
+}
+
 /// Writes a result to standard output.
 pub fn print_result(text: &str) {
+    seek_to_end(std::io::stdout());
     let _ = anstream::stdout().write_all(text.as_bytes());
 }
 
 /// Writes a message to standard error.
 pub fn print_message(text: &str) {
+    seek_to_end(std::io::stderr());
     let _ = anstream::stderr().write_all(text.as_bytes());
 }
 
@@ -33,6 +43,7 @@ pub fn print_labelled(label: &str, text: &str) {
 /// Replaces a file in one step, or writes to standard output if the path is `-`.
 pub fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     if path.as_os_str() == "-" {
+        seek_to_end(std::io::stdout());
         let _ = std::io::stdout().write_all(bytes);
         return Ok(());
     }

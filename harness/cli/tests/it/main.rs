@@ -9,6 +9,7 @@ mod editors;
 mod examples;
 mod files;
 mod harm;
+mod histories;
 mod hosts;
 mod kubernetes;
 mod laws;

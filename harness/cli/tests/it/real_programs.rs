@@ -182,11 +182,18 @@ fn printed_operations_are_checked_and_none_are_no_success() {
         r#"op() { echo "{\"type\": \"$1\", \"f\": \"$2\", \"value\": $3}"; sleep 1; }
            op invoke write 1; op ok write 1; op invoke read null; op ok read null"#,
     );
-    for expected in ["but there are violations", "client 1: get register", "for linearizability: 2"]
-    {
+    for expected in [
+        "─ violation failed checks",
+        "12:00:02.0",
+        "client-1: read → null",
+        "2 ok, 0 failed",
+        "anatomy explain",
+        "for linearizability: 2",
+    ] {
         assert!(stale.contains(expected), "{stale}");
     }
-    assert!(page("sleep 1000").contains("linearizability is not checked"));
+    // The scenario has a check instead.
+    assert!(!page("sleep 1000").contains("is not checked"));
 }
 
 #[test]
@@ -209,15 +216,17 @@ fn set_without_a_last_read_is_named_by_the_verdict_the_report_and_the_search() {
         let output = anatomy(arguments).stdout;
         Vec::from_iter(String::from_utf8_lossy(&output).split_whitespace()).join(" ")
     };
-    assert!(
-        page(&["run", &scenario]).contains("all objectives met, but operations are not checked")
-    );
+    assert!(page(&["run", &scenario]).contains("─ inconclusive no read of the set"));
     let search = page(&["fuzz", &scenario, "--seeds", "1", "--cache", &cache]);
     assert!(search.contains("seed 0: no read of the set has succeeded"), "{search}");
+    assert!(search.contains("inconclusive schedules: 1 of 1"), "{search}");
+    let sweep = anatomy(&["sweep", &scenario, "--seeds", "0..1", "--out", &folder.path("rows")]);
+    assert!(String::from_utf8_lossy(&sweep.stderr).contains("seed 0 is inconclusive"), "{sweep:?}");
     page(&["report", &scenario, "-o", &html]);
     let html = std::fs::read_to_string(html).expect("a report");
     assert!(
-        html.contains("no journeys. Operations are not checked")
+        html.contains(">inconclusive</span>")
+            && html.contains("no journeys. Inconclusive: no read")
             && !html.contains("Time to detect")
     );
 }
@@ -371,6 +380,7 @@ fn finding_has_the_message_of_its_check_and_fails_as_it_is_saved() {
         page.contains("data-loss: set") && page.contains("set: the set has lost"),
         "{output:?}"
     );
+    assert!(page.contains("may not be minimal") && !page.contains("minimal schedule"), "{page}");
     let finds = parse(&std::fs::read_to_string(format!("{cache}/test.json")).expect("a file"));
     let find =
         finds.as_array().expect("a list").iter().find(|it| it["file"].is_string()).expect("a find");

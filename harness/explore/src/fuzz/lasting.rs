@@ -98,10 +98,13 @@ impl<'p> LastingSearch<'p> {
     pub fn fuzz_seed(&self, seed: u64, open: Open<'_, '_>) -> Result<Search, String> {
         let drawn = self.draw(seed).injections;
         let parts = Schedule { injections: drawn.iter().flat_map(split).collect() };
+        let first = std::cell::OnceCell::new();
         let search = search_schedule(self.plan, seed, &parts, |changed| {
             let row = self.execute(&open(changed, seed)?, seed)?;
+            first.get_or_init(|| Arc::clone(&row));
             Ok(self.failure(&row))
         })?;
+        let search = search.with_gaps(first.into_inner().as_deref());
         let mut search = super::search::with_whole_run(self.plan, search, open)?;
         if let Some(found) = &mut search.found {
             found.injections = join(&found.injections);

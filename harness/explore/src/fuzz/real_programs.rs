@@ -168,8 +168,7 @@ pub(super) fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Se
         *found = failure(&row, plan.target).unwrap_or(found.clone());
         search.runs += 1;
     }
-    let unchecked = first.unchecked.clone().filter(|_| search.found.is_none());
-    Ok(Search { goals: goals.take(), unchecked, ..search })
+    Ok(Search { goals: goals.take(), ..search }.with_gaps(Some(&first)))
 }
 
 /// Replaces the number of each trap that has sprung by its function. It then stays there when the faults before it

@@ -62,6 +62,20 @@ pub struct Search {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unchecked: Option<String>,
+    /// Why a schedule without a failure is inconclusive.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub inconclusive: Vec<String>,
+}
+
+impl Search {
+    /// Adds what the run of the whole schedule left unchecked, unless it failed anyway.
+    pub(super) fn with_gaps(mut self, run: Option<&RunSummary>) -> Self {
+        if let (Some(run), None) = (run, &self.found) {
+            (self.unchecked, self.inconclusive) = (run.unchecked.clone(), run.inconclusive.clone());
+        }
+        self
+    }
 }
 
 /// A failing schedule.
@@ -237,7 +251,15 @@ pub(super) fn search_schedule(
         }
     };
     let drawn = schedule.injections.len();
-    Ok(Search { seed, drawn, found, runs, goals: Vec::new(), unchecked: None })
+    Ok(Search {
+        seed,
+        drawn,
+        found,
+        runs,
+        goals: Vec::new(),
+        unchecked: None,
+        inconclusive: Vec::new(),
+    })
 }
 
 /// Checks that the scenario is healthy without injections.

@@ -66,6 +66,10 @@ pub struct RunSummary {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchecked: Option<String>,
+    /// Why the run is inconclusive.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inconclusive: Vec<String>,
     /// The timeline.
     #[serde(rename = "marks")]
     pub timeline: Vec<TimelineEntry>,
@@ -159,6 +163,7 @@ impl RunSummary {
             violations: outcome.violations.clone(),
             goals: outcome.real_programs.iter().flat_map(|it| it.goals.clone()).collect(),
             unchecked: outcome.real_programs.as_ref().and_then(|it| it.unchecked.clone()),
+            inconclusive: outcome.inconclusive.clone(),
             timeline: outcome.timeline.clone(),
             digest: outcome.digest.clone(),
             events: outcome.digest_trace.len() as u64,

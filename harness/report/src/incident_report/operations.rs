@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use harness_scenario::outcome::Event;
 use harness_scenario::outcome::history::{Ending, History, Operation};
-use harness_scenario::outcome::{ComponentState, Event, StateChange};
 use harness_scenario::{ActionKind, FaultAction};
 use serde::Serialize;
 
@@ -135,21 +135,14 @@ impl Clock<'_> {
         time + offset - start
     }
 
-    /// Returns the clock time of a virtual time, and its milliseconds.
-    fn label(&self, time: f64) -> (String, u32) {
-        let acts = &self.history.acts;
-        let (began, start) = acts.iter().rfind(|it| it.0 <= time).unwrap_or(&acts[0]);
-        let millis = ((start + time - began) * 1e3).round();
-        (self.report.scenario.calendar.time((millis / 1e3).floor()), millis.rem_euclid(1e3) as u32)
-    }
-
     fn ticks(&self) -> Vec<Tick> {
         let (length, steps) =
             (self.to - self.from, [1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600]);
         let step = steps.into_iter().map(f64::from).find(|step| length / step <= 10.0);
         let step = step.unwrap_or((length / 36_000.0).ceil() * 3600.0);
         let times = (0..=(length / step) as u32).map(|n| self.from + f64::from(n) * step);
-        times.map(|time| Tick { x: self.x(time), label: self.label(time).0 }).collect()
+        let label = |time| self.report.scenario.calendar.time(self.history.offset(time).round());
+        times.map(|time| Tick { x: self.x(time), label: label(time) }).collect()
     }
 
     fn lanes(&self) -> Vec<Lane> {
@@ -175,41 +168,11 @@ impl Clock<'_> {
 
     /// Returns when the fault of an event has ended, in seconds from the scenario's zero.
     fn end_of(&self, event: &Event) -> f64 {
-        let (scenario, outcome) = (self.report.scenario, self.report.outcome);
-        let last = outcome.acts.last().map_or(event.at, |act| act.end).max(event.at);
-        // The simulator has the length of these two only in the states of machines and processes.
-        let states = [
-            ("step.power-off", ComponentState::PoweredOff),
-            ("step.pause", ComponentState::Paused),
-        ];
-        if let Some((_, state)) = states.into_iter().find(|it| it.0 == event.kind) {
-            let later = outcome.state_changes.iter().filter(|it| it.at >= event.at);
-            let end = |change: &StateChange| {
-                let is_own = |it: &&StateChange| {
-                    (&it.machine, &it.process) == (&change.machine, &change.process)
-                };
-                later.clone().filter(is_own).find(|it| it.state != state).map_or(last, |it| it.at)
-            };
-            let changes = later.clone().filter(|it| it.at == event.at && it.state == state);
-            return changes.map(end).fold(event.at, f64::max);
-        }
-        let own = outcome.faults.iter().filter(|it| it.start == event.at && it.step == event.text);
-        // The simulator has no record of a command.
-        let of_command = || {
-            let entry =
-                outcome.timeline.iter().find(|it| it.at == event.at && it.text == event.text)?;
-            let step = outcome.steps.get(entry.step?)?;
-            match step.action_in(scenario)? {
-                harness_scenario::Action::Fault(FaultAction::Command(_, _, Some(_), Some(_))) => {
-                    Some(step.ended.unwrap_or(last))
-                }
-                _ => None,
-            }
-        };
-        own.map(|it| it.end.unwrap_or(last))
-            .reduce(f64::max)
-            .or_else(of_command)
-            .unwrap_or(event.at)
+        let last = self.report.outcome.acts.last().map_or(event.at, |act| act.end);
+        self.history
+            .fault_ends
+            .get(&event.index)
+            .map_or(event.at, |end| end.min(last).max(event.at))
     }
 
     fn latency(&self, operation: &Operation) -> u64 {
@@ -243,13 +206,13 @@ impl Clock<'_> {
         let shapes = ["h0", "m-3-3l6 6m-6 0l6-6", "m0-4l4 7h-8z"];
         let marks = Ending::ALL.into_iter().zip(shapes);
         let mut marks = Vec::from_iter(
-            marks.map(|(kind, shape)| (kind.name(), path(shape, &|it| ending(it) == kind))),
+            marks.map(|(kind, shape)| (kind.name(), path(shape, &|it| it.ending() == kind))),
         );
         marks.push(("culprit", path("m-6 0a6 6 0 1 0 12 0a6 6 0 1 0-12 0", &|it| it.is_culprit)));
         marks.retain(|(_, path)| !path.is_empty());
 
-        let count = |kind| all.iter().filter(|it| ending(it) == kind).count().to_string();
-        let succeeded = all.iter().filter(|it| ending(it) == Ending::Ok);
+        let count = |kind| all.iter().filter(|it| it.ending() == kind).count().to_string();
+        let succeeded = all.iter().filter(|it| it.ending() == Ending::Ok);
         let mut latencies = Vec::from_iter(succeeded.map(|it| self.latency(it)));
         latencies.sort_unstable();
         let percentile = |percent: usize| {
@@ -266,27 +229,23 @@ impl Clock<'_> {
     }
 
     fn row(&self, operation: &Operation) -> [String; 7] {
-        let (time, millis) = self.label(seconds(operation.called.nanos));
         let text = |text| match self.history.text(text) {
             "null" => String::new(),
             text => cut(text, VALUE_MAX),
         };
         [
-            format!("{time}.{millis:03}"),
-            operation.client.to_string(),
+            self.history
+                .clock_time(&self.report.scenario.calendar, seconds(operation.called.nanos)),
+            cut(&self.history.process_name(operation), VALUE_MAX),
             text(operation.f),
             text(operation.key),
             text(operation.end.map_or(operation.value, |end| end.value)),
-            ending(operation).name().to_owned(),
+            operation.ending().name().to_owned(),
             operation
                 .end
                 .map_or("no end".to_owned(), |_| describe_latency(self.latency(operation))),
         ]
     }
-}
-
-fn ending(operation: &Operation) -> Ending {
-    operation.end.map_or(Ending::Info, |end| end.kind)
 }
 
 fn seconds(nanos: u64) -> f64 {

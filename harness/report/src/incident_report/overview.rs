@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::impact::{self, Impact};
 use super::{Report, cause_text};
+use crate::headline::Headline;
 use crate::terminal::{duration, thousands};
 use harness_explore::story::{Sentence, story, summarize};
 use harness_scenario::outcome::{Downtime, MissedObjectives, Outage, Severity};
@@ -31,9 +32,13 @@ pub fn overview(report: &Report) -> Overview {
     let began =
         outage.map(|outage| outage.began as f64).or(missed.as_ref().map(|missed| missed.from));
     let began = began.or(outcome.acts.last().map(|act| act.start)).unwrap_or(0.0);
+    let headline = Headline::of(outcome);
+    let is_stalled = outcome.operations().is_some_and(|it| it.stalled_writes.is_some());
     Overview {
         date: scenario.calendar.date(began),
         severity: match outcome.severity {
+            Severity::Ok if !outcome.has_passed() => headline.name(),
+            Severity::Ok if is_stalled => "writes never recovered",
             Severity::Ok => "all objectives met",
             Severity::Degraded => "degraded",
             Severity::Partial => "partial outage",
@@ -41,6 +46,8 @@ pub fn overview(report: &Report) -> Overview {
             Severity::DataLoss => "data loss",
         },
         state: match outcome.severity {
+            Severity::Ok if headline == Headline::Violation => "down",
+            Severity::Ok if headline == Headline::Inconclusive || is_stalled => "degraded",
             Severity::Ok => "ok",
             Severity::Degraded | Severity::Partial => "degraded",
             Severity::Total | Severity::DataLoss => "down",
@@ -63,13 +70,12 @@ pub fn overview(report: &Report) -> Overview {
                 recovery(report, missed),
             ],
             (None, None) if outcome.journeys.is_empty() => {
-                let notes = outcome.real_programs.iter().flat_map(|it| &it.unchecked);
-                let notes = notes.map(|why| format!("Operations are not checked, because {why}."));
-                ["The scenario has no journeys.".to_owned()].into_iter().chain(notes).collect()
+                vec!["The scenario has no journeys.".to_owned()]
             }
             (None, None) => vec!["Every journey met its objective.".to_owned()],
         }
         .into_iter()
+        .chain(checks(report))
         .chain(beyond_journeys(report, began))
         .collect(),
         figures: match outcome.journeys.is_empty() {
@@ -84,6 +90,23 @@ pub fn told(report: &Report) -> Vec<(&'static str, String)> {
     let run = summarize(report.scenario, report.outcome);
     let sentences = story(report.scenario, &run, cause_text::explanation(report));
     sentences.into_iter().map(|Sentence { text, basis, .. }| (basis.name(), text)).collect()
+}
+
+/// Describes what was not checked, and the results of the clients' operations.
+pub fn checks(Report { outcome, .. }: &Report) -> Vec<String> {
+    let mut all =
+        Vec::from_iter(outcome.inconclusive.iter().map(|why| format!("Inconclusive: {why}.")));
+    if all.is_empty() {
+        let waived = outcome.real_programs.iter().flat_map(|it| &it.unchecked);
+        all.extend(waived.map(|why| format!("Operations are not checked: {why}.")));
+    }
+    if let Some(operations) = outcome.operations() {
+        all.push(format!("Operations: {}.", operations.describe()));
+        all.extend(
+            operations.stalled_writes.iter().map(|it| format!("Writes never recovered: {it}")),
+        );
+    }
+    all
 }
 
 /// Describes the failures that the success ratios of the journeys do not show.

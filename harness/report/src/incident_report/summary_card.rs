@@ -60,7 +60,7 @@ pub fn card(report: &Report) -> Card {
     let Report { scenario, outcome, .. } = report;
     Card {
         severity: outcome.severity.name(),
-        reasons: outcome.reasons.clone(),
+        reasons: crate::headline::reasons(outcome),
         outages: crate::figures::outages(scenario, outcome),
         failures: crate::figures::failures(scenario, outcome, FAILURES_MAX),
         service_heads: crate::figures::SERVICE_HEADS,

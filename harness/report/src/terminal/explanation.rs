@@ -7,14 +7,21 @@ use super::table::Table;
 use super::text::{command, duration, heading, paint, paragraph};
 use super::verdict::severity_style;
 use super::{assumption_legend, mark_assumption, skipped};
+use crate::headline::Headline;
 use harness_explore::counterfactual::but_for::ButFor;
 use harness_explore::counterfactual::{Cause, Explanation};
+use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, escape};
 
 /// Renders the page.
 pub fn explained(scenario: &Scenario, found: &Explanation) -> String {
     let mut page = String::new();
-    let severity = paint(severity_style(found.severity), found.severity.name());
+    let severity = match found.severity {
+        Severity::Ok if !found.violations.is_empty() => {
+            paint(super::Paint::BAD.bold(), Headline::Violation.name())
+        }
+        severity => paint(severity_style(severity), severity.name()),
+    };
     let (name, seed) = (escape::terminal(&found.scenario), found.seed);
     let since = found
         .since

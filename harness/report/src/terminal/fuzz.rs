@@ -34,9 +34,17 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
     let share = wilson(finds.len() as u64, results.len() as u64);
     let _ = writeln!(page, "{}: {counted}: {share}", escape::terminal(&scenario.name));
     let seeds = seeds(&results.iter().map(|one| one.search.seed).collect::<Vec<_>>());
+    let inconclusive = results.iter().filter(|one| !one.search.inconclusive.is_empty()).count();
+    if inconclusive > 0 {
+        let _ = writeln!(page, "inconclusive schedules: {inconclusive} of {}", results.len());
+    }
+    let (claim, column) = match finds.iter().all(|(_, found)| found.minimal) {
+        true => (", and is minimal for that seed", "minimal schedule"),
+        false => ("", "schedule"),
+    };
     let evidence = format!(
-        "seeds {seeds}; 95 % interval. Each schedule ran with its own seed only, and is minimal for \
-         that seed; `anatomy explain` tests a saved schedule with others."
+        "seeds {seeds}; 95 % interval. Each schedule ran with its own seed only{claim}; \
+         `anatomy explain` tests a saved schedule with others."
     );
     note(&mut page, &evidence);
     // Schedules with the same kinds of injections and the same failure are one row.
@@ -53,7 +61,7 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
     }
     let mut sorts: Vec<_> = sorts.into_iter().collect();
     sorts.sort_by_key(|((kinds, ..), all)| (std::cmp::Reverse(all.len()), kinds.len()));
-    let mut table = Table::new(&["count", "failure", "minimal schedule"]);
+    let mut table = Table::new(&["count", "failure", column]);
     for ((kinds, failure, is_loss), all) in &sorts {
         let how = match failure {
             Failure::Severity(severity) => severity.name().to_owned(),
@@ -116,22 +124,23 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
     page
 }
 
-/// Names the seeds that have passed only because a checker has no result.
+/// Names the seeds without a failure for which a checker has no result.
 fn unchecked(results: &[SavedFinding]) -> String {
     let (mut page, mut all) = (String::new(), BTreeMap::<_, Vec<u64>>::new());
     for search in results.iter().map(|one| one.search) {
-        search.unchecked.iter().for_each(|why| all.entry(why).or_default().push(search.seed));
+        let why = search.inconclusive.first().or(search.unchecked.as_ref());
+        why.into_iter().for_each(|why| all.entry(why).or_default().push(search.seed));
     }
     if all.is_empty() {
         return page;
     }
     page.push('\n');
-    heading(&mut page, "Schedules whose operations are not checked");
+    heading(&mut page, "Schedules that are not checked");
     for (why, all) in all {
         let noun = if all.len() == 1 { "seed" } else { "seeds" };
         paragraph(&mut page, "  ", 4, &format!("{noun} {}: {why}", seeds(&all)));
     }
-    let remedy = "They count as passed. To save and shrink them, add a [[check]] that fails if the system does not answer.";
+    let remedy = "They do not count as failing. To save and shrink those in which the system stops responding, add a [[check]].";
     paragraph(&mut page, "  ", 2, remedy);
     page
 }

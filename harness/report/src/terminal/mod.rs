@@ -38,6 +38,8 @@ pub use recovery_map::recovery_maps;
 pub use sealing::sealing;
 pub use sweep::summary;
 pub use table::Table;
+#[doc(hidden)]
+pub use text::speedup;
 pub use text::{Paint, duration, p_value, thousands, wrap};
 pub(crate) use verdict::SPED_UP;
 pub use verdict::{causal_chain, severity_style};

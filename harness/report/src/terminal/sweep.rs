@@ -50,8 +50,9 @@ pub fn summary(scenario: &Scenario, lines: &[SweepLine]) -> String {
     let simulated: f64 = lines.iter().map(|line| line.sim_seconds).sum();
     let wall: f64 = lines.iter().map(|line| line.wall_seconds).sum();
     if wall > 0.0 {
-        let (seconds, speed) = (thousands(simulated.round() as u64), simulated / wall);
-        let _ = writeln!(page, "  {seconds} simulated s, {speed:.0}× real time per core");
+        let (seconds, speed) =
+            (thousands(simulated.round() as u64), super::speedup(simulated / wall));
+        let _ = writeln!(page, "  {seconds} simulated s, {speed} real time per core");
     }
     if let Some(first) = lines.first() {
         let seeds = seeds(&lines.iter().map(|line| line.seed).collect::<Vec<_>>());

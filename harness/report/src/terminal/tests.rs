@@ -86,3 +86,8 @@ fn comparison_of_policies_fits_the_width_of_the_page() {
     let page = strip_str(&comparison(&compared)).to_string();
     assert!(page.lines().all(|line| line.chars().count() <= WIDTH), "{page}");
 }
+
+#[test]
+fn slow_run_has_a_speed_above_zero() {
+    assert_eq!([0.0421, 0.4, 17.2].map(speedup), ["0.042×", "0.40×", "17×"]);
+}

@@ -95,6 +95,12 @@ pub fn thousands(n: u64) -> String {
     harness_explore::story::thousands(n)
 }
 
+/// Formats a multiple of real time, with two significant digits if it is below 1: `17×`, `0.042×`.
+pub fn speedup(factor: f64) -> String {
+    let places = if factor > 0.0 && factor < 1.0 { 1.0 - factor.log10().floor() } else { 0.0 };
+    format!("{factor:.0$}×", places as usize)
+}
+
 /// Formats a p-value: `p = 0.012`. A few dozen runs cannot distinguish values below 0.001.
 pub fn p_value(p: f64) -> String {
     match p < 0.001 {

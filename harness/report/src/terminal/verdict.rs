@@ -4,8 +4,9 @@ use std::fmt::Write as _;
 
 use anstyle::Style;
 
-use super::text::{Paint, heading, paint, paragraph, thousands};
+use super::text::{Paint, heading, paint, paragraph, speedup, thousands};
 use crate::figures;
+use crate::headline::{self, Headline};
 use harness_explore::counterfactual::removal::{is_repair, planned};
 use harness_explore::story::{clause, ending_steps, fault_duration, phrase, summarize};
 use harness_scenario::lists::shorten;
@@ -34,26 +35,7 @@ pub fn severity_style(severity: Severity) -> Style {
 pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
     let mut page = super::real_programs::logs(scenario, outcome);
     heading(&mut page, "Verdict");
-    let severity = paint(severity_style(outcome.severity), outcome.severity.name());
-    let reasons = outcome.reasons.iter().map(String::as_str);
-    let why = match (outcome.reasons.is_empty(), outcome.downtimes.is_empty()) {
-        (true, _) if !outcome.violations.is_empty() => {
-            vec!["all objectives met, but there are violations"]
-        }
-        (true, _) if outcome.real_programs.as_ref().is_some_and(|it| it.unchecked.is_some()) => {
-            vec!["all objectives met, but operations are not checked"]
-        }
-        (true, true) => vec!["all objectives met"],
-        (true, false) => vec!["all objectives met, but the control plane was down"],
-        (false, _) => reasons.collect(),
-    };
-    for (n, reason) in why.into_iter().enumerate() {
-        let first = match n {
-            0 => format!("  {severity}{:1$}", "", 12 - outcome.severity.name().len()),
-            _ => format!("{:14}", ""),
-        };
-        paragraph(&mut page, &first, 14, reason);
-    }
+    lead(&mut page, outcome);
     let calendar = &scenario.calendar;
     let outages = (1..).zip(figures::outages(scenario, outcome));
     let mut outages: Vec<String> =
@@ -92,7 +74,12 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
     listed(&mut page, "stopped", Paint::WARN, &outcome.stopped_rules(calendar));
     let violations: Vec<String> =
         outcome.violations.iter().map(|v| format!("{}: {}", v.checker, v.text)).collect();
-    listed(&mut page, "violations", Paint::BAD, &violations);
+    let lines = violations.iter().flat_map(|it| it.lines()).map(str::to_owned);
+    listed(&mut page, "violations", Paint::BAD, &Vec::from_iter(lines));
+    if let Some(operations) = outcome.operations() {
+        listed(&mut page, "operations", Paint::DIM, &[operations.describe()]);
+        listed(&mut page, "no recovery", Paint::WARN, operations.stalled_writes.as_slice());
+    }
     let unfinished = outcome.until.iter();
     let unchecked = unfinished.map(|act| format!("the run stopped after the act {act}"));
     listed(&mut page, "unchecked", Paint::DIM, &unchecked.collect::<Vec<_>>());
@@ -110,9 +97,38 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
     page
 }
 
+/// Renders the headline and its reasons.
+fn lead(page: &mut String, outcome: &Outcome) {
+    let (headline, mut reasons) = (Headline::of(outcome), headline::reasons(outcome));
+    if reasons.is_empty() {
+        let caveat = if outcome.real_programs.as_ref().is_some_and(|it| it.unchecked.is_some()) {
+            ", but operations are not checked"
+        } else if outcome.operations().is_some_and(|it| it.stalled_writes.is_some()) {
+            ", but writes never recovered"
+        } else if !outcome.downtimes.is_empty() {
+            ", but the control plane was down"
+        } else {
+            ""
+        };
+        reasons.push(format!("all objectives met{caveat}"));
+    }
+    let style = match headline {
+        Headline::Severity(severity) => severity_style(severity),
+        Headline::Violation => Paint::BAD.bold(),
+        Headline::Inconclusive => Paint::WARN.bold(),
+    };
+    listed(page, headline.name(), style, &reasons);
+    if headline != Headline::Inconclusive {
+        listed(page, Headline::Inconclusive.name(), Paint::WARN, &outcome.inconclusive);
+    }
+}
+
 /// Lists what may have led to the severity, and how to test it.
 fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
     if outcome.severity == Severity::Ok {
+        if !outcome.violations.is_empty() {
+            suggest_explain(page, scenario, outcome);
+        }
         return;
     }
     let (steps, events): (Vec<_>, Vec<_>) =
@@ -149,6 +165,10 @@ fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
     } else {
         lists.iter().for_each(|(name, lines)| listed(page, name, Paint::HEAD, lines));
     }
+    suggest_explain(page, scenario, outcome);
+}
+
+fn suggest_explain(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
     let has_factors = scenario.factors.iter().any(|factor| factor.levels.len() > 1);
     if outcome.settings.recipe(scenario).into_iter().flatten().any(|change| !change.is_luck()) {
         let note = "one run cannot show which of these mattered. `explain` takes only changes of luck: \
@@ -162,6 +182,7 @@ fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
         true => {
             "the run has no step. To test a setting, make it a factor (docs/capacity-and-load.md), and run:"
         }
+        false if outcome.severity == Severity::Ok => "to find the steps that cause the violation:",
         false => "one run cannot show which of these mattered. To repeat it without each step:",
     };
     listed(page, "untested", Paint::DIM, &[note.to_owned()]);
@@ -247,15 +268,16 @@ pub fn causal_chain(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
 }
 
 fn listed(page: &mut String, name: &str, style: Style, items: &[String]) {
+    let width = (name.len() + 1).max(12);
     for (n, item) in items.iter().enumerate() {
         let name = if n == 0 { name } else { "" };
-        let first = format!("  {}", paint(style, &format!("{name:12}")));
-        paragraph(page, &first, 14, item);
+        let first = format!("  {}", paint(style, &format!("{name:width$}")));
+        paragraph(page, &first, width + 2, item);
     }
 }
 
 fn speed(outcome: &Outcome) -> String {
     let (simulated, wall) = (outcome.sim_seconds, outcome.wall_seconds);
     let times = format!("{} simulated s in {wall:.1} s", thousands(simulated.round() as u64));
-    if wall > 0.0 { format!("{times} = {:.0}×", simulated / wall) } else { times }
+    if wall > 0.0 { format!("{times} = {}", speedup(simulated / wall)) } else { times }
 }

@@ -19,6 +19,8 @@ pub struct Commands {
     pub journeys: BTreeMap<String, Command>,
     /// The checks at the end of a run, in their order.
     pub checks: Vec<Check>,
+    /// Whether a run passes although some of its operations or assertions were not checked.
+    pub allows_inconclusive: bool,
     /// The texts with which every disk begins, by their paths.
     pub files: BTreeMap<String, String>,
     /// The points of the members, if they are a real program.
@@ -108,6 +110,14 @@ pub struct Check {
     pub within: Duration,
     /// Whether its failure means that data is lost.
     pub is_data_loss: bool,
+}
+
+impl Check {
+    /// Whether its command uses the variable `HISTORY`.
+    pub fn uses_history(&self) -> bool {
+        let mut code = self.command.text.lines().map(|line| line.split('#').next().unwrap_or(line));
+        code.any(|it| has_word(it, "$HISTORY") || it.contains("${HISTORY}"))
+    }
 }
 
 impl Commands {

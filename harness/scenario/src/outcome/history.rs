@@ -5,6 +5,8 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use crate::Calendar;
+
 /// A part of the texts of a [`History`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Text(u32, u32);
@@ -46,6 +48,8 @@ pub struct End {
     pub kind: Ending,
     /// Its `value`.
     pub value: Text,
+    /// The user's other members, as JSON without braces.
+    pub extra: Text,
     /// Its moment.
     pub at: Stamp,
 }
@@ -53,16 +57,20 @@ pub struct End {
 /// An operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// The number of its client in a violation.
-    pub client: u32,
+    /// The name of its client, as plain text.
+    pub client: Text,
+    /// The `process` that the client printed, or `null`.
+    pub label: Text,
     /// Its `process` in the export. As in Jepsen, a process ends with an operation whose result is unknown.
     pub process: u32,
-    /// Its `f`, which alone is no JSON.
+    /// Its `f`, as plain text.
     pub f: Text,
     /// Its `key`, or `null`.
     pub key: Text,
     /// The `value` of its first line.
     pub value: Text,
+    /// The other members of its first line, as JSON without braces.
+    pub extra: Text,
     /// The moment of its first line.
     pub called: Stamp,
     /// Its second line.
@@ -78,6 +86,8 @@ pub struct History {
     pub operations: Vec<Operation>,
     /// The beginning of each act, in seconds since the start of the machines and from the scenario's zero.
     pub acts: Vec<(f64, f64)>,
+    /// When each fault ended, in seconds from the scenario's zero, by the index of the event that announced it.
+    pub fault_ends: BTreeMap<usize, f64>,
     /// The number of processes so far.
     pub processes: u32,
     /// For each line, the index of its operation and whether it is the end.
@@ -88,6 +98,11 @@ pub struct History {
 }
 
 impl Operation {
+    /// Returns its result, which is unknown if it has no end.
+    pub fn ending(&self) -> Ending {
+        self.end.map_or(Ending::Info, |end| end.kind)
+    }
+
     /// Returns its end, if that has this type.
     pub fn ended(&self, kind: Ending) -> Option<&End> {
         self.end.as_ref().filter(|end| end.kind == kind)
@@ -123,6 +138,31 @@ impl History {
         &self.texts[start as usize..end as usize]
     }
 
+    /// Returns the index of the operation whose call has this [`Stamp::order`].
+    pub fn position(&self, order: u64) -> Option<usize> {
+        self.operations.binary_search_by_key(&order, |it| it.called.order).ok()
+    }
+
+    /// Names the client of an operation, with the user's label if there is one: `client-1/writer`.
+    pub fn process_name(&self, operation: &Operation) -> String {
+        match (self.text(operation.client), self.text(operation.label)) {
+            (client, "null") => client.to_owned(),
+            (client, label) => format!("{client}/{}", label.trim_matches('"')),
+        }
+    }
+
+    /// Converts seconds since the start of the machines to seconds from the scenario's zero.
+    pub fn offset(&self, time: f64) -> f64 {
+        let act = self.acts.iter().rfind(|it| it.0 <= time).or(self.acts.first());
+        act.map_or(time, |(began, start)| start + time - began)
+    }
+
+    /// Formats seconds since the start of the machines as a timeline time, with milliseconds.
+    pub fn clock_time(&self, calendar: &Calendar, time: f64) -> String {
+        let millis = (self.offset(time) * 1e3).round();
+        format!("{}.{:03}", calendar.time((millis / 1e3).floor()), millis.rem_euclid(1e3) as u32)
+    }
+
     /// Adds an operation, and returns its index.
     pub fn begin(&mut self, operation: Operation) -> usize {
         self.lines.push((self.operations.len() as u32, false));
@@ -145,9 +185,9 @@ impl History {
         out.write_all(b"[")?;
         for (index, (operation, is_end)) in self.lines.iter().enumerate() {
             let operation @ Operation { process, .. } = &self.operations[*operation as usize];
-            let (kind, value, time) = match operation.end.filter(|_| *is_end) {
-                Some(End { kind, value, at }) => (kind.name(), value, at.nanos),
-                None => ("invoke", operation.value, operation.called.nanos),
+            let (kind, value, extra, time) = match operation.end.filter(|_| *is_end) {
+                Some(End { kind, value, extra, at }) => (kind.name(), value, extra, at.nanos),
+                None => ("invoke", operation.value, operation.extra, operation.called.nanos),
             };
             out.write_all(if index == 0 { b"\n" } else { b",\n" })?;
             write!(
@@ -159,7 +199,15 @@ impl History {
                 "null" => {}
                 key => write!(out, r#","key":{key}"#)?,
             }
-            write!(out, r#","value":{}}}"#, self.text(value))?;
+            write!(out, r#","value":{}"#, self.text(value))?;
+            match self.text(operation.label) {
+                "null" => {}
+                label => write!(out, r#","client_process":{label}"#)?,
+            }
+            match self.text(extra) {
+                "" => out.write_all(b"}")?,
+                extra => write!(out, ",{extra}}}")?,
+            }
         }
         out.write_all(b"\n]\n").and_then(|()| out.flush())
     }

@@ -52,9 +52,9 @@ pub use failure::{
 pub use journeys::{JourneyOutcome, MissedObjectives};
 pub use outages::{FailingJourney, OutagePeriod};
 pub use phases::{Outage, Phase};
-#[doc(hidden)]
-pub use real_programs::Goal;
 pub use real_programs::{CANNOT_RUN, ProgramLog, RealPrograms};
+#[doc(hidden)]
+pub use real_programs::{Gap, GapKind, Goal, OperationSummary};
 pub use service::{ServiceFigures, ServiceOutcome};
 pub use severity::{Reached, Severity, reached};
 pub use step_result::{StepId, StepResult};
@@ -170,6 +170,9 @@ pub struct Outcome {
     pub state_changes: Vec<StateChange>,
     /// The violations that the checkers found.
     pub violations: Vec<Violation>,
+    /// Why a check that should have run has no result. Unless this is empty, the run has not passed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inconclusive: Vec<String>,
     /// The real programs, if the run has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub real_programs: Option<RealPrograms>,
@@ -257,6 +260,7 @@ impl Outcome {
             machines: record.machines,
             state_changes: record.state_changes,
             violations: record.violations,
+            inconclusive: Vec::new(),
             real_programs: None,
             pools: record.pools,
             downtimes: record.downtimes,
@@ -375,6 +379,27 @@ impl Outcome {
             (step, None) => format!("{}: {step}", fault.kind),
         };
         steps.into_iter().map(|(fault, effects)| (fault.start, describe(fault), effects)).collect()
+    }
+
+    /// Returns whether the run has no violation and is not inconclusive.
+    #[doc(hidden)]
+    pub fn has_passed(&self) -> bool {
+        self.violations.is_empty() && self.inconclusive.is_empty()
+    }
+
+    /// Sets [`Outcome::inconclusive`] to the gaps that are not waived.
+    #[doc(hidden)]
+    pub fn judge_gaps(&mut self, is_waived: impl Fn(GapKind) -> bool) {
+        if let Some(programs) = &mut self.real_programs {
+            programs.waive(is_waived);
+            self.inconclusive = programs.gaps.iter().map(|it| it.text.clone()).collect();
+        }
+    }
+
+    /// Returns the results of the operations that clients printed.
+    #[doc(hidden)]
+    pub fn operations(&self) -> Option<&OperationSummary> {
+        self.real_programs.as_ref()?.operations.as_ref()
     }
 
     /// Returns why the same seed can give another run, if that is known.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::history::History;
+use super::history::{Ending, History};
 
 /// The beginning of the error of a run whose real programs cannot run. That is wrong use, and no result.
 pub const CANNOT_RUN: &str = "cannot run a real program";
@@ -28,10 +28,80 @@ pub struct RealPrograms {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchecked: Option<String>,
+    /// What makes the run inconclusive. A stored outcome has only the texts.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub gaps: Vec<Gap>,
+    /// The results of the printed operations, if there are any.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operations: Option<OperationSummary>,
     /// The operations that clients have printed. A stored outcome lacks them.
     #[doc(hidden)]
     #[serde(skip)]
     pub history: Arc<History>,
+}
+
+impl RealPrograms {
+    /// Turns some gaps into notes, so that they do not fail the run.
+    #[doc(hidden)]
+    pub fn waive(&mut self, is_waived: impl Fn(GapKind) -> bool) {
+        self.notes.extend(self.gaps.extract_if(.., |it| is_waived(it.kind)).map(|it| it.text));
+    }
+}
+
+/// Something that should have been checked and was not.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Gap {
+    /// Decides whether another checker can fill it.
+    pub kind: GapKind,
+    /// What is unchecked, and why.
+    pub text: String,
+}
+
+/// The cause of a [`Gap`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GapKind {
+    /// An operation or an assertion was not recorded, so no checker can see it.
+    Unreadable,
+    /// The built-in checkers have no model for the operations.
+    Unsupported,
+    /// A built-in checker applies, but has no result.
+    Undecided,
+}
+
+/// The results of the operations that clients printed.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct OperationSummary {
+    /// The number that succeeded.
+    pub ok: usize,
+    /// The number that certainly had no effect.
+    pub failed: usize,
+    /// The number that ended with `info`, or not at all.
+    pub unknown: usize,
+    /// The number of set reads that lacked an element which came back later.
+    pub stale_reads: usize,
+    /// Describes writes that never recovered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stalled_writes: Option<String>,
+}
+
+impl OperationSummary {
+    /// Counts the operations by their result.
+    pub fn count(history: &History) -> Self {
+        let count = |kind| history.operations.iter().filter(|it| it.ending() == kind).count();
+        let [ok, failed, unknown] = Ending::ALL.map(count);
+        OperationSummary { ok, failed, unknown, ..OperationSummary::default() }
+    }
+
+    /// Describes the counts.
+    pub fn describe(&self) -> String {
+        let counts = format!("{} ok, {} failed, {} unknown", self.ok, self.failed, self.unknown);
+        match self.stale_reads {
+            0 => counts,
+            stale => format!("{counts}; stale reads that recovered: {stale}"),
+        }
+    }
 }
 
 /// An assertion that some run should meet: a `sometimes` is true, or another kind is reached.

@@ -199,7 +199,7 @@ pub(super) fn read(file: &File, system: SystemKind) -> Result<Commands, Problem>
         }
         command(text, on.as_ref().map_or(CLIENTS, |on| on.get_ref()))
     };
-    let mut all = Commands::default();
+    let mut all = Commands { allows_inconclusive: file.allow_inconclusive, ..Commands::default() };
     for journey in journeys() {
         let (entry, on) = (&journey.entry, journey.on.as_ref().map(Spanned::span));
         if let Some(text) = written_command(file, &journey.command, ("entry", entry), on)? {

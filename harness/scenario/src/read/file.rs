@@ -87,6 +87,10 @@ tables! {
         /// Commands that check a real system after the faults.
         #[serde(default)]
         pub check: Vec<WrittenCheck>,
+        /// If `true`, a run passes even if it is [inconclusive](real-programs.md#inconclusive-runs). The default is
+        /// `false`.
+        #[serde(default)]
+        pub allow_inconclusive: bool,
         /// Text files on the disks of the machines.
         #[serde(default)]
         pub file: Vec<WrittenFile>,

@@ -54,6 +54,10 @@ impl ScenarioOutcome {
         self.run.violations.iter().map(|it| format!("{}: {}", it.checker, it.text)).collect()
     }
 
+    pub(super) fn is_inconclusive(&self) -> bool {
+        self.run.violations.is_empty() && !self.run.inconclusive.is_empty()
+    }
+
     /// Returns the logged entries, each with the number of later ones that repeat it.
     fn log(&self) -> Vec<(&TimelineEntry, usize)> {
         let step = |entry: &TimelineEntry| Some(self.run.steps.get(entry.step?)?.id());
@@ -81,9 +85,16 @@ impl ScenarioOutcome {
         let unfinished = run.steps_with(StepResult::Unfinished);
         list("unfinished", unfinished.map(|it| it.describe(calendar)).collect())?;
         list("stopped", run.stopped_rules(calendar))?;
+        list("inconclusive", run.inconclusive.clone())?;
+        if run.inconclusive.is_empty() {
+            list(
+                "unchecked",
+                run.real_programs.iter().filter_map(|it| it.unchecked.clone()).collect(),
+            )?;
+        }
         list(
-            "unchecked",
-            run.real_programs.iter().filter_map(|it| it.unchecked.clone()).collect(),
+            "no recovery",
+            Vec::from_iter(run.operations().and_then(|it| it.stalled_writes.clone())),
         )?;
         list("not exact", Vec::from_iter(run.not_exact().map(str::to_owned)))?;
         list("violation", self.violations())

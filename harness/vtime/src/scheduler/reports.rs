@@ -21,18 +21,22 @@ pub const ASSERTIONS: (&str, &str) = ("ANTITHESIS_SDK_LOCAL_OUTPUT", "/dev/asser
 /// The file of one process.
 pub(super) struct Report {
     file: File,
+    /// Its device and inode.
+    inode: [u64; 2],
     /// The line that has no end yet.
     open: Vec<u8>,
 }
 
 impl Report {
-    /// Empties the file, and adds its whole lines to `lines`.
+    /// Empties the file, and adds its lines to `lines`. An unfinished line is added each time that it grows, because
+    /// the program may never finish it.
     fn drain(&mut self, lines: &mut Vec<String>) {
         if self.file.metadata().is_ok_and(|it| it.len() > 0) {
             let read = self.file.rewind().and_then(|()| self.file.read_to_end(&mut self.open));
             let _ = read.and_then(|_| self.file.set_len(0));
             let end = memchr::memrchr(b'\n', &self.open).map_or(0, |at| at + 1);
-            lines.extend(String::from_utf8_lossy(&self.open[..end]).lines().map(str::to_owned));
+            let text = String::from_utf8_lossy(&self.open);
+            lines.extend(text.lines().filter(|it| !it.trim().is_empty()).map(str::to_owned));
             self.open.drain(..end);
         }
     }
@@ -57,12 +61,27 @@ impl Scheduler {
                 let file = memfd_create("assertions", MemfdFlags::CLOEXEC)?;
                 // A write then finds the end also after we have emptied the file.
                 fcntl_setfl(&file, OFlags::APPEND)?;
-                new.insert(Report { file: file.into(), open: Vec::new() })
+                let inode = rustix::fs::fstat(&file).map(|it| [it.st_dev, it.st_ino])?;
+                self.reported.push(String::new());
+                new.insert(Report { file: file.into(), inode, open: Vec::new() })
             }
         };
         report.drain(&mut self.reported);
         let fd = rustix::io::fcntl_dupfd_cloexec(&report.file, 0)?;
         Ok(Effect::Descriptor { fd, is_closed_by_exec: flags & libc::O_CLOEXEC != 0 })
+    }
+
+    /// Makes the `struct stat` of an assertion file describe a terminal, and returns whether it was one. The C++ SDK
+    /// never flushes, but glibc flushes each line that goes to a terminal.
+    pub(super) fn disguise_report(&self, stat: &mut [u64]) -> bool {
+        const PTY_MAJOR: u32 = 136;
+        let [device, inode, _, mode, _, rdev, ..] = stat else { return false };
+        let is_report = self.reports.values().any(|it| it.inode == [*device, *inode]);
+        if is_report {
+            *mode = (*mode & !u64::from(libc::S_IFMT)) | u64::from(libc::S_IFCHR);
+            *rdev = rustix::fs::makedev(PTY_MAJOR, 0);
+        }
+        is_report
     }
 
     /// Returns the lines that the processes have reported since the last call.

@@ -14,8 +14,7 @@ use harness_vtime::Exit;
 use tokio::time::{sleep, timeout};
 
 use super::journeys::send_at_rate;
-use super::operations::Operations;
-use super::printed::Printed;
+use super::printed::{Printed, Reader};
 use crate::base::unit::{Unit, program, stop_requested, unless_stopped};
 use crate::programs::{Programs, Role, Spec};
 use crate::record::telemetry::Located;
@@ -33,15 +32,13 @@ pub(crate) fn start_clients(
     printed: &Printed,
 ) -> Vec<Unit> {
     let (mut units, history) = (Vec::new(), &printed.history);
-    for (index, client) in scenario.commands.clients.iter().enumerate() {
+    for client in &scenario.commands.clients {
         let shared = (programs.clone(), client.clone(), printed.clone());
         let run = program(move |env, mut stop_signal| {
             let (programs, client, printed) = shared.clone();
             async move {
-                let (operations, mut asked) =
-                    (Operations::new(index, printed), stop_signal.clone());
-                let run =
-                    run_client(&programs, &env, &client, operations, stop_requested(&mut asked));
+                let (reader, mut asked) = (Reader::new(&client.name, printed), stop_signal.clone());
+                let run = run_client(&programs, &env, &client, reader, stop_requested(&mut asked));
                 let limit = async {
                     stop_requested(&mut stop_signal).await;
                     sleep(GRACE).await;
@@ -74,11 +71,11 @@ async fn run_client(
     programs: &Programs,
     env: &Env,
     client: &Client,
-    mut operations: Operations,
+    mut reader: Reader,
     stop: impl Future<Output = ()> + Send,
 ) {
     let spec = Spec::of(&client.name, &client.command).with_role(Role::Client);
-    let ended = programs.run(env, &spec, stop, |line| operations.read(line)).await;
+    let ended = programs.run_client(env, &spec, stop, &mut |output| reader.read(output)).await;
     let label = format!("{} on {}", client.name, client.command.machine);
     programs.check_started(&label, &ended).await;
     if ended.exit != Exit::Status(0) && !ended.is_asked {
@@ -108,23 +105,27 @@ async fn request(
     Some(((failure, env.identity().machine.clone()), text))
 }
 
-/// Runs the checks, one after the other.
+/// Runs the checks, one after the other. Returns whether one of them checks the history.
 pub(crate) async fn run_checks(
     world: World,
     programs: &Programs,
     checks: &[Check],
     printed: &Printed,
-) {
-    let stored = checks.first().map(|_| programs.store_history(&printed.operations()));
-    if let Some(Err(error)) = stored {
-        return programs.fail(format!("cannot store the history: {error}")).await;
-    }
+) -> bool {
+    let mut checks_history = checks.iter().any(Check::uses_history);
     for check in checks {
-        let (programs, own, name) =
+        // An earlier check can have changed the file.
+        let stored = programs.store_history(&printed.operations());
+        if let Err(error) = stored {
+            return programs.fail(format!("cannot store the history: {error}")).await;
+        }
+        let (shared, own, name) =
             (programs.clone(), check.clone(), format!("check-{}", check.name));
-        let run = move |env| run_check(programs, env, own);
+        let run = move |env| run_check(shared, env, own);
         world.start(&check.command.machine, &name, run).exited().await;
+        checks_history |= programs.was_history_read();
     }
+    checks_history
 }
 
 async fn run_check(programs: Programs, env: Env, check: Check) -> Result<(), String> {

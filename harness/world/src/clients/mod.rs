@@ -9,7 +9,6 @@ pub mod kv;
 pub mod lease;
 pub mod lock;
 pub mod observers;
-mod operations;
 pub mod printed;
 pub mod reader;
 pub mod run_checkers;

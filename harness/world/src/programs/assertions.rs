@@ -4,7 +4,7 @@ use harness_checkers::Violation;
 use harness_containers::Assertions;
 use harness_env::WallTime;
 use harness_scenario::Calendar;
-use harness_scenario::outcome::Goal;
+use harness_scenario::outcome::{Gap, GapKind, Goal};
 
 use super::Record;
 
@@ -31,6 +31,8 @@ impl Record {
         let reached = assertions.all().filter(|(_, it)| it.is_reached).count();
         let counts = (all > 0)
             .then(|| format!("assertions: {all} known, {reached} reached, {failed} failed"));
-        self.programs.notes.extend(counts.into_iter().chain(assertions.unread.clone()));
+        self.programs.notes.extend(counts.into_iter().chain(assertions.silence()));
+        let gap = assertions.unreadable().map(|text| Gap { kind: GapKind::Unreadable, text });
+        self.programs.gaps.extend(gap);
     }
 }

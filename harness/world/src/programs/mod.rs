@@ -5,12 +5,13 @@
 //!
 //! * `surroundings`: the files, names, users and variables that a program sees
 //! * `machine`: the address and the disk, from one boot to the next
-//! * `process`: one run of a program; `ending`: what its end means
+//! * `process`: one run of a program; `ending`: what its end means; `ansi`: its colour codes
 //! * [`member`]: a real etcd as a member; [`kubernetes`]: the programs of the masters; `trap`: the fault of that name
 //! * `command`: the commands of steps and roles; `damage`: faults of files; `assertions`: those of the programs
 //! * `pods`: real programs for the images of manifests; `api_writes`: their writes; `notices`: their output and exits
 //! * `traffic`: their calls of simulated pods; `idle_parts`: the objects and keys that have no effect beside them
 
+pub(crate) mod ansi;
 mod api_writes;
 mod assertions;
 mod command;
@@ -206,9 +207,17 @@ impl Programs {
         self.0.surroundings.write_history(history)
     }
 
-    /// Gives the printed operations to the outcome.
-    pub fn set_history(&self, history: History) {
-        self.0.state.lock().record.programs.history = Arc::new(history);
+    /// Returns whether a check has read the stored history.
+    pub fn was_history_read(&self) -> bool {
+        self.0.surroundings.was_history_read()
+    }
+
+    /// Returns when the last fault ended, in virtual time.
+    pub fn last_fault(&self) -> Option<Duration> {
+        let (faults, state) = (self.0.world.faults(), self.0.state.lock());
+        let ends = faults.iter().map(|it| it.until.unwrap_or(it.from));
+        let ends = ends.chain(state.commanded.values().copied()).chain([state.disturbed_until]);
+        ends.max().filter(|it| !it.is_zero()).map(|it| it.min(self.0.world.now()))
     }
 
     /// Adds the assertions of the pods.
@@ -224,9 +233,8 @@ impl Programs {
         }
     }
 
-    /// Records what has been checked of the printed operations, and why a checker has no result.
-    pub fn note_checks(&self, (sentences, obstacle): (Vec<String>, Option<&str>)) {
-        sentences.into_iter().for_each(|sentence| self.note(sentence));
-        self.0.state.lock().record.programs.unchecked = obstacle.map(str::to_owned);
+    /// Changes what the outcome says about the programs.
+    pub fn update_record(&self, change: impl FnOnce(&mut RealPrograms)) {
+        change(&mut self.0.state.lock().record.programs);
     }
 }

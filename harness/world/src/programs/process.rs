@@ -10,12 +10,10 @@ use harness_vtime::{Child, Disk, Event, Exit, Host, Launch, Points, Rest};
 
 use super::command::Container;
 use super::trap::Traps;
-use super::{Programs, Role, Shared, Spec};
+use super::{Programs, Role, Shared, Spec, ansi};
 
 /// The number of lines that are kept for a message. The traceback of a crash can be long.
 const LINES_MAX: usize = 500;
-/// The length at which the line of a client is cut.
-const OPERATION_BYTES_MAX: usize = 16 << 20;
 /// The lines of JSON that each client adds to the events. Later ones enter only the digest and the history, which
 /// needs a tenth of the memory for them.
 const RECORDS_MAX: usize = 5000;
@@ -34,6 +32,9 @@ pub(crate) struct Ended {
     pub(super) lines: VecDeque<(f64, String)>,
 }
 
+/// Takes a client's raw output, because the lines of events are cut. An error ends the run.
+type OnOutput<'a> = &'a mut (dyn FnMut(&[u8]) -> Result<(), String> + Send);
+
 /// The machine around a program.
 struct Machine<'a, Stop, OnLine> {
     programs: &'a Programs,
@@ -44,8 +45,7 @@ struct Machine<'a, Stop, OnLine> {
     /// The number of lines of a client that look like JSON.
     records: usize,
     on_line: OnLine,
-    /// The output of a client since its last line feed. The lines of events are cut, and an operation must not be.
-    open_line: Option<Vec<u8>>,
+    on_output: Option<OnOutput<'a>>,
     /// `None` once the program was told to stop.
     stop: Option<Pin<&'a mut Stop>>,
     traps: Traps,
@@ -60,16 +60,15 @@ where
 {
     async fn take(&mut self, event: Event) {
         let Event::Line(line) = event else { return };
-        let is_record = self.open_line.is_some() && line.starts_with('{');
+        let is_record = self.on_output.is_some() && line.starts_with('{');
         self.records += usize::from(is_record);
         if is_record && self.records > RECORDS_MAX {
             tracing::debug!(kind = "program.line", "{line}");
         } else {
             tracing::info!(kind = "program.line", "{line}");
         }
-        if self.open_line.is_none()
-            && let Err(why) = (self.on_line)(&line)
-        {
+        let line = ansi::strip(&line).into_owned();
+        if let Err(why) = (self.on_line)(&line) {
             return self.programs.fail(format!("{}: {why}", self.label)).await;
         }
         let Shared { world, request, .. } = &*self.programs.0;
@@ -88,17 +87,11 @@ where
     }
 
     async fn inspect(&mut self, child: &mut Child, rest: &Rest) -> bool {
-        if let Some(open) = &mut self.open_line {
+        if let Some(read) = &mut self.on_output {
             // A client that is killed can leave a part of a line.
             let last: &[u8] = if rest.exit == Some(Exit::Status(0)) { b"\n" } else { b"" };
-            for piece in rest.output.split_inclusive(|it| *it == b'\n').chain([last]) {
-                open.extend(piece.iter().take(OPERATION_BYTES_MAX - open.len()));
-                if piece.ends_with(b"\n")
-                    && let Err(why) =
-                        (self.on_line)(String::from_utf8_lossy(&std::mem::take(open)).trim_end())
-                {
-                    return self.programs.fail(format!("{}: {why}", self.label)).await;
-                }
+            if let Err(why) = read(&rest.output).and_then(|()| read(last)) {
+                return self.programs.fail(format!("{}: {why}", self.label)).await;
             }
         }
         // A script can start its program late.
@@ -144,6 +137,18 @@ impl Programs {
         self.drive(env, spec, &mut child, stop, on_line).await
     }
 
+    /// As [`Programs::run`], for a client.
+    pub async fn run_client(
+        &self,
+        env: &Env,
+        spec: &Spec,
+        stop: impl Future<Output = ()> + Send,
+        on_output: OnOutput<'_>,
+    ) -> Ended {
+        let (mut child, _) = self.spawn(env, spec).await;
+        self.host(env, spec, &mut child, stop, |_| Ok(()), Some(on_output)).await
+    }
+
     /// As [`Programs::run`], for a program that has started.
     pub(super) async fn drive(
         &self,
@@ -153,6 +158,18 @@ impl Programs {
         stop: impl Future<Output = ()> + Send,
         on_line: impl FnMut(&str) -> Result<(), String> + Send,
     ) -> Ended {
+        self.host(env, spec, child, stop, on_line, None).await
+    }
+
+    async fn host(
+        &self,
+        env: &Env,
+        spec: &Spec,
+        child: &mut Child,
+        stop: impl Future<Output = ()> + Send,
+        on_line: impl FnMut(&str) -> Result<(), String> + Send,
+        on_output: Option<OnOutput<'_>>,
+    ) -> Ended {
         let (world, name, stop) = (self.0.world, &env.identity().machine, pin!(stop));
         let mut machine = Machine {
             programs: self,
@@ -161,7 +178,7 @@ impl Programs {
             lines: VecDeque::new(),
             records: 0,
             on_line,
-            open_line: (spec.role == Role::Client).then(Vec::new),
+            on_output: on_output.map(|it| it as OnOutput<'_>),
             stop: Some(stop),
             traps: self.traps_of(name, spec),
             lacks_points: spec.points.pauses > 0.0,

@@ -7,6 +7,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
 use harness_scenario::outcome::history::History;
@@ -125,7 +126,14 @@ impl Surroundings {
 
     pub fn write_history(&self, history: &History) -> io::Result<()> {
         self.store.write("history", "", 0o644)?;
-        history.write_json(&mut fs::File::create(self.store.path("history"))?)
+        let mut file = fs::File::create(self.store.path("history"))?;
+        history.write_json(&mut file)?;
+        file.set_times(fs::FileTimes::new().set_accessed(UNIX_EPOCH))
+    }
+
+    pub fn was_history_read(&self) -> bool {
+        let accessed = fs::metadata(self.store.path("history")).and_then(|it| it.accessed());
+        accessed.is_ok_and(|time| time > UNIX_EPOCH)
     }
 
     /// Prepares the start of a program on a machine, in a container that runs or in a new one.
@@ -144,7 +152,8 @@ impl Surroundings {
             let ids = self.users.get(machine).copied().unwrap_or_default();
             let root = self.root(disk, ids[0] == 0).and_then(|mut root| {
                 if spec.role == Role::Check {
-                    root.mount(Path::new("history"), Path::new(HISTORY), true)?;
+                    // A read-only mount would not update the access time.
+                    root.mount(Path::new("history"), Path::new(HISTORY), false)?;
                 }
                 Ok(root)
             });

@@ -4,6 +4,7 @@ pub mod actors;
 mod branch;
 pub mod director;
 pub mod family;
+mod fault_ends;
 pub mod kubernetes;
 pub mod limits;
 pub mod outcome;

@@ -1,11 +1,14 @@
 //! Makes the outcome of a run from the report of the simulator.
 
+use std::sync::Arc;
+
 use harness_checkers::Violation;
 use harness_scenario::outcome::{self, Machine, RunRecord, StepOutcome};
 use harness_scenario::{Calendar, Outcome, Request, RunError};
 use harness_sim::{ComponentState, FaultReport, Report, StateChange};
 
 use super::director;
+use super::fault_ends::fault_ends;
 use crate::cluster::downtimes;
 use crate::programs;
 use crate::record::{
@@ -37,7 +40,7 @@ pub(super) fn build_outcome<T>(
     })?;
     let SimulatedRun { mut state, samples, violations, irrelevant_factors } =
         finish(request, run, &report.events);
-    let (real_programs, crashes) = record.map(|it| (it.programs, it.violations)).unzip();
+    let (mut real_programs, crashes) = record.map(|it| (it.programs, it.violations)).unzip();
     let violations = [crashes.unwrap_or_default(), violations].concat();
     let calendar = &request.scenario.calendar;
     let diverged = report.diverged.map(|step| step_of(step, calendar));
@@ -55,6 +58,10 @@ pub(super) fn build_outcome<T>(
     step_results::assign(&mut state.steps, events, &records, &request.scenario);
     runner::correct_results(&mut state.steps, events, &request.scenario);
     telemetry::finish_rollouts(&mut state.steps, &state.acts, &request.scenario);
+    if let Some(programs) = real_programs.as_mut().filter(|it| !it.history.operations.is_empty()) {
+        Arc::make_mut(&mut programs.history).fault_ends =
+            fault_ends(&request.scenario, events, &state.steps, &faults, &report.state_changes);
+    }
     let changes = report.state_changes.into_iter().filter(|change| change.wall < end);
     let mut outcome = Outcome::of(
         request,
@@ -84,6 +91,7 @@ pub(super) fn build_outcome<T>(
         crate::record::states::complete(&mut outcome, record, events, &request.scenario);
     }
     outcome.real_programs = real_programs;
+    outcome.judge_gaps(|_| request.scenario.commands.allows_inconclusive);
     outcome.reasons.extend(causal_chain::failure_before_the_acts(events, &request.scenario));
     outcome.causal_chain = causal_chain::causal_chain(events, &faults, &outcome, &request.scenario);
     Ok(outcome)

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness_checkers::linearizability;
 use harness_env::Env;
 use harness_sim::World;
 use mini_etcd::server;
@@ -19,7 +20,7 @@ use crate::base::unit::{StopSignal, SupervisedMachine, Unit, unless_stopped};
 use crate::clients::client_context::ClientContext;
 use crate::clients::client_history::ClientHistory;
 use crate::clients::observers::MemberObservers;
-use crate::clients::printed::Printed;
+use crate::clients::printed::{self, Printed};
 use crate::clients::{
     commands, journeys, kv, lease, lock, reader, run_checkers, session, transfer, watcher,
 };
@@ -98,6 +99,11 @@ pub(crate) async fn run(
     sleep(scenario.workload.patience).await;
     let state = end_scenario(state, &runner, &downtimes, &faults);
     let (end, mut violations) = (history.moment(), Vec::new());
+    let began = world.now().saturating_sub(end.at);
+    let act = |(span, (_, end)): (&ActSpan, &(String, Duration))| {
+        (end.saturating_sub(began).as_secs_f64() - (span.end - span.start), span.start)
+    };
+    printed.operations().acts = state.acts.iter().zip(&state.ends).map(act).collect();
     if state.complete {
         if let Some(context) = &context {
             // An action that waited for a quorum continues now, and can still change the members.
@@ -106,29 +112,34 @@ pub(crate) async fn run(
         if let Some(programs) = &programs {
             programs.await_commands().await;
         }
+        let last_fault = programs.as_ref().and_then(Programs::last_fault);
         sleep(RECOVERY_TIME).await;
         stop.send_replace(true);
         futures_util::future::join_all(clients.iter().map(Unit::stop)).await;
+        let stopped = world.now().saturating_sub(began);
         if let Some(context) = context {
             let audit = |env| final_checks::run(env, context);
             world.start(&runner.machine, "auditor", audit).exited().await;
         }
         if let Some(programs) = &programs {
-            if !scenario.commands.clients.is_empty() {
-                programs.note_checks(printed.check(end));
-            }
-            commands::run_checks(world, programs, &scenario.commands.checks, &printed).await;
+            let checks = &scenario.commands.checks;
+            let has_own_check = commands::run_checks(world, programs, checks, &printed).await;
+            let mut checked = printed.check(&printed::Context {
+                calendar: &scenario.calendar,
+                end,
+                stopped,
+                last_fault: last_fault.map(|at| at.saturating_sub(began)),
+                expects_operations: !clients.is_empty() && checks.is_empty(),
+                budget: linearizability::BUDGET,
+            });
+            history.data().violations.append(&mut checked.violations);
+            programs.update_record(|record| checked.record(record, has_own_check));
         }
         violations = run_checkers::violations(&history, &observers);
     }
     if let Some(programs) = &programs {
-        let began = world.now().saturating_sub(history.moment().at);
-        let act = |(span, (_, end)): (&ActSpan, &(String, Duration))| {
-            (end.saturating_sub(began).as_secs_f64() - (span.end - span.start), span.start)
-        };
-        let mut operations = printed.finish();
-        operations.acts = state.acts.iter().zip(&state.ends).map(act).collect();
-        programs.set_history(operations);
+        let operations = std::mem::take(&mut *printed.operations());
+        programs.update_record(|record| record.history = Arc::new(operations));
     }
     let samples = samples.during(&state.acts, scenario.calendar.zero());
     Ok(SimulatedRun { state, samples, violations, irrelevant_factors: Vec::new() })

@@ -11,6 +11,7 @@ use std::fmt::Write as _;
 use markup::{heading, section, table};
 
 use super::{Report, health, impact, lessons_learned, overview, recorded_incident, summary_card};
+use crate::headline::Headline;
 use crate::terminal::duration;
 use harness_explore::story::{clause, fault_duration};
 use harness_explore::sweep::RecoveryMap;
@@ -29,7 +30,15 @@ pub fn markdown(report: &Report, maps: &[RecoveryMap]) -> String {
     if !scenario.summary.is_empty() {
         let _ = writeln!(page, "{}\n", markup::line(&scenario.summary));
     }
-    let _ = writeln!(page, "A simulated run; severity **{}**.\n", card.severity);
+    let _ = match Headline::of(outcome) {
+        Headline::Severity(_) => {
+            writeln!(page, "A simulated run; severity **{}**.\n", card.severity)
+        }
+        other => writeln!(page, "A simulated run; verdict **{}**.\n", other.name()),
+    };
+    for sentence in overview::checks(report) {
+        let _ = writeln!(page, "{}\n", markup::line(&sentence));
+    }
     let story = overview::told(report).into_iter();
     section(&mut page, "Story", story.map(|(basis, text)| format!("{text} ({basis})")));
     if let Some(cause) = &card.cause {

@@ -38,7 +38,7 @@ impl Check for ProgramAssertions {
 
 /// Adds the unreadable reports and the goals of the assertions to a run's summary.
 pub(crate) fn summarize(all: &Assertions, run: &mut RunResult) {
-    run.warnings.extend(all.unread.clone());
+    run.warnings.extend(all.unreadable().into_iter().chain(all.silence()));
     let goals =
         all.all().filter_map(|(name, it)| Some((name.clone(), (it.place.clone(), it.is_met?))));
     run.goals = goals.collect();

@@ -104,7 +104,8 @@ impl Scheduler {
             (words, inode, &[(11, Kind::Modified), (13, Kind::Changed)], 9, 7)
         };
         let group = self.group_of_volume(&file);
-        if !self.revise_times(inode, &mut words, places, access) && group.is_none() {
+        let is_report = call != Call::statx && self.disguise_report(&mut words);
+        if !self.revise_times(inode, &mut words, places, access) && group.is_none() && !is_report {
             return Ok(CONTINUE);
         }
         let (process, mut bytes) =

@@ -28,7 +28,7 @@ pub fn export(command: &ExportCommand, runner: Runner) -> Result<u8, CliError> {
     };
     recorded_run::write("--out", &args.out, &bytes)?;
     recorded_run::print_summary(&run, &[&args.out], &args.json)?;
-    Ok(u8::from(!run.outcome.violations.is_empty()))
+    Ok(u8::from(!run.outcome.has_passed()))
 }
 
 enum Format {

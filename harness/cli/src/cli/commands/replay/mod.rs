@@ -34,7 +34,7 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     };
     if is_same {
         print(format!("the same run: digest {}\n", outcome.digest))?;
-        return Ok(u8::from(!outcome.violations.is_empty()));
+        return Ok(u8::from(!outcome.has_passed()));
     }
     let mut page =
         format!("a different run: digest {}, expected {}\n", outcome.digest, args.digest);

@@ -57,7 +57,7 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
     if args.open {
         open_in_browser(&out)?;
     }
-    Ok(u8::from(!run.outcome.violations.is_empty()))
+    Ok(u8::from(!run.outcome.has_passed()))
 }
 
 /// Writes the report of a run to a temporary file and opens it in the browser.

@@ -11,7 +11,7 @@ use harness_report::export::Period;
 const NOTES: &str = "\
 The output ends with a verdict, which grades the run with a severity: ok, degraded, partial, \
 total or data-loss. The exit status is 0 however severe the outage is, and 1 if the run violates \
-an invariant.
+an invariant or is inconclusive.
 
 See docs/verdict.md for the output, and docs/what-if.md for --then and the searches.";
 

@@ -1,10 +1,9 @@
 //! `anatomy run`: runs a scenario and prints its timeline and verdict.
 
 pub mod args;
+mod event_file;
 mod search;
 
-use std::io::{BufWriter, Write};
-use std::path::Path;
 use std::sync::Arc;
 
 use super::report;
@@ -15,12 +14,12 @@ use crate::cli::live::LiveView;
 use crate::cli::recorded_run::{EventLog, RecordedRun, check_writable};
 use crate::cli::{digest_store, output, request};
 use args::RunArgs;
-use harness_env::Lock;
+use event_file::EventFile;
 use harness_env::real::Replacement;
 use harness_explore::sweep::RunKey;
 use harness_report::terminal;
-use harness_scenario::outcome::Event;
-use harness_scenario::{Calendar, EventSink, Format, FormatError, suggest};
+use harness_scenario::outcome::GapKind;
+use harness_scenario::{EventSink, Format, FormatError, suggest};
 
 /// Runs a scenario and prints its result.
 pub fn run(
@@ -68,13 +67,20 @@ pub fn run(
         request.seed = search::search_seed(args, &request, tries, &engine(&args.workers))?;
     }
 
+    if let Some(Err(error)) = events.as_ref().map(EventFile::save_on_signal) {
+        return Err(CliError::Failed(format!("--events: cannot handle signals: {error}")));
+    }
     let view = LiveView::start(&mut request);
     let result = runner.execute(request.clone());
     drop(view);
     // The events of a run that fails show why.
     let written = events.map(EventFile::finish).transpose();
-    let outcome = result?;
+    let mut outcome = result?;
     written?;
+    if args.history.is_some() {
+        // The export is for a checker that knows these operations.
+        outcome.judge_gaps(|kind| kind == GapKind::Unsupported);
+    }
     if let Some((path, programs)) = args.history.as_ref().zip(outcome.real_programs.as_ref()) {
         let write = |mut file: Replacement| {
             programs.history.write_json(&mut file).and_then(|()| file.finish())
@@ -109,52 +115,9 @@ pub fn run(
             "note: the digest trace is not stored for `replay`: {error}\n"
         ));
     }
-    let status = u8::from(!outcome.violations.is_empty());
+    let status = u8::from(!outcome.has_passed());
     if args.open {
         report::open(&RecordedRun { scenario, outcome, events: log.take() })?;
     }
     Ok(status)
-}
-
-/// A line of the file of `--events`.
-#[derive(serde::Serialize)]
-struct EventLine<'e> {
-    /// The clock time, as in RFC 3339.
-    time: String,
-    #[serde(flatten)]
-    event: &'e Event,
-}
-
-/// The file of `--events`. The first write error is kept until the end of the run.
-struct EventFile<'a> {
-    path: &'a Path,
-    file: Arc<Lock<std::io::Result<BufWriter<Replacement>>>>,
-}
-
-impl<'a> EventFile<'a> {
-    fn create(path: &'a Path) -> Result<Self, CliError> {
-        let file =
-            Replacement::new(path).map_err(|it| request::unwritable("--events", path, &it))?;
-        Ok(EventFile { path, file: Arc::new(Lock::new(Ok(BufWriter::new(file)))) })
-    }
-
-    fn sink(&self, calendar: Calendar) -> EventSink {
-        let state = Arc::clone(&self.file);
-        Arc::new(move |event| {
-            let mut state = state.lock();
-            let Ok(file) = &mut *state else { return };
-            let line = EventLine { time: calendar.stamp(event.at), event };
-            let line = serde_json::to_string(&line).map_err(std::io::Error::other);
-            if let Err(error) = line.and_then(|line| writeln!(file, "{line}")) {
-                *state = Err(error);
-            }
-        })
-    }
-
-    fn finish(self) -> Result<(), CliError> {
-        let closed = Err(std::io::ErrorKind::BrokenPipe.into());
-        let file = std::mem::replace(&mut *self.file.lock(), closed);
-        let written = file.and_then(|file| file.into_inner()?.finish());
-        written.map_err(|error| request::unwritable("--events", self.path, &error))
-    }
 }

@@ -54,6 +54,10 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         output::advance(&bar);
         match result {
             Ok(outcome) => {
+                if let Some(why) = outcome.inconclusive.first() {
+                    let text = format!("seed {seed}{} is inconclusive: {why}", cell.values);
+                    bar.suspend(|| output::print_labelled("warning", &text));
+                }
                 let line = SweepLine::of_run(&scenario, cell.key.clone(), &outcome);
                 let written = row(&line).and_then(|text| kept.file.write_all(text.as_bytes()));
                 write_error = write_error.take().or(written.err());

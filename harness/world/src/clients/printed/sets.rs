@@ -1,0 +1,102 @@
+//! Checks the sets, and describes their lost and unexpected elements.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use harness_checkers::Violation;
+use harness_checkers::set::{self, Addition, Anomaly, Report, Set, Span};
+use harness_scenario::outcome::GapKind;
+use harness_scenario::outcome::history::{Ending, History, Operation};
+
+use super::json::{items, plain};
+use super::{ByKey, Checked, Context, first_few};
+
+/// Why a set has no result.
+type Obstacle = (GapKind, &'static str);
+
+const NO_FINAL_READ: Obstacle =
+    (GapKind::Undecided, "no read of the set has succeeded after the last act");
+const NOT_A_LIST: Obstacle = (GapKind::Unsupported, "a read of the set returns no list");
+const HAS_WRITES: Obstacle = (GapKind::Unsupported, "the set also has a `write` or a `cas`");
+
+pub(super) fn check(all: &History, sets: &ByKey, context: &Context, checked: &mut Checked) {
+    let (mut count, mut unchecked) = (0, BTreeMap::<Obstacle, Vec<String>>::new());
+    for (key, own) in sets {
+        let name = key.as_ref().map_or("the set".to_owned(), |key| format!("the set {key}"));
+        match check_set(all, &name, own, context, checked) {
+            Ok(acknowledged) => count += acknowledged,
+            Err(obstacle) => unchecked.entry(obstacle).or_default().push(name),
+        }
+    }
+    for ((kind, why), names) in unchecked {
+        checked.add_gap(kind, format!("{why}; not checked: {}", first_few(names.iter())));
+    }
+    if count > 0 {
+        let place = if sets.len() == 1 { "the set" } else { "sets" };
+        checked.notes.push(format!("acknowledged elements that are checked in {place}: {count}"));
+    }
+}
+
+/// Returns the number of acknowledged elements that the last read had to contain.
+fn check_set(
+    all: &History,
+    name: &str,
+    own: &[&Operation],
+    context: &Context,
+    checked: &mut Checked,
+) -> Result<usize, Obstacle> {
+    let element = |text| plain(text).unwrap_or(text.into());
+    let (mut set, mut last_read, mut has_other_reads) = (Set::default(), None, false);
+    for operation in own {
+        let (called, value) = (operation.called.order, all.text(operation.value));
+        match (all.text(operation.f), operation.ended(Ending::Ok)) {
+            ("add", Some(end)) => {
+                set.add(element(value), called, Addition::Acknowledged(end.at.order));
+            }
+            ("add", None) if operation.ending() == Ending::Fail => {
+                set.add(element(value), called, Addition::Failed);
+            }
+            ("add", None) => set.add(element(value), called, Addition::Unknown),
+            ("read", Some(end)) => match all.text(end.value) {
+                // Go prints an empty slice as `null`.
+                list if list.starts_with('[') || list == "null" => {
+                    set.read(Span { called, returned: end.at.order }, items(list).map(element));
+                    last_read = Some(operation.called);
+                }
+                _ => has_other_reads = true,
+            },
+            ("read", None) => {}
+            _ => return Err(HAS_WRITES),
+        }
+    }
+    let obstacle = if has_other_reads { NOT_A_LIST } else { NO_FINAL_READ };
+    let (mut report, last_read) = set.check().zip(last_read).ok_or(obstacle)?;
+    let is_final = last_read.order > context.end.order;
+    // During a fault, a read can be stale although nothing is lost.
+    let is_during_faults = context.last_fault > Some(Duration::from_nanos(last_read.nanos));
+    if !is_final && (is_during_faults || has_other_reads) {
+        report.lost.clear();
+        report.vanished.clear();
+    }
+    record(name, &report, checked);
+    if is_final && !has_other_reads { Ok(report.acknowledged) } else { Err(obstacle) }
+}
+
+fn record(name: &str, report: &Report<Cow<str>>, checked: &mut Checked) {
+    checked.stale_reads += report.stale_reads;
+    let mut add = |found: &[Anomaly<Cow<str>>], what: String, data_loss| {
+        if !found.is_empty() {
+            let text = format!("{name} {what}: {}", first_few(found.iter().map(|it| &it.0)));
+            checked.violations.push(Violation { checker: set::NAME.to_owned(), text, data_loss });
+            checked.culprits.extend(found.iter().flat_map(|it| &it.1));
+        }
+    };
+    let Report { acknowledged, lost, vanished, unexpected, .. } = report;
+    add(lost, format!("has lost {} of {acknowledged} acknowledged elements", lost.len()), true);
+    // `data_loss` is reserved for acknowledged writes.
+    let what = "has lost unacknowledged elements that an earlier read returned";
+    add(vanished, format!("{what}, {} in all", vanished.len()), false);
+    let what = "returned elements whose `add` had failed or had not begun";
+    add(unexpected, format!("{what}, {} in all", unexpected.len()), false);
+}
