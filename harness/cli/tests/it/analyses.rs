@@ -36,7 +36,7 @@ fn fuzz_finds_a_replayable_failure_and_reuses_cached_runs() {
     let (repeated, messages) = succeed(&fuzz);
     assert!(repeated == first && messages.contains(", 0 new runs"), "{messages}");
     // Only the seed without cached runs is repeated.
-    let removed = folder.0.join("cache").join("degraded").join("2");
+    let removed = folder.0.path().join("cache").join("degraded").join("2");
     std::fs::remove_dir_all(removed).expect("the cached runs of a seed");
     let (repeated, messages) = succeed(&fuzz);
     assert!(repeated == first && !messages.contains(", 0 new runs"), "{messages}");
@@ -213,7 +213,7 @@ fn wrong_usage_is_rejected_with_its_place_and_the_allowed_values() {
     assert_rejected(&in_folder, &["--cutsets", "no file lattice-*.json", "`anatomy cutsets`"]);
     let league = ["report", "--run", &small, "-o", &page, "--league", "/nowhere"];
     assert_rejected(&league, &["--comparison /nowhere/league.json", "`anatomy compare`"]);
-    assert!(!folder.0.join("report.html").exists(), "the report is not created");
+    assert!(!folder.0.path().join("report.html").exists(), "the report is not created");
 
     let trace = folder.path("trace.txt");
     assert_rejected(&["export", "trace", &small, "-o", &trace], &[&trace, ".pftrace or .json"]);

@@ -81,7 +81,7 @@ fn workers_and_launchers_end_with_a_killed_command() {
             "exec \"$0\" {command} small.toml --jobs 1 --through 'sh launch' 3>&1 >/dev/null"
         );
         let mut shell = Command::new("sh");
-        shell.args(["-c", &line, env!("CARGO_BIN_EXE_anatomy")]).current_dir(&folder.0);
+        shell.args(["-c", &line, env!("CARGO_BIN_EXE_anatomy")]).current_dir(folder.0.path());
         let mut parent = shell.stdout(Stdio::piped()).spawn().expect("it starts");
         let mut lines = BufReader::new(parent.stdout.take().expect("a pipe")).lines();
         assert_eq!(lines.next().expect("a line").expect("text"), "started", "{launcher}");

@@ -73,7 +73,7 @@ fn wrong_cells_are_rejected_before_the_file_is_created() {
         let arguments = ["sweep", "ordinary-day", "--out", &out].into_iter().chain(more.split(' '));
         assert_rejected(&Vec::from_iter(arguments), &[cause]);
     }
-    assert!(!folder.0.join("rows").exists());
+    assert!(!folder.0.path().join("rows").exists());
 }
 
 /// A watchdog cuts the power of a silent member, so a short fault becomes a lasting outage.

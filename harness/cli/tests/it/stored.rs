@@ -112,7 +112,7 @@ fn run_cache_of_earlier_releases_opens_whole_with_its_trace() {
         std::fs::write(folder.path(&name), &text).expect("a file");
         let trail = folder.path(&format!("trails/{}.trail", rows[0].digest));
         std::fs::copy(stored(release).join("first-run.trail"), &trail).expect("a file");
-        let cache = RunCache::open(&folder.0, &scenario, release).expect(release);
+        let cache = RunCache::open(folder.0.path(), &scenario, release).expect(release);
         for (line, row) in text.lines().zip(&rows) {
             let query = RunQuery::new(row.key.settings.clone(), row.seed, Extent::FullRun);
             assert_whole(line, &*cache.find(&query).expect("a stored run"));
@@ -128,7 +128,8 @@ fn run_cache_of_earlier_releases_opens_whole_with_its_trace() {
 fn rows_of_earlier_releases_are_resumed_and_merged() {
     let folder = Folder::new("old-rows");
     for release in RELEASES {
-        let (text, copy) = (read(stored(release).join("sweep.rows")), folder.0.join(release));
+        let (text, copy) =
+            (read(stored(release).join("sweep.rows")), folder.0.path().join(release));
         std::fs::write(&copy, &text).expect("a file");
         let first: SweepLine =
             serde_json::from_str(text.lines().next().expect("a row")).expect("a row");
@@ -138,7 +139,7 @@ fn rows_of_earlier_releases_are_resumed_and_merged() {
     }
     for name in ["sweep.rows", "cover.rows"] {
         let files = RELEASES.map(|release| stored(release).join(name));
-        let merged = folder.0.join(name);
+        let merged = folder.0.path().join(name);
         sweep::merge(&[&files[..], &files[..]].concat(), &merged).expect("a merged file");
         assert_eq!(read(merged), files.iter().map(read).collect::<String>());
     }
@@ -268,7 +269,7 @@ fn data_of_a_newer_format_is_refused_and_unchanged() {
 #[test]
 fn policy_file_as_editors_save_it_gives_the_same_policies_or_names_the_cause() {
     let folder = Folder::new("policies");
-    let dir = folder.0.join("policies");
+    let dir = folder.0.path().join("policies");
     std::fs::create_dir(&dir).expect("a folder");
     let clean = read(stored("c2033d1/policies.toml"));
     let expected = policy::of_folder(&stored("c2033d1/policies.toml")).expect("policies");

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use apimachinery::items;
 use harness_scenario::{Journey, Outcome, Scenario};
 use serde_json::Value;
 
@@ -19,10 +20,6 @@ pub(super) fn check(scenario: &Scenario, outcome: &Outcome) -> Finding {
             json["severity"]
         )),
     }
-}
-
-fn items(array: &Value) -> impl Iterator<Item = &Value> {
-    array.as_array().into_iter().flatten()
 }
 
 fn severity(journeys: &[Journey], outcome: &Value) -> &'static str {

@@ -266,32 +266,23 @@ fn names_of_several_searches_contain_the_target_severity() {
 }
 
 /// A directory with the results of analyses.
-struct Folder(std::path::PathBuf);
+struct AnalysisDir(tempfile::TempDir);
 
-impl Folder {
-    fn new(name: &str) -> Self {
-        let name = format!("anatomy-analyses-{}-{name}", std::process::id());
-        let folder = std::env::temp_dir().join(name);
-        std::fs::create_dir_all(&folder).expect("a folder");
-        Folder(folder)
+impl AnalysisDir {
+    fn new() -> Self {
+        AnalysisDir(tempfile::tempdir().expect("a directory"))
     }
 
     fn put(&self, name: &str, text: &str) {
-        std::fs::write(self.0.join(name), text).expect("written");
+        std::fs::write(self.0.path().join(name), text).expect("written");
     }
 
     fn cut_sets(&self) -> Result<Analyses, analysis_files::AnalysisFileError> {
         let scenario = fixtures::request().scenario;
-        let cut_sets = Some(self.0.clone());
+        let cut_sets = Some(self.0.path().to_owned());
         let dirs =
             analysis_files::AnalysisDirs { cut_sets, ..analysis_files::AnalysisDirs::default() };
         Analyses::read(&scenario, "this build", &dirs)
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
@@ -310,7 +301,7 @@ fn json(analysis: &CutSetAnalysis) -> String {
 
 #[test]
 fn missing_or_foreign_analysis_files_are_rejected_by_name() {
-    let folder = Folder::new("refused");
+    let folder = AnalysisDir::new();
     let error = || folder.cut_sets().expect_err("wrong").to_string();
     folder.put("lattice.txt", "notes");
     let missing = error();
@@ -329,7 +320,7 @@ fn missing_or_foreign_analysis_files_are_rejected_by_name() {
 
 #[test]
 fn analyses_of_another_build_or_scenario_version_are_marked() {
-    let folder = Folder::new("remarked");
+    let folder = AnalysisDir::new();
     let mut analysis = own_analysis();
     folder.put("lattice-total.json", &json(&analysis));
     let own = folder.cut_sets().expect("analyses");
