@@ -2,6 +2,7 @@
 
 mod accepted;
 mod accidents;
+mod bare_cluster;
 mod cases;
 mod credentials;
 mod deployments;
