@@ -31,6 +31,9 @@
 mod cluster;
 mod deployed;
 mod executable;
+mod former_paths;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(feature = "kube")]
 mod kube_client;
 mod kubernetes;
@@ -55,6 +58,8 @@ pub use anatomy_proto as proto;
 pub use cluster::{Cluster, ClusterConfig, run};
 pub use deployed::{Image, deployed};
 pub use executable::{Executable, StandIn, executable};
+#[doc(hidden)]
+pub use former_paths::*;
 pub use harness_env::tasks::Executor;
 pub use harness_env::{
     Disk, Env, File, Host, Identity, Listener, Preemption, Rng, Stream, Task, Tasks, WallTime,
@@ -70,28 +75,13 @@ pub use http;
 pub use hyper::body;
 #[cfg(feature = "kube")]
 pub use kube_client::kube_client;
-#[doc(hidden)]
-pub use kubernetes::Kubernetes;
 #[cfg(feature = "kube")]
 pub use operator::operator;
 pub use operator::{Connections, Manifests, Objects, Operator, OperatorTest, operator_with};
 pub use program::{ProgramTest, Programs, Servers, programs};
 #[cfg(feature = "scenarios")]
 pub use scenario::{ScenarioOutcome, ScenarioTest, Severity, scenario};
-#[doc(hidden)]
-pub use search::{Confirmation, ConfirmationResult, Rounds, Task as RoundTask, Tried};
 pub use search::{
     Coverage, Failure, Findings, Outcome, Passed, Plan, Remedy, Subject, Summary, Test,
 };
 pub use service::{ClientSettings, HttpService};
-
-/// The definitions from which the program `anatomy` generates its reference.
-#[doc(hidden)]
-pub mod reference {
-    pub use crate::operator::GENERAL as CHECKS;
-
-    /// Returns the names and the description of each fault.
-    pub fn faults() -> impl Iterator<Item = (&'static [&'static str], &'static str)> {
-        crate::search::Fault::ALL.iter().map(|fault| (fault.names(), fault.description()))
-    }
-}

@@ -25,19 +25,6 @@ pub(crate) fn without_random(name: &str) -> String {
     result
 }
 
-/// Encodes spaces and invisible characters as a URL does. The names of roles and bindings can have them.
-pub(crate) fn one_word(name: &str) -> String {
-    let is_direction = |c| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let mut word = String::with_capacity(name.len());
-    for c in name.chars() {
-        match c.is_whitespace() || c.is_control() || is_direction(c) {
-            true => word.extend(c.to_string().bytes().map(|byte| format!("%{byte:02X}"))),
-            false => word.push(c),
-        }
-    }
-    word
-}
-
 /// Leaves out the middle of a text of more than `length` characters.
 pub(crate) fn abridge(text: &str, length: usize) -> String {
     let mut starts = text.char_indices().map(|(at, _)| at);

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use harness_containers::{Notice, Selector};
@@ -16,7 +15,7 @@ use crate::cluster::Cluster;
 use crate::executable::{Children, Log, outside_variable};
 use crate::operator::{Host, Hosting, Launch, Operator, workloads};
 use crate::pods::{Images, Pods};
-use crate::search::{Replicas, Settings};
+use crate::search::{OutputLine, ProgramExit, Replicas, Settings};
 
 /// The port at which pods reach a stand-in that is a function.
 const HTTP_PORT: u16 = 80;
@@ -129,7 +128,7 @@ impl Run {
             Notice::Exited(container, _, Exit::Status(0)) if container.is_task => {}
             // The pods that an operator manages often exit until their peers are there.
             Notice::Exited(container, at, exit) if self.installed.contains(&container.image) => {
-                replicas.add_exit(at, format!("{} ended: {exit}", container.label));
+                replicas.add_exit(ProgramExit::ended(at, &container.label, Some(exit.to_string())));
             }
             Notice::Exited(container, at, exit) => {
                 self.log.lock().add(at, &container.label, &format!("({exit})"));
@@ -201,10 +200,10 @@ impl Host for Run {
         all
     }
 
-    fn finish(&self) -> Vec<(Duration, String)> {
+    fn finish(&self) -> Vec<OutputLine> {
         let mut lines = std::mem::take(&mut *self.log.lock()).into_lines();
         lines.extend(self.children.iter().flat_map(|children| children.finish()));
-        lines.sort_by_key(|(at, _)| *at);
+        lines.sort_by_key(|line| line.at);
         lines
     }
 }

@@ -17,7 +17,7 @@ use super::command::{self, Executable, StandIn};
 use super::surroundings::{self, Routes};
 use crate::cluster::Cluster;
 use crate::operator::{Host, Hosting, Launch, Operator};
-use crate::search::{Launcher, Replicas, Signal};
+use crate::search::{Launcher, OutputLine, Replicas, Signal};
 
 /// Runs an operator as child processes.
 pub(crate) struct Children {
@@ -150,7 +150,7 @@ impl Host for Run {
         self.shared.assertions.lock().clone()
     }
 
-    fn finish(&self) -> Vec<(Duration, String)> {
+    fn finish(&self) -> Vec<OutputLine> {
         self.turn.lock().take();
         std::mem::take(&mut *self.shared.log.lock()).into_lines()
     }

@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use crate::search::OutputLine;
+
 /// The number of lines that a run keeps from its beginning, and from its end.
 const FIRST_MAX: usize = 10_000;
 const LAST_MAX: usize = 2_000;
@@ -10,9 +12,9 @@ const LAST_MAX: usize = 2_000;
 /// Lines with their virtual time.
 #[derive(Default)]
 pub(crate) struct Log {
-    first: Vec<(Duration, String)>,
+    first: Vec<OutputLine>,
     dropped: usize,
-    last: VecDeque<(Duration, String)>,
+    last: VecDeque<OutputLine>,
 }
 
 impl Log {
@@ -20,7 +22,7 @@ impl Log {
     pub fn add(&mut self, at: Duration, program: &str, line: &str) {
         let text = anstream::adapter::strip_str(line).to_string();
         let text = text.replace(char::is_control, " ");
-        let line = (at, format!("{program} | {}", text.trim_end()));
+        let line = OutputLine::new(at, program, text.trim_end());
         if self.first.len() < FIRST_MAX {
             return self.first.push(line);
         }
@@ -31,9 +33,12 @@ impl Log {
         }
     }
 
-    pub fn into_lines(mut self) -> Vec<(Duration, String)> {
-        if let Some((at, _)) = self.last.front().filter(|_| self.dropped > 0) {
-            self.first.push((*at, format!("… {} more lines of the log", self.dropped)));
+    pub fn into_lines(mut self) -> Vec<OutputLine> {
+        if self.dropped > 0
+            && let Some(next) = self.last.front()
+        {
+            let text = format!("… {} more lines of the log", self.dropped);
+            self.first.push(OutputLine { at: next.at, program: None, text });
         }
         self.first.extend(self.last);
         self.first
@@ -51,7 +56,7 @@ mod tests {
             log.add(Duration::from_secs(number), "p", &format!("\x1b[31mline\x1b[0m\t{number}"));
         }
         let lines = log.into_lines();
-        let texts = [0, FIRST_MAX, lines.len() - 1].map(|index| lines[index].1.as_str());
+        let texts = [0, FIRST_MAX, lines.len() - 1].map(|index| lines[index].describe());
         assert_eq!(texts, ["p | line 0", "… 8000 more lines of the log", "p | line 19999"]);
     }
 }

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
 use std::sync::Arc;
-use std::time::Duration;
 
 use harness_env::Lock;
 use harness_sim::{Event, Exit, Process, World};
@@ -14,7 +13,7 @@ use tokio::sync::{Notify, mpsc};
 
 use super::timeline::one_line;
 use super::{Programs, USER, WORKLOAD};
-use crate::search::{RunResult, Schedule, Violation};
+use crate::search::{OutputLine, RunResult, Schedule, Violation};
 
 /// The process name of invariants.
 const INVARIANT: &str = "invariant";
@@ -38,7 +37,7 @@ pub(super) struct Monitor {
 struct State {
     queues: Vec<mpsc::UnboundedSender<Event>>,
     invariants: Vec<Running>,
-    log: VecDeque<(Duration, String)>,
+    log: VecDeque<OutputLine>,
     panics: Vec<String>,
     violation: Option<Violation>,
 }
@@ -86,7 +85,10 @@ impl Monitor {
         if let Exit::Returned(Err(error)) | Exit::Crashed(error) | Exit::Unsupported(error) =
             process.exited().await
         {
-            let event = event.lock().as_ref().map(|it| format!("at the event: {}", describe(it)));
+            let event = event
+                .lock()
+                .as_ref()
+                .map(|it| format!("at the event: {}", log_line(it).describe()));
             let details = [error].into_iter().chain(event).collect();
             self.fail(Violation::new(
                 &name,
@@ -115,7 +117,7 @@ impl Monitor {
         if log.len() == LOG_MAX {
             log.pop_front();
         }
-        log.push_back((event.at, describe(event)));
+        log.push_back(log_line(event));
     }
 
     fn add_panic(&self, event: &Event, case: &Programs) {
@@ -184,13 +186,13 @@ impl Monitor {
     }
 }
 
-fn describe(event: &Event) -> String {
-    let mut text = format!("{} | {} {}", event.process, event.level, event.message);
+fn log_line(event: &Event) -> OutputLine {
+    let mut text = format!("{} {}", event.level, event.message);
     if !event.kind.is_empty() {
         let _ = write!(text, " kind={}", event.kind);
     }
     for (name, value) in &event.fields {
         let _ = write!(text, " {name}={value}");
     }
-    one_line(&text)
+    OutputLine::new(event.at, &event.process, one_line(&text))
 }

@@ -55,8 +55,8 @@ pub(super) fn trace(run: &RunResult, calls: &Calls) -> Trace {
         let text = format!("{owner}: lease {id:x} was not renewed within its TTL of {ttl} s");
         lines.push(line(at, Role::Problem, &text));
     }
-    lines.extend(run.log.iter().map(|(at, text)| line(*at, Role::Log, text)));
-    lines.extend(run.exits.iter().map(|(at, text)| line(*at, Role::Problem, text)));
+    lines.extend(run.log.iter().map(|it| line(it.at, Role::Log, &it.describe())));
+    lines.extend(run.exits.iter().map(|it| line(it.at, Role::Problem, &it.text)));
     lines.extend(run.violation.iter().map(|it| line(run.simulated, Role::Problem, &it.title)));
     lines.retain(|it| it.at <= run.simulated);
     lines.sort_by_key(|it| it.at);

@@ -10,8 +10,10 @@ use std::path::{Path, PathBuf};
 
 use super::accepted_file::{self, Accepted};
 use super::findings::summarize;
-use super::{Failure, Fault, Findings, Injection, RunResult, Schedule, Settings, Violation};
-use crate::text::{counted, matches, one_word, without_random};
+use super::{
+    Failure, Fault, Findings, Injection, RunResult, Schedule, Settings, Violation, one_word,
+};
+use crate::text::{counted, matches, without_random};
 
 /// What an entry has for the `*` of a finding, such as a generated suffix. There, `*` would also match other objects.
 const VARIES: &str = "<varies>";
@@ -108,12 +110,11 @@ impl Accepted {
 
     /// Returns whether it has the differences that 0.2.0 has reported for a failure.
     fn has_former_wording(&self, failure: &Failure) -> bool {
-        let Violation { symptoms, recent, excused, .. } = &failure.0.violation;
+        let Violation { symptoms, recent, excused, object_symptoms, .. } = &failure.0.violation;
         let names = |text: &String| self.differences.iter().any(|it| matches(it, &literal(text)));
         // With many fields, it has named only their object.
         let names_object = |text: &str| {
-            let object = text.split_once(": .").map(|(object, _)| format!("{object} differs"));
-            object.is_some_and(|it| names(&it) && excused.contains(&it))
+            object_symptoms.get(text).is_some_and(|it| names(it) && excused.contains(it))
         };
         let known = Vec::from_iter(symptoms.difference(recent));
         let all = Vec::from_iter(known.iter().copied().chain(excused).map(|it| literal(it)));
@@ -431,6 +432,16 @@ mod tests {
         assert!(file.find(&found).is_some());
         found.0.violation.symptoms.insert("d is missing".to_owned());
         assert!(file.find(&found).is_none());
+    }
+
+    #[test]
+    fn entry_of_an_earlier_wording_may_name_only_the_object_of_a_field() {
+        let file = file("[[finding]]\ndifferences = ['b differs']\nfaults = ['kill@PUT a']");
+        let mut found = failure("kill@PUT a", &["b: .data differs"]);
+        found.0.violation.object_symptoms.insert("b: .data differs".into(), "b differs".into());
+        assert!(file.find(&found).is_none());
+        found.0.violation.excused.insert("b differs".to_owned());
+        assert!(file.find(&found).is_some());
     }
 
     #[test]

@@ -151,9 +151,17 @@ pub(super) fn replay<C: Subject>(
     } else {
         let missed = run.missed.iter().map(|it| format!("warning: {}\n", not_injected(it)));
         let tolerated = run.tolerated.iter().map(|it| format!("tolerated: {it}\n"));
-        let remarks: String = tolerated.chain(missed).chain([run.tally.describe()]).collect();
-        let timeline = Some(timeline::describe(&run) + &remarks);
-        return Ok(Findings { timeline, state: run.state, warnings, notes, ..Findings::default() });
+        let replay_warnings: String = missed.chain([run.tally.describe()]).collect();
+        let timeline =
+            Some(timeline::describe(&run) + &tolerated.collect::<String>() + &replay_warnings);
+        return Ok(Findings {
+            timeline,
+            state: run.state,
+            warnings,
+            notes,
+            replay_warnings,
+            ..Findings::default()
+        });
     };
     failure.0.doubts = warnings;
     Ok(Findings { notes, ..failure.into() })

@@ -294,15 +294,12 @@ impl<C: Subject> Test<C> {
     /// If the run violates a check, or if `schedule` is not valid.
     #[track_caller]
     pub fn replay(self, schedule: &str) {
-        let result = self.try_replay(schedule).or_panic();
-        let timeline = match result {
-            Ok(timeline) => timeline,
-            Err(failure) => panic!("{failure}"),
-        };
-        for warning in timeline.lines().filter(|line| line.starts_with("warning: ")) {
-            // A test that passes hides the output of `eprintln!`.
-            let _ = writeln!(std::io::stderr(), "{warning}");
+        let findings = self.replayed(schedule).or_panic();
+        if let Some(failure) = findings.new.first() {
+            panic!("{failure}");
         }
+        // A test that passes hides the output of `eprint!`.
+        let _ = write!(std::io::stderr(), "{}", findings.replay_warnings);
     }
 
     /// As [`Test::replay`], but returns the timeline of a run that passes, or the failure.

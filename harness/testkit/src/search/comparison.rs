@@ -70,6 +70,9 @@ struct Row {
     /// Whether it is a write of an object that is no report.
     #[serde(skip)]
     is_write: bool,
+    /// The HTTP status of a request.
+    #[serde(skip)]
+    status: Option<u16>,
 }
 
 impl Row {
@@ -88,6 +91,7 @@ impl Row {
             has_fault: entry.fault.is_some(),
             is_subject: subjects.iter().any(is_subject),
             is_write: entry.request().is_some_and(|it| it.is_write) && !entry.is_report(),
+            status: entry.request().and_then(|it| it.status),
             ..Row::new(entry.at, mark, timeline::line(entry, &run.machines), kind)
         }
     }
@@ -161,7 +165,7 @@ fn fields(good: Option<&Entry>, failing: Option<&Entry>) -> Vec<String> {
     places.retain(|it| good.and_then(|all| all.get(*it)) != failing.and_then(|all| all.get(*it)));
     places.sort_by_key(|it| it.starts_with(".metadata") || it.matches('.').count() < 2);
     let value = |all: Option<&super::Changes>, place: &String| {
-        all?.get(place).map(|it| abridge(it, VALUE_MAX))
+        all?.get(place).map(|it| abridge(it.as_deref().unwrap_or("nothing"), VALUE_MAX))
     };
     let describe = |place: &&String| match (value(good, place), value(failing, place)) {
         (Some(good), Some(failing)) => format!("{place} = {failing}, without faults {good}"),
@@ -227,7 +231,7 @@ impl Comparison {
             |entry: &Entry| entry.request().is_some_and(|it| it.status.is_none_or(|it| it >= 400));
         let usual = good.iter().flat_map(|good| {
             let failed = good.history.iter().filter(|it| has_failed(it));
-            let lines = good.log.iter().map(|(_, line)| LogLine::parse(line).kind());
+            let lines = good.log.iter().map(|it| LogLine::parse(&it.text).kind());
             failed.map(|it| Row::of(it, Mark::Failed, good, &[]).kind).chain(lines)
         });
         let usual: BTreeSet<_> = usual.collect();
@@ -242,16 +246,18 @@ impl Comparison {
             let row = Row::of(entry, mark, run, subjects);
             rows.extend((row.has_fault || !usual.contains(&row.kind)).then_some(row));
         }
-        for (at, line) in &run.log {
-            let line = LogLine::parse(line);
+        for output in &run.log {
+            let line = LogLine::parse(&output.text);
             let (kind, level) = (line.kind(), line.level);
             let is_problem = level >= Level::Warning && !usual.contains(&kind);
             let mark = if is_problem { Mark::Problem } else { Mark::Log };
-            rows.extend((level > Level::Detail).then(|| Row::new(*at, mark, line.text, kind)));
+            if level > Level::Detail {
+                rows.push(Row::new(output.at, mark, output.describe_as(&line.text), kind));
+            }
         }
         let exits = run.exits.iter();
         rows.extend(
-            exits.map(|(at, text)| Row::new(*at, Mark::Exit, abridge(text, 200), text.clone())),
+            exits.map(|it| Row::new(it.at, Mark::Exit, abridge(&it.text, 200), it.text.clone())),
         );
         rows.sort_by_key(|row| row.at);
         let centre = select(&mut rows);
@@ -320,7 +326,7 @@ fn select(rows: &mut [Row]) -> usize {
         let needs_reads = exit.is_some() || !rows[..centre].iter().any(|it| it.is_write);
         add(&mut earlier(), 4, &|it| it.mark == Mark::Same && (it.is_write || needs_reads));
         add(&mut earlier(), 3, &|it| it.mark == Mark::Same && it.is_subject);
-        let is_lookup = |row: &Row| !row.is_write && row.text.ends_with("→ 404");
+        let is_lookup = |row: &Row| !row.is_write && row.status == Some(404);
         add(&mut earlier(), 3, &|it| it.mark == Mark::Failed && (needs_reads || !is_lookup(it)));
         add(&mut earlier(), 5, &|it| it.mark == Mark::Problem);
         add(&mut earlier(), 5, &|it| it.mark == Mark::Log);
@@ -340,7 +346,7 @@ const NEAR: Duration = Duration::from_millis(100);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::search::{ApiRequest, History, Request, Sender, Violation};
+    use crate::search::{ApiRequest, History, OutputLine, Request, Sender, Violation};
 
     /// Returns a run with one request a second: its object, its status, and the value that it writes.
     fn run(schedule: &str, writes: &[(&str, u16, &str)]) -> RunResult {
@@ -354,8 +360,8 @@ mod tests {
                 history.add(at, Sender::default(), "PUT", object, Kind::Request(request));
             let entry = &mut history.entries[index];
             entry.has_effect = fault.is_some();
-            entry.changes =
-                (*status == 200).then(|| [(".data.a".to_owned(), (*value).to_owned())].into());
+            entry.changes = (*status == 200)
+                .then(|| [(".data.a".to_owned(), Some((*value).to_owned()))].into());
         }
         RunResult { history: history.entries, ..RunResult::default() }
     }
@@ -373,7 +379,7 @@ mod tests {
         failing.violation = Some(Violation { subjects: vec!["wrong".to_owned()], ..violation });
         let log =
             [(1, "INFO started"), (400, "ERROR gave up after 1"), (401, "ERROR gave up after 2")];
-        failing.log = log.map(|(at, it)| (Duration::from_secs(at), format!("p | {it}"))).into();
+        failing.log = log.map(|(at, it)| OutputLine::new(Duration::from_secs(at), "p", it)).into();
         let expected = "    no faults   this run
     399.000 s  399.000 s  PUT status#400 → 200
                400.000 s  PUT x → 500  ← server-error
@@ -382,6 +388,18 @@ mod tests {
                             .data.a = old, without faults new
 ";
         assert_eq!(Comparison::new(&failing, Some(&good)).describe(), expected);
+    }
+
+    #[test]
+    fn failed_baseline_run_hides_lookups_but_not_other_errors() {
+        let mut failing = run("", &[("a", 200, "1"), ("absent", 404, ""), ("broken", 500, "")]);
+        for entry in &mut failing.history[1..] {
+            if let Kind::Request(request) = &mut entry.kind {
+                request.is_write = false;
+            }
+        }
+        let text = Comparison::new(&failing, None).describe();
+        assert!(text.contains("broken") && !text.contains("absent"), "{text}");
     }
 
     #[test]

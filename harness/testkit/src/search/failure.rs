@@ -201,6 +201,19 @@ impl Failure {
 
     /// Returns the report with another command that replays the run, and another wording of the remedies.
     pub fn report(&self, replay_command: &str, remedy: impl Fn(&Remedy) -> String) -> String {
+        // The caller may word remedies as method calls, which form a chain, or as flags.
+        let is_chain = self.remedies().iter().all(|it| remedy(it).starts_with('.'));
+        self.report_with(replay_command, if is_chain { "" } else { " " }, remedy)
+    }
+
+    /// As [`Failure::report`], with this separator between the remedies.
+    #[doc(hidden)]
+    pub fn report_with(
+        &self,
+        replay_command: &str,
+        separator: &str,
+        remedy: impl Fn(&Remedy) -> String,
+    ) -> String {
         let FailedRun { schedule, runs, excerpt, .. } = &*self.0;
         let subject = if excerpt.is_some() { "program" } else { "operator" };
         let gap = if self.details().is_empty() { "" } else { "\n" };
@@ -232,8 +245,7 @@ impl Failure {
             let _ = writeln!(text, "\n{}", self.describe_basis());
         }
         let words: Vec<_> = self.remedies().iter().map(&remedy).collect();
-        // Calls of methods form a chain, and flags a list.
-        let line = words.join(if words.iter().all(|it| it.starts_with('.')) { "" } else { " " });
+        let line = words.join(separator);
         if self.can_be_accepted() {
             let accept = remedy(&Remedy::Accept);
             let _ = writeln!(text, "if the {subject} is right, accept this with\n  {accept}");
@@ -271,7 +283,7 @@ impl Failure {
             "ANATOMY_SCHEDULE='{schedule}' cargo test {test} -- --exact --nocapture{}",
             anatomy_cluster::internal::ignored_flag()
         );
-        self.report(&command, |remedy| match remedy {
+        self.report_with(&command, "", |remedy| match remedy {
             Remedy::Accept => format!("ANATOMY_ACCEPT=1 {command}"),
             other => other.to_string(),
         })

@@ -31,6 +31,8 @@ pub struct Findings {
     pub state: Option<BTreeMap<String, Value>>,
     /// Whether the test has left out schedules because of a finding.
     pub(crate) has_stopped: bool,
+    /// The lines at the end of `timeline` that warn about a passing replay.
+    pub(crate) replay_warnings: String,
     pub(crate) took: Option<Duration>,
 }
 
@@ -48,11 +50,11 @@ impl Findings {
         first.map_or_else(|| Ok(self.coverage.expect("a search without a finding has one")), Err)
     }
 
-    /// Returns the text. `option` words a setting such as `keep-going`.
+    /// Returns the text. `report` appends the report of a finding to it, and `option` words a setting such as `keep-going`.
     #[doc(hidden)]
     pub fn describe(
         &self,
-        report: impl Fn(&Failure) -> String,
+        mut report: impl FnMut(&Failure, &mut String),
         option: impl Fn(&str) -> String,
         is_verbose: bool,
     ) -> String {
@@ -65,7 +67,8 @@ impl Findings {
             if self.new.len() > 1 {
                 let _ = writeln!(text, "── finding {number} of {} ──", self.new.len());
             }
-            let _ = writeln!(text, "{}", report(failure));
+            report(failure, &mut text);
+            text.push('\n');
         }
         text.extend(self.timeline.clone());
         if self.new.is_empty() && !self.accepted.is_empty() {
@@ -133,7 +136,8 @@ impl Failure {
 impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let option = |name: &str| format!("{}=1", variable(name));
-        f.write_str(&self.describe(Failure::report_of_library, option, f.alternate()))
+        let report = |it: &Failure, text: &mut String| text.push_str(&it.report_of_library());
+        f.write_str(&self.describe(report, option, f.alternate()))
     }
 }
 

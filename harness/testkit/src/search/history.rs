@@ -48,8 +48,8 @@ impl Sender {
     }
 }
 
-/// The fields that a write has set, with their values.
-pub(crate) type Changes = BTreeMap<String, String>;
+/// The fields that a write has set, with their values. A removed field has none.
+pub(crate) type Changes = BTreeMap<String, Option<String>>;
 
 /// A request, a watch event, or a write of a user.
 #[derive(Clone, Debug)]
@@ -253,7 +253,7 @@ impl History {
         object: &str,
         kind: Kind,
     ) -> (usize, Option<Fault>) {
-        let object = crate::text::one_word(object);
+        let object = crate::search::one_word(object);
         let program = self.programs.get(&sender.replica).filter(|_| kind != Kind::User).cloned();
         let mut count = |program: Option<String>| {
             let number =

@@ -2,12 +2,27 @@
 //!
 //! A moment is a request of the tested program, a watch event for it or a write of a user, with its number among equal
 //! ones. Until the first fault, a run repeats the run without faults, so every moment occurs again.
+//!
+//! This file uses nothing else of the crate, because the fuzz target compiles it alone.
 
 use std::fmt;
 use std::str::FromStr;
 
 /// The beginning of the verb of a user's write, as in `USER-DELETE`.
 pub const USER: &str = "USER-";
+
+/// Encodes spaces and invisible characters as a URL does. The names of roles and bindings can have them.
+pub(crate) fn one_word(name: &str) -> String {
+    let is_direction = |c| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let mut word = String::with_capacity(name.len());
+    for c in name.chars() {
+        match c.is_whitespace() || c.is_control() || is_direction(c) {
+            true => word.extend(c.to_string().bytes().map(|byte| format!("%{byte:02X}"))),
+            false => word.push(c),
+        }
+    }
+    word
+}
 
 /// A request, a watch event, or a write of a user.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,7 +88,7 @@ impl FromStr for Moment {
         {
             return Err(wrong());
         }
-        let (program, object) = (program.map(str::to_owned), crate::text::one_word(object));
+        let (program, object) = (program.map(str::to_owned), one_word(object));
         Ok(Moment { program, verb: verb.to_owned(), object, number })
     }
 }
@@ -121,9 +136,10 @@ macro_rules! faults {
 }
 
 // The doc comments are the descriptions in the manual. `or` gives the name of the same fault in scenarios.
+// A sentence has the placeholders of `Injection::fill`.
 faults! {
     /// The program is killed after a write took effect, before it receives the answer. It starts again after 1 s.
-    Kill "kill" "the program is killed after {}",
+    Kill "kill" "{program} is killed {after} {}",
     /// A write takes effect, but the connection closes before the answer.
     LostAnswer "lost-answer" "the answer to {} is lost",
     /// Another client changes the object before a write that depends on its version or its finalizers.
@@ -132,22 +148,22 @@ faults! {
     ServerError "server-error" "the server answers {} with an error",
     /// The apiserver restarts after a write, whose answer is lost. It is back after 5 s.
     ApiserverRestart "apiserver-restart" or "restart-apiservers"
-        "the apiserver restarts after {}",
+        "the apiserver restarts {after} {}",
     /// The program cannot reach any server for 2 min, beginning with the answer to a write.
-    Partition "partition" "the program is partitioned from all servers for 2 min after {}",
+    Partition "partition" "{program} is partitioned from all servers for 2 min{from} {}",
     /// The network drops the program's connections without a reset, beginning with the answer to a write. New
     /// connections work.
     DroppedConnections "dropped-connections" or "drop-connections"
-        "the network drops the program's connections without a reset after {}",
+        "the network drops {program}'s connections without a reset {after} {}",
     /// The program is paused for 1 min after a write took effect.
-    Pause "pause" "the program is paused for 1 min after {}",
+    Pause "pause" "{program} is paused for 1 min{from} {}",
     /// A second replica runs for 1 min, as during a rolling update. Not if the test has several replicas.
-    SecondReplica "second-replica" "a second replica of the program runs for 1 min after {}",
+    SecondReplica "second-replica" "a second replica of {program} runs for 1 min{from} {}",
     /// After the program has renewed a lease, the clock of its machine is 1 min late for 1 min.
     SlowClock "slow-clock" or "clock-skew"
-        "the program's clock is 1 min late for 1 min after {}",
+        "{program}'s clock is 1 min late for 1 min{from} {}",
     /// The program cannot renew its lease for 1 min, but all other requests work.
-    ExpiredLease "expired-lease" "the program cannot renew its lease for 1 min, beginning with {}",
+    ExpiredLease "expired-lease" "{program} cannot renew its lease for 1 min, beginning with {}",
     /// The connection of a watch closes before the event.
     ClosedWatch "closed-watch" "the watch closes before {}",
     /// The event and those after it arrive 30 s late, so the program works with old objects.
@@ -157,7 +173,7 @@ faults! {
     /// The apiserver's cache stops at the event for 1 min, and the program restarts after 10 s. It then gets old
     /// objects if it lists with `resourceVersion=0`.
     StaleCache "stale-cache"
-        "the apiserver's cache stops at {} for 1 min, and the program restarts 10 s later",
+        "the apiserver's cache stops at {} for 1 min, and {program} restarts 10 s later",
     /// The server answers with status 429 and `Retry-After`, and does nothing.
     TooManyRequests "too-many-requests" "the server answers {} with 429 (too many requests)",
     /// The server answers with status 503 and does nothing.
@@ -178,24 +194,24 @@ faults! {
     GroupOutage "group-outage" "all requests to the API group fail for 1 min, beginning with {}",
     // At a request to a group, as in schedules of earlier releases, that group fails.
     /// Discovery lists an aggregated API that fails until the end of the run. Only if the program lists all groups.
-    BrokenGroup "broken-group" "an API group that the program does not use fails for ever, beginning with {}",
+    BrokenGroup "broken-group" "an API group that {program} does not use fails for ever, beginning with {}",
     /// The program is killed as by `kill`, but stays down for 5 min while the workload continues.
-    Downtime "downtime" "the program is down for 5 min after {}",
+    Downtime "downtime" "{program} is down for 5 min{from} {}",
     /// The program receives `SIGTERM` after a write, and is killed if it still runs 30 s later. Not for a Rust
     /// function.
-    Terminate "terminate" "the program receives SIGTERM after {}",
+    Terminate "terminate" "{program} receives SIGTERM {after} {}",
     /// Another client deletes a *child*: an object with a controlling owner that the program has written.
-    DeletedChild "deleted-child" "another client deletes the object after {}",
+    DeletedChild "deleted-child" "another client deletes the object {after} {}",
     /// Another client changes the replicas, a data entry or a label of a child.
-    ChangedChild "changed-child" "another client changes a field of the object after {}",
+    ChangedChild "changed-child" "another client changes a field of the object {after} {}",
     /// Another client deletes a child and creates it again, as a restore from a backup does.
-    ReplacedChild "replaced-child" "another client deletes the object and creates it again after {}",
+    ReplacedChild "replaced-child" "another client deletes the object and creates it again {after} {}",
     /// A pod of a workload that the program has written is evicted as soon as it runs.
-    EvictedPod "evicted-pod" "a pod is evicted after {}",
+    EvictedPod "evicted-pod" "a pod is evicted {after} {}",
     /// The containers of such a pod crash once.
-    CrashedPod "crashed-pod" "a pod crashes after {}",
+    CrashedPod "crashed-pod" "a pod crashes {after} {}",
     /// The node of such a pod has no power for 7 min. Only with two or more nodes.
-    LostNode "lost-node" "the node of a pod is lost for 7 min after {}",
+    LostNode "lost-node" "the node of a pod is lost for 7 min{from} {}",
     /// The apiserver cannot reach the program's webhooks for 1 min.
     WebhookOutage "webhook-outage" "the webhooks are down for 1 min, beginning with {}",
     /// The event and those after it arrive 6 min late. The controllers of Kubernetes wait only 5 min for the events
@@ -204,7 +220,7 @@ faults! {
     /// The etcd leader loses power for 1 min before a request.
     LostEtcdLeader "lost-etcd-leader" "the etcd leader loses power for 1 min before {}",
     /// The etcd members in one zone lose power for 1 min before a request. It is the zone of the program's member.
-    LostEtcdZone "lost-etcd-zone" "the etcd zone that the program uses loses power for 1 min before {}",
+    LostEtcdZone "lost-etcd-zone" "the etcd zone that {program} uses loses power for 1 min before {}",
 }
 
 impl Fault {
@@ -276,33 +292,37 @@ pub struct Injection {
 }
 
 impl Injection {
+    /// Fills in the fault's sentence: `{program}`, `{}` for the moment, and the preposition before the moment, which
+    /// is `{from}` if it follows a duration and `{after}` otherwise.
+    fn fill(&self, program: &str, moment: &str, starts_before: bool) -> String {
+        let (after, from) =
+            if starts_before { ("before", ", from before") } else { ("after", " after") };
+        let sentence = self.fault.sentence().replace("{after}", after).replace("{from}", from);
+        sentence.replace("{program}", program).replace("{}", moment)
+    }
+
     /// Describes the injection in a sentence that names the affected program.
-    pub(crate) fn describe_for(&self, program: &str) -> String {
-        let template = self.fault.sentence();
-        let named = match template.split_once("the program") {
-            Some((before, after)) => format!("{before}`{program}`{after}"),
-            None => format!("{template} (program `{program}`)"),
-        };
-        named.replace("{}", &self.moment.to_string())
+    pub fn describe_for(&self, program: &str) -> String {
+        let sentence = self.fill(&format!("`{program}`"), &self.moment.to_string(), false);
+        match self.fault.sentence().contains("{program}") {
+            true => sentence,
+            false => format!("{sentence} (program `{program}`)"),
+        }
     }
 
     /// Describes the injection in a sentence.
     pub fn describe(&self) -> String {
-        let moment = self.moment.bare().to_string();
-        let Some(write) = moment.strip_prefix(USER) else {
-            let program = self.moment.program.iter().map(|it| format!(" of `{it}`"));
-            return self.fault.sentence().replace("{}", &(moment + &program.collect::<String>()));
+        let Some(verb) = self.moment.verb.strip_prefix(USER) else {
+            let program: String =
+                self.moment.program.iter().map(|it| format!(" of `{it}`")).collect();
+            return self.fill("the program", &format!("{}{program}", self.moment.bare()), false);
         };
+        let write = Moment { verb: verb.to_owned(), ..self.moment.bare() };
         match self.fault {
             Fault::StaleCache => format!(
                 "the apiserver's cache stops after the user's {write}, and the program restarts after the next step"
             ),
-            fault => {
-                let sentence = fault.sentence().replace(" after {}", " before {}");
-                sentence
-                    .replace("min before", "min, from before")
-                    .replace("{}", &format!("the user's {write}"))
-            }
+            _ => self.fill("the program", &format!("the user's {write}"), true),
         }
     }
 }
@@ -386,6 +406,27 @@ mod tests {
     }
 
     #[test]
+    fn sentences_name_the_program_and_the_moment() {
+        let injection = |text: &str| text.parse::<Injection>().expect(text);
+        for (text, expected) in [
+            ("kill@b:PUT a#2", "the program is killed after PUT a#2 of `b`"),
+            ("kill@USER-PUT a", "the program is killed before the user's PUT a"),
+            ("downtime@PUT a", "the program is down for 5 min after PUT a"),
+            ("downtime@USER-PUT a", "the program is down for 5 min, from before the user's PUT a"),
+        ] {
+            assert_eq!(injection(text).describe(), expected);
+        }
+        assert_eq!(injection("kill@PUT a").describe_for("p"), "`p` is killed after PUT a");
+        for fault in Fault::KNOWN {
+            let text = Injection { fault: *fault, ..injection("kill@PUT a") }.describe_for("p");
+            assert!(
+                text.contains("`p`") && text.contains("PUT a") && !text.contains('{'),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
     fn etcd_faults_are_not_operator_faults() {
         assert_eq!([Fault::ALL, &Fault::ETCD].concat(), Fault::KNOWN);
     }
@@ -406,7 +447,7 @@ mod tests {
     #[test]
     fn schedule_with_any_name_of_a_role_is_read_back() {
         for name in ["a b", "a, b", "a, kill@PUT b", " a ", "a\tb\n", "a\u{a0}b", "a #2", "é,"] {
-            let object = crate::text::one_word(&format!("clusterroles/{name}"));
+            let object = one_word(&format!("clusterroles/{name}"));
             let moment = Moment { program: None, verb: "POST".to_owned(), object, number: 1 };
             let schedule = Schedule(vec![Injection { fault: Fault::Kill, moment }; 2]);
             assert_eq!(schedule.to_string().parse(), Ok(schedule), "{name:?}");

@@ -22,14 +22,11 @@ pub(crate) enum Level {
 #[derive(Clone, Debug)]
 pub(crate) struct LogLine {
     pub level: Level,
-    /// It begins with the name of the program.
     pub text: String,
 }
 
 impl LogLine {
-    /// Reads `PROGRAM | LINE`.
     pub fn parse(line: &str) -> Self {
-        let (program, line) = line.split_once(" | ").unwrap_or(("", line));
         let read = json(line).or_else(|| klog(line)).or_else(|| logfmt(line));
         let (level, text) = match read.or_else(|| with_level(line)) {
             Some((Level::Error, message)) => (Level::Error, format!("error: {message}")),
@@ -38,13 +35,12 @@ impl LogLine {
             None => (guess(line), line.to_owned()),
         };
         let text = abridge(&text.replace(char::is_control, " "), LENGTH_MAX);
-        LogLine { level, text: format!("{program} | {text}") }
+        LogLine { level, text }
     }
 
     /// Returns what the repetitions of a line have in common.
     pub fn kind(&self) -> String {
-        let message = self.text.split_once(" | ").map_or(&*self.text, |(_, it)| it);
-        let words = message.split(|c: char| !c.is_alphanumeric());
+        let words = self.text.split(|c: char| !c.is_alphanumeric());
         words.filter(|word| !word.contains(|c: char| c.is_ascii_digit())).collect()
     }
 }
@@ -194,7 +190,7 @@ fn structured_line_keeps_its_message_and_its_error() {
         ("pykube.HTTPError: it exists", Level::Error, "pykube.HTTPError: it exists"),
         ("started", Level::Info, "started"),
     ] {
-        let read = LogLine::parse(&format!("p | {line}"));
-        assert_eq!((read.level, read.text), (level, format!("p | {text}")), "{line}");
+        let read = LogLine::parse(line);
+        assert_eq!((read.level, read.text), (level, text.to_owned()), "{line}");
     }
 }

@@ -25,6 +25,7 @@ mod injector;
 mod log_line;
 mod opening;
 mod order;
+mod output;
 mod plan;
 mod protocol;
 mod replicas;
@@ -58,10 +59,12 @@ pub use findings::Findings;
 pub(crate) use forks::{Chooser, Completion};
 pub use history::Entry;
 pub(crate) use history::{ApiRequest, Changes, Effect, History, Kind, Request, Sender};
+pub(crate) use injection::one_word;
 pub use injection::{Fault, Injection, Moment, Schedule};
 pub(crate) use injector::{DOWNTIME, GATEWAY, Injector, SECOND_CONTROL_PLANE};
 pub(crate) use log_line::{Level, LogLine};
 pub(crate) use order::steps;
+pub(crate) use output::{OutputLine, ProgramExit};
 pub use plan::Plan;
 pub(crate) use plan::{DETERMINISM, EFFECTS};
 pub(crate) use protocol::{Body, Described, Exchange, Message, Part, Protocol, full};
@@ -237,9 +240,9 @@ pub struct RunResult {
     /// The reason why the run fails.
     pub(crate) violation: Option<Violation>,
     /// Ends of the program's processes that no fault caused, and panics of its tasks.
-    pub(crate) exits: Vec<(Duration, String)>,
+    pub(crate) exits: Vec<ProgramExit>,
     /// The program's own log.
-    pub(crate) log: Vec<(Duration, String)>,
+    pub(crate) log: Vec<OutputLine>,
     /// The faults whose moment did not occur.
     pub(crate) missed: Vec<Injection>,
     /// The granted permissions that a request needed.
@@ -290,7 +293,7 @@ impl RunResult {
         let (mut run, other) = report.result;
         let panics = report.events.iter().filter(|event| event.kind == "task.panicked");
         let panics = panics.filter(|event| run.machines.contains(&event.machine));
-        run.exits.extend(panics.map(|event| (event.at, event.message.clone())).collect::<Vec<_>>());
+        run.exits.extend(panics.map(|it| ProgramExit::task_panicked(it.at, it.message.clone())));
         run.exits.sort();
         (RunResult { digest: report.digest, simulated: report.simulated, ..run }, other)
     }

@@ -126,8 +126,8 @@ fn candidates<'a>(history: &'a [Entry], steps: &[usize]) -> Vec<Candidate<'a>> {
 }
 
 impl Candidate<'_> {
-    fn changes(&self, fits: impl Fn(&str, &str) -> bool) -> bool {
-        self.entry.changes.iter().flatten().any(|(place, value)| fits(place, value))
+    fn changes(&self, fits: impl Fn(&str, Option<&str>) -> bool) -> bool {
+        self.entry.changes.iter().flatten().any(|(place, value)| fits(place, value.as_deref()))
     }
 
     /// Returns how little a fault promises here, from 0. `last` is the last step, whose harm no later one repairs.
@@ -159,7 +159,7 @@ impl Candidate<'_> {
             (_, LostAnswer) if self.changes(|place, _| place == ".metadata.finalizers") => 0,
             // A cleanup that swallows an error gets no second attempt.
             _ if fault.refusal().is_some() && (verb == "DELETE" || is_cleanup) => 0,
-            _ if verb == "POST" || self.changes(|_, value| value == "nothing") => 1,
+            _ if verb == "POST" || self.changes(|_, value| value.is_none()) => 1,
             _ => 2,
         }
     }

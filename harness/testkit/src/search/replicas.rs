@@ -10,7 +10,8 @@ use harness_sim::{Exit, Process, World};
 use mini_apiserver::kubelet::engine::Instance;
 use tokio::time::sleep;
 
-use super::violation::{HOST, Violation};
+use super::output::ProgramExit;
+use super::violation::Violation;
 use crate::text::without_random;
 
 /// The pause after a kill: the kubelet starts the container again.
@@ -77,7 +78,7 @@ pub(crate) struct Replicas {
     can_complete: bool,
     replicas: Lock<Vec<Replica>>,
     /// Ends of processes that no fault caused.
-    exits: Lock<Vec<(Duration, String)>>,
+    exits: Lock<Vec<ProgramExit>>,
     /// The explanation of a call that does not work in the simulator.
     unsupported: Lock<Option<String>>,
 }
@@ -176,23 +177,24 @@ impl Replicas {
             };
             let exit = process.exited().await;
             let is_terminating = self.replicas.lock()[replica].is_terminating;
-            let text = match exit {
+            let now = self.world.now();
+            let exit = match exit {
                 Exit::Unsupported(explanation) => {
                     *self.unsupported.lock() = Some(explanation);
                     return;
                 }
                 Exit::Killed | Exit::PowerLost => None,
                 _ if is_terminating => None,
-                Exit::Crashed(message) => Some(format!("panicked: {message}")),
-                Exit::Returned(Err(error)) => Some(format!("ended: {error}")),
+                Exit::Crashed(message) => Some(ProgramExit::panicked(now, machine, message)),
+                Exit::Returned(Err(error)) => Some(ProgramExit::ended(now, machine, Some(error))),
                 Exit::Returned(Ok(())) if self.can_complete => return,
-                Exit::Returned(Ok(())) => Some("ended".to_owned()),
+                Exit::Returned(Ok(())) => Some(ProgramExit::ended(now, machine, None)),
             };
-            let Some(text) = text else {
+            let Some(exit) = exit else {
                 sleep(RESTART).await;
                 continue;
             };
-            self.add_exit(self.world.now(), format!("{machine} {text}"));
+            self.add_exit(exit);
             sleep(backoff).await;
             backoff = (backoff * 2).min(BACKOFF_MAX);
         }
@@ -265,16 +267,16 @@ impl Replicas {
 
     /// Returns the violation if a program made a call that does not work in the simulator.
     pub fn unsupported(&self) -> Option<Violation> {
-        self.unsupported.lock().clone().map(|why| Violation::new(HOST, why, Vec::new()))
+        self.unsupported.lock().clone().map(Violation::unsupported)
     }
 
     /// Records the end of a process that no fault caused.
-    pub fn add_exit(&self, at: Duration, text: String) {
-        self.exits.lock().push((at, text));
+    pub fn add_exit(&self, exit: ProgramExit) {
+        self.exits.lock().push(exit);
     }
 
     /// Returns the ends of processes that no fault caused.
-    pub fn exits(&self) -> Vec<(Duration, String)> {
+    pub fn exits(&self) -> Vec<ProgramExit> {
         self.exits.lock().clone()
     }
 }

@@ -27,8 +27,9 @@ pub(crate) fn describe(run: &RunResult) -> String {
             None => (entry.at, text),
         }
     });
-    let mut lines: Vec<(Duration, String)> =
-        entries.chain(run.log.iter().chain(&run.exits).cloned()).collect();
+    let log = run.log.iter().map(|it| (it.at, it.describe()));
+    let exits = run.exits.iter().map(|it| (it.at, it.text.clone()));
+    let mut lines: Vec<(Duration, String)> = entries.chain(log).chain(exits).collect();
     lines.sort_by_key(|(at, _)| *at);
     lines.iter().fold(String::new(), |mut text, (at, line)| {
         let _ = writeln!(text, "  {:>9.3} s  {line}", at.as_secs_f64());

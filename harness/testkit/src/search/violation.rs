@@ -1,6 +1,6 @@
 //! The reason why a run fails, and the settings that would accept it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -82,6 +82,8 @@ pub(crate) struct Violation {
     /// Those that 0.2.0 did not report, and those that it may have reported besides. Its entries still have to match.
     pub recent: BTreeSet<String>,
     pub excused: BTreeSet<String>,
+    /// For each symptom about a field, the symptom that names only its object.
+    pub object_symptoms: BTreeMap<String, String>,
     pub basis: Basis,
     /// The number of controls that have not excused it.
     pub controls: usize,
@@ -92,6 +94,10 @@ pub(crate) struct Violation {
     /// Whether one of its checks is itself wrong.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_mistake: bool,
+    /// Whether a process made a call that the simulator does not support.
+    pub is_unsupported: bool,
+    /// Whether it comes from a run without the workload's last steps, and its details say so.
+    pub is_shortened: bool,
 }
 
 impl Violation {
@@ -99,6 +105,11 @@ impl Violation {
         let (check, title) = (check.to_owned(), title.into());
         let symptoms = [format!("the check `{check}` fails")].into();
         Violation { check, title, details, symptoms, ..Violation::default() }
+    }
+
+    /// Describes a call that the simulator does not support.
+    pub fn unsupported(why: String) -> Self {
+        Violation { is_unsupported: true, ..Violation::new(HOST, why, Vec::new()) }
     }
 
     /// Makes switching off the check the remedy, if the test offers that.
@@ -121,6 +132,7 @@ impl Violation {
         self.recent.extend(other.recent);
         self.excused.extend(other.excused);
         self.symptoms.extend(other.symptoms);
+        self.object_symptoms.extend(other.object_symptoms);
         self.subjects.extend(other.subjects);
         if self.remedies.is_empty() || other.remedies.is_empty() {
             self.remedies.clear();

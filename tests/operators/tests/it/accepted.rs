@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use anatomy::{Manifests, OperatorTest, Rounds};
+use anatomy::internal::Rounds;
+use anatomy::{Manifests, OperatorTest};
 use kube::Client;
 
 use crate::findings::{TIMEOUT, careless, create, marks_errors, named};

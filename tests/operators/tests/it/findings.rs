@@ -377,7 +377,7 @@ fn schedule_whose_controls_come_after_the_time_is_named_and_not_counted() {
     let test = anatomy::operator(run).timeout(TIMEOUT).faults(["server-error"]).schedules(2);
     let plan = test.plan().unwrap_or_else(|failure| panic!("{failure}"));
     let search = |in_time: usize| {
-        let mut rounds = anatomy::Rounds::new(&plan);
+        let mut rounds = anatomy::internal::Rounds::new(&plan);
         for (number, task) in rounds.next_round().expect("a round").into_iter().enumerate() {
             // The first schedule strikes `a`, and needs a control. Its own run takes longer than a nanosecond.
             if number <= in_time {

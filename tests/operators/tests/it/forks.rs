@@ -5,7 +5,8 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use anatomy::{Executable, Image, Manifests, OperatorTest, Rounds};
+use anatomy::internal::Rounds;
+use anatomy::{Executable, Image, Manifests, OperatorTest};
 use kube::Client;
 use serde_json::json;
 

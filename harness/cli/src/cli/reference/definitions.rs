@@ -35,7 +35,7 @@ fn own_keys(path: &str, schema: &Value) -> Vec<(String, Value)> {
 pub fn all() -> Vec<String> {
     let mut all =
         Vec::from_iter(ActionKind::ALL.iter().map(|kind| format!("actions {}", kind.keyword())));
-    all.extend(anatomy::reference::faults().map(|(names, _)| format!("faults {}", names[0])));
+    all.extend(anatomy::internal::faults().map(|(names, _)| format!("faults {}", names[0])));
     let mut tables = Vec::from(roots().map(|(name, schema)| (name.to_owned(), schema)));
     while let Some((path, schema)) = tables.pop() {
         all.extend(own_keys(&path, &schema).iter().map(|(key, _)| format!("keys {path} {key}")));
@@ -117,7 +117,7 @@ pub fn actions(names: &[&str], missing: &mut BTreeSet<String>) -> String {
 pub fn faults(names: &[&str], missing: &mut BTreeSet<String>) -> String {
     let rows = names.iter().map(|name| {
         missing.remove(&format!("faults {name}"));
-        let (names, effect) = anatomy::reference::faults().find(|it| it.0[0] == *name).expect(name);
+        let (names, effect) = anatomy::internal::faults().find(|it| it.0[0] == *name).expect(name);
         vec![format!("`{}`", names.join("` or `")), effect.to_owned()]
     });
     table(&["fault", "effect"], rows)
@@ -125,7 +125,7 @@ pub fn faults(names: &[&str], missing: &mut BTreeSet<String>) -> String {
 
 /// Returns the table of the general checks.
 pub fn checks() -> String {
-    let rows = anatomy::reference::CHECKS
+    let rows = anatomy::internal::CHECKS
         .iter()
         .map(|(name, rule)| vec![format!("`{name}`"), rule.to_string()]);
     table(&["name", "rule"], rows)

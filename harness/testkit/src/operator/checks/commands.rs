@@ -59,7 +59,7 @@ impl Commands {
         let mut open = self.expected.clone();
         for entry in history {
             if let Some((command, _)) = started(entry).and_then(|it| open.remove_entry(&it.0)) {
-                entry.changes = Some([("command".to_owned(), command)].into());
+                entry.changes = Some([("command".to_owned(), Some(command))].into());
             }
         }
     }

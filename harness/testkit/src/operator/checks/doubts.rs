@@ -82,7 +82,7 @@ fn unreachable_pods(case: &Operator, run: &RunResult, end: &EndState) -> Option<
     };
     let has_pods = end.objects.list("pods").any(|pod| pod["status"]["podIP"].is_string());
     let is_cut_off = has_pods && !case.hosting.is_deployed();
-    (is_cut_off && run.log.iter().any(|(_, line)| is_refusal(line))).then(|| {
+    (is_cut_off && run.log.iter().any(|line| is_refusal(&line.text))).then(|| {
         "every connection to a pod fails: only an operator that runs as an image reaches pods, and only pods whose \
          image has a program answer"
             .to_owned()
@@ -98,11 +98,10 @@ pub(super) fn repeated_errors(run: &RunResult, evidence: &Evidence) -> Vec<Doubt
         let text = format!("{} → {status}", entry.kind_name());
         Some((entry.at, text.clone(), text))
     });
-    let lines =
-        run.log.iter().filter(|(at, _)| *at >= start + SETTLING).filter_map(|(at, line)| {
-            let line = Some(LogLine::parse(line)).filter(|it| it.level == Level::Error)?;
-            Some((*at, line.kind(), line.text))
-        });
+    let lines = run.log.iter().filter(|it| it.at >= start + SETTLING).filter_map(|output| {
+        let line = Some(LogLine::parse(&output.text)).filter(|it| it.level == Level::Error)?;
+        Some((output.at, line.kind(), output.describe_as(&line.text)))
+    });
     let mut kinds = BTreeMap::<String, (usize, Duration, String)>::new();
     for (at, kind, text) in requests.chain(lines).filter(|it| it.0 >= start + SETTLING) {
         let seen = kinds.entry(kind).or_default();

@@ -91,5 +91,7 @@ fn different_end(differences: &[Difference], timeout: Duration) -> Violation {
     let details = others.into_iter().chain(hashes).map(ToString::to_string).collect();
     let about = violations::about(NAME, title, details, places);
     let basis = if differences.iter().any(is_of_object) { Basis::Object } else { Basis::Value };
-    Violation { symptoms: symptoms(differences), basis, ..about }
+    let object_symptoms =
+        differences.iter().map(|it| (symptom(it, false), symptom(it, true))).collect();
+    Violation { symptoms: symptoms(differences), object_symptoms, basis, ..about }
 }

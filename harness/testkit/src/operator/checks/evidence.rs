@@ -13,7 +13,7 @@ use crate::operator::state::fields::Rewritten;
 use crate::operator::state::given::Given;
 use crate::operator::state::mirror::Change;
 use crate::operator::state::pattern::Pattern;
-use crate::search::{Entry, History, RunResult};
+use crate::search::{Entry, History, ProgramExit, RunResult};
 
 /// How a run without faults differs from the first one.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -109,7 +109,7 @@ pub(crate) struct Running<'a> {
     pub purpose: Purpose,
     pub tolerance: &'a Tolerance,
     pub history: &'a History,
-    pub exits: &'a [(Duration, String)],
+    pub exits: &'a [ProgramExit],
 }
 
 /// A run in which no fault is active.

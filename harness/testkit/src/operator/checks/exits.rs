@@ -1,7 +1,6 @@
 //! Checks that the operator neither exits nor panics in the first baseline run.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use apimachinery::items;
 use harness_containers::Selector;
@@ -13,7 +12,7 @@ use super::check::{Check, Precedence};
 use super::evidence::{Finished, Purpose, Running};
 use crate::operator::compare::end_state::EndState;
 use crate::operator::setup::workloads::simulated;
-use crate::search::Violation;
+use crate::search::{ProgramExit, Violation};
 
 pub(crate) const NAME: &str = "exits";
 pub(super) const RULE: &str = "The operator neither exits nor panics in the run without faults.";
@@ -47,17 +46,18 @@ impl Check for Exits {
 }
 
 /// Finds an exit or a panic in the run without faults.
-fn find_exit(exits: &[(Duration, String)]) -> Option<Violation> {
-    let (at, exit) = exits.first()?;
-    let mut details = vec![format!("{:.3} s: {exit}", at.as_secs_f64())];
-    if exit.contains("kubeconfig") || exit.contains("Infer") {
+fn find_exit(exits: &[ProgramExit]) -> Option<Violation> {
+    let exit = exits.first()?;
+    let mut details = vec![format!("{:.3} s: {}", exit.at.as_secs_f64(), exit.text)];
+    // The errors of `kube::Config::infer`.
+    if exit.message.as_ref().is_some_and(|it| it.contains("kubeconfig") || it.contains("Infer")) {
         details.push(
             "the tested function has to use the client that the test passes to it; `anatomy test` runs a \
              program that calls `Client::try_default()` unchanged"
                 .to_owned(),
         );
     }
-    let verb = if exit.contains("panicked") { "panics" } else { "exits" };
+    let verb = if exit.is_panic { "panics" } else { "exits" };
     Some(
         Violation::new(NAME, format!("the program {verb} in the run without faults"), details)
             .skippable(true),
@@ -78,4 +78,16 @@ fn simulated_preparations(end: &EndState, programs: &[Selector]) -> BTreeSet<Str
         )
     };
     pods.flat_map(|pod| simulated(pod, "initContainers", programs)).map(describe).collect()
+}
+
+#[test]
+fn title_depends_on_the_kind_of_exit_and_not_on_its_message() {
+    let at = std::time::Duration::ZERO;
+    for (exit, verb) in [
+        (ProgramExit::ended(at, "operator", Some("a peer panicked".into())), "exits"),
+        (ProgramExit::panicked(at, "operator", "no reason".into()), "panics"),
+        (ProgramExit::task_panicked(at, "no reason".into()), "panics"),
+    ] {
+        assert!(find_exit(&[exit]).is_some_and(|it| it.title.contains(verb)), "{verb}");
+    }
 }

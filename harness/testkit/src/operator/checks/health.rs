@@ -110,7 +110,7 @@ fn find_broken(run: &RunResult, evidence: &Evidence) -> Option<Violation> {
     let is_cut_off = run
         .log
         .iter()
-        .map(|(_, line)| line.to_lowercase())
+        .map(|line| line.text.to_lowercase())
         .any(|line| UNREACHABLE.iter().any(|it| line.contains(it)) && !line.contains(".svc"));
     (!is_waiting && !is_cut_off).then_some(found)
 }

@@ -11,7 +11,7 @@ use super::evidence::Finished;
 use crate::operator::state::fields::LEADER;
 use crate::operator::state::mirror::Change;
 use crate::operator::state::names::machine;
-use crate::search::{Entry, Fault, RunResult, Violation};
+use crate::search::{Entry, Fault, ProgramExit, RunResult, Violation};
 
 pub(crate) const NAME: &str = "leases";
 pub(super) const RULE: &str = "A replica writes nothing after it has lost its last lease.";
@@ -51,9 +51,8 @@ fn is_harmless(write: &Entry, run: &RunResult, changes: &[Change]) -> bool {
     let is_pause = |it: &Entry| {
         it.fault == Some(Fault::Pause) && it.sender.process() == write.sender.process()
     };
-    let own = format!("{} ", machine(write.sender.replica));
-    let is_end =
-        |(at, text): &(Duration, String)| text.starts_with(&own) && at.abs_diff(write.at) <= NOTICE;
+    let own = Some(machine(write.sender.replica));
+    let is_end = |exit: &ProgramExit| exit.process == own && exit.at.abs_diff(write.at) <= NOTICE;
     let write_alone = std::slice::from_ref(write);
     write.api().is_some_and(|api| !api.is_release)
         && run.history.iter().any(is_pause)

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::check::Check;
 use crate::operator::compare::end_state::{Difference, Kind};
 use crate::operator::compare::tolerance::Tolerance;
-use crate::operator::state::names::ADDRESS;
+use crate::operator::state::names::is_address_placeholder;
 
 pub(crate) const NAME: &str = "relations";
 pub(super) const RULE: &str = "Addresses, ids and other free values keep their relations: two holders have two values, a copy \
@@ -21,10 +21,9 @@ impl Check for Relations {}
 /// Returns whether a difference is one of the check `relations`: only addresses differ, or a relation.
 pub(super) fn is_of_relations(difference: &Difference) -> bool {
     let is_address = |value: &serde_json::Value| {
-        value.as_str().is_some_and(|it| {
-            it.parse::<std::net::IpAddr>().is_ok()
-                || (it.starts_with(&ADDRESS[..8]) && it.ends_with('>'))
-        })
+        value
+            .as_str()
+            .is_some_and(|it| it.parse::<std::net::IpAddr>().is_ok() || is_address_placeholder(it))
     };
     match &difference.kind {
         Kind::Field { actual, expected, .. } => {

@@ -422,15 +422,19 @@ pub(crate) async fn guard(find: impl Fn() -> Option<Violation>) -> Violation {
 
 /// Returns the reason why the run cannot go on.
 pub(crate) fn find_breakdown(stage: &Stage) -> Option<Violation> {
-    let ended = stage.helpers.iter().find_map(|(name, process)| match process.exit()? {
-        Exit::Crashed(why) | Exit::Unsupported(why) | Exit::Returned(Err(why)) => {
-            Some(format!("{name} failed: {why}"))
-        }
-        _ => Some(format!("{name} has ended")),
+    let failed = |why: String| Violation::new(HOST, why, Vec::new());
+    let ended = stage.helpers.iter().find_map(|(name, process)| {
+        Some(match process.exit()? {
+            Exit::Unsupported(why) => Violation::unsupported(format!("{name} failed: {why}")),
+            Exit::Crashed(why) | Exit::Returned(Err(why)) => {
+                failed(format!("{name} failed: {why}"))
+            }
+            _ => failed(format!("{name} has ended")),
+        })
     });
-    let ended = ended.or_else(|| stage.injector.cluster().failure());
     (stage.replicas.unsupported())
-        .or_else(|| ended.map(|why| Violation::new(HOST, why, Vec::new())))
+        .or(ended)
+        .or_else(|| stage.injector.cluster().failure().map(failed))
         .or_else(|| stage.mirror.lock().violation.clone().filter(|it| it.check == HOST))
 }
 

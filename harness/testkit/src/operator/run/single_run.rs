@@ -162,8 +162,8 @@ async fn direct(
         && settings.cluster.is_complete()
         && settings.cluster.container_rules.is_empty());
     run.history.retain(|entry| entry.at <= until);
-    run.log.retain(|(at, _)| *at <= until);
-    run.exits.retain(|(at, _)| *at <= until);
+    run.log.retain(|line| line.at <= until);
+    run.exits.retain(|exit| exit.at <= until);
     stage.mirror.lock().changes.retain(|change| change.at <= until);
     leases::mark_locks(&mut run.history, &stage.mirror.lock().changes);
     let answered =

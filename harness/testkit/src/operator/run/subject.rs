@@ -24,9 +24,11 @@ use crate::search::{
 impl Operator {
     /// Says in the violation of [`Operator::before_deletion`] where its workload ends.
     fn name_end_of(&self, violation: &mut Violation) {
-        const START: &str = "in this run, the workload ends before the deletion of its step";
-        if !violation.details.iter().any(|line| line.starts_with(START)) {
-            violation.details.push(format!("{START} {}", self.workload.len() + 1));
+        if !std::mem::replace(&mut violation.is_shortened, true) {
+            let step = self.workload.len() + 1;
+            violation.details.push(format!(
+                "in this run, the workload ends before the deletion of its step {step}"
+            ));
         }
     }
 
@@ -166,11 +168,7 @@ impl Operator {
         };
         let mut expected = Expected { tolerance, definitions, ..Expected::default() };
         let (mut run, mut first) = self.run_without_faults(settings, &expected, Purpose::First);
-        if run
-            .violation
-            .as_ref()
-            .is_some_and(|it| it.check == HOST && it.title.contains("in the simulator"))
-        {
+        if run.violation.as_ref().is_some_and(|it| it.is_unsupported) {
             // Only a backtrace can tell the wait for a signal from other refused calls, and it may lack names.
             expected.waits_for_signals = true;
             (run, first) = self.run_without_faults(settings, &expected, Purpose::First);

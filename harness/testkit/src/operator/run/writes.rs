@@ -59,12 +59,12 @@ pub(crate) fn annotate(
             tolerance.apply(&group, fields.unwrap_or_default())
         };
         let (before, after) = (fields(change.before.as_deref()), fields(change.after.as_deref()));
-        let value = |place: &String| describe(after.get(place).map_or(&[], Vec::as_slice));
+        let value = |place: &String| after.get(place).map(|values| describe(values));
         let places = changed(&before, &after).filter(|it| !IDENTITY.contains(&it.as_str()));
         entry.changes = Some(places.map(|it| (dotted(it), value(it))).collect());
     }
     for entry in history.iter_mut().filter(|it| it.is_release() && !it.is_lock) {
-        entry.changes = Some([(dotted("/metadata/finalizers"), describe(&[]))].into());
+        entry.changes = Some([(dotted("/metadata/finalizers"), None)].into());
     }
 }
 

@@ -73,7 +73,7 @@ impl Api {
             status: None,
             message: format!("{path}: {error}"),
         };
-        let request = request.uri(crate::text::one_word(path));
+        let request = request.uri(crate::search::one_word(path));
         let request = request.header(header::CONTENT_TYPE, format!("application/{format}"));
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let request = request.body(body).map_err(|error| failed(&error))?;

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use harness_sim::{Process, World};
@@ -12,7 +11,7 @@ use super::connections::{Connections, Program};
 use super::webhooks::Webhooks;
 use crate::cluster::Cluster;
 use crate::pods::Images;
-use crate::search::{Launcher, Replicas, Sender, Settings};
+use crate::search::{Launcher, OutputLine, Replicas, Sender, Settings};
 use crate::service::{ClientSettings, Stamp};
 
 /// A way to run an operator.
@@ -68,7 +67,7 @@ pub(crate) trait Host: Send + Sync {
     }
 
     /// Ends the run, in the director's task. Returns the program's log.
-    fn finish(&self) -> Vec<(Duration, String)> {
+    fn finish(&self) -> Vec<OutputLine> {
         Vec::new()
     }
 }

@@ -105,7 +105,7 @@ impl Mirror {
 
     /// Returns the key in etcd of an object of this API group, as a moment names it.
     pub fn stored_key(&self, group: &str, object: &str) -> Option<Bytes> {
-        let is_same = |key: &&String| crate::text::one_word(without_group(key)) == object;
+        let is_same = |key: &&String| crate::search::one_word(without_group(key)) == object;
         let any = || self.keys.get(self.keys.keys().find(is_same)?);
         self.keys.get(&format!("{group}/{object}")).or_else(any).cloned()
     }

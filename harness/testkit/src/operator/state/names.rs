@@ -11,6 +11,8 @@ use super::objects::Stored;
 
 /// The replacement of an address whose holder does not count.
 pub(crate) const ADDRESS: &str = "<address>";
+/// The beginning of the replacement that names the holder.
+const ADDRESS_OF: &str = "<address of ";
 /// The length of a uid, and the places of its hyphens.
 const UID_LENGTH: usize = 36;
 const UID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
@@ -78,6 +80,11 @@ pub(crate) fn addresses_of<'a>(key: &str, stored: &'a Stored) -> Vec<&'a str> {
     texts.filter(|it| it.parse::<std::net::IpAddr>().is_ok()).collect()
 }
 
+/// Returns whether a value begins with the replacement of an address, and ends with a replacement.
+pub(crate) fn is_address_placeholder(value: &str) -> bool {
+    [ADDRESS, ADDRESS_OF].iter().any(|it| value.starts_with(it)) && value.ends_with('>')
+}
+
 /// Strings that differ between runs, and their replacements.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
@@ -116,7 +123,7 @@ impl Names {
 
     /// Lets an address stand for its holder, which replaces an earlier one. `None` is a holder that does not count.
     pub fn add_address(&mut self, address: &str, holder: Option<&str>) {
-        let name = holder.map_or(ADDRESS.to_owned(), |it| format!("<address of {it}>"));
+        let name = holder.map_or(ADDRESS.to_owned(), |it| format!("{ADDRESS_OF}{it}>"));
         self.addresses.insert(address.to_owned(), name);
     }
 

@@ -38,7 +38,7 @@ impl Pattern {
         let object =
             if key == without_group(key) { without_group(&self.object) } else { &self.object };
         let covers = |it| is_within(it, key, '/') || is_within(it, without_group(key), '/');
-        covers(object) || key.contains('%') && covers(&crate::text::one_word(object))
+        covers(object) || key.contains('%') && covers(&crate::search::one_word(object))
     }
 }
 

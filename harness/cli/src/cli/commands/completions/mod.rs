@@ -28,9 +28,9 @@ fn with_values(command: Command) -> Command {
         let words: Vec<&str> = match arg.get_id().as_str() {
             "scenario" | "from" | "run" => return arg.value_hint(ValueHint::FilePath),
             "faults" | "with_faults" | "without_faults" => {
-                anatomy::reference::faults().map(|(names, _)| names[0]).collect()
+                anatomy::internal::faults().map(|(names, _)| names[0]).collect()
             }
-            "skip_check" => anatomy::reference::CHECKS.iter().map(|(name, _)| *name).collect(),
+            "skip_check" => anatomy::internal::CHECKS.iter().map(|(name, _)| *name).collect(),
             "target" => Severity::ALL[1..].iter().map(|severity| severity.name()).collect(),
             _ => return arg,
         };

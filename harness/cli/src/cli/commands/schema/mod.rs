@@ -36,9 +36,9 @@ fn settings() -> Value {
         }
     }
     for key in ["faults", "with-faults", "without-faults"] {
-        let names = anatomy::reference::faults().flat_map(|(names, _)| names.iter().copied());
+        let names = anatomy::internal::faults().flat_map(|(names, _)| names.iter().copied());
         keys[key]["items"] = one_of(names);
     }
-    keys["skip-check"]["items"] = one_of(anatomy::reference::CHECKS.iter().map(|(name, _)| *name));
+    keys["skip-check"]["items"] = one_of(anatomy::internal::CHECKS.iter().map(|(name, _)| *name));
     schema
 }

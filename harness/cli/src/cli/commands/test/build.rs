@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use anatomy::{Executable, Image, Kubernetes, Manifests, OperatorTest, StandIn, WallTime};
+use anatomy::internal::Kubernetes;
+use anatomy::{Executable, Image, Manifests, OperatorTest, StandIn, WallTime};
 
 use super::settings::{STANDARD_STREAM, Settings, Step};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use anatomy::Kubernetes;
+use anatomy::internal::Kubernetes;
 
 /// Splits `NAME=PATH FLAG…`. A path that exists is taken whole, and a name alone is a program on the `PATH`.
 fn parse(text: &str, folder: &Path) -> Result<(String, String, Vec<String>), String> {

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anatomy::{Findings, Operator, OperatorTest, Rounds};
+use anatomy::internal::Rounds;
+use anatomy::{Findings, Operator, OperatorTest};
 use harness_env::Lock;
 use harness_env::real::Replacement;
 use harness_explore::formats;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anatomy::{Confirmation, ConfirmationResult, Coverage, Failure, Findings, Kubernetes, Remedy};
+use anatomy::internal::{Confirmation, ConfirmationResult, Kubernetes};
+use anatomy::{Coverage, Failure, Findings, Remedy};
 use harness_scenario::{Format, escape, format_duration};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -47,6 +48,8 @@ pub struct Verdict {
     pub findings: Vec<Finding>,
     pub accepted: Vec<Finding>,
     pub text: String,
+    /// The offset in `text` of the reason why the test could not run.
+    error_start: usize,
     pub result: Findings,
     confirmation: Option<Confirmation>,
     /// The signal that has ended the test.
@@ -105,6 +108,9 @@ pub struct Finding {
     pub headline: String,
     #[serde(skip)]
     is_mistake: bool,
+    /// The offset of the title in `report`.
+    #[serde(skip)]
+    title_start: usize,
 }
 
 /// The command line of this test, without the options that choose its runs and outputs.
@@ -217,8 +223,9 @@ impl Finding {
             repeatable: failure.is_repeatable(),
             remedies: failure.remedies().iter().map(option).collect(),
             reason: failure.reason().map(str::to_owned),
+            title_start: timeline.len(),
             report: timeline
-                + &failure.report(&command, option)
+                + &failure.report_with(&command, " ", option)
                 + &confirm.unwrap_or_default()
                 + &invocation.advice(failure).unwrap_or_default(),
             confirm_command,
@@ -257,8 +264,20 @@ impl Verdict {
     ) -> Self {
         let describe = |failure: &Failure| Finding::new(failure, invocation, is_replay);
         let findings: Vec<_> = result.new.iter().map(describe).collect();
-        let report = |failure: &Failure| describe(failure).report;
+        let mut error_start = None;
+        let report = |failure: &Failure, text: &mut String| {
+            let finding = describe(failure);
+            if finding.is_wrong_use() {
+                error_start.get_or_insert(text.len() + finding.title_start);
+            }
+            text.push_str(&finding.report);
+        };
         let text = result.describe(report, |name| format!("--{name}"), is_verbose);
+        let (context, error) =
+            text.split_at_checked(error_start.unwrap_or(0)).unwrap_or(("", &text));
+        // The text quotes the program, so it must have no character that controls a terminal.
+        let [context, error]: [String; 2] = [context, error]
+            .map(|part| part.lines().map(|line| escape::terminal(line) + "\n").collect());
         Verdict {
             verdict: match findings.first() {
                 _ if findings.iter().any(Finding::is_wrong_use) => Kind::Error,
@@ -268,8 +287,8 @@ impl Verdict {
             },
             findings,
             accepted: result.accepted.iter().map(describe).collect(),
-            // It quotes the program, so it must have no character that controls a terminal.
-            text: text.lines().map(|line| escape::terminal(line) + "\n").collect(),
+            error_start: context.len(),
+            text: context + &error,
             result,
             interrupted: None,
             confirmation: None,
@@ -279,7 +298,9 @@ impl Verdict {
     /// Ends the text with the result of a replay on the real control plane.
     pub fn with_confirmation(mut self, confirmation: Option<Confirmation>) -> Self {
         if let Some(Confirmation { result, text }) = &confirmation {
-            self.text += &format!("\n{}\n", escape::terminal(text));
+            self.text.push('\n');
+            self.error_start = self.text.len();
+            self.text += &format!("{}\n", escape::terminal(text));
             if *result == ConfirmationResult::NotInjected {
                 self.verdict = Kind::Error;
             }
@@ -302,14 +323,7 @@ impl Verdict {
 
     /// Splits the text before the reason why the test could not run. A timeline or warnings can precede that.
     pub fn split_at_error(&self) -> (&str, &str) {
-        if self.confirmation.is_some() {
-            return self.text.split_at(self.text.trim_end().rfind('\n').map_or(0, |it| it + 1));
-        }
-        let finding = self.findings.iter().find(|it| it.is_wrong_use());
-        let title = finding.and_then(|it| it.title.lines().next()).map(escape::terminal);
-        let start =
-            title.and_then(|title| format!("\n{}", self.text).find(&format!("\n{title}\n")));
-        self.text.split_at(start.unwrap_or_default())
+        self.text.split_at(self.error_start)
     }
 
     pub fn exit_status(&self) -> u8 {

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use anatomy::{RoundTask, Tried};
+use anatomy::internal::{RoundTask, Tried};
 use harness_explore::workers::{Failure, Workers};
 use serde::{Deserialize, Serialize};
 
