@@ -124,3 +124,52 @@ fn entries_of_the_second_release_accept_findings_that_are_now_worded_otherwise()
         shell(&line).assert(0, &["0 findings added to anatomy.accepted.toml, and 0 removed", note]);
     }
 }
+
+#[test]
+fn sighup_writes_the_results_unless_it_is_ignored() {
+    if !can_run_python() {
+        return;
+    }
+    for (start, signals, status, name) in [
+        ("env --default-signal=HUP", "HUP", "status 129\n", "SIGHUP"),
+        ("nohup", "HUP TERM", "status 143\n", "SIGTERM"),
+    ] {
+        // The program computes for ever, so only a signal ends the test.
+        let line = format!(
+            r#"cd "$OUT"
+            {start} anatomy test --busy-limit 1h --json r.json --junit r.xml -- python3 -c 'while True: pass' 2>log &
+            until grep -qs '^runs without' log; do kill -0 $! || exit 1; sleep 0.05; done
+            for signal in {signals}; do kill -s $signal $!; done
+            wait $!; echo "status $?"; cat r.json r.xml"#
+        );
+        let key = format!(r#""interrupted": "{name}""#);
+        shell(&line).assert(0, &[status, &key, r#"<error type="interrupted""#]);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn earlier_pass_survives_neither_a_full_disk_nor_lost_workers() {
+    if !can_run_python() {
+        return;
+    }
+    for (trouble, options, status, message) in [
+        ("cat /dev/zero >small/filler", "-- false", 2, "No space left"),
+        ("while touch small/$((n += 1)); do :; done", "-- false", 2, "No space left"),
+        (":", "--schedules 1 --through false -- python3 -B $program", 1, "worker"),
+    ] {
+        let line = format!(
+            r#"unshare -Urm sh <<'END'
+            program="$PWD/python/reads_first.py"
+            cd "$OUT" && mkdir small && mount -t tmpfs -o size=512k,nr_inodes=16 none small || exit 9
+            echo '{{"format": 1, "verdict": "passed", "notes": ["STALE"]}}' >small/r.json
+            echo '<?xml?><testsuites><testsuite name="anatomy test"/>STALE</testsuites>' >small/r.xml
+            echo '<!doctype html><html>STALE</html>' >small/r.html
+            {{ {trouble}; }} 2>/dev/null
+            anatomy test --timeout 10s --json small/r.json --junit small/r.xml --html small/r.html {options} </dev/null
+            echo "status $?, stale: $(grep -l STALE small/r.*)."
+END"#
+        );
+        shell(&line).assert(0, &[&format!("status {status}, stale: ."), message]);
+    }
+}

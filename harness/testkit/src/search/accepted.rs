@@ -214,6 +214,7 @@ impl AcceptedFindings {
     }
 
     /// Divides failures into new and accepted findings, and judges each entry. With `accepts`, it updates the file.
+    /// If that fails, the new findings stay new, and the error follows them.
     /// `is_tested` returns whether the runs would have shown an entry.
     pub fn review(
         &self,
@@ -221,7 +222,7 @@ impl AcceptedFindings {
         is_tested: impl Fn(&Accepted) -> bool,
         good: &RunResult,
         accepts: bool,
-    ) -> Result<Findings, String> {
+    ) -> Findings {
         let (mut findings, path) = (Findings::default(), self.path.display());
         for mut failure in failures {
             failure.0.reason = self.find(&failure).map(|it| self.entries[it].reason.clone());
@@ -274,15 +275,19 @@ impl AcceptedFindings {
                 failure.0.reason = Some(old.map(|it| it.reason.clone()).unwrap_or_default());
             }
             let removed = with(&[State::Gone, State::Changed]);
-            if !added.is_empty() || !removed.is_empty() {
-                self.update(added.iter().map(|it| self.entry(it, good)), &removed)?;
+            if (!added.is_empty() || !removed.is_empty())
+                && let Err(why) = self.update(added.iter().map(|it| self.entry(it, good)), &removed)
+            {
+                added.iter_mut().for_each(|it| it.0.reason = None);
+                new.extend(added.into_iter().chain([Failure::of_host(why)]));
+                return findings;
             }
             let count = counted(added.len(), "finding");
             notes.push(format!("{count} added to {path}, and {} removed", removed.len()));
             notes.extend(added.iter().map(|it| format!("  {}", it.headline())));
             accepted.append(&mut added);
         }
-        Ok(findings)
+        findings
     }
 
     /// Describes the entry that almost accepts a new finding.
@@ -445,12 +450,28 @@ mod tests {
     }
 
     #[test]
+    fn finding_is_still_reported_if_the_file_cannot_be_written() {
+        let file = AcceptedFindings { path: "/dev/null/accepted.toml".into(), ..file("") };
+        let failures = [failure("kill@PUT a", &["a is missing"])];
+        let findings = file.review(failures, |_| true, &RunResult::default(), true);
+        assert!(findings.accepted.is_empty() && findings.new[0].reason().is_none());
+        let text = findings.to_string();
+        assert!(
+            text.contains("is killed after PUT a") && !text.contains("2 new findings"),
+            "{text}"
+        );
+        assert!(
+            text.lines().next_back().is_some_and(|it| it.starts_with("cannot write")),
+            "{text}"
+        );
+    }
+
+    #[test]
     fn entry_behind_a_wider_one_has_occurred_too() {
         let entry = ENTRY.replace("]]", "]]\ntest = 't'");
         let file = file(&(entry.replace('é', "*") + &entry));
         let failures = [failure("kill@PUT a", &["é is missing"])];
-        let findings =
-            file.review(failures, |_| true, &RunResult::default(), false).expect("no write");
+        let findings = file.review(failures, |_| true, &RunResult::default(), false);
         assert_eq!(findings.notes, ["f accepts 2 findings, of which 2 occurred"]);
     }
 }

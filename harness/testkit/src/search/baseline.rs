@@ -135,10 +135,10 @@ pub(super) fn replay<C: Subject>(
         if settings.accepts && failure.can_be_accepted() {
             let is_tested = |entry: &Accepted| entry.schedule().as_ref() == Some(schedule);
             let reviewed = AcceptedFindings::read(settings)
-                .and_then(|file| file.review([failure], is_tested, &good, true));
+                .map(|file| file.review([failure], is_tested, &good, true));
             let mut findings = reviewed.map_err(Failure::of_host)?;
             findings.notes.splice(0..0, notes);
-            let timeline = Some(timeline::describe(&run));
+            let timeline = findings.new.is_empty().then(|| timeline::describe(&run));
             return Ok(Findings { timeline, state: run.state, warnings, ..findings });
         }
         if !schedule.0.is_empty() || !case.has_exact_digest() {

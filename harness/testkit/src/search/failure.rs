@@ -195,6 +195,11 @@ impl Failure {
         }
     }
 
+    /// Returns whether the test itself failed, for example to write its cache. There is no run to show then.
+    pub(crate) fn is_test_error(&self) -> bool {
+        self.0.runs == 0
+    }
+
     pub(crate) fn can_be_accepted(&self) -> bool {
         !self.0.schedule.0.is_empty() && self.check() != HOST
     }
@@ -221,8 +226,7 @@ impl Failure {
         for detail in self.details() {
             let _ = writeln!(text, "  {detail}");
         }
-        if *runs == 0 {
-            // The test could not use its files, so there is no run to show.
+        if self.is_test_error() {
             return text;
         } else if schedule.0.is_empty() {
             let _ = writeln!(text, "\nno fault was injected");

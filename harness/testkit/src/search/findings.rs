@@ -58,14 +58,15 @@ impl Findings {
         option: impl Fn(&str) -> String,
         is_verbose: bool,
     ) -> String {
+        let (errors, new): (Vec<_>, Vec<_>) = self.new.iter().partition(|it| it.is_test_error());
         let mut text = self.state.iter().map(|it| describe_state(it) + "\n").collect::<String>();
         text.extend(self.warnings.iter().map(|it| format!("warning: {it}\n")));
         if !self.warnings.is_empty() {
             let _ = writeln!(text, "{} prints the end state\n", option("show-state"));
         }
-        for (number, failure) in (1..).zip(&self.new) {
-            if self.new.len() > 1 {
-                let _ = writeln!(text, "── finding {number} of {} ──", self.new.len());
+        for (number, failure) in (1..).zip(&new) {
+            if new.len() > 1 {
+                let _ = writeln!(text, "── finding {number} of {} ──", new.len());
             }
             report(failure, &mut text);
             text.push('\n');
@@ -93,12 +94,13 @@ impl Findings {
         for gone in &self.gone {
             let _ = writeln!(text, "an accepted finding no longer occurs: {gone}");
         }
-        if self.new.len() > 1 {
-            let _ = writeln!(text, "\n{}", counted(self.new.len(), "new finding"));
-            for (number, failure) in (1..).zip(&self.new) {
+        if new.len() > 1 {
+            let _ = writeln!(text, "\n{}", counted(new.len(), "new finding"));
+            for (number, failure) in (1..).zip(&new) {
                 let _ = writeln!(text, "{number:>3}. {}", failure.headline());
             }
         }
+        errors.into_iter().for_each(|error| report(error, &mut text));
         text.trim_end().to_owned() + "\n"
     }
 }

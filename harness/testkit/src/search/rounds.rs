@@ -137,8 +137,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
             let failure = failure.filter(is_new);
             failures.extend(failure);
         }
-        let mut findings =
-            plan.accepted.review(failures, |_| false, &plan.good, false).unwrap_or_default();
+        let mut findings = plan.accepted.review(failures, |_| false, &plan.good, false);
         findings.new.sort_by_key(|it| it.0.violation.basis);
         Findings { warnings: plan.doubts.clone(), coverage: Some(coverage), ..findings }
     }
@@ -331,7 +330,9 @@ impl<'a, C: Subject> Rounds<'a, C> {
     /// Ends the search. Each new finding runs again, on `jobs` threads.
     pub fn finish(mut self, jobs: usize) -> Findings {
         self.read_results(true);
-        if let Some(why) = self.error {
+        if self.found.is_empty()
+            && let Some(why) = self.error
+        {
             return Failure::of_host(why).into();
         }
         let (plan, (done, all, _)) = (self.plan, self.progress());
@@ -344,7 +345,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
                 (counted(self.reused, "passed schedule"), cache::limit(plan.settings));
             self.notes.push(format!("the cache had the runs without faults and {passed}; {limit}"));
         }
-        if !self.has_stopped && done < all {
+        if !self.has_stopped && self.error.is_none() && done < all {
             self.notes.push(format!("the time was over after {}", counted(done, "schedule")));
         }
         self.notes.extend(self.unjudged.iter().map(|it| {
@@ -355,10 +356,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
         let failures = std::mem::take(&mut self.found).into_iter().map(|(_, failure)| failure);
         let is_tested = |entry: &Accepted| self.has_tested(entry);
         let Findings { new, accepted, gone, notes, .. } =
-            match plan.accepted.review(failures, is_tested, &plan.good, plan.settings.accepts) {
-                Ok(findings) => findings,
-                Err(why) => return Failure::of_host(why).into(),
-            };
+            plan.accepted.review(failures, is_tested, &plan.good, plan.settings.accepts);
         self.notes.extend(notes);
         let mut confirmed = BTreeMap::new();
         let confirm = |(index, failure)| (index, plan.confirm(failure));
@@ -371,7 +369,8 @@ impl<'a, C: Subject> Rounds<'a, C> {
             },
         );
         let mut new: Vec<_> = confirmed.into_values().collect();
-        new.sort_by_key(|it| it.0.violation.basis);
+        new.extend(self.error.map(Failure::of_host));
+        new.sort_by_key(|it| (it.is_test_error(), it.0.violation.basis));
         if new.is_empty() {
             new.extend(plan.find_no_effect(&self.coverage, done + FIRST_RUN - 1));
         }

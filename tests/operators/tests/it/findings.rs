@@ -171,6 +171,26 @@ fn stale_cache_at_a_deletion_meets_the_successor_of_the_next_step() {
     }
 }
 
+#[test]
+fn findings_are_reported_although_the_cache_fails() {
+    let cache = tempfile::tempdir().expect("a directory");
+    let test = careless().faults(["kill"]).schedules(3).keep_going().cache(cache.path());
+    let plan = test.plan().expect("the baseline passes");
+    let mut rounds = anatomy::internal::Rounds::new(&plan);
+    cache.close().expect("the cache is removed");
+    rounds.run(1, |_| {});
+    let findings = rounds.finish(1);
+    assert_eq!(
+        Vec::from_iter(findings.new.iter().map(|it| it.check())),
+        ["end-state", "end-state", "host"]
+    );
+    for part in
+        ["finding 2 of 2", "is killed after POST configmaps/default/b", "the cache cannot use"]
+    {
+        assert!(findings.to_string().contains(part), "{findings}");
+    }
+}
+
 /// Creates three objects, the last one 15 s after the second. After a restart, it first waits for `delay` seconds.
 fn slow_after_restart(delay: u64) -> OperatorTest {
     let run = move |client: Client| async move {

@@ -35,8 +35,10 @@ pub fn watch(
 ) -> std::io::Result<Arc<Lock<Progress>>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let listen = |kind| runtime.block_on(async { signal(kind) });
-    let kinds = [SignalKind::interrupt(), SignalKind::terminate()];
+    let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
     let (mut interrupt, mut terminate) = (listen(kinds[0])?, listen(kinds[1])?);
+    // A handler would undo `nohup`.
+    let mut hangup = if is_ignored(kinds[2]) { None } else { Some(listen(kinds[2])?) };
     let (progress, clock) = (Arc::<Lock<Progress>>::default(), Clock::start());
     let shared = progress.clone();
     let wait = async move {
@@ -44,6 +46,7 @@ pub fn watch(
             tokio::select! {
                 _ = interrupt.recv() => break (kinds[0], "SIGINT"),
                 _ = terminate.recv() => break (kinds[1], "SIGTERM"),
+                Some(()) = async { hangup.as_mut()?.recv().await } => break (kinds[2], "SIGHUP"),
                 () = tokio::time::sleep(SILENCE) => {}
             }
             let (_awake, mut progress) = (fork::AWAKE.lock(), shared.lock());
@@ -64,4 +67,12 @@ pub fn watch(
         .name(fork::BYSTANDER.into())
         .spawn(move || runtime.block_on(wait))?;
     Ok(progress)
+}
+
+/// Returns whether this process ignores a signal. If that is unknown, the signal is best left alone too.
+fn is_ignored(kind: SignalKind) -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|it| u64::from_str_radix(it.trim(), 16).ok());
+    mask.is_none_or(|mask| mask & (1 << (kind.as_raw_value() - 1)) != 0)
 }

@@ -59,7 +59,7 @@ pub fn replace_earlier(words: &[String], error: &str) {
             format!(r#" type="usage" message="{}""#, xml(error.lines().next().unwrap_or_default()));
         let case = Case(words.join(" "), "error", attributes, error.to_owned());
         // The message and the exit status say that the test has failed.
-        let _ = harness_env::real::replace_file(Path::new(path), suite(&[case], 0.0));
+        let _ = super::earlier_result::replace(Path::new(path), &suite(&[case], 0.0));
     }
 }
 

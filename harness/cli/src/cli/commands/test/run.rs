@@ -1,7 +1,7 @@
 //! Executes `anatomy test` and writes its results.
 
 use std::collections::BTreeSet;
-use std::io::{IsTerminal, Read};
+use std::io::{ErrorKind, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use harness_explore::workers::Workers;
 use super::args::TestArgs;
 use super::build::build;
 use super::interruption::{self, Progress};
-use super::junit;
 use super::settings::{STANDARD_STREAM, Settings};
 use super::verdict::{self, Invocation, Kind, Verdict};
 use super::worker::{self, Question};
+use super::{earlier_result, junit};
 use crate::cli::analysis::Clock;
 use crate::cli::error::CliError;
 use crate::cli::value_parsers::Shard;
@@ -54,7 +54,7 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
         ));
     }
     if args.accept {
-        Replacement::check(&accepted_file)
+        check_writable(args, &accepted_file)
             .map_err(|it| request::unwritable("--accept", &accepted_file, &it))?;
         test = test.accept();
     }
@@ -105,9 +105,14 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
             .replayed(schedule)
             .map_err(|error| CliError::Usage(format!("--replay: {error}")))?,
         None => {
+            let abandon = |_: &CliError| {
+                let so_far = std::mem::take(&mut progress.lock().findings);
+                outputs.abandon(&Verdict::new(so_far, &invocation, false, args.verbose));
+            };
             let (settings, invocation) = (&settings, (!args.accept).then_some(&invocation));
             Search { settings, accepted_file, input, jobs, progress, invocation }
-                .run(&test, args.shard)?
+                .run(&test, args.shard)
+                .inspect_err(abandon)?
         }
     };
     let verdict = Verdict::new(findings, &invocation, settings.replay.is_some(), args.verbose)
@@ -156,14 +161,36 @@ impl Outputs {
             ("--junit", &|| junit::of(verdict, name, seconds)),
             ("--html", &|| verdict.html(name)),
         ];
+        // One file that cannot be written must not leave earlier results in the others.
+        let mut first_error = None;
         for ((option, text), path) in texts.into_iter().zip(&self.paths) {
-            if let Some(path) = path {
-                output::write(path, text().as_bytes())
-                    .map_err(|it| request::unwritable(option, path, &it))?;
+            if let Some(path) = path
+                && let Err(error) = earlier_result::replace(path, &text())
+            {
+                first_error.get_or_insert_with(|| request::unwritable(option, path, &error));
             }
         }
-        Ok(())
+        first_error.map_or(Ok(()), Err)
     }
+
+    /// Reports the findings of a search that an error has ended. The JUnit file later gets that error.
+    fn abandon(&self, so_far: &Verdict) {
+        if !so_far.findings.is_empty() {
+            output::print_message(&so_far.text);
+        }
+        let [json, _, html] = &self.paths;
+        json.iter().chain(html).for_each(|path| _ = earlier_result::discard(path));
+    }
+}
+
+/// Fails if a file cannot be written. A disk that is too full even for that cannot take new results either.
+fn check_writable(args: &TestArgs, path: &Path) -> std::io::Result<()> {
+    Replacement::check(path).inspect_err(|error| {
+        if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) {
+            let results = [&args.json, &args.junit, &args.html].into_iter().flatten();
+            results.for_each(|path| _ = earlier_result::discard(path));
+        }
+    })
 }
 
 fn read_input(settings: &Settings) -> Result<Vec<u8>, String> {
@@ -201,7 +228,7 @@ fn check_outputs(args: &TestArgs) -> Result<bool, CliError> {
             is_standard = true;
             continue;
         }
-        let checked = Replacement::check(path)
+        let checked = check_writable(args, path)
             .and_then(|()| formats::check_replaceable(verdict::FORMAT, path));
         checked.map_err(|error| request::unwritable(option, path, &error))?;
     }
