@@ -5,6 +5,7 @@ use std::fmt::Write;
 use clap::{Command, CommandFactory};
 
 use super::commands::Cli;
+use super::commands::test::args::mark_repeatable;
 use super::programs;
 
 /// The commands under their headings.
@@ -34,7 +35,10 @@ Where to begin:
 
 /// Returns the whole command line.
 pub fn command() -> Command {
-    let command = programs::with_option(Cli::command());
+    let command = programs::with_option(Cli::command()).mut_subcommands(|it| match it.get_name() {
+        "test" => it.mut_args(mark_repeatable),
+        _ => it,
+    });
     let heading = *command.get_styles().get_header();
     let mut template = "{about-with-newline}\n{usage-heading} {usage}".to_owned();
     let mut groups = GROUPS.iter().peekable();

@@ -2,11 +2,13 @@
 
 pub mod args;
 
+use clap::{Args, Command};
 use harness_scenario::reference::{self, Described, Value, one_of};
 
+use super::test::args::TestArgs;
 use super::test::settings::Settings;
 use crate::cli::error::CliError;
-use crate::cli::{help, output};
+use crate::cli::output;
 use args::FileKind;
 
 /// Prints the JSON Schema of a kind of file.
@@ -26,13 +28,13 @@ pub fn text(kind: FileKind) -> String {
 
 /// Returns the schema of `anatomy.toml`, with the help of the options and the names that they accept.
 fn settings() -> Value {
-    let (mut schema, command) = (Settings::schema(), help::command());
+    let (mut schema, command) = (Settings::schema(), TestArgs::augment_args(Command::new("test")));
     let keys = &mut schema["properties"];
-    for option in command.find_subcommand("test").into_iter().flat_map(|it| it.get_arguments()) {
+    for option in command.get_arguments() {
         let key = option.get_long().and_then(|name| keys.get_mut(name));
         if let Some((key, help)) = key.filter(|key| key["description"] == "").zip(option.get_help())
         {
-            key["description"] = help.to_string().replace(". Can be repeated", "").into();
+            key["description"] = help.to_string().into();
         }
     }
     for key in ["faults", "with-faults", "without-faults"] {

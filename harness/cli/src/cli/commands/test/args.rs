@@ -36,13 +36,13 @@ pub struct TestArgs {
     /// Run the operator in the pod of its own Deployment, or another real program in the pods of an
     /// image. COMMAND is a program, a folder with a root file system, or an image archive. NAME is
     /// the last part of the image's path; leave it out if the installed manifests have only one
-    /// image that no other --image names. Can be repeated
+    /// image that no other --image names
     #[arg(long, value_name = "[NAME=]COMMAND", value_parser = Image::parse)]
     image: Vec<Image>,
     /// Use a real program of Kubernetes 1.33 or newer in place of the simulated one. NAME is
     /// `kube-controller-manager` or `kube-scheduler`, and flags can follow the PATH. Without an
     /// operator, that program is tested. `kubernetes=FOLDER` replaces the apiserver too, and with
-    /// --replay says whether the finding is confirmed. Can be repeated
+    /// --replay says whether the finding is confirmed
     #[arg(long, value_name = "NAME=PATH")]
     program: Vec<String>,
     /// A file with the settings of the test. Options add to its lists and replace its other values
@@ -51,20 +51,19 @@ pub struct TestArgs {
     pub config: Option<PathBuf>,
 
     /// Manifests to apply before the operator starts, such as CRDs and roles: a file, a folder, or
-    /// `-` for standard input. Can be repeated
+    /// `-` for standard input
     #[arg(long, value_name = "PATH", help_heading = TEST)]
     install: Vec<PathBuf>,
     #[command(flatten)]
     workload: Workload,
-    /// A condition in CEL that the end state has to meet, such as `objects.configmaps.size() > 1`.
-    /// Can be repeated
+    /// A condition in CEL that the end state has to meet, such as `objects.configmaps.size() > 1`
     #[arg(long, value_name = "EXPRESSION", help_heading = TEST)]
     check: Vec<String>,
-    /// A condition in CEL that has to be true after every write. Can be repeated
+    /// A condition in CEL that has to be true after every write
     #[arg(long, value_name = "EXPRESSION", help_heading = TEST)]
     always: Vec<String>,
     /// Objects or fields to hide from the general checks, such as `secrets/default/db-*` or
-    /// `.status.lastSync`. Can be repeated
+    /// `.status.lastSync`
     #[arg(long, value_name = "PATTERN", help_heading = TEST)]
     ignore: Vec<String>,
     /// Switch off these general checks, such as `deletions` or `permissions`
@@ -112,8 +111,7 @@ pub struct TestArgs {
           help_heading = TEST)]
     seed: Option<u64>,
 
-    /// Set an environment variable for every program of the test, including stand-ins. Can be
-    /// repeated
+    /// Set an environment variable for every program of the test, including stand-ins
     #[arg(long, value_name = "NAME=VALUE", help_heading = PROGRAM)]
     env: Vec<String>,
     /// The operator's service account, if the manifests bind roles to several; not with --image
@@ -124,7 +122,7 @@ pub struct TestArgs {
     webhook_port: Option<u16>,
     /// A shell command that serves HTTP on PORT in place of an outside system, such as the API of a
     /// cloud. The operator reaches it at 127.0.0.1:PORT, or with --image at NAME:PORT. If you give
-    /// a PATH, the JSON that `GET` returns for it is part of the end state. Can be repeated
+    /// a PATH, the JSON that `GET` returns for it is part of the end state
     #[arg(long, value_name = "NAME:PORT[/PATH]=COMMAND", value_parser = stand_in,
           help_heading = PROGRAM)]
     stand_in: Vec<StandIn>,
@@ -237,6 +235,19 @@ impl TestArgs {
             worker_timeout: self.worker_timeout.map(Time),
             ..Settings::default()
         }
+    }
+}
+
+/// Adds a remark to the help of repeatable options. It is not in their doc comments, which also
+/// describe the keys of `anatomy.toml`.
+pub fn mark_repeatable(arg: Arg) -> Arg {
+    let names = ["image", "program", "install", "check", "always", "ignore", "env", "stand-in"];
+    match arg.get_long().zip(arg.get_help()) {
+        Some((name, help)) if names.contains(&name) => {
+            let help = format!("{help}. Can be repeated");
+            arg.help(help)
+        }
+        _ => arg,
     }
 }
 
