@@ -317,3 +317,25 @@ fn ss_lists_the_sockets_of_its_pod() {
     ];
     assert_eq!(words(lines), expected);
 }
+
+#[test]
+fn proc_names_the_owner_of_a_socket() {
+    if !test_support::requires("ss") || !has_namespaces() || !has_python() {
+        return;
+    }
+    let script = r#"
+import os, socket, subprocess
+sockets = [socket.create_server(('', 80)), socket.socket(type=socket.SOCK_DGRAM)]
+sockets[1].bind(('', 81))
+subprocess.run('ss -Hlntup | grep -o "pid=.*"', shell=True)
+listed = int(open('/proc/net/tcp').readlines()[1].split()[9])
+paths = ['/proc/1/fd/3', '/proc/self/fd/3', '/proc/1/task/1/fd/3', '/dev/fd/3']
+links = [*map(os.readlink, paths), os.readlink('3', dir_fd=os.open('/proc/1/fd', 0))]
+assert set(links) == {f'socket:[{listed}]'}, links
+assert {os.stat(it).st_ino for it in [3, *paths]} == {listed}
+print(os.readlink('/proc/1/fd/0'))
+"#;
+    let owner = launch(&["/usr/bin/python3", "-c", script]);
+    let lines = simulate(|cluster| async move { cluster.run(A, owner).await });
+    assert_eq!(words(lines), ["pid=1,fd=4))", "pid=1,fd=3))", "/dev/null"]);
+}

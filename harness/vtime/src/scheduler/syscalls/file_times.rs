@@ -105,7 +105,15 @@ impl Scheduler {
         };
         let group = self.group_of_volume(&file);
         let is_report = call != Call::statx && self.disguise_report(&mut words);
-        if !self.revise_times(inode, &mut words, places, access) && group.is_none() && !is_report {
+        let listed = self.listed_inode(&file);
+        if let Some(listed) = listed {
+            words[if call == Call::statx { 4 } else { 1 }] = listed;
+        }
+        if !self.revise_times(inode, &mut words, places, access)
+            && group.is_none()
+            && !is_report
+            && listed.is_none()
+        {
             return Ok(CONTINUE);
         }
         let (process, mut bytes) =
@@ -135,6 +143,9 @@ impl Scheduler {
         let own = [("/proc/self", self.threads[index].pid), ("/proc/thread-self", task.tid)];
         // These links would lead to our own process, and those behind `root` and `cwd` to our own files.
         match own.into_iter().find_map(|(link, id)| Some((path.strip_prefix(link).ok()?, id))) {
+            None if flags.is_empty() => {
+                task.look_up(&path).or_else(|| self.open_fd_link(index, &path))
+            }
             None => task.open_path(&path, flags),
             Some((rest, id)) => {
                 let depth = if rest.starts_with("fd") { 2 } else { 1 };
