@@ -84,6 +84,21 @@ fn full_name(service: &Value) -> String {
     format!("{}.{}.svc{DOMAIN}", accessors::name(service), accessors::namespace(service))
 }
 
+/// Returns whether the name server that some pods reach at an address knows the cluster's names.
+///
+/// A node's resolver does not, although it shares [`NAME_SERVER`] with the cluster's here, and neither does a public
+/// one. Pods on the host network share an address, so they get the cluster's names if one of them is meant to.
+fn knows_services(server: SocketAddr, pods: &[Arc<Value>]) -> bool {
+    let asks_node = |pod: &Arc<Value>| match text(pod, "/spec/dnsPolicy") {
+        "ClusterFirst" => pod["spec"]["hostNetwork"] == true,
+        policy => policy == "Default",
+    };
+    if server == NAME_SERVER {
+        return pods.is_empty() || !pods.iter().all(asks_node);
+    }
+    matches!(server, SocketAddr::V4(it) if it.ip().is_private() || it.ip().is_link_local())
+}
+
 impl Services {
     pub fn new(world: World, selectors: Vec<Selector>, warn: Report) -> Self {
         let (router, objects, hosts, redirections, connections) = Default::default();
@@ -109,6 +124,10 @@ impl Services {
         let mut hosts = self.hosts.lock();
         let ip = Ipv4Addr::from(FIRST_HOST.to_bits() + hosts.len() as u32);
         self.redirect((*hosts.entry(name.to_owned()).or_insert(ip), port).into(), server);
+    }
+
+    fn host(&self, name: &str) -> Option<Vec<Record>> {
+        self.hosts.lock().get(name).map(|ip| vec![Record::Address(*ip)])
     }
 
     /// Returns the endpoint for a new connection to a Service.
@@ -153,8 +172,16 @@ impl Services {
 
 impl Directory for Services {
     fn resolve(&self, name: &str) -> Vec<Record> {
-        let host = self.hosts.lock().get(name).map(|ip| vec![Record::Address(*ip)]);
-        host.or_else(|| self.objects.get()?.resolve(name)).unwrap_or_default()
+        self.host(name).or_else(|| self.objects.get()?.resolve(name)).unwrap_or_default()
+    }
+
+    fn resolve_at(&self, client: Ipv4Addr, server: SocketAddr, name: &str) -> Vec<Record> {
+        let pods = self.objects.get().map(|it| it.pods_at(client)).unwrap_or_default();
+        if knows_services(server, &pods) {
+            self.resolve(name)
+        } else {
+            self.host(name).unwrap_or_default()
+        }
     }
 
     fn route(&self, from: Ipv4Addr, mut to: SocketAddr) -> Option<SocketAddr> {
@@ -181,12 +208,10 @@ impl Directory for Services {
         let objects = self.objects.get()?;
         let Some(service) = objects.service_at(to) else { return Some(to) };
         // The name server of a node has the same address here. CoreDNS forwards to it, and would ask itself.
-        let uses_that_of_node = |pod: &Arc<Value>| {
-            pod["spec"]["dnsPolicy"] == "Default"
-                && text(pod, "/status/podIP").parse() == Ok(from)
-                && !accessors::is_finished(pod)
+        let asks_node = |pods: &[Arc<Value>]| {
+            !knows_services(to, pods) || pods.iter().any(|it| it["spec"]["dnsPolicy"] == "Default")
         };
-        if to == NAME_SERVER && objects.pods.all().iter().any(uses_that_of_node) {
+        if to == NAME_SERVER && asks_node(&objects.pods_at(from)) {
             return None;
         }
         let found = self.balance(objects, &service, from, (to, true), former);
@@ -201,6 +226,13 @@ impl Directory for Services {
 }
 
 impl Objects {
+    fn pods_at(&self, ip: Ipv4Addr) -> Vec<Arc<Value>> {
+        let is_there = |pod: &Arc<Value>| {
+            text(pod, "/status/podIP").parse() == Ok(ip) && !accessors::is_finished(pod)
+        };
+        self.pods.all().into_iter().filter(is_there).collect()
+    }
+
     fn service_at(&self, to: SocketAddr) -> Option<Arc<Value>> {
         self.services.all().into_iter().find(|it| cluster_ip(it).is_some_and(|ip| to.ip() == ip))
     }
@@ -332,5 +364,27 @@ fn connection_falls_back_to_a_terminating_pod_within_its_traffic_policy() {
         let service = json!({ "metadata": metadata, "spec": { "internalTrafficPolicy": policy } });
         let found = objects.backends(&service, &json!({}), Ipv4Addr::new(10, 0, 0, 9));
         assert_eq!(found, [SocketAddr::from(([10, 0, 0, pod], 80))]);
+    }
+}
+
+#[test]
+fn only_name_servers_of_the_cluster_know_services() {
+    for (server, policies, host_network, expected) in [
+        ("10.96.0.10:53", &["ClusterFirst"][..], false, true),
+        ("10.96.0.10:53", &["None"], false, true),
+        ("10.96.0.10:53", &[], false, true),
+        ("10.96.0.10:53", &["Default"], false, false),
+        ("10.96.0.10:53", &["ClusterFirst"], true, false),
+        ("10.96.0.10:53", &["ClusterFirst", "ClusterFirstWithHostNet"], true, true),
+        ("10.96.0.11:53", &["Default"], false, true),
+        ("203.0.113.1:53", &["ClusterFirst"], false, false),
+    ] {
+        let pod = |policy| serde_json::json!({ "spec": { "dnsPolicy": policy, "hostNetwork": host_network } });
+        let pods = Vec::from_iter(policies.iter().map(pod).map(Arc::new));
+        assert_eq!(
+            knows_services(server.parse().unwrap(), &pods),
+            expected,
+            "{server} {policies:?}"
+        );
     }
 }

@@ -1,12 +1,16 @@
-"""A name server that forwards each query to that of its node, and denies the names in its arguments."""
+"""A forwarding name server that denies the names in its arguments.
+
+It asks a second address in the simulated cluster, where the simulator answers. With `--node` it asks its node's resolver.
+"""
 
 import pathlib
 import socket
 import sys
 
 words = pathlib.Path("/etc/resolv.conf").read_text().split()
+node = words[words.index("nameserver") + 1]
 upstream = socket.socket(type=socket.SOCK_DGRAM)
-upstream.connect((words[words.index("nameserver") + 1], 53))
+upstream.connect((node if "--node" in sys.argv else "10.96.0.11", 53))
 server = socket.socket(type=socket.SOCK_DGRAM)
 server.bind(("", 1053))
 while True:

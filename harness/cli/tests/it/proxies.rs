@@ -191,6 +191,16 @@ fn real_name_server_answers_the_look_ups_of_simulated_pods() {
 }
 
 #[test]
+fn name_server_that_only_forwards_to_its_node_knows_no_service() {
+    let role = "service = [{ name = 'names', role = 'dns' }, { name = 'web', dns-lookups = 1 }]\n";
+    let patch = "{spec: {template: {spec: {containers: [{name: names, args: [--node]}]}}}}";
+    let steps =
+        step("+10s", &format!("action = 'patch'\nobject = 'deployment/names'\npatch = '{patch}'"));
+    let shop = shop("forwarder", "names", "path = ['web', 'cart']", &format!("{role}{steps}"));
+    check(&shop, &["From 12:00:10", "(cannot resolve cart: NXDOMAIN)"]);
+}
+
+#[test]
 fn token_of_a_pod_outlasts_the_jump_to_the_first_act() {
     if !requires("kubectl") || !can_run() {
         return;
