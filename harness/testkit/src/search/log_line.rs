@@ -194,3 +194,29 @@ fn structured_line_keeps_its_message_and_its_error() {
         assert_eq!((read.level, read.text), (level, text.to_owned()), "{line}");
     }
 }
+
+#[cfg(test)]
+proptest::proptest! {
+    #[test]
+    fn any_line_becomes_one_short_printable_line(
+        line in r#"(E0101 |\] |level=|msg=| err=|ERROR|warn| \{"|"msg":|[{}"\\ 0\[é\n]|.{0,40}){0,20}"#,
+    ) {
+        let text = LogLine::parse(&line).text;
+        proptest::prop_assert!(!text.contains(char::is_control));
+        proptest::prop_assert!(text.chars().count() <= LENGTH_MAX + 4);
+    }
+
+    #[test]
+    fn message_and_error_survive_each_format(message in r#"[a-zé"\\ ]{1,30}"#, error in r#"[a-z"\\ ]{1,30}"#) {
+        let [m, e] = [&message, &error].map(|it| Value::from(it.as_str()));
+        for line in [
+            format!(r#"{{"level":"error","msg":{m},"err":{e},"caller":"a.go:1"}}"#),
+            format!("level=error msg={m} err={e} caller=a.go:1"),
+            format!("E0101 00:00:01.0 1 a.go:1] {m} err={e}"),
+        ] {
+            let read = LogLine::parse(&line);
+            let expected = format!("error: {message}: {error} (a.go:1)");
+            proptest::prop_assert_eq!((read.level, read.text), (Level::Error, expected));
+        }
+    }
+}
