@@ -13,6 +13,7 @@ mod histories;
 mod hosts;
 mod kubernetes;
 mod laws;
+mod linux;
 mod manifests;
 mod manual;
 mod mechanisms;

@@ -43,15 +43,11 @@ use harness_scenario::{Action, FaultAction, Request, RunError};
 use harness_sim::World;
 use tokio::sync::watch;
 
-use crate::base::wording::join_names;
 use crate::record::leaders::Leaders;
 pub(crate) use command::quote;
 pub(crate) use damage::Damage;
 pub(crate) use process::Ended;
 use surroundings::Surroundings;
-
-/// The most notes on writes that a power loss cannot undo. A database can map dozens of files.
-const WAYS_MAX: usize = 3;
 
 /// The real programs of a run. Clones share them.
 #[derive(Clone)]
@@ -174,21 +170,8 @@ pub(crate) async fn around<T>(
         }
         result = director(Some(programs.clone())) => result,
     };
-    let State { machines, mut record, assertions, .. } =
-        std::mem::take(&mut *programs.0.state.lock());
+    let State { mut record, assertions, .. } = std::mem::take(&mut *programs.0.state.lock());
     record.add_assertions(&assertions, &request.scenario.calendar);
-    let mut ways = BTreeMap::<String, Vec<String>>::new();
-    for (name, machine) in machines {
-        for way in machine.disk.unfollowed() {
-            ways.entry(way).or_default().push(name.clone());
-        }
-    }
-    let sentence = |(what, on): (&String, &Vec<String>)| {
-        format!("on {}, {what}; a power loss keeps such writes", join_names(on))
-    };
-    let (notes, more) = (&mut record.programs.notes, ways.len().saturating_sub(WAYS_MAX));
-    notes.extend(ways.iter().take(WAYS_MAX).map(sentence));
-    notes.extend((more > 0).then(|| format!("it also keeps the writes of {more} more such cases")));
     Ok((result?, Some(record)))
 }
 

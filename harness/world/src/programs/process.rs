@@ -186,7 +186,9 @@ impl Programs {
         let result = child.drive(world, env, &mut machine).await;
         let Machine { label, began, lines, stop, .. } = machine;
         match result {
-            Ok(exit) => Ended { exit, is_asked: stop.is_none(), began, lines },
+            Ok(exit) => {
+                Ended { exit: child.intended_exit(exit), is_asked: stop.is_none(), began, lines }
+            }
             Err(error) => self.fail(format!("{label}: {error}")).await,
         }
     }
