@@ -36,10 +36,11 @@ use std::time::Duration;
 use harness_checkers::Violation;
 use harness_containers::Assertions;
 use harness_env::Lock;
-use harness_scenario::commands::{Command, Points};
+use harness_scenario::internal::RunError;
+use harness_scenario::internal::commands::{Command, Points};
 use harness_scenario::outcome::RealPrograms;
 use harness_scenario::outcome::history::History;
-use harness_scenario::{Action, FaultAction, Request, RunError};
+use harness_scenario::{Action, FaultAction, Request};
 use harness_sim::World;
 use tokio::sync::watch;
 

@@ -10,8 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
+use harness_scenario::Request;
+use harness_scenario::internal::commands;
 use harness_scenario::outcome::history::History;
-use harness_scenario::{Request, commands};
 use harness_vtime::{
     ASSERTIONS, Base, Directory, Disk, Interior, Isolation, Launch, Network, Record, Root, Store,
 };

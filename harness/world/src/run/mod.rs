@@ -15,8 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
+use harness_scenario::internal::RunError;
 use harness_scenario::outcome::StepOutcome;
-use harness_scenario::{Outcome, Progress, Request, RunError, SystemKind};
+use harness_scenario::{Outcome, Progress, Request, SystemKind};
 use harness_sim::{Config, Event, MachineSpec, World};
 
 use crate::base::standalone::Machines;

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use harness_checkers::Violation;
+use harness_scenario::internal::RunError;
 use harness_scenario::outcome::{self, Machine, RunRecord, StepOutcome};
-use harness_scenario::{Calendar, Outcome, Request, RunError};
+use harness_scenario::{Calendar, Outcome, Request};
 use harness_sim::{ComponentState, FaultReport, Report, StateChange};
 
 use super::director;
