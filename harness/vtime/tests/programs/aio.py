@@ -9,7 +9,9 @@ context, one = ctypes.c_ulong(), ctypes.c_long(1)
 assert syscall(206, 8, ctypes.byref(context)) == 0
 
 
-def submit(opcode: int, fd: int, data: bytes = b"", offset: int = 0, flags: int = 0) -> None:
+def submit(
+    opcode: int, fd: int, data: bytes = b"", offset: int = 0, flags: int = 0
+) -> None:
     buffer = ctypes.create_string_buffer(data)
     address = ctypes.addressof(buffer) if data else 0
     iocb = struct.pack("12xIHxxIQQQ16x", flags, opcode, fd, address, len(data), offset)
