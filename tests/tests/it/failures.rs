@@ -1,6 +1,6 @@
 //! The reason and the place of failed requests, and the figures of services, against a calculation.
 
-use harness_scenario::outcome::FailurePlace::{LoadBalancer, Proxy, Service};
+use harness_scenario::outcome::FailurePlace::{Proxy, Service};
 use harness_scenario::outcome::FailureReason::{Error, Late, NoName, NoRoute, Refused, TimedOut};
 use harness_scenario::outcome::{ServiceFigures, StepResult, failure_totals};
 
@@ -74,11 +74,11 @@ fn each_failed_request_has_the_reason_and_the_place_of_its_cause() {
         ("wrong", Error, Service, "wrong"),
         ("empty", NoRoute, Proxy, "empty"),
         ("unnamed", NoName, Service, "edge"),
-        ("frozen", TimedOut, Proxy, "frozen"),
+        ("frozen", TimedOut, Service, "frozen"),
     ] {
         assert_eq!(main(journey, 10..40), (reason, place, service.to_owned()));
     }
-    assert_eq!(main("wrong", 50..60), (TimedOut, LoadBalancer, "edge".to_owned()));
+    assert_eq!(main("wrong", 50..60), (TimedOut, Service, "edge".to_owned()));
     let explained = failure_totals(&run.outcome.failures, &(0..60));
     assert_eq!(explained.iter().map(|one| one.requests).sum::<u64>(), run.failures_since(0));
 }

@@ -17,6 +17,7 @@ mod linux;
 mod manifests;
 mod manual;
 mod mechanisms;
+mod network;
 mod outages;
 mod program;
 mod proxies;

@@ -67,7 +67,7 @@ fn rule_that_prolongs_an_outage_is_in_the_story_and_follows_its_trigger() {
     let path = |name: &str| shop.folder.join(name).to_string_lossy().into_owned();
     let expected = [
         ", but in the first 10 s,",
-        "timed out on the way to cart, after 3 s.",
+        "timed out at cart, after 3 s.",
         "tested At 12:00:10 the pods of cart are paused for 25 s. tested At 12:00:",
         "the assumed rule bot patches service/cart to set spec.selector.app = none; then the Service of cart",
         "without the rule bot (step.2=off)",
