@@ -121,31 +121,29 @@ impl<E: Ord> Set<E> {
     pub fn check(self) -> Option<Report<E>> {
         let (last, present) = self.reads.iter().max_by_key(|(span, _)| span.called)?;
         let is_acknowledged = |it: &Element| it.added.returned < last.called;
-        let mut report = Report {
-            acknowledged: self.elements.iter().filter(|it| is_acknowledged(it)).count(),
-            lost: Vec::new(),
-            vanished: Vec::new(),
-            unexpected: Vec::new(),
-            stale_reads: self.count_stale_reads(present),
-        };
-        let mut names = Vec::from_iter(self.indices);
-        names.sort_unstable_by_key(|(_, index)| *index);
-        for ((name, index), element) in names.into_iter().zip(&self.elements) {
+        let acknowledged = self.elements.iter().filter(|it| is_acknowledged(it)).count();
+        let stale_reads = self.count_stale_reads(present);
+        let mut lists: [Vec<(u32, Anomaly<E>)>; 3] = Default::default();
+        for (name, index) in self.indices {
+            let (element, [lost, vanished, unexpected]) =
+                (&self.elements[index as usize], &mut lists);
             let is_lost = element.known() < last.called && present.binary_search(&index).is_err();
             let (add, read) = (element.added.called, element.seen.called);
             let (list, mut calls) = if is_lost && is_acknowledged(element) {
-                (&mut report.lost, vec![add, last.called])
+                (lost, vec![add, last.called])
             } else if element.seen.returned < element.possible {
-                (&mut report.unexpected, vec![add, read])
+                (unexpected, vec![add, read])
             } else if is_lost {
-                (&mut report.vanished, vec![add, read, last.called])
+                (vanished, vec![add, read, last.called])
             } else {
                 continue;
             };
             calls.retain(|call| *call != NEVER);
-            list.push((name, calls));
+            list.push((index, (name, calls)));
         }
-        Some(report)
+        let [lost, vanished, unexpected] =
+            lists.map(|list| BTreeMap::from_iter(list).into_values().collect());
+        Some(Report { acknowledged, lost, vanished, unexpected, stale_reads })
     }
 
     /// Compares counts, so that the time is linear in the size of the reads.

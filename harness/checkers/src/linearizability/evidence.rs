@@ -44,20 +44,12 @@ pub(super) fn shrink(mut history: Vec<Operation>, budget: u64) -> BTreeSet<u64> 
         size *= 2;
     }
     let mut chosen = all[all.len().saturating_sub(size)..].to_vec();
-    loop {
-        size = size.div_ceil(2);
-        let (before, mut start) = (chosen.len(), 0);
-        while start < chosen.len() && shrinker.budget > 0 {
-            let rest = [&chosen[..start], &chosen[chosen.len().min(start + size)..]].concat();
-            match shrinker.violation(&rest) {
-                Some(found) => (chosen, evidence) = (rest, found),
-                None => start += size,
-            }
-        }
-        if size == 1 && chosen.len() == before {
-            return evidence.into_iter().map(|n| history[n].called.order).collect();
-        }
-    }
+    chosen.retain(|(_, role)| *role == Role::Checked);
+    // Keep all writes at first, so that no read stays only for the writes that it brings along.
+    let writers = Vec::from_iter(evidence.iter().map(|n| (*n, Role::Writer)));
+    let checked = shrinker.minimize(chosen, &writers, &mut evidence);
+    shrinker.minimize(writers, &checked, &mut evidence);
+    evidence.into_iter().map(|n| history[n].called.order).collect()
 }
 
 pub(super) struct Shrinker<'h> {
@@ -70,6 +62,30 @@ pub(super) struct Shrinker<'h> {
 impl<'h> Shrinker<'h> {
     pub fn new(history: &'h [Operation], budget: u64) -> Self {
         Shrinker { history, sources: BTreeMap::new(), budget }
+    }
+
+    /// Removes ever smaller chunks of `chosen` while it still fails together with `fixed`, and updates `evidence`.
+    fn minimize(
+        &mut self,
+        mut chosen: Vec<(usize, Role)>,
+        fixed: &[(usize, Role)],
+        evidence: &mut Vec<usize>,
+    ) -> Vec<(usize, Role)> {
+        let mut size = chosen.len();
+        loop {
+            size = size.div_ceil(2);
+            let (before, mut start) = (chosen.len(), 0);
+            while start < chosen.len() && self.budget > 0 {
+                let rest = [&chosen[..start], &chosen[chosen.len().min(start + size)..]].concat();
+                match self.violation(&[&rest[..], fixed].concat()) {
+                    Some(found) => (chosen, *evidence) = (rest, found),
+                    None => start += size,
+                }
+            }
+            if size <= 1 && chosen.len() == before {
+                return chosen;
+            }
+        }
     }
 
     /// Completes `chosen` to a weakening, and returns its indices if it is not linearizable.
