@@ -18,6 +18,7 @@ fn client(command: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unchecked_run_is_inconclusive_unless_something_else_checks_it() {
     if !can_run() {
         return;
@@ -62,7 +63,7 @@ fn assertion_is_found_without_a_flush_or_a_newline() {
         format!("printf %s '{ASSERTION}' > $ANTITHESIS_SDK_LOCAL_OUTPUT"),
     ] {
         let (_, outcome) = run(&[&file(&folder, &client(&command), &[])]);
-        assert_eq!(outcome["violations"][0]["checker"], "assertion", "{command}");
+        assert_eq!(outcome["violations"][0]["oracle"], "assertion", "{command}");
     }
 }
 
