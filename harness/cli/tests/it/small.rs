@@ -1,8 +1,7 @@
 //! A scenario with one etcd member and a few requests a second.
 
-use std::path::PathBuf;
-
 use serde_json::Value;
+use tempfile::TempDir;
 
 use super::program::anatomy;
 
@@ -11,25 +10,17 @@ use super::program::anatomy;
 pub const SMALL: &str = include_str!("../small.toml");
 
 /// A folder for one test, which contains the small scenario.
-pub struct Folder(pub PathBuf);
+pub struct Folder(pub TempDir);
 
 impl Folder {
     pub fn new(name: &str) -> Self {
-        let name = format!("anatomy-analyses-{}-{name}", std::process::id());
-        let folder = std::env::temp_dir().join(name);
-        std::fs::create_dir_all(&folder).expect("a folder");
-        std::fs::write(folder.join("small.toml"), SMALL).expect("a file");
+        let folder = TempDir::with_prefix(name).expect("a directory");
+        std::fs::write(folder.path().join("small.toml"), SMALL).expect("a file");
         Folder(folder)
     }
 
     pub fn path(&self, name: &str) -> String {
-        self.0.join(name).to_string_lossy().into_owned()
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
+        self.0.path().join(name).to_string_lossy().into_owned()
     }
 }
 
