@@ -110,7 +110,7 @@ fn action(written: &WrittenFault, on: Target) -> Result<FaultAction, Problem> {
     Ok(match kind {
         ActionKind::FlipBit => FaultAction::FlipBit(on, files()?),
         ActionKind::TruncateFile => FaultAction::TruncateFile(on, files()?),
-        _ => {
+        ActionKind::Command => {
             let command = shell_text(written.command.as_ref().ok_or_else(|| missing("command"))?)?;
             FaultAction::Command(
                 on,
@@ -119,6 +119,7 @@ fn action(written: &WrittenFault, on: Target) -> Result<FaultAction, Problem> {
                 None,
             )
         }
+        _ => panic!("`{word}` is in ACTIONS, but has no parser"),
     })
 }
 

@@ -183,25 +183,26 @@ impl Injector {
     /// Starts a fault of the machines or processes, at a moment that concerns `replica`. Returns whether it has an
     /// effect. Faults that change only answers or objects are the task of the gateway and its protocols.
     pub fn begin(self: &Arc<Self>, fault: Fault, replica: usize) -> bool {
+        use Fault::*;
         let (world, replicas) = (self.world(), self.replicas.clone());
         let machine = replicas.machine(replica);
         self.extend(Duration::ZERO);
         match fault {
-            Fault::Kill => replicas.kill(replica),
-            Fault::Downtime => replicas.stop_until(replica, self.extend(DOWNTIME)),
-            Fault::Terminate => {
+            Kill => replicas.kill(replica),
+            Downtime => replicas.stop_until(replica, self.extend(DOWNTIME)),
+            Terminate => {
                 self.extend(Replicas::GRACE);
                 return replicas.terminate(replica);
             }
-            Fault::ApiserverRestart => self.restart_apiserver(),
-            Fault::Partition => {
+            ApiserverRestart => self.restart_apiserver(),
+            Partition => {
                 let [program, gateway] = [machine.as_str(), GATEWAY].map(side);
                 self.end_after(PARTITION, world.partition(program, gateway));
             }
-            Fault::DroppedConnections => world.drop_connections(&machine, GATEWAY),
-            Fault::Pause => return self.pause(replica),
-            Fault::SecondReplica => return self.start_replica(),
-            Fault::SlowClock => {
+            DroppedConnections => world.drop_connections(&machine, GATEWAY),
+            Pause => return self.pause(replica),
+            SecondReplica => return self.start_replica(),
+            SlowClock => {
                 let nanos = -(MINUTE.as_nanos() as i64);
                 self.end_after(MINUTE, world.begin(harness_sim::Fault::Skew { machine, nanos }));
                 replicas.signal(replica, Signal::Clock { skew_nanos: nanos });
@@ -209,13 +210,18 @@ impl Injector {
                     replicas.signal(replica, Signal::Clock { skew_nanos: 0 })
                 });
             }
-            Fault::StaleCache => {
+            StaleCache => {
                 let [etcd, second] = [CONTROL_PLANE, SECOND_CONTROL_PLANE].map(side);
                 self.end_after(MINUTE, world.hold(etcd, second));
                 self.state.lock().stale_until = self.now() + MINUTE;
                 self.after(STALE_RESTART, move || replicas.kill(replica));
             }
-            _ => return false,
+            // The gateway, `begin_outage` and the protocols inject these.
+            LostAnswer | Conflict | ServerError | ExpiredLease | ClosedWatch | DelayedWatch
+            | ExpiredWatch | TooManyRequests | Unavailable | Timeout | Unauthorized | Forbidden
+            | ErrorAfterWrite | TimeoutAfterWrite | ResourceOutage | GroupOutage | BrokenGroup
+            | DeletedChild | ChangedChild | ReplacedChild | EvictedPod | CrashedPod | LostNode
+            | WebhookOutage | LaggingWatch | LostEtcdLeader | LostEtcdZone => return false,
         }
         true
     }

@@ -198,7 +198,8 @@ impl OtherClients {
                     let patch = json!({ "metadata": { "annotations": { CONTAINERS: "exit=1 times=1 id=fault" } } });
                     self.api.patch(&path, &patch).await.is_ok()
                 }
-                _ => injector.lose_node(text(&pod, "/spec/nodeName")),
+                Fault::LostNode => injector.lose_node(text(&pod, "/spec/nodeName")),
+                _ => panic!("{} changes objects, but has no implementation", fault.name()),
             };
             return effect.record(has_effect);
         }
