@@ -7,6 +7,9 @@
 //! one thread at a time. The program reads the clock from its rewritten `vdso`, and can have an address on a simulated
 //! [`Network`], a [`Disk`] that loses unsynced writes, and [`Points`] at which its threads pause. None of this needs root, and none of it is a security boundary. Only `kernel` has `unsafe` code.
 //!
+//! `scheduler/syscalls` emulates system calls, `sockets` has the network and its DNS server, and `container` sets up
+//! namespaces and mounts.
+//!
 //! ```
 //! use std::time::Duration;
 //!

@@ -7,8 +7,8 @@
 //! * `clients`: clients with a checked history, of etcd or by command
 //! * `cluster`: etcd, the control plane, the workers and the cloud
 //! * `programs`: real programs, as machines and as pods
-//! * `services`: simulated services and their users
-//! * `record`: what a run observes, without changing it
+//! * `services`: simulated services, their users, DNS and the cluster network
+//! * `record`: what a run observes, without changing it; `record/states` attributes failed requests to causes
 //! * `base`: machines and addresses, supervised programs, HTTP and retries
 
 mod base;

@@ -1,4 +1,4 @@
-//! The subcommands. Each has a directory with its implementation and its arguments (`args.rs`).
+//! The subcommands. Each is one module, with its arguments in `args.rs` if it has any.
 //!
 //! Scripts rely on the arguments, so a renamed command or option keeps its old name as an alias.
 //! The doc comments of arguments become the help and the manual's option tables.

@@ -110,7 +110,7 @@ impl StaffContext {
         let kind = format!("step.{}", command.name());
         let log = |text: String| tracing::info!(kind, because, "{text}");
         let log_probe = |summary: String, result: Result<&str, String>| {
-            let detail = result.as_ref().map_or_else(String::as_str, |response| response);
+            let detail = result.as_deref().unwrap_or_else(String::as_str);
             info_with_detail!(summary, detail, kind, because, meta.failed = result.is_err());
         };
         let keyword = Action::Etcdctl(command.clone()).keyword();
