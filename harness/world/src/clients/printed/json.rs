@@ -1,7 +1,7 @@
 //! Splits and compares JSON as text. `serde_json::Value` would round large numbers and reject lone surrogates.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, Value};
@@ -16,6 +16,11 @@ pub(super) type Members<'t> = BTreeMap<Cow<'t, str>, &'t str>;
 
 pub(super) fn is_valid(text: &str) -> bool {
     serde_json::from_str::<IgnoredAny>(text).is_ok()
+}
+
+/// Returns whether a text is the beginning of a value.
+pub(super) fn is_cut_off(text: &str) -> bool {
+    serde_json::from_str::<IgnoredAny>(text).is_err_and(|it| it.is_eof())
 }
 
 /// Returns the items of a valid array, or the names and values of a valid object in turn.
@@ -53,6 +58,22 @@ pub(super) fn compact(json: &str) -> Cow<'_, str> {
 /// for `1`, so these are equal.
 pub(super) fn plain(json: &str) -> Option<Cow<'_, str>> {
     (json != "null").then(|| string(json).unwrap_or_else(|| rewrite(json, decimal, 0)))
+}
+
+/// The numbers that were written to a key in another form than the plain one, such as `2.0`.
+pub(super) struct Spellings<'t>(BTreeSet<&'t str>);
+
+impl<'t> Spellings<'t> {
+    pub fn new(written: impl Iterator<Item = &'t str>) -> Self {
+        let is_number = |json: &str| json.starts_with(|it: char| it == '-' || it.is_ascii_digit());
+        Spellings(written.filter(|it| is_number(it) && decimal(it) != *it).collect())
+    }
+
+    /// As [`plain`], but a string that repeats one of these numbers equals it.
+    pub fn plain<'j>(&self, json: &'j str) -> Option<Cow<'j, str>> {
+        let content = json.trim_matches('"');
+        plain(if self.0.contains(content) { content } else { json })
+    }
 }
 
 fn rewrite(json: &str, number: fn(&str) -> Cow<'_, str>, depth: usize) -> Cow<'_, str> {

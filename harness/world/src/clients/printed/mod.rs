@@ -25,7 +25,7 @@ use harness_checkers::Violation;
 use harness_checkers::linearizability::{self, Moment};
 use harness_env::Lock;
 use harness_scenario::Calendar;
-use harness_scenario::outcome::history::{History, Operation};
+use harness_scenario::outcome::history::{Ending, History, Operation};
 use harness_scenario::outcome::{Gap, GapKind, OperationSummary, RealPrograms};
 
 use super::client_history::ClientHistory;
@@ -101,9 +101,8 @@ impl Printed {
         }
         let mut registers = std::mem::take(&mut self.history.data().operations);
         if !unread.lacks_calls {
-            let is_set = |own: &[&Operation]| own.iter().any(|it| all.text(it.f) == "add");
             let (sets, others): (ByKey, ByKey) =
-                checkable(&all, &mut checked).into_iter().partition(|(_, own)| is_set(own));
+                checkable(&all, &mut checked).into_iter().partition(|(_, own)| is_set(&all, own));
             sets::check(&all, &sets, context, &mut checked);
             registers.extend(registers::convert(&all, &others, &mut checked));
         }
@@ -143,6 +142,26 @@ impl Checked {
     fn add_gap(&mut self, kind: GapKind, text: String) {
         self.gaps.push(Gap { kind, text });
     }
+}
+
+/// Returns whether a key has an `add`, or is never written and is read as a list.
+fn is_set(all: &History, own: &[&Operation]) -> bool {
+    let mut results = own.iter().filter_map(|it| it.ended(Ending::Ok));
+    own.iter().any(|it| all.text(it.f) == "add")
+        || (is_only_read(all, own) && results.any(|end| all.text(end.value).starts_with('[')))
+}
+
+fn is_only_read(all: &History, own: &[&Operation]) -> bool {
+    own.iter().all(|it| all.text(it.f) == "read")
+}
+
+/// Collects the spellings of the numbers that were written to a key.
+fn spellings<'h>(all: &'h History, own: &[&Operation]) -> json::Spellings<'h> {
+    json::Spellings::new(own.iter().filter_map(|it| match all.text(it.f) {
+        "read" => None,
+        "cas" => json::items(all.text(it.value)).nth(1),
+        _ => Some(all.text(it.value)),
+    }))
 }
 
 /// Groups the operations by key, and leaves out the keys that an unknown operation may have changed.

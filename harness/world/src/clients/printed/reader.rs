@@ -115,7 +115,7 @@ impl Reader {
                 Some(_) => self.skip_oversized(),
                 None => {}
             }
-            if piece.ends_with(b"\n")
+            if (piece.ends_with(b"\n") || self.line.as_deref().is_some_and(is_whole_object))
                 && let Some(line) = self.line.replace(Vec::new())
             {
                 let line = decode(&line);
@@ -135,12 +135,20 @@ impl Reader {
             self.client,
             BYTES_MAX >> 20
         );
-        self.skip("oversized", text);
+        self.skip("oversized", text, true);
     }
 
-    fn skip(&mut self, kind: &'static str, text: String) {
+    fn skip_operation(&mut self, format: &'static str, line: &str) {
+        let (client, shown) = (&self.client, excerpt(line));
+        let text = format!("{client} printed an operation as {format}, which is not read: {shown}");
+        self.skip(format, text, line.to_lowercase().contains("invoke"));
+    }
+
+    fn skip(&mut self, kind: &'static str, text: String, may_be_call: bool) {
         self.has_skipped = true;
-        self.printed.unread.lock().lines.entry(kind).or_insert(text);
+        let mut unread = self.printed.unread.lock();
+        unread.lacks_calls |= may_be_call;
+        unread.lines.entry(kind).or_insert(text);
     }
 
     fn read_line(&mut self, line: &str) -> Result<(), String> {
@@ -163,10 +171,7 @@ impl Reader {
             lookalike::text_format(line)
         };
         if let Some(format) = format {
-            let (client, line) = (&self.client, excerpt(line));
-            let text =
-                format!("{client} printed an operation as {format}, which is not read: {line}");
-            self.skip(format, text);
+            self.skip_operation(format, line);
         }
         Ok(())
     }
@@ -209,9 +214,12 @@ impl Reader {
             "read" if is_pair() && key == "null" => {
                 Err("give `key` and `value` apart, and not as a pair")
             }
-            "write" | "add" if value == "null" => Err("the `value` is missing"),
-            "cas" if !is_pair() || json::items(&value).nth(1) == Some("null") => {
-                Err("the `value` of cas has to be [OLD, NEW]")
+            "write" | "add" if value == "null" => {
+                Err("the `value` is missing, and null cannot be written; use a placeholder")
+            }
+            "cas" if !is_pair() => Err("the `value` of cas has to be [OLD, NEW]"),
+            "cas" if json::items(&value).nth(1) == Some("null") => {
+                Err("null cannot be written; use a placeholder")
             }
             _ => Ok(()),
         }?;
@@ -281,6 +289,24 @@ impl Reader {
             false => Err("its operations take no time; flush the output after each line, and sleep between two operations".to_owned()),
         }
     }
+}
+
+/// Reports whole operations in an unfinished last line. A power loss drops the reader without another call.
+impl Drop for Reader {
+    fn drop(&mut self) {
+        let rest = decode(&self.line.take().unwrap_or_default());
+        let rest = ansi::strip(&rest);
+        let closed = rest.trim_end_matches(|it| it != '}');
+        let is_cut_off = rest.trim_start().starts_with('{') && json::is_cut_off(closed);
+        if !is_cut_off && lookalike::text_format(closed).is_some() {
+            self.skip_operation("text without a newline", &rest);
+        }
+    }
+}
+
+/// Returns whether a line can be read before its newline, which may never come.
+fn is_whole_object(line: &[u8]) -> bool {
+    line.trim_ascii_end().ends_with(b"}") && json::is_valid(&decode(line))
 }
 
 /// Decodes UTF-8. Invalid bytes become lone surrogates, as in Python, so that different values stay different.

@@ -10,8 +10,8 @@ use harness_scenario::Calendar;
 use harness_scenario::outcome::GapKind;
 use harness_scenario::outcome::history::{Ending, History, Operation, Stamp};
 
-use super::json::{items, plain};
-use super::{ByKey, Checked, Context, excerpt};
+use super::json::{Spellings, items, plain};
+use super::{ByKey, Checked, Context, excerpt, spellings};
 
 /// The most operations that a violation lists.
 const LISTED_MAX: usize = 50;
@@ -22,11 +22,21 @@ pub(super) fn convert(
     registers: &ByKey,
     checked: &mut Checked,
 ) -> Vec<linearizability::Operation> {
-    let converted = Vec::from_iter(registers.values().flatten().map(|it| on_register(all, it)));
+    let converted = Vec::from_iter(registers.values().flat_map(|own| {
+        let spellings = spellings(all, own);
+        own.iter().map(move |it| on_register(all, it, &spellings))
+    }));
+    let named =
+        |f: &'static str| registers.values().flatten().filter(move |it| all.text(it.f) == f);
+    let is_observed = named("read").chain(named("cas")).any(|it| it.ending() == Ending::Ok);
     match converted.iter().filter(|it| it.answer().is_some()).count() {
         0 if converted.is_empty() => {}
         0 => {
             let text = "linearizability is not checked: no operation on a register has succeeded";
+            checked.add_gap(GapKind::Undecided, text.to_owned());
+        }
+        _ if !is_observed && named("read").next().is_some() => {
+            let text = "linearizability is not checked: no read of a register has succeeded";
             checked.add_gap(GapKind::Undecided, text.to_owned());
         }
         count => checked.notes.push(format!(
@@ -36,9 +46,14 @@ pub(super) fn convert(
     converted
 }
 
-fn on_register(all: &History, operation: &Operation) -> linearizability::Operation {
-    let bytes = |text: &str| plain(text).map(|it| Bytes::from(it.into_owned()));
-    let key = bytes(all.text(operation.key)).unwrap_or(Bytes::from_static(b"register"));
+fn on_register(
+    all: &History,
+    operation: &Operation,
+    spellings: &Spellings,
+) -> linearizability::Operation {
+    let bytes = |text: &str| spellings.plain(text).map(|it| Bytes::from(it.into_owned()));
+    let key = plain(all.text(operation.key))
+        .map_or(Bytes::from_static(b"register"), |it| it.into_owned().into());
     let (value, end, mut reply) =
         (all.text(operation.value), operation.ended(Ending::Ok), Reply::Put);
     let put = |value| Step::Put(key.clone(), bytes(value).unwrap_or_default());

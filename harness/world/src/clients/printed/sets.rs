@@ -9,8 +9,8 @@ use harness_checkers::set::{self, Addition, Anomaly, Report, Set, Span};
 use harness_scenario::outcome::GapKind;
 use harness_scenario::outcome::history::{Ending, History, Operation};
 
-use super::json::{items, plain};
-use super::{ByKey, Checked, Context, first_few};
+use super::json::{items, members};
+use super::{ByKey, Checked, Context, first_few, is_only_read, spellings};
 
 /// Why a set has no result.
 type Obstacle = (GapKind, &'static str);
@@ -18,6 +18,8 @@ type Obstacle = (GapKind, &'static str);
 const NO_FINAL_READ: Obstacle =
     (GapKind::Undecided, "no read of the set has succeeded after the last act");
 const NOT_A_LIST: Obstacle = (GapKind::Unsupported, "a read of the set returns no list");
+const NO_VALUE: Obstacle =
+    (GapKind::Unsupported, "the last read of the set has a list, but not in `value`");
 const HAS_WRITES: Obstacle = (GapKind::Unsupported, "the set also has a `write` or a `cas`");
 
 pub(super) fn check(all: &History, sets: &ByKey, context: &Context, checked: &mut Checked) {
@@ -28,6 +30,15 @@ pub(super) fn check(all: &History, sets: &ByKey, context: &Context, checked: &mu
             Ok(acknowledged) => count += acknowledged,
             Err(obstacle) => unchecked.entry(obstacle).or_default().push(name),
         }
+    }
+    let shows_element = |it: &&Operation| {
+        it.ended(Ending::Ok).is_some_and(|end| {
+            all.text(it.f) == "add" || items(all.text(end.value)).next().is_some()
+        })
+    };
+    if !sets.is_empty() && unchecked.is_empty() && !sets.values().flatten().any(shows_element) {
+        let text = "no set is checked: no `add` has succeeded, and no read has returned an element";
+        checked.add_gap(GapKind::Undecided, text.to_owned());
     }
     for ((kind, why), names) in unchecked {
         checked.add_gap(kind, format!("{why}; not checked: {}", first_few(names.iter())));
@@ -46,7 +57,8 @@ fn check_set(
     context: &Context,
     checked: &mut Checked,
 ) -> Result<usize, Obstacle> {
-    let element = |text| plain(text).unwrap_or(text.into());
+    let (spellings, mut lacks_value) = (spellings(all, own), false);
+    let element = |text| spellings.plain(text).unwrap_or(text.into());
     let (mut set, mut last_read, mut has_other_reads) = (Set::default(), None, false);
     for operation in own {
         let (called, value) = (operation.called.order, all.text(operation.value));
@@ -59,10 +71,13 @@ fn check_set(
             }
             ("add", None) => set.add(element(value), called, Addition::Unknown),
             ("read", Some(end)) => match all.text(end.value) {
+                "null" if has_new_list(all.text(operation.extra), all.text(end.extra)) => {
+                    lacks_value = true;
+                }
                 // Go prints an empty slice as `null`.
                 list if list.starts_with('[') || list == "null" => {
                     set.read(Span { called, returned: end.at.order }, items(list).map(element));
-                    last_read = Some(operation.called);
+                    (last_read, lacks_value) = (Some(operation.called), false);
                 }
                 _ => has_other_reads = true,
             },
@@ -70,9 +85,13 @@ fn check_set(
             _ => return Err(HAS_WRITES),
         }
     }
+    if lacks_value {
+        return Err(NO_VALUE);
+    }
     let obstacle = if has_other_reads { NOT_A_LIST } else { NO_FINAL_READ };
     let (mut report, last_read) = set.check().zip(last_read).ok_or(obstacle)?;
-    let is_final = last_read.order > context.end.order;
+    // A set without an `add` has nothing to lose later.
+    let is_final = last_read.order > context.end.order || is_only_read(all, own);
     // During a fault, a read can be stale although nothing is lost.
     let is_during_faults = context.last_fault > Some(Duration::from_nanos(last_read.nanos));
     if !is_final && (is_during_faults || has_other_reads) {
@@ -80,7 +99,14 @@ fn check_set(
         report.vanished.clear();
     }
     record(name, &report, checked);
-    if is_final && !has_other_reads { Ok(report.acknowledged) } else { Err(obstacle) }
+    let has_loss = !report.lost.is_empty() || !report.vanished.is_empty();
+    if has_loss || (is_final && !has_other_reads) { Ok(report.acknowledged) } else { Err(obstacle) }
+}
+
+/// Returns whether the extra keys of a result have a list with items that those of its call lack.
+fn has_new_list(call: &str, result: &str) -> bool {
+    let result = format!("{{{result}}}");
+    members(&result).values().any(|it| it.starts_with('[') && *it != "[]" && !call.contains(it))
 }
 
 fn record(name: &str, report: &Report<Cow<str>>, checked: &mut Checked) {

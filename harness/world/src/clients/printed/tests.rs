@@ -9,6 +9,8 @@ use super::*;
 const END: &str = "the end";
 const FAULT: &str = "a fault";
 const WAIT: &str = "a wait";
+/// The prefix of output that no newline follows.
+const OPEN: &str = "open: ";
 
 struct Found {
     violations: Vec<String>,
@@ -46,9 +48,11 @@ fn check_within<L: AsRef<[u8]>>(lines: &[L], budget: u64) -> Result<Found, Strin
                 Ok(END) => end = now(),
                 Ok(FAULT) => last_fault = Some(now().at),
                 Ok(WAIT) => tokio::time::sleep(Duration::from_secs(6)).await,
+                Ok(text) if text.starts_with(OPEN) => reader.read(&line[OPEN.len()..])?,
                 _ => reader.read(line).and_then(|()| reader.read(b"\n"))?,
             }
         }
+        drop(reader);
         let stopped = now().at;
         let checked = printed.check(&Context {
             calendar,
@@ -218,6 +222,8 @@ fn malformed_operation_is_refused_with_its_line() {
         (vec![r#"{"type": "invoke", "f": "read", "k": "a"}"#], "`key` in place of `k`"),
         (vec![&line("invoke", "read", "[3, null]")], "not as a pair"),
         (vec![&line("invoke", "add", "null")], "`value` is missing"),
+        (vec![&line("invoke", "write", "null")], "null cannot be written"),
+        (vec![&line("invoke", "cas", "[1, null]")], "null cannot be written"),
         (vec![&line("invoke", "cas", "[1]")], "[OLD, NEW]"),
         (vec![r#"{"type": "invoke", "f": 1}"#], "`f` has to be text"),
         (vec![&write[..40]], "one line of JSON"),
@@ -236,6 +242,13 @@ fn other_lines_are_log_and_other_forms_are_named() {
         (r#"{"type": "info", "f": "start-partition", "process": "nemesis"}"#, ""),
         (r#"{"type": "INFO", "f": "main.go"}"#, ""),
         (r#"{"Type": "invoke", "F": "read"}"#, "capitals"),
+        ("{ type: 'invoke', f: 'read' }", "a JavaScript object"),
+        ("{ type: 'ok', ref: 'main' }", ""),
+        ("{ type: 'info', f: 'main.js' }", ""),
+        ("{\n  type: 'invoke',\n  f: 'read'\n}", "several lines"),
+        ("{\n \"f\": \"read\",\n \"type\": \"invoke\"\n}", "several lines"),
+        ("{\n \"type\": \"info\"\n}", ""),
+        (r#""{\"type\": \"invoke\", \"f\": \"read\"}""#, "inside a string"),
         ("{:type :invoke, :f :read, :value nil}", "EDN"),
         ("{'type': 'invoke', 'f': 'read'}", "a Python dictionary"),
         (r#"12:00 {"type": "invoke", "f": "read"}"#, "JSON after other text"),
@@ -262,7 +275,12 @@ fn loss_is_reported_unless_a_fault_can_explain_the_last_read() {
         ("read ok [1]; add ok 1; the end; read ok [1]", "had not begun", true),
         ("add ok 18446744073709551617; read ok [18446744073709551616]", "lost 1 of 1", true),
         ("add ok 18446744073709551617; read ok [\"18446744073709551617\"]", "", true),
-        ("add ok 1; a fault; a wait; read ok []; the end", "lost 1 of 1", false),
+        ("add ok 1; a fault; a wait; read ok []; the end", "lost 1 of 1", true),
+        ("write ok 1; read fail null; read info null", "", false),
+        ("write ok 1; cas ok [1,2]; read fail null", "", true),
+        ("write ok 1", "", true),
+        ("add info 1; add fail 2; read ok []", "", false),
+        ("add info 1; read ok [1]", "", true),
         ("add ok 1; read ok []; a wait; a fault; the end", "", false),
         ("add ok 1; write ok 2; read ok [1]", "", false),
         ("write info 1; read fail null", "", false),
@@ -285,7 +303,12 @@ fn loss_is_reported_unless_a_fault_can_explain_the_last_read() {
 #[test]
 fn unreadable_result_is_a_gap_unless_a_proper_one_follows() {
     let [invoke, ok] = ["invoke", "ok"].map(|kind| line(kind, "write", "1"));
-    for end in [r#"{"type": "ok"}"#, r#"{"type": "success", "f": "write"}"#, r#"{"f": "write"}"#] {
+    for end in [
+        r#"{"type": "ok"}"#,
+        r#"{"type": "result", "value": 9}"#,
+        r#"{"type": "success", "f": "write"}"#,
+        r#"{"f": "write"}"#,
+    ] {
         assert!(check(&[&*invoke, end, &invoke, &ok]).expect(end).gaps.ends_with(end), "{end}");
         assert_eq!(check(&[&*invoke, end, &ok, end]).expect(end).gaps, "");
     }
@@ -351,5 +374,70 @@ fn writes_are_stalled_only_if_they_were_tried_after_the_last_fault() {
         ("write ok 1; a wait; a fault; a wait; cas fail [2,3]", false),
     ] {
         assert_eq!(run(history).summary.stalled_writes.is_some(), is_stalled, "{history}");
+    }
+}
+
+/// Returns whether some operations and the output after them have a violation, and whether they have a gap.
+fn verdict(operations: &[(&str, &str, &str)], output: &[String]) -> (bool, bool) {
+    let found = check(&[&lines(operations), output].concat()).expect("valid lines");
+    (!found.violations.is_empty(), !found.gaps.is_empty())
+}
+
+#[test]
+fn last_line_without_a_newline_counts_unless_it_is_cut_off() {
+    let (before, end) = ([("write", "ok", "1"), ("read", "ok", "1")], line("ok", "read", "{}"));
+    for (rest, expected) in [
+        (&*end, (true, false)),
+        (&end.repeat(2), (false, true)),
+        (&end[..end.len() - 1], (false, false)),
+        ("waiting {1}", (false, false)),
+    ] {
+        let output = [line("invoke", "read", "null"), format!("{OPEN}{rest}")];
+        assert_eq!(verdict(&before, &output), expected, "{rest}");
+    }
+}
+
+#[test]
+fn wholly_unreadable_write_causes_no_false_violation() {
+    let mut all = lines(&[("write", "ok", "2"), ("read", "ok", "2")]);
+    all[..2].iter_mut().for_each(|it| it.insert_str(0, "retry: "));
+    assert_eq!(verdict(&[], &all), (false, true));
+}
+
+#[test]
+fn key_without_adds_is_an_empty_set() {
+    let other = [("add", "ok", "1"), ("read", "ok", "[1]")];
+    for (list, is_violation) in [("[]", false), ("[1]", true)] {
+        let read = [line("invoke", "read", r#"null, "key": "b""#), line("ok", "read", list)];
+        assert_eq!(verdict(&other, &read), (is_violation, false), "{list}");
+    }
+}
+
+#[test]
+fn elements_under_another_name_are_not_lost() {
+    for (extra, expected) in
+        [(r#""elements": [1]"#, (false, true)), (r#""node": 1"#, (true, false))]
+    {
+        let read =
+            [line("invoke", "read", "null"), format!(r#"{{"type": "ok", "f": "read", {extra}}}"#)];
+        assert_eq!(verdict(&[("add", "ok", "1")], &read), expected, "{extra}");
+    }
+}
+
+#[test]
+fn number_equals_the_text_that_it_was_written_as() {
+    for (written, read, is_equal) in [
+        ("2.0", r#""2.0""#, true),
+        ("2.0", r#""2""#, true),
+        ("1e-07", r#""1e-07""#, true),
+        (r#""1.10""#, r#""1.1""#, false),
+        (r#""2""#, r#""2.0""#, false),
+    ] {
+        let found = [
+            passes(&[("write", "ok", written), ("read", "ok", read)]),
+            passes(&[("cas", "ok", &format!("[null, {written}]")), ("read", "ok", read)]),
+            passes(&[("add", "ok", written), ("read", "ok", &format!("[{read}]"))]),
+        ];
+        assert_eq!(found, [is_equal; 3], "{written} and {read}");
     }
 }
