@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::assumptions::Verdict;
 use super::endpoints::protocol;
 use super::pod_index::PodIndex;
+use super::policy::workload_labels;
 use super::routes::Ports;
 use crate::base::topology::{Topology, port};
 use crate::services::pods::mechanisms::Mechanisms;
@@ -65,6 +66,8 @@ pub struct Directory {
     /// Whether a pod runs a real program.
     pub(super) has_programs: bool,
     pub(super) services: BTreeMap<String, Entry>,
+    /// The pod labels of the workloads outside kube-system.
+    pub(super) workloads: Arc<[Value]>,
     /// The ports of the last pod of each service at each address.
     pub(super) ports: Lock<BTreeMap<(IpAddr, String), Ports>>,
     pub(super) nodes: Vec<IpAddr>,
@@ -81,11 +84,13 @@ pub struct Directory {
 impl Directory {
     pub fn of(scenario: &Scenario, topology: &Topology, mechanisms: Mechanisms) -> Arc<Self> {
         let nodes = Vec::from_iter(topology.workers.iter().map(|it| it.host.ip));
+        let objects = all_objects(scenario);
         Arc::new(Directory {
             real: RealPods::of(scenario),
             occupants: Occupants::new(nodes.clone()),
             has_programs: !scenario.manifests.images.is_empty(),
-            services: entries(scenario, &all_objects(scenario)),
+            services: entries(scenario, &objects),
+            workloads: workload_labels(&objects),
             ports: Lock::default(),
             nodes,
             api: topology.api(),

@@ -25,6 +25,12 @@ impl<'v> Port<'v> {
         Port { name: "", protocol: "TCP", number, is_http: false }
     }
 
+    /// Whether its name marks it as a port for metrics or health checks.
+    pub fn is_monitoring(&self) -> bool {
+        let words = ["metrics", "prometheus", "monitoring", "health", "healthz"];
+        self.name.split('-').any(|it| words.contains(&it))
+    }
+
     pub fn of(port: &'v Value) -> Self {
         let name = text(port, "/name");
         let is_http = ["http", "web"].contains(&name) || port["appProtocol"] == "http";

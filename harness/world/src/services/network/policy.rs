@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
+use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 
 use apimachinery::selector::Selector;
@@ -48,8 +49,8 @@ pub enum End {
     User,
     /// An Ingress controller that the manifests lack.
     IngressController,
-    /// A DNS server that the manifests lack.
-    ClusterDns,
+    /// A DNS server that the manifests lack, with the [`workload_labels`] that it does not have.
+    ClusterDns(Arc<[Value]>),
 }
 
 impl End {
@@ -65,7 +66,7 @@ impl End {
     pub fn pod(&self) -> &Value {
         match self {
             End::Pod { pod, .. } => pod,
-            End::ClusterDns => &KUBE_DNS[0],
+            End::ClusterDns(_) => &KUBE_DNS[0],
             _ => &Value::Null,
         }
     }
@@ -107,16 +108,18 @@ impl Policies {
             let egress = self.at(Direction::Egress, from, to, port);
             egress.min(self.at(Direction::Ingress, from, to, port))
         }));
-        let is_clear = verdicts.iter().all(|it| it.is_allowed())
-            || ports.iter().zip(&verdicts).any(|(port, it)| port.is_http && it.is_allowed());
-        let best = verdicts.into_iter().max().unwrap_or(Verdict::Deny);
-        if is_clear { best } else { best.min(Verdict::AssumeAllow(Assumption::Port)) }
+        let allowed = || ports.iter().zip(&verdicts).filter(|it| it.1.is_allowed()).map(|it| it.0);
+        let is_clear = allowed().count() == ports.len()
+            || allowed().any(|it| it.is_http && !it.is_monitoring());
+        let assumed = Verdict::assumed(allowed().any(|it| !it.is_monitoring()), Assumption::Port);
+        let best = verdicts.iter().copied().max().unwrap_or(Verdict::Deny);
+        if is_clear || !best.is_allowed() { best } else { best.min(assumed) }
     }
 
     /// Decides a query to a DNS server that the manifests lack. A denial is uncertain, because the real program may
     /// not call by name.
-    pub fn decide_dns(&self, from: &End) -> Verdict {
-        let verdict = self.decide(from, &End::ClusterDns, &[Port::DNS]);
+    pub fn decide_dns(&self, from: &End, workloads: &Arc<[Value]>) -> Verdict {
+        let verdict = self.decide(from, &End::ClusterDns(workloads.clone()), &[Port::DNS]);
         verdict.max(Verdict::AssumeDeny(Assumption::ClusterDns))
     }
 
@@ -178,10 +181,6 @@ fn match_peer(peer: &Value, home: &str, end: &End) -> Verdict {
                 selector => has_labels(namespace, selector),
             }
     };
-    let only_namespace = match namespaces {
-        Value::Null => Some(home),
-        selector => selector["matchLabels"][NAMESPACE_NAME].as_str(),
-    };
     let is_empty = |selector| Selector::of_labels(selector).is_empty();
     match end {
         End::Pod { pod, namespace, .. } => Verdict::certain(selects(pod, namespace)),
@@ -194,14 +193,64 @@ fn match_peer(peer: &Value, home: &str, end: &End) -> Verdict {
             Verdict::Allow
         }
         End::IngressController => {
-            Verdict::assumed(only_namespace != Some(home), Assumption::IngressController)
+            let is_only_home = namespaces.is_null()
+                || namespaces["matchLabels"][NAMESPACE_NAME] == home
+                || name_lists(namespaces, "In").any(|names| names.iter().all(|it| it == home));
+            Verdict::assumed(!is_only_home, Assumption::IngressController)
         }
-        End::ClusterDns if selects(&KUBE_DNS[0], &KUBE_DNS[1]) => Verdict::Allow,
-        End::ClusterDns => Verdict::assumed(
-            only_namespace.is_none_or(|it| it == KUBE_SYSTEM),
-            Assumption::ClusterDns,
-        ),
+        End::ClusterDns(_) if selects(&KUBE_DNS[0], &KUBE_DNS[1]) => Verdict::Allow,
+        End::ClusterDns(workloads) => {
+            let is_for_workload = || {
+                let selector = Selector::of_labels(pods);
+                !has_labels(&KUBE_DNS[0], pods)
+                    && workloads.iter().any(|it| selector.matches_labels(it))
+            };
+            let may_match = may_select(namespaces, home, KUBE_SYSTEM) && !is_for_workload();
+            Verdict::assumed(may_match, Assumption::ClusterDns)
+        }
     }
+}
+
+/// Returns the lists of namespace names in a selector's expressions with this operator.
+fn name_lists<'v>(selector: &'v Value, operator: &'v str) -> impl Iterator<Item = &'v [Value]> {
+    let terms = items(selector, "/matchExpressions").iter();
+    terms
+        .filter(move |it| it["key"] == NAMESPACE_NAME && it["operator"] == operator)
+        .map(|it| items(it, "/values"))
+}
+
+/// Returns whether a peer's `namespaceSelector` can match the namespace `name`, whose other labels are unknown.
+fn may_select(selector: &Value, home: &str, name: &str) -> bool {
+    let has_name = |names: &[Value]| names.iter().any(|it| it == name);
+    (selector.is_object() || home == name)
+        && selector["matchLabels"][NAMESPACE_NAME].as_str().is_none_or(|it| it == name)
+        && name_lists(selector, "In").all(has_name)
+        && !name_lists(selector, "NotIn").any(has_name)
+}
+
+/// Returns the pod labels of the workloads outside kube-system. A peer that selects one is not meant for DNS.
+pub fn workload_labels(objects: &[Value]) -> Arc<[Value]> {
+    let own = objects.iter().filter(|it| accessors::namespace(it) != KUBE_SYSTEM);
+    own.filter_map(|it| it.pointer("/spec/template/metadata/labels")).cloned().collect()
+}
+
+/// Returns whether an `ipBlock` has an address that a cluster's DNS server may have.
+fn may_contain_dns(block: &Value) -> bool {
+    let Some(own) = addresses(text(block, "/cidr")) else { return false };
+    let except =
+        Vec::from_iter(items(block, "/except").iter().filter_map(|it| addresses(it.as_str()?)));
+    let overlaps = |range: Range<u64>| {
+        // The lowest common address starts a range or follows an exception.
+        let mut starts = except.iter().map(|it| it.end).chain([own.start, range.start]);
+        starts.any(|ip| {
+            own.contains(&ip) && range.contains(&ip) && !except.iter().any(|it| it.contains(&ip))
+        })
+    };
+    // A rule for the internet rarely excludes these ranges, so they count only for a block inside them.
+    let special = ["100.64.0.0/10", "169.254.0.0/16"].into_iter().filter_map(addresses);
+    let private =
+        ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"].into_iter().filter_map(addresses);
+    private.chain(special.filter(|it| it.contains(&own.start))).any(overlaps)
 }
 
 fn match_block(block: &Value, end: &End) -> Verdict {
@@ -209,7 +258,9 @@ fn match_block(block: &Value, end: &End) -> Verdict {
     let ip = match end {
         _ if is_everything && except.is_empty() => return Verdict::Allow,
         End::IngressController => return Verdict::AssumeAllow(Assumption::IngressController),
-        End::ClusterDns => return Verdict::AssumeAllow(Assumption::ClusterDns),
+        End::ClusterDns(_) => {
+            return Verdict::assumed(may_contain_dns(block), Assumption::ClusterDns);
+        }
         End::User => USER,
         End::Pod { ip, .. } | End::Unassigned(ip) | End::HostNetwork(ip) | End::Masqueraded(ip) => {
             *ip
@@ -223,9 +274,16 @@ fn match_block(block: &Value, end: &End) -> Verdict {
 }
 
 fn is_within(ip: IpAddr, cidr: &str) -> Option<bool> {
-    let ((first, bits), IpAddr::V4(ip)) = (cidr.split_once('/')?, ip) else { return None };
-    let differing = ip.to_bits() ^ first.parse::<Ipv4Addr>().ok()?.to_bits();
-    Some(differing.leading_zeros() >= bits.parse().ok()?)
+    let IpAddr::V4(ip) = ip else { return None };
+    Some(addresses(cidr)?.contains(&u64::from(ip.to_bits())))
+}
+
+/// Returns the addresses of an IPv4 block.
+fn addresses(cidr: &str) -> Option<Range<u64>> {
+    let (first, bits) = cidr.split_once('/')?;
+    let size = 1_u64 << 32_u32.checked_sub(bits.parse().ok()?)?;
+    let start = u64::from(first.parse::<Ipv4Addr>().ok()?.to_bits()) & !(size - 1);
+    Some(start..start + size)
 }
 
 /// Matches an item of `ports`. A name refers to a port of the destination `pod`.

@@ -257,7 +257,8 @@ impl Routes {
     /// Whether the NetworkPolicies let a pod query a DNS server that the manifests lack.
     pub fn reaches_cluster_dns(&self, from: IpAddr) -> bool {
         self.policies().is_none_or(|policies| {
-            let verdict = policies.decide_dns(&self.directory.pods.end(from));
+            let verdict =
+                policies.decide_dns(&self.directory.pods.end(from), &self.directory.workloads);
             self.directory.enforce(verdict, format_args!("DNS queries"))
         })
     }

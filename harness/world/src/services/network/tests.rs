@@ -10,7 +10,7 @@ use mini_apiserver::rest_client::informer::{Change, Store};
 use mini_apiserver::rest_client::reflector::Delta;
 use serde_json::{Value, json};
 
-use self::Caller::{HostNetwork, Itself, Lookup, LookupWithoutServer, User, Web};
+use self::Caller::{HostNetwork, Itself, Lookup, LookupWithoutServer, Program, User, Web};
 use self::Given::{Egress, Endpoints, HasIngress, Ingress, Policy, Ports, Service};
 use super::directory::Directory;
 use super::endpoints::Table;
@@ -32,6 +32,8 @@ enum Caller {
     /// web, with api as its DNS server.
     Lookup,
     LookupWithoutServer,
+    /// web as a real program.
+    Program,
 }
 
 /// A change to a cluster in which api has one ready pod on node-2, with TCP port 8080. Objects are in YAML.
@@ -122,6 +124,7 @@ const RULES: &[(&str, Caller, &[Given], &str)] = &[
     ("named port of a native sidecar", Web, &[Ports("[{port: 9090}]"), Ingress("[{ports: [{port: proxy}]}]")], "1"),
     ("only the HTTP port", Web, &[TWO_PORTS, Ingress("[{ports: [{port: 8080}]}]")], "1"),
     ("only another port", Web, &[TWO_PORTS, Ingress("[{ports: [{port: 9090}]}]")], "1?"),
+    ("only the metrics port", Web, &[Ports("[{name: http, port: 8080}, {name: http-metrics, port: 9090}]"), Ingress("[{ports: [{port: 9090}]}]")], "dropped?"),
     // DNS
     ("DNS over UDP", Lookup, &[DNS_PORTS, Egress("[{ports: [{port: 53, protocol: UDP}]}]")], "1"),
     ("port 53 means TCP", Lookup, &[DNS_PORTS, Egress("[{ports: [{port: 53}]}]")], "dropped"),
@@ -130,6 +133,13 @@ const RULES: &[(&str, Caller, &[Given], &str)] = &[
     ("kube-dns", LookupWithoutServer, &[Egress("[{to: [{namespaceSelector: {}, podSelector: {matchLabels: {k8s-app: kube-dns}}}], ports: [{port: dns, protocol: UDP}]}]")], "resolved"),
     ("DNS by a custom label", LookupWithoutServer, &[Egress("[{to: [{namespaceSelector: {matchLabels: {name: system}}}]}]")], "resolved?"),
     ("DNS by address", LookupWithoutServer, &[Egress("[{to: [{ipBlock: {cidr: 169.254.20.10/32}}]}]")], "resolved?"),
+    ("DNS in a private range", LookupWithoutServer, &[Egress("[{to: [{ipBlock: {cidr: 10.0.0.0/8, except: [10.0.0.0/16]}}]}]")], "resolved?"),
+    ("only the internet", LookupWithoutServer, &[Egress("[{to: [{ipBlock: {cidr: 0.0.0.0/0, except: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16]}}]}]")], "dropped?"),
+    ("only a public address", LookupWithoutServer, &[Egress("[{to: [{ipBlock: {cidr: 198.51.100.7/32}}]}]")], "dropped?"),
+    ("only listed namespaces", LookupWithoutServer, &[Egress("[{to: [{namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: [front, back]}]}}]}]")], "dropped?"),
+    ("all but kube-system", LookupWithoutServer, &[Egress("[{to: [{namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}]}}]}]")], "dropped?"),
+    ("a workload is not DNS", LookupWithoutServer, &[Egress("[{to: [{namespaceSelector: {}, podSelector: {matchLabels: {app: api}}}]}]")], "dropped?"),
+    ("an unknown pod may be DNS", LookupWithoutServer, &[Egress("[{to: [{namespaceSelector: {}, podSelector: {matchLabels: {app: coredns}}}]}]")], "resolved?"),
     // Users
     ("a user is not the node", User, &[SAME_NODE, DENY], "dropped"),
     ("Cluster hides the client address", User, &[FROM_PUBLIC], "dropped?"),
@@ -137,6 +147,7 @@ const RULES: &[(&str, Caller, &[Given], &str)] = &[
     ("controller's namespace", User, &[HasIngress, FROM_NGINX], "1?"),
     ("controller in any namespace", User, &[HasIngress, Ingress("[{from: [{namespaceSelector: {}}]}]")], "1"),
     ("controller is forgotten", User, &[HasIngress, Ingress("[{from: [{podSelector: {}}]}]")], "dropped?"),
+    ("own namespace by expression", User, &[HasIngress, Ingress("[{from: [{namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: [back]}]}}]}]")], "dropped?"),
     ("controller at a wrong port", User, &[HasIngress, Ingress("[{ports: [{port: 80}]}]")], "dropped"),
     ("no controller without an Ingress", User, &[FROM_NGINX], "dropped?"),
 ];
@@ -216,6 +227,7 @@ fn scenario(caller: Caller, given: &[Given]) -> Scenario {
     let (path, role) = match caller {
         User => ("'api'", ""),
         Lookup => ("'web'", "service = [{ name = 'api', role = 'dns' }]"),
+        Program => ("'web', 'api'", "image = [{ name = 'a', command = 'true' }]"),
         _ => ("'web', 'api'", ""),
     };
     let text = format!(
@@ -332,4 +344,13 @@ fn dns_answer_may_name_any_address_that_leads_to_the_pods() {
     let leads = |ip: &str| routes.leads_to(ip.parse().expect("an address"), "api");
     assert_eq!(["10.96.0.1", "10.96.0.2", "100.64.1.1"].map(leads), [true; 3]);
     assert_eq!(["10.96.0.3", "10.96.0.4", "100.64.1.2"].map(leads), [false; 3]);
+}
+
+#[test]
+fn blocked_dns_of_a_real_program_gets_a_warning() {
+    for (rules, is_blocked) in [("[{ports: [{port: 8080}]}]", true), ("[{}]", false)] {
+        let warnings = network_warnings(&scenario(Program, &[Egress(rules)]));
+        let warns = warnings.iter().any(|it| it.contains("no policy allows DNS queries from web"));
+        assert_eq!(warns, is_blocked, "{warnings:?}");
+    }
 }

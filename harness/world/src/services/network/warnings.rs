@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::assumptions::Verdict;
 use super::directory::{Entry, entries};
 use super::endpoints::Port;
-use super::policy::{End, NAMESPACE_NAME, Policies, any_port, declared_ports};
+use super::policy::{End, NAMESPACE_NAME, Policies, any_port, declared_ports, workload_labels};
 use crate::base::wording::join_names;
 use crate::services::pods::real_pods::{RealPods, all_objects};
 
@@ -74,6 +74,7 @@ struct Cluster<'s> {
     /// The last version of each object, by kind and key.
     objects: BTreeMap<(&'s str, String), &'s Value>,
     policies: Policies,
+    workloads: Arc<[Value]>,
 }
 
 fn node_address(worker: u8) -> IpAddr {
@@ -88,7 +89,7 @@ impl<'s> Cluster<'s> {
             it["kind"] == "NetworkPolicy" && it["apiVersion"] == "networking.k8s.io/v1"
         });
         let policies = Policies::new(policies.map(|it| Arc::new((*it).clone())));
-        Cluster { scenario, entries, objects, policies }
+        Cluster { scenario, entries, objects, policies, workloads: workload_labels(all) }
     }
 
     fn pod(&self, service: &str, worker: u8, number: u8) -> Option<End> {
@@ -142,7 +143,7 @@ impl<'s> Cluster<'s> {
     fn lookup(&self, from: &str, server: Option<&str>) -> Option<Verdict> {
         match server.filter(|it| self.scenario.manifests.has_service(it)) {
             Some(server) => self.call(Some(from), server),
-            None => Some(self.policies.decide_dns(&self.pod(from, 0, 1)?)),
+            None => Some(self.policies.decide_dns(&self.pod(from, 0, 1)?, &self.workloads)),
         }
     }
 }
