@@ -78,9 +78,9 @@ impl Assertions {
     /// is passed again when it has grown.
     pub fn read(&mut self, line: &str, program: &str, (at, wall): (Duration, i64)) {
         self.unfinished.retain(|(own, start)| own != program || !line.starts_with(start));
-        // Python writes lone surrogates, which `serde_json` rejects.
+        // Python writes lone surrogates, `NaN` and `Infinity`, which `serde_json` rejects.
         let entry = serde_json::from_str::<Value>(line)
-            .or_else(|_| serde_json::from_str(&line.replace(r"\ud", r"\\ud")));
+            .or_else(|_| serde_json::from_str(&quote_non_finite(line).replace(r"\ud", r"\\ud")));
         let report = match entry {
             Ok(entry) if entry.get(KEY).is_none() => return,
             Err(error) if error.is_eof() => {
@@ -169,6 +169,26 @@ impl Assertions {
     }
 }
 
+/// Turns bare `NaN`, `Infinity` and `-Infinity` into strings. One that is cut off is left out.
+fn quote_non_finite(mut rest: &str) -> String {
+    const WORDS: [&str; 3] = ["NaN", "Infinity", "-Infinity"];
+    let (mut quoted, mut is_in_string, mut is_escaped) = (String::new(), false, false);
+    while let Some(next) = rest.chars().next() {
+        let is_next = |word: &&str| rest.starts_with(word) || word.starts_with(rest);
+        if !is_in_string && let Some(word) = WORDS.into_iter().find(is_next) {
+            let Some(after) = rest.strip_prefix(word) else { break };
+            quoted.extend(["\"", word, "\""]);
+            rest = after;
+        } else {
+            is_in_string ^= next == '"' && !is_escaped;
+            is_escaped = next == '\\' && !is_escaped;
+            quoted.push(next);
+            rest = &rest[next.len_utf8()..];
+        }
+    }
+    quoted
+}
+
 /// The Python SDK passes on any value as the condition, so this follows Python's rules.
 fn is_true(condition: &Value) -> bool {
     match condition {
@@ -241,12 +261,15 @@ mod tests {
 
     fn always(condition: &str) -> String {
         let start = r#"{"antithesis_assert": {"assert_type": "always", "display_type": "A", "message": "m", "hit": true"#;
-        format!(r#"{start}, "must_hit": true, "details": "\udc80", "condition": {condition}}}}}"#)
+        format!(
+            r#"{start}, "must_hit": true, "details": ["\udc80\" NaN", NaN, -Infinity], "condition": {condition}}}}}"#
+        )
     }
 
     #[test]
     fn python_conditions_and_lone_surrogates_are_read() {
-        for (conditions, failures) in [(r#"null [] {} "" 0 0.0"#, 1), (r#"[0] {"a":0} "0" -1"#, 0)]
+        for (conditions, failures) in
+            [(r#"null [] {} "" 0 0.0"#, 1), (r#"[0] {"a":0} "0" -1 Infinity"#, 0)]
         {
             for condition in conditions.split(' ') {
                 let mut all = Assertions::default();
