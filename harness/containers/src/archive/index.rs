@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use mini_apiserver::rest_client::accessors::items;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -115,14 +114,14 @@ impl Search<'_> {
         }
         let document = self.source.read(part)?;
         let invalid = |what| io::Error::other(format!("{}: {what}", part.path));
-        for image in items(&document, "") {
+        for image in items(&document) {
             let (Some(config), Some(_)) = (image["Config"].as_str(), image.get("Layers")) else {
                 return Err(invalid("an image lacks `Config` or `Layers`"));
             };
             let layers = texts(&image["Layers"]).iter().map(|path| named(path)).collect();
             self.add(texts(&image["RepoTags"]), 0, named(config), layers)?;
         }
-        for descriptor in items(&document, "/manifests") {
+        for descriptor in items(&document["manifests"]) {
             let Some(level) = self.level(&descriptor["platform"]) else { continue };
             let own = NAMES.iter().filter_map(|key| descriptor["annotations"][*key].as_str());
             let names = Vec::from_iter(names.iter().cloned().chain(own.map(str::to_owned)));
@@ -137,7 +136,7 @@ impl Search<'_> {
             return Err(invalid("it has Docker's schema 1, which containerd no longer runs"));
         }
         let Some(config) = document.get("config") else { return Ok(()) };
-        let layers = items(&document, "/layers");
+        let layers = items(&document["layers"]);
         let mut kinds = layers.iter().filter_map(|it| it["mediaType"].as_str());
         let kind = config["mediaType"].as_str().filter(|it| !CONFIGS.contains(it));
         if let Some(kind) =
@@ -255,9 +254,11 @@ fn named(path: &str) -> Part {
     Part { path: path.to_owned(), digest: name.map(|it| format!("sha256:{it}")) }
 }
 
+/// Not shared, because a fuzz target compiles this file alone.
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
 fn texts(list: &Value) -> Vec<String> {
-    items(list, "")
-        .iter()
-        .map(|it| it.as_str().map_or_else(|| it.to_string(), str::to_owned))
-        .collect()
+    items(list).iter().map(|it| it.as_str().map_or_else(|| it.to_string(), str::to_owned)).collect()
 }

@@ -121,6 +121,15 @@ pub(crate) struct ApiRequest {
     pub denial: Option<String>,
 }
 
+impl Moment {
+    /// Returns whether it is one of the moments that `pattern` counts. In the object of a pattern, `*` stands for the
+    /// generated parts of a name.
+    fn fits(&self, pattern: &Moment) -> bool {
+        (&self.program, &self.verb) == (&pattern.program, &pattern.verb)
+            && crate::text::without_random(&self.object) == pattern.object
+    }
+}
+
 impl Entry {
     /// Returns whether it is this moment, with or without its program.
     pub(crate) fn is_at(&self, moment: &Moment) -> bool {

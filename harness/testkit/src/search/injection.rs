@@ -43,13 +43,6 @@ impl Moment {
     pub(crate) fn bare(&self) -> Moment {
         Moment { program: None, ..self.clone() }
     }
-
-    /// Returns whether it is one of the moments that `pattern` counts. In the object of a pattern, `*` stands for the
-    /// generated parts of a name.
-    pub(crate) fn fits(&self, pattern: &Moment) -> bool {
-        (&self.program, &self.verb) == (&pattern.program, &pattern.verb)
-            && crate::text::without_random(&self.object) == pattern.object
-    }
 }
 
 impl fmt::Display for Moment {
