@@ -270,8 +270,10 @@ pub fn causal_chain(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
 fn listed(page: &mut String, name: &str, style: Style, items: &[String]) {
     let width = (name.len() + 1).max(12);
     for (n, item) in items.iter().enumerate() {
-        let name = if n == 0 { name } else { "" };
-        let first = format!("  {}", paint(style, &format!("{name:width$}")));
+        let first = match n {
+            0 => format!("  {}", paint(style, &format!("{name:width$}"))),
+            _ => " ".repeat(width + 2),
+        };
         paragraph(page, &first, width + 2, item);
     }
 }
