@@ -40,5 +40,11 @@ fn wide_webhook_stops_an_upgrade_and_repair_destroys_the_nodes() {
 #[test]
 #[ignore = "slow"]
 fn retry_storm_outlasts_its_trigger_unless_retries_have_a_budget() {
-    check("retry-storm", "retry-budget=10%");
+    let storm = run("retry-storm", &[], None);
+    insta::assert_snapshot!("retry-storm", render(&storm));
+    assert!(storm.severity >= Severity::Partial);
+    // The backlog of the default pause is a one-minute outage by itself.
+    assert!(run("retry-storm", &["fault-length=10"], None).severity >= Severity::Partial);
+    let fixed = run("retry-storm", &["fault-length=10", "retry-budget=10%"], None);
+    assert!(fixed.severity < Severity::Partial, "{}", render(&fixed));
 }
