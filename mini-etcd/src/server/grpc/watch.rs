@@ -10,6 +10,7 @@ use std::pin::Pin;
 use anatomy_proto::etcdserverpb::watch_request::RequestUnion;
 use anatomy_proto::etcdserverpb::watch_server::Watch;
 use anatomy_proto::etcdserverpb::{WatchRequest, WatchResponse};
+use futures_util::future::OptionFuture;
 use futures_util::stream::{Stream, unfold};
 use tokio::time::sleep_until;
 use tonic::{Request, Response, Status, Streaming};
@@ -65,7 +66,8 @@ impl Watch for Api {
             progress_requests: 0,
             out: VecDeque::new(),
         };
-        let answers = unfold(Some(session), |session| async move {
+        // `unfold` moves its state several times for each response, and a session is large.
+        let answers = unfold(Some(Box::new(session)), |session| async move {
             let mut session = session?;
             match session.next().await {
                 Ok(mut response) => {
@@ -100,14 +102,14 @@ impl Session {
                     self.out.extend(self.watchers.poll(&state.store));
                     if self.watchers.is_behind() {
                         self.watchers.wake();
-                    } else {
+                    } else if self.progress_requests > 0 {
                         self.send_progress(&state.store);
                     }
                 }
                 () = self.api.no_leader(), if self.needs_leader => {
                     return Err(RpcError::NoLeader.into());
                 }
-                () = sleep_until(due.unwrap_or_else(tokio::time::Instant::now)), if due.is_some() => {
+                Some(()) = OptionFuture::from(due.map(sleep_until)) => {
                     let state = shared.state();
                     self.out.extend(self.watchers.progress(&state.store, interval));
                 }

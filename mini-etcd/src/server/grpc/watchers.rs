@@ -263,7 +263,8 @@ impl Watch {
     /// Returns the events of the next revisions, up to the one that uses up `budget` bytes.
     fn read(&mut self, store: &Store, budget: &mut u64) -> Vec<Event> {
         let mut to = store.revision().min(self.next.saturating_add(REVISIONS_MAX - 1));
-        let mut events = Vec::new();
+        // Most responses have one event, and the default capacity of four takes almost 1 KiB.
+        let mut events = Vec::with_capacity(1);
         for (revision, event) in store.events_of(&self.keys, self.next, to) {
             if revision > to {
                 break;
