@@ -10,19 +10,13 @@ use harness_scenario as scenario;
 use harness_scenario::outcome::{Event, Severity, StepResult};
 use harness_scenario::{Outcome, Request};
 
-use crate::env_settings;
+use crate::shared_runs::shared_run;
+use crate::{env_settings, short_incident};
 
-/// Runs a built-in scenario. Every fault must have an effect.
+/// Runs a built-in scenario, once for all tests. Every fault must have an effect.
 pub(crate) fn run(name: &str, set: &[&str], seed: Option<u64>) -> Outcome {
     let scenario = scenario::find(name).expect("a built-in scenario");
-    let mut settings = scenario.defaults();
-    for setting in set {
-        settings.set(&scenario, setting).expect("the scenario has this setting");
-    }
-    let seed = env_settings::seed(seed.unwrap_or(scenario.seed));
-    let scenario = Arc::new(scenario);
-    let outcome = pool::execute(harness_world::run, Request::new(scenario.clone(), settings, seed));
-    let outcome = outcome.expect("the cluster can be built");
+    let outcome = shared_run(scenario.clone(), set, seed.unwrap_or(scenario.seed)).clone();
     let replay = outcome.replay(&scenario);
     assert_eq!(outcome.violations, [], "{replay}");
     let inert: Vec<_> = outcome.faults.iter().filter(|fault| fault.effects == 0).collect();
@@ -140,7 +134,10 @@ fn run_ends_although_a_removal_never_gets_an_answer() {
 #[ignore = "slow"]
 fn digest_is_equal_for_equal_seeds_and_differs_for_others() {
     for (name, set) in [("member-replace", &[][..]), ("zone-loss-9", &["two-more=off"])] {
-        let [first, second, other] = [3, 3, 4].map(|seed| run(name, set, Some(seed)).digest);
+        let [first, other] = [None, Some(4)].map(|seed| run(name, set, seed).digest);
+        // `run` would return the first run again.
+        let scenario = scenario::find(name).expect("a built-in scenario");
+        let second = short_incident::run(scenario.clone(), set, scenario.seed).digest;
         assert_eq!(first, second, "{name}");
         assert_ne!(first, other, "{name}");
     }

@@ -1,4 +1,4 @@
-//! Runs of the short incident that several tests use. Each is executed once.
+//! Runs that several tests use. Each is executed once.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
