@@ -22,7 +22,7 @@ fn commands_of_the_tutorial_print_what_it_shows() {
     let data = Path::new(env!("CARGO_TARGET_TMPDIR")).join("tutorial-cluster");
     let _ = std::fs::remove_dir_all(&data);
     let (data, mut cluster) = (data.to_string_lossy(), None::<Program>);
-    pages::follow(include_str!("../../../docs/running-a-control-plane.md"), |line| {
+    pages::follow(include_str!("../../../docs/control-plane/tutorial.md"), |line| {
         let mut shell = Command::new("sh");
         let Some(arguments) = line.strip_prefix("mini-apiserver ") else {
             let cluster = cluster.as_ref().expect("a cluster");
@@ -42,9 +42,9 @@ fn commands_of_the_tutorial_print_what_it_shows() {
 #[test]
 fn flags_of_the_manual_exist() {
     for (page, arguments) in [
-        (include_str!("../../../docs/control-plane.md"), &["--help"][..]),
-        (include_str!("../../../docs/access.md"), &["--help"]),
-        (include_str!("../../../docs/envtest.md"), &["envtest", "--help"]),
+        (include_str!("../../../docs/control-plane/mini-apiserver.md"), &["--help"][..]),
+        (include_str!("../../../docs/control-plane/access.md"), &["--help"]),
+        (include_str!("../../../docs/control-plane/envtest.md"), &["envtest", "--help"]),
     ] {
         let help = output(Command::new(env!("CARGO_BIN_EXE_mini-apiserver")).args(arguments));
         assert_eq!(pages::unknown_flags(&pages::flag_cells(page), &help), [""; 0]);

@@ -1,4 +1,4 @@
-//! Single mechanisms of `docs/capacity-and-load.md`, each beside the run without it.
+//! Single mechanisms of `docs/outages/capacity-and-load.md`, each beside the run without it.
 
 use harness_scenario::outcome::StepResult::{Effect, NoEffect};
 

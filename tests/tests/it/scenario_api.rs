@@ -23,7 +23,7 @@ fn example_of_the_manual_prints_what_it_shows() {
     let outcome = scenario("zone-loss-9").set("members=5").set("two-more=off").seed(9).run();
     assert_eq!(outcome.severity(), Severity::Total);
     assert!(outcome.has_recovered());
-    let blocks = manual::blocks(include_str!("../../../docs/scenarios.md"));
+    let blocks = manual::blocks(include_str!("../../../docs/outages/scenarios.md"));
     let log = outcome.to_string();
     assert!(blocks.iter().any(|block| block.text.trim() == log), "{log}");
 }

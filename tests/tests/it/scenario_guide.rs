@@ -1,4 +1,4 @@
-//! The scenario files in the second part of `docs/explaining-outages.md` and in `docs/scenarios.md`.
+//! The scenario files in the second part of `docs/outages/tutorial.md` and in `docs/outages/scenarios.md`.
 
 use harness_explore::story::{story, summarize};
 use harness_report::incident_report::Report;
@@ -9,8 +9,8 @@ use test_support::manual;
 
 use crate::short_incident::run;
 
-const TUTORIAL: &str = include_str!("../../../docs/explaining-outages.md");
-const REFERENCE: &str = include_str!("../../../docs/scenarios.md");
+const TUTORIAL: &str = include_str!("../../../docs/outages/tutorial.md");
+const REFERENCE: &str = include_str!("../../../docs/outages/scenarios.md");
 
 /// Returns the blocks of the tutorial's part on Kubernetes, and then those of the reference.
 fn guide() -> impl Iterator<Item = manual::Block<'static>> {

@@ -28,7 +28,7 @@ of a factor are its possible values. The seed decides all random numbers of a ru
 Where to begin:
   explain an outage    anatomy new mine && anatomy run mine.toml
   test an operator     anatomy test --help
-  test a real system   anatomy fuzz quiet-etcd --program etcd=PATH, and docs/real-programs.md
+  test a real system   anatomy fuzz quiet-etcd --program etcd=PATH, and docs/real-programs/tutorial.md
   run a control plane  mini-apiserver --help
 
 `anatomy help COMMAND` lists its options. The manual is docs/README.md in the repository.";

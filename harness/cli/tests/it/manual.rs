@@ -36,7 +36,7 @@ fn follow(page: &str) {
 #[test]
 #[ignore = "slow"]
 fn commands_of_the_tutorial_print_what_it_shows() {
-    follow(&page("docs/explaining-outages.md"));
+    follow(&page("docs/outages/tutorial.md"));
 }
 
 #[test]
@@ -72,10 +72,10 @@ fn code(page: &str) -> Vec<String> {
 
 #[test]
 fn commands_in_the_manual_have_only_their_own_flags() {
-    let folders =
-        ["", "docs", "docs/contributors", "docs/fidelity", "docs/incidents", "docs/real-programs"];
-    let entries =
-        folders.iter().flat_map(|name| Path::new(ROOT).join(name).read_dir().expect("a folder"));
+    let docs = Path::new(ROOT).join("docs");
+    let below = docs.read_dir().expect("a directory").map(|it| it.expect("an entry").path());
+    let directories = below.filter(|path| path.is_dir()).chain([docs, ROOT.into()]);
+    let entries = directories.flat_map(|path| path.read_dir().expect("a directory"));
     let paths = entries.map(|entry| entry.expect("an entry").path());
     let (helps, mut checked) = (helps(), 0);
     for path in paths.filter(|path| path.extension().is_some_and(|ending| ending == "md")) {
@@ -103,16 +103,16 @@ fn flags_on_the_pages_of_the_program_exist() {
     let foreign_flags = " --cfg --kube-api-qps --kube-api-burst --security-opt --cap-add --mem-per-cpu --time --partition";
     let help = helps().into_values().collect::<String>() + foreign_flags;
     for name in [
-        "analyses",
-        "anatomy-test",
         "commands",
         "contributors/how-anatomy-is-tested",
-        "many-machines",
-        "real-programs",
-        "scenarios",
-        "testing-executables",
-        "verdict",
-        "what-if",
+        "operators/command",
+        "operators/tutorial",
+        "outages/analyses",
+        "outages/many-machines",
+        "outages/scenarios",
+        "outages/verdict",
+        "outages/what-if",
+        "real-programs/tutorial",
     ] {
         for code in
             code(&page(format!("docs/{name}.md"))).iter().filter(|code| code.starts_with("--"))

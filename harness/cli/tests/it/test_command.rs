@@ -235,7 +235,7 @@ fn tutorial_finds_the_bug_of_its_kopf_project() {
     if !test_support::requires("kopf") || !can_run() {
         return;
     }
-    let tutorial = std::fs::read_to_string(format!("{ROOT}/docs/testing-executables.md")).unwrap();
+    let tutorial = std::fs::read_to_string(format!("{ROOT}/docs/operators/tutorial.md")).unwrap();
     let section = tutorial.split("\n## ").find(|it| it.starts_with("A kopf project")).unwrap();
     let blocks: Vec<_> = pages::blocks(section).iter().map(|it| (it.language, it.text)).collect();
     let [("python", source), ("sh", command), ("text", report), ..] = blocks[..] else {

@@ -1,4 +1,4 @@
-//! Computes the severity a second time, from the JSON of an outcome and the definition in `docs/verdict.md`.
+//! Computes the severity a second time, from the JSON of an outcome and the definition in `docs/outages/verdict.md`.
 //!
 //! It shares no code with the first computation and is naive on purpose.
 

@@ -180,7 +180,7 @@ fn suggest_explain(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
             "the run has no step. To repeat it with each factor at another level:"
         }
         true => {
-            "the run has no step. To test a setting, make it a factor (docs/capacity-and-load.md), and run:"
+            "the run has no step. To test a setting, make it a factor (docs/outages/capacity-and-load.md), and run:"
         }
         false if outcome.severity == Severity::Ok => "to find the steps that cause the violation:",
         false => "one run cannot show which of these mattered. To repeat it without each step:",

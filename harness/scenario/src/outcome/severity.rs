@@ -1,7 +1,7 @@
 //! Computes the severity of a run from the success ratios of its journeys.
 //!
 //! An outage needs a minute of failures, which is six buckets of ten seconds: without a break for
-//! `total`, within two minutes for `partial`. `docs/verdict.md` has the exact definition.
+//! `total`, within two minutes for `partial`. `docs/outages/verdict.md` has the exact definition.
 
 use serde::{Deserialize, Serialize};
 

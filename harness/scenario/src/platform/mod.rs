@@ -1,6 +1,6 @@
 //! The optional keys of a bank: capacity, DNS, the cost of API requests, and settings of clients.
 //!
-//! The tables of `docs/capacity-and-load.md` are generated from these definitions.
+//! The tables of `docs/outages/capacity-and-load.md` are generated from these definitions.
 
 mod keys;
 mod profile;

@@ -36,9 +36,9 @@ tables! {
         zone: Option<Spanned<String>>,
         /// A name from your `/etc/passwd`, or a number. The default is root in the machine's own namespace.
         user: Option<Spanned<String>>,
-        /// The program that anatomy [keeps running](real-programs.md#when-a-program-ends).
+        /// The program that anatomy [keeps running](real-programs/tutorial.md#when-a-program-ends).
         command: Option<Spanned<String>>,
-        /// The functions in which a Go program [can be stopped](real-programs.md#points-and-traps).
+        /// The functions in which a Go program [can be stopped](real-programs/tutorial.md#points-and-traps).
         points: Patterns,
         /// The probability that a thread pauses at each of the `points`.
         pauses: Option<Spanned<f64>>,

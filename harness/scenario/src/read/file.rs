@@ -34,13 +34,13 @@ tables! {
         /// The version of the file format. The default is 1, and a file of a newer format is refused.
         #[serde(rename = "format")]
         _format: Option<u32>,
-        /// A scenario or fragment [to build on](scenarios.md#include-variants-and-shared-parts): a built-in name
+        /// A scenario or fragment [to build on](outages/scenarios.md#include-variants-and-shared-parts): a built-in name
         /// such as `bank`, a path, or a list of them.
         #[serde(rename = "include")]
         _include: Option<Value> => text_or_list(),
-        /// [YAML files](manifests.md#the-key-manifests) that the cluster has from the beginning.
+        /// [YAML files](outages/manifests.md#the-key-manifests) that the cluster has from the beginning.
         pub manifests: Option<Spanned<WrittenManifest>>,
-        /// Whether manifests are [read as `kubectl` reads them](manifests.md#the-key-manifests): a kustomization
+        /// Whether manifests are [read as `kubectl` reads them](outages/manifests.md#the-key-manifests): a kustomization
         /// selects the files of its folder, and braces stay as they are. The default is `false`.
         #[serde(default)]
         pub literal_manifests: bool,
@@ -60,8 +60,8 @@ tables! {
         #[serde(default)]
         pub seed: u64,
         /// `kubernetes` (the default; also `bank`) for a cluster with services, `etcd` for [only etcd and its
-        /// clients](scenarios.md#scenarios-with-only-etcd), or `machines` for [only real
-        /// programs](real-programs.md).
+        /// clients](outages/scenarios.md#scenarios-with-only-etcd), or `machines` for [only real
+        /// programs](real-programs/tutorial.md).
         pub world: Option<Spanned<String>> => one_of(WORLDS),
         /// The machines at the beginning. Required, except with `world = "machines"`.
         pub cluster: Cluster => implied(json!({})),
@@ -87,7 +87,7 @@ tables! {
         /// Commands that check a real system after the faults.
         #[serde(default)]
         pub check: Vec<WrittenCheck>,
-        /// If `true`, a run passes even if it is [inconclusive](real-programs.md#inconclusive-runs). The default is
+        /// If `true`, a run passes even if it is [inconclusive](real-programs/tutorial.md#inconclusive-runs). The default is
         /// `false`.
         #[serde(default)]
         pub allow_inconclusive: bool,
@@ -145,7 +145,7 @@ tables! {
         pub namespace: Option<Spanned<String>>,
         /// The number of etcd members, 1 to 9. Required, except with `world = "machines"`.
         pub etcd_members: Option<Spanned<u32>>,
-        /// The functions in which the members of a real etcd [can be stopped](real-programs.md#points-and-traps).
+        /// The functions in which the members of a real etcd [can be stopped](real-programs/tutorial.md#points-and-traps).
         pub points: Option<Spanned<Vec<String>>>,
         /// The probability that a thread pauses at each of the `points`.
         pub pauses: Option<Spanned<f64>>,
@@ -223,18 +223,18 @@ tables! {
         #[serde(default)]
         pub doc: String,
         /// The source of the requests: `app` (customers), `data-centre` (card payments), `health-check` (an
-        /// external monitor), [a user of the Kubernetes API](capacity-and-load.md#journeys), or [a client of
-        /// etcd](scenarios.md#scenarios-with-only-etcd). Required, except with `command`.
+        /// external monitor), [a user of the Kubernetes API](outages/capacity-and-load.md#journeys), or [a client of
+        /// etcd](outages/scenarios.md#scenarios-with-only-etcd). Required, except with `command`.
         pub entry: Spanned<String> =>
             implied(one_of(BANK_ENTRIES.iter().chain(&ETCD_ENTRIES).map(|it| it.0))),
-        /// In place of `entry`: one request by a [real program](real-programs.md), which must exit with 0 within
+        /// In place of `entry`: one request by a [real program](real-programs/tutorial.md), which must exit with 0 within
         /// the workload's `patience`.
         pub command: Option<Spanned<String>>,
         /// The machine that runs the `command`. The default is `clients`.
         pub on: Option<Spanned<String>>,
         /// The services, in order. Each calls the next one through the mesh.
         pub path: Option<Spanned<Vec<Spanned<String>>>>,
-        /// The URL of its requests to [real programs](real-proxies.md#the-request). The default follows from the
+        /// The URL of its requests to [real programs](outages/real-proxies.md#the-request). The default follows from the
         /// Ingress of the next service.
         pub url: Option<Spanned<String>>,
         /// The method of those requests: `GET`, `POST` (the default), `PUT`, `PATCH` or `DELETE`.
@@ -258,7 +258,7 @@ tables! {
     #[derive(Debug, Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Client {
-        /// The [operations](scenarios.md#checked-clients) of the clients. Required, except with `command`.
+        /// The [operations](outages/scenarios.md#checked-clients) of the clients. Required, except with `command`.
         pub kind: Spanned<String> => implied(one_of(KINDS.iter().map(|it| it.0).chain([COMMAND]))),
         /// The number of clients, 1 to 50. Required with `kind`. With `command`, the default is 1, and a scenario
         /// has at most 50 in all.
@@ -266,11 +266,11 @@ tables! {
         /// The mean time between two operations of a client. Required with `kind`.
         pub pause: Spanned<String> => implied(json!({})),
         /// In place of `kind`: a real program that runs from the first act on, and can [print
-        /// operations](real-programs.md#operations).
+        /// operations](real-programs/tutorial.md#operations).
         pub command: Option<Spanned<String>>,
         /// The machine that runs the `command`. The default is `clients`.
         pub on: Option<Spanned<String>>,
-        /// The functions in which a Go program [can be stopped](real-programs.md#points-and-traps).
+        /// The functions in which a Go program [can be stopped](real-programs/tutorial.md#points-and-traps).
         pub points: Option<Spanned<Vec<String>>>,
         /// The probability that a thread pauses at each of the `points`.
         pub pauses: Option<Spanned<f64>>,
@@ -364,7 +364,7 @@ tables! {
         pub at: Spanned<String>,
         /// A name of your choice for the person or team that executes the step, such as `on-call`.
         pub actor: Spanned<String>,
-        /// An [action](scenarios.md#actions) or a [fault](scenarios.md#faults), with its arguments as further keys.
+        /// An [action](outages/scenarios.md#actions) or a [fault](scenarios.md#faults), with its arguments as further keys.
         #[serde(alias = "do")]
         pub action: Spanned<String> => schema::actions(),
         /// The name of a service.
@@ -377,7 +377,7 @@ tables! {
         pub members: Option<Spanned<u32>>,
         /// The time over which the action is spread.
         pub within: Option<Spanned<String>>,
-        /// The [target](scenarios.md#targets) of the action, such as `zone a` or `the leader`.
+        /// The [target](outages/scenarios.md#targets) of the action, such as `zone a` or `the leader`.
         pub on: Option<Spanned<String>>,
         /// The target at one end of the affected links.
         pub from: Option<Spanned<String>>,
@@ -426,23 +426,23 @@ tables! {
         pub image: Option<Spanned<String>>,
         /// An expression that gives a list or a map of items. The rule applies to each item separately.
         pub for_each: Option<Spanned<String>>,
-        /// The condition, an expression in [CEL](https://cel.dev) over the [variables](rules.md#variables).
+        /// The condition, an expression in [CEL](https://cel.dev) over the [variables](outages/rules.md#variables).
         pub when: Option<Spanned<String>>,
         /// The time for which `when` must be true without a break before the rule acts. The default is `0s`.
         #[serde(rename = "for")]
         pub delay: Option<Spanned<String>>,
-        /// A condition that ends the [activation](rules.md#activations) and its fault.
+        /// A condition that ends the [activation](outages/rules.md#activations) and its fault.
         pub until: Option<Spanned<String>>,
         /// Whether the rule also acts while the cluster starts, before the first act. The default is `false`.
         pub warm_up: Option<Spanned<bool>>,
-        /// The interval at which a fault is [repeated](scenarios.md#ending-and-repeating-faults).
+        /// The interval at which a fault is [repeated](outages/scenarios.md#ending-and-repeating-faults).
         pub every: Option<Spanned<String>>,
         /// With `every`: how often the fault occurs.
         pub times: Option<Spanned<u32>>,
-        /// The [factor](scenarios.md#factor-conditions-that-can-differ-between-runs) that decides whether the step
+        /// The [factor](outages/scenarios.md#factor-conditions-that-can-differ-between-runs) that decides whether the step
         /// runs.
         pub factor: Option<Spanned<String>>,
-        /// The [symptom](scenarios.md#symptoms) that the staff must observe for the step to run. Required if the
+        /// The [symptom](outages/scenarios.md#symptoms) that the staff must observe for the step to run. Required if the
         /// factor has the kind `human`.
         pub symptom: Option<Spanned<String>> => schema::symptoms(),
         /// A description with its source.

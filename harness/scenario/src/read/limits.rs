@@ -1,4 +1,4 @@
-//! The limits of sizes in a scenario file. `docs/scenarios.md` lists them.
+//! The limits of sizes in a scenario file. `docs/outages/scenarios.md` lists them.
 
 use std::ops::Range;
 use std::time::Duration;

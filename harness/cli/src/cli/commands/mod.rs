@@ -50,7 +50,7 @@ This command lets another job system execute runs. Only the key `scenario` is re
   echo '{\"scenario\": \"quiet-etcd\", \"seed\": 1, \"set\": [\"etcd=3.4\"]}' | anatomy answer
 
 The exit status is 0 for a complete outcome, and 2 if the input is wrong or the run panics. After \
-any other status, retry the run. See docs/many-machines.md.";
+any other status, retry the run. See docs/outages/many-machines.md.";
 
 /// Simulates a Kubernetes cluster to explain outages, and tests operators and real systems under faults.
 #[derive(Parser)]

@@ -89,7 +89,7 @@ pub fn list() -> String {
     let rows = groups().into_iter().flat_map(|(title, commands)| {
         commands.into_iter().enumerate().map(move |(index, (name, command))| {
             let page = match name.as_str() {
-                "test" => "anatomy-test.md#options".to_owned(),
+                "test" => "operators/command.md#options".to_owned(),
                 name => format!("options.md#{}", name.replace(' ', "-")),
             };
             let title = title.split(',').next().filter(|_| index == 0).unwrap_or_default();

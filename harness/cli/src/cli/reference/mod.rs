@@ -38,6 +38,17 @@ fn pages(folder: &Path) -> Vec<PathBuf> {
     all.filter(|path| path.extension().is_some_and(|ending| ending == "md")).collect()
 }
 
+/// Rewrites links that start in `docs/` so that they start in the directory of `page`.
+fn relative_links(text: &str, page: &Path) -> String {
+    let up = "../".repeat(page.components().count() - 1);
+    let directory = page.parent().expect("a directory").display();
+    text.replace(&format!("]({}#", page.display()), "](#")
+        .replace("](", &format!("]({up}"))
+        .replace(&format!("]({up}#"), "](#")
+        .replace(&format!("]({up}https:"), "](https:")
+        .replace(&format!("]({up}{directory}/"), "](")
+}
+
 /// Returns a page with new tables, and removes their items from `missing`.
 fn regenerate(page: &str, name: &Path, missing: &mut BTreeSet<String>) -> String {
     let mut parts = page.split(BEGIN);
@@ -57,12 +68,7 @@ fn regenerate(page: &str, name: &Path, missing: &mut BTreeSet<String>) -> String
             _ => panic!("{}: there is no table `{request}`", name.display()),
         };
         missing.remove(&words.join(" "));
-        let own = name.file_name().expect("a file").display();
-        let text = text.replace(&format!("]({own}#"), "](#");
-        // The links of the definitions begin in `docs/`.
-        let up = "../".repeat(name.components().count() - 1);
-        let text = text.replace("](", &format!("]({up}")).replace(&format!("]({up}#"), "](#");
-        let text = text.replace(&format!("]({up}https:"), "](https:");
+        let text = relative_links(&text, name);
         new += &format!("{BEGIN}{request} -->\n\n{text}\n{END}{after}");
     }
     new

@@ -1,4 +1,4 @@
-//! The examples of docs/cargo-test.md and the README.
+//! The examples of docs/library/tutorial.md and the README.
 
 mod cluster;
 mod shop;
@@ -11,7 +11,7 @@ fn rust_blocks(page: &str) -> Vec<&str> {
 #[test]
 fn tutorial_shows_these_tests() {
     let files = [include_str!("cluster.rs"), include_str!("tickets.rs"), include_str!("shop.rs")];
-    assert_eq!(rust_blocks(include_str!("../../../../../docs/cargo-test.md")), files);
+    assert_eq!(rust_blocks(include_str!("../../../../../docs/library/tutorial.md")), files);
 }
 
 #[test]

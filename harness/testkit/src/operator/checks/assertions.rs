@@ -8,7 +8,7 @@ use super::evidence::Finished;
 use crate::search::{RunResult, Violation};
 
 pub(crate) const NAME: &str = "assertions";
-pub(super) const RULE: &str = "No [assertion of a program](real-programs.md#assertions) fails. An operator that is a \
+pub(super) const RULE: &str = "No [assertion of a program](real-programs/tutorial.md#assertions) fails. An operator that is a \
     function has none.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]

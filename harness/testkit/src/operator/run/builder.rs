@@ -232,7 +232,7 @@ impl OperatorTest {
         Ok(self)
     }
 
-    /// Switches off a general check, such as `end-state` or `storm`. `docs/operator-faults.md` lists them all.
+    /// Switches off a general check, such as `end-state` or `storm`. `docs/operators/faults-and-checks.md` lists them all.
     ///
     /// # Panics
     /// If there is no such check.

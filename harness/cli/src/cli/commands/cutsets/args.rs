@@ -10,7 +10,7 @@ use harness_scenario::outcome::Severity;
 const NOTES: &str = "\
 The command runs combinations of levels (cells) with several seeds each. A minimal cut set is a \
 set of conditions that together cause the outage, and of which none can be left out. A fix is a \
-set of changes that breaks every cut set. See docs/analyses.md.";
+set of changes that breaks every cut set. See docs/outages/analyses.md.";
 
 #[derive(Args)]
 #[command(after_help = NOTES)]

@@ -10,7 +10,7 @@ const NOTES: &str = "\
 The command repeats the run without each step, and with each factor at another level. It then \
 tests the changes that prevent the outage with other seeds, to rule out chance.
 
-See docs/analyses.md, and docs/what-if.md for --then and --sealed.";
+See docs/outages/analyses.md, and docs/outages/what-if.md for --then and --sealed.";
 
 #[derive(Args)]
 #[command(after_help = NOTES)]

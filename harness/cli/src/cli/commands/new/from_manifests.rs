@@ -68,7 +68,7 @@ pub(super) fn scenario(
     };
     let mut text = format!(
         "# `anatomy run FILE` runs this file, and `anatomy fuzz FILE` looks for what takes the application down.\n\
-         # docs/manifests.md describes what the manifests decide, and the keys that add to them.\n\n\
+         # docs/outages/manifests.md describes what the manifests decide, and the keys that add to them.\n\n\
          format = 1\ntitle = \"An ordinary day of the application\"\nmanifests = [\n  {own}{missing}\n]\n{FRAME}"
     );
     for entry in &guesses.entries {

@@ -13,7 +13,7 @@ The output ends with a verdict, which grades the run with a severity: ok, degrad
 total or data-loss. The exit status is 0 however severe the outage is, and 1 if the run violates \
 an invariant or is inconclusive.
 
-See docs/verdict.md for the output, and docs/what-if.md for --then and the searches.";
+See docs/outages/verdict.md for the output, and docs/outages/what-if.md for --then and the searches.";
 
 #[derive(Args)]
 #[command(after_help = NOTES)]

@@ -23,8 +23,8 @@ in virtual time. After Ctrl-C or SIGTERM, the test reports what has run, and the
 Example:
   anatomy test --install config/crd --apply sample.yaml -- ./bin/manager
 
-The tutorial is docs/testing-executables.md, and the reference is docs/anatomy-test.md. For the
-faults and the checks, see docs/operator-faults.md.";
+The tutorial is docs/operators/tutorial.md, and the reference is docs/operators/command.md. For the
+faults and the checks, see docs/operators/faults-and-checks.md.";
 
 #[derive(Args)]
 #[command(after_help = NOTES)]

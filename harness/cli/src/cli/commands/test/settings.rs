@@ -144,7 +144,7 @@ tables! {
     #[derive(Clone, Debug, Deserialize, Serialize)]
     #[serde(deny_unknown_fields)]
     pub struct Image {
-        /// The [name of the image](anatomy-test.md#images), unless the manifests have only one.
+        /// The [name of the image](operators/command.md#images), unless the manifests have only one.
         pub name: Option<String>,
         /// A program, a folder or an image archive, followed by arguments: a list of words, or one line.
         #[serde(deserialize_with = "split_words")]
