@@ -9,8 +9,8 @@ use crate::sweep::RunKey;
 use harness_scenario::escape;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
-    ActSpan, Goal, Outage, OutagePeriod, PoolState, Reached, Severity, StepOutcome, TimelineEntry,
-    Violation,
+    ActSpan, Goal, Outage, OutagePeriod, PoolState, Reached, Severity, State, StepOutcome,
+    TimelineEntry, Violation,
 };
 use harness_scenario::{Outcome, Scenario};
 
@@ -70,6 +70,10 @@ pub struct RunSummary {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inconclusive: Vec<String>,
+    /// The recorded states, or `None` if an earlier release stored the run.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub states: Option<Vec<State>>,
     /// The timeline.
     #[serde(rename = "marks")]
     pub timeline: Vec<TimelineEntry>,
@@ -164,6 +168,7 @@ impl RunSummary {
             goals: outcome.real_programs.iter().flat_map(|it| it.goals.clone()).collect(),
             unchecked: outcome.real_programs.as_ref().and_then(|it| it.unchecked.clone()),
             inconclusive: outcome.inconclusive.clone(),
+            states: outcome.states.clone(),
             timeline: outcome.timeline.clone(),
             digest: outcome.digest.clone(),
             events: outcome.digest_trace.len() as u64,

@@ -6,6 +6,7 @@
 
 mod chain;
 mod end;
+mod line;
 mod part;
 mod prevention;
 mod violation;
@@ -26,6 +27,8 @@ pub use crate::wording::{Basis, Sentence};
 #[doc(hidden)]
 pub use chain::{concerns, trace_back};
 #[doc(hidden)]
+pub use line::{Line, LineKind};
+#[doc(hidden)]
 pub use words::{clause, fault_duration, latency, short_clause, thousands};
 
 /// Returns the summary of an outcome that belongs to no cache.
@@ -40,6 +43,31 @@ pub fn summarize(scenario: &Scenario, outcome: &Outcome) -> RunSummary {
 pub fn story(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>) -> Vec<Sentence> {
     let outages = of_outages(scenario, run, found);
     [violation::tell(scenario, run, found, outages.is_empty()), outages].concat()
+}
+
+/// Returns what a run recorded about its failure, one link per line.
+#[doc(hidden)]
+pub fn lines(scenario: &Scenario, run: &RunSummary) -> Vec<Line> {
+    let line = |it: Sentence| Line::new(LineKind::Note, None, 0, it.text, it.basis);
+    story(scenario, run, None).into_iter().map(line).collect()
+}
+
+/// Returns the line for the step with index `n`, or `None` if the step did not act.
+#[doc(hidden)]
+pub fn step_line(scenario: &Scenario, run: &RunSummary, n: usize, basis: Basis) -> Option<Line> {
+    let link = chain::link_of(run, chain::announcement(run, n)?);
+    let text = words::link(scenario, run, &link);
+    Some(Line { step: Some(n), ..Line::new(LineKind::Step, Some(link.at), 0, text, basis) })
+}
+
+/// Describes a tested change: `with linkerd 1.0.0`.
+#[doc(hidden)]
+pub fn describe_change(
+    scenario: &Scenario,
+    run: &RunSummary,
+    change: &crate::counterfactual::but_for::ButFor,
+) -> String {
+    words::change(scenario, run, change)
 }
 
 /// Returns the steps that may have ended an outage, as indexes of those of the run.

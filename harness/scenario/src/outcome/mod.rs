@@ -28,6 +28,7 @@ mod phases;
 mod real_programs;
 mod service;
 mod severity;
+mod state;
 mod step_result;
 
 use serde::{Deserialize, Serialize};
@@ -57,6 +58,8 @@ pub use real_programs::{CANNOT_RUN, ProgramLog, RealPrograms};
 pub use real_programs::{Gap, GapKind, Goal, OperationSummary};
 pub use service::{ServiceFigures, ServiceOutcome};
 pub use severity::{Reached, Severity, reached};
+#[doc(hidden)]
+pub use state::{Reference, State, StateClass, StateKind};
 pub use step_result::{StepId, StepResult};
 
 /// The results of the simulated world.
@@ -144,6 +147,10 @@ pub struct Outcome {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accounts: Vec<Account>,
+    /// The recorded states in order of their start, or `None` if an earlier release stored the outcome.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub states: Option<Vec<State>>,
     /// The kinds of `downtimes` and `failures`. Earlier releases did not record them.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -250,6 +257,7 @@ impl Outcome {
             failures: Vec::new(),
             services: Vec::new(),
             accounts: Vec::new(),
+            states: None,
             classification: Some(Classification::default()),
             phases: phases::phases(&severities),
             acts: record.acts,

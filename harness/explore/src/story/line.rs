@@ -1,0 +1,61 @@
+//! One line of a story, as data for the terminal and the report.
+
+use serde::{Deserialize, Serialize};
+
+use crate::wording::Basis;
+
+/// A step, a state or a remark.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Line {
+    /// What the line is about.
+    pub kind: LineKind,
+    /// The time in seconds from the scenario's zero. A time before the first act is in the warm-up.
+    pub at: Option<f64>,
+    /// 0 if no cause is claimed. Otherwise the line follows from the nearest line above with a
+    /// smaller depth.
+    pub depth: usize,
+    /// One clause, without the time and without a full stop.
+    pub text: String,
+    /// The evidence for it.
+    pub basis: Basis,
+    /// The step that it reports, as an index into the run's steps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<usize>,
+    /// The state that it reports, as an index into the run's states.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<usize>,
+    /// The lines that lead to this one, as indexes into the same list.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub causes: Vec<usize>,
+    /// Whether the state is part of a feedback loop.
+    #[serde(default)]
+    pub in_loop: bool,
+}
+
+/// What a line is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum LineKind {
+    /// A failed check.
+    Violation,
+    /// A step that a record or an experiment links to the failure.
+    Step,
+    /// A recorded state.
+    State,
+    /// The end of a state or of the outage.
+    End,
+    /// A step that was in force, and that nothing links to the failure.
+    InForce,
+    /// Any other remark.
+    Note,
+}
+
+impl Line {
+    /// Returns a line that refers to no step or state.
+    pub fn new(kind: LineKind, at: Option<f64>, depth: usize, text: String, basis: Basis) -> Self {
+        let causes = Vec::new();
+        Line { kind, at, depth, text, basis, step: None, state: None, causes, in_loop: false }
+    }
+}
