@@ -111,6 +111,17 @@ impl World {
         with_run(|state| state.machines[state.machine(machine)].powered)
     }
 
+    /// Returns how long new work would wait for a core of a machine.
+    ///
+    /// # Panics
+    /// If there is no such machine.
+    #[doc(hidden)]
+    pub fn cpu_wait(&self, machine: &str) -> Duration {
+        let free =
+            with_run(|state| state.machines[state.machine(machine)].cores.iter().min().copied());
+        free.map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now()))
+    }
+
     /// Returns the number of boots of a machine, including the first.
     ///
     /// # Panics
