@@ -25,5 +25,6 @@ mod triggers;
 mod tests;
 
 pub use lasting::LastingSearch;
+pub(crate) use real_programs::draw as draw_for_real_programs;
 pub use schedule::{Injection, Schedule};
 pub use search::{Failure, Finding, Open, Plan, SavedFinding, Search, check_baseline, fuzz_seed};

@@ -96,7 +96,7 @@ fn with_points(scenario: &Scenario) -> Vec<&str> {
 }
 
 /// Draws the schedule of a seed.
-fn draw(scenario: &Scenario, settings: &Settings, seed: u64) -> Schedule {
+pub(crate) fn draw(scenario: &Scenario, settings: &Settings, seed: u64) -> Schedule {
     let mut rng = Rng::from_key(derive(seed, "hunt of real programs"));
     let (mut all, commands) = (generators::of(scenario), &scenario.commands);
     // Bursts found none of the known bugs of etcd sooner, and each of their runs costs more.
