@@ -14,6 +14,7 @@
 //! * [`laws`]: whether random scenarios keep the laws of every run
 
 pub mod assumptions;
+mod attribution;
 pub mod counterfactual;
 mod edit_scenario;
 mod ending;

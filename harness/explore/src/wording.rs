@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::attribution::Attribution;
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{OutagePeriod, Severity, TimelineEntry, meta};
 
@@ -37,6 +38,10 @@ pub struct Sentence {
     pub text: String,
     /// What it rests on.
     pub basis: Basis,
+    /// The whole story as data, on the first sentence of an explanation. `Explanation` is
+    /// exhaustive, so it cannot get a field of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) attribution: Option<Box<Attribution>>,
 }
 
 /// Names the target of an analysis: `total`, or `the outage of pay`.
@@ -51,7 +56,7 @@ pub(crate) fn sentence(basis: Basis, mut text: String) -> Sentence {
     if let Some(first) = text.get_mut(..1) {
         first.make_ascii_uppercase();
     }
-    Sentence { text: text + ".", basis }
+    Sentence { text: text + ".", basis, attribution: None }
 }
 
 /// Describes an event without the error messages, addresses and counts of its log line.

@@ -8,9 +8,21 @@ fn first_random_scenarios_break_no_law() {
     let page = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{page}{}", String::from_utf8_lossy(&output.stderr));
     let rows: Vec<_> = page.lines().skip(3).map(|row| row.split_whitespace().take(2)).collect();
-    assert_eq!(rows.len(), harness_explore::laws::Law::ALL.len() + 2, "{page}");
+    assert_eq!(rows.len(), harness_explore::laws::Law::ALL.len() + 5, "{page}");
     for mut row in rows {
         assert_ne!(row.next(), Some("0"), "a law applied to no scenario: {page}");
         assert_eq!(row.next(), Some("0"), "{page}");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn explanation_of_a_planted_pair_has_both_causes_the_mechanism_and_the_repair() {
+    let directory = concat!(env!("CARGO_TARGET_TMPDIR"), "/pairs");
+    let arguments = ["verify", "--random", "1", "--pairs", "--out", directory, "--json=-"];
+    let output = crate::program::anatomy(&arguments);
+    let result: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let laws = result["laws"].as_array().expect("a list");
+    let held = Vec::from_iter(laws.iter().map(|law| law["held"].as_u64()));
+    assert_eq!(held, [Some(1); 3], "{}", String::from_utf8_lossy(&output.stderr));
 }

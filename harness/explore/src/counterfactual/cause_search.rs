@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::but_for::{ButFor, by_impact, is_removal, rare_event_differs};
 use super::causes::{self, Cause};
 use super::explanation::Explanation;
+use super::own_factor::mark_twins;
 use super::redundancy::{apply, redundant_sets};
 use super::removal::{is_repair, taken_steps};
 use super::role::Role;
@@ -60,7 +61,9 @@ pub(super) fn find_causes(
     let untested = taken.iter().filter(|step| found.removal_of(step).is_none());
     let untested = untested.map(|step| Cause::untested(step.switch()));
     let all = tested.into_iter().map(|(cause, _)| cause).chain(untested);
-    Ok((all.collect(), redundancy.is_complete))
+    let mut all = Vec::from_iter(all);
+    mark_twins(scenario, found, &mut all);
+    Ok((all, redundancy.is_complete))
 }
 
 /// Returns whether a removal that keeps the severity belongs in the search for redundant causes.

@@ -40,6 +40,11 @@ pub struct Cause {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining: Option<u64>,
+    /// For a step: the factor that only sets a value of this step, if that factor is listed too.
+    /// The two entries are one cause.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub same_as: Option<String>,
     /// The other seeds.
     pub seeds: Vec<u64>,
     /// Their results with and without the conditions.
@@ -60,6 +65,7 @@ impl Cause {
             severity: None,
             rare_event_differs: false,
             remaining: None,
+            same_as: None,
             seeds: Vec::new(),
             pairs: Pairs::default(),
             necessity: Pairs::default().averted(),
@@ -130,6 +136,24 @@ impl Cause {
             text += "; the rare event differs between the two runs, which may be chance";
         }
         text
+    }
+
+    /// Says for how many other seeds the failure remains after the removal: `7 of 15 other seeds`.
+    pub(crate) fn failing_seeds(&self) -> Option<String> {
+        let failing = self.necessity.runs - self.necessity.hits + self.pairs.after_only;
+        let all = self.necessity.runs + self.pairs.after_only;
+        (failing > 0).then(|| format!("{failing} of {all} other seeds"))
+    }
+
+    /// Returns the remark that a claim needs if other seeds do not all confirm it.
+    pub(super) fn describe_exceptions(&self) -> Option<String> {
+        let doubt = if self.undecided { "may be chance: " } else { "" };
+        let (reaching, seeds) = (self.necessity.runs, self.seeds.len() as u64);
+        match self.failing_seeds() {
+            Some(seeds) => Some(format!("{doubt}{seeds} fail without it too")),
+            None => (reaching < seeds)
+                .then(|| format!("{doubt}only {reaching} of {seeds} other seeds fail with it")),
+        }
     }
 
     fn record(&mut self, seeds: &[u64], pairs: Pairs) {

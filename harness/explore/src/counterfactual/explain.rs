@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::attribute::attribute;
 use super::but_for::{but_for, but_for_steps};
 use super::cause_search::{find_causes, run_without};
 use super::latent_timeline::{LatentCondition, Removal, tested_latent_conditions};
@@ -106,6 +107,7 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
     found.violations = explain_violations(runs, &base, &found)?;
     found.assign_roles(runs.scenario());
     found.story = story(runs.scenario(), &base, Some(&found));
+    attribute(runs, &base, &mut found)?;
     found.latent_conditions = latent_conditions(runs, &base, &found)?;
     Ok(Explanation { skipped: runs.skipped(), stats: runs.stats(), ..found })
 }

@@ -4,12 +4,24 @@ use super::but_for::{ButFor, by_impact, is_removal};
 use super::causes::Cause;
 use super::explanation::{Explanation, OutageCauses, REDUNDANCY_OPEN};
 use super::role::Role;
+use crate::attribution::Attribution;
 use harness_scenario::{Scenario, Step, describe_duration};
 
 impl Explanation {
+    /// Returns the story as data. It is `None` for a healthy run and for files of earlier releases.
+    #[doc(hidden)]
+    pub fn attribution(&self) -> Option<&Attribution> {
+        self.story.first()?.attribution.as_deref()
+    }
+
     /// Returns the changes of all factors, and then those of single steps.
     pub fn changes(&self) -> impl Iterator<Item = &ButFor> {
         self.but_for.iter().chain(&self.steps)
+    }
+
+    /// Returns the changes of the factors and step switches with these names.
+    pub(crate) fn changes_named(&self, names: &[String]) -> Vec<&ButFor> {
+        self.changes().filter(|it| names.contains(&it.factor)).collect()
     }
 
     /// Returns the change that leaves out a step: its own, or else that of its factor.

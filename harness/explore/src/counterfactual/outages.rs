@@ -29,10 +29,8 @@ pub(super) fn explain_outages(
         for change in found.changes() {
             let row = run_without(runs, base, &[change])?;
             let period = focus.period_in(&row);
-            let is_longer = period.as_ref().is_some_and(|it| {
-                let outlasts = it.end > focus.outage.end && it.end as f64 >= row.ended().floor();
-                outlasts || it.end > focus.outage.end + PROLONGED_MIN
-            });
+            let is_longer =
+                period.as_ref().is_some_and(|it| is_prolonged(&focus.outage, it.end, &row));
             if is_removal(scenario, change)
                 && !change.rare_event_differs
                 && !is_later(scenario, base, &change.factor, focus.outage.end as f64)
@@ -75,6 +73,12 @@ pub(super) fn explain_outages(
     (1..=base.outages.len()).map(explain).collect()
 }
 
+/// Whether an outage is clearly longer in another run, in which it lasts until `end`.
+pub(super) fn is_prolonged(outage: &OutagePeriod, end: i64, other: &RunSummary) -> bool {
+    let outlasts_run = end > outage.end && end as f64 >= other.ended().floor();
+    outlasts_run || end > outage.end + PROLONGED_MIN
+}
+
 /// Notes for each cause of an outage how many requests of its period fail without it.
 pub(super) fn count_remaining(
     runs: &Runs,
@@ -83,8 +87,7 @@ pub(super) fn count_remaining(
     causes: &mut [Cause],
 ) -> Result<(), String> {
     for cause in causes.iter_mut().filter(|cause| cause.tested) {
-        let changes =
-            Vec::from_iter(found.changes().filter(|it| cause.conditions.contains(&it.factor)));
+        let changes = found.changes_named(&cause.conditions);
         cause.remaining = run_without(runs, base, &changes)?.remaining_of(outage);
     }
     Ok(())

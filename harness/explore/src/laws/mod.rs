@@ -11,6 +11,7 @@ mod draw_platform;
 mod draw_rules;
 mod draw_steps;
 mod plant;
+mod plant_pairs;
 mod reasons;
 mod recovery;
 mod severity;
@@ -64,6 +65,15 @@ pub enum Law {
     /// That story has the step, the reason and the end. This one is only counted, and never broken.
     #[doc(hidden)]
     CompleteStory,
+    /// As `TrueStory`, for two planted steps that are harmful only together.
+    #[doc(hidden)]
+    TruePair,
+    /// `explain` names both steps. This is only counted.
+    #[doc(hidden)]
+    BothCauses,
+    /// It also has their mechanism and the end. This is only counted.
+    #[doc(hidden)]
+    CompletePair,
 }
 
 impl Law {
@@ -86,6 +96,10 @@ impl Law {
     #[doc(hidden)]
     pub const OF_STORIES: [Law; 2] = [Law::TrueStory, Law::CompleteStory];
 
+    /// The laws of planted pairs, each stricter than the one before.
+    #[doc(hidden)]
+    pub const OF_PAIRS: [Law; 3] = [Law::TruePair, Law::BothCauses, Law::CompletePair];
+
     /// Returns the law as a sentence.
     pub fn describe(self) -> &'static str {
         match self {
@@ -101,6 +115,9 @@ impl Law {
             Law::Reasons => "every failed request has a reason and a place",
             Law::Downtimes => "no apiserver runs while the verdict says so",
             Law::TrueStory => "the story of a planted step says nothing false",
+            Law::TruePair => "the explanation of a planted pair says nothing false",
+            Law::BothCauses => "that explanation names both causes (only counted)",
+            Law::CompletePair => "it also gives their mechanism and the end (only counted)",
             Law::CompleteStory => {
                 "that story names the step, the reason and the end (only counted)"
             }
@@ -169,7 +186,11 @@ impl Checker<'_> {
                 Law::Replays => replay(),
                 Law::Reasons => reasons::are_complete(&outcome),
                 Law::Downtimes => reasons::none_runs_while_down(&outcome),
-                Law::TrueStory | Law::CompleteStory => Ok(false),
+                Law::TrueStory
+                | Law::CompleteStory
+                | Law::TruePair
+                | Law::BothCauses
+                | Law::CompletePair => Ok(false),
             };
             if finding.map_err(|evidence| Broken { law, evidence })? {
                 applied.insert(law);
@@ -188,16 +209,20 @@ impl Checker<'_> {
         number: u64,
         path: &Path,
     ) -> Result<(&'static [Law], Vec<&'static str>), Broken> {
-        Ok(
-            match self
-                .story(number, path)
-                .map_err(|evidence| Broken { law: Law::TrueStory, evidence })?
-            {
-                None => (&[], Vec::new()),
-                Some(missing) if missing.is_empty() => (&Law::OF_STORIES, missing),
-                Some(missing) => (&[Law::TrueStory], missing),
-            },
-        )
+        self.story(number, path).map_err(|evidence| Broken { law: Law::TrueStory, evidence })
+    }
+
+    /// As [`Checker::check_story`], for the planted pair with a number.
+    ///
+    /// # Errors
+    /// The story or the explanation says something false.
+    #[doc(hidden)]
+    pub fn check_pair(
+        &self,
+        number: u64,
+        path: &Path,
+    ) -> Result<(&'static [Law], Vec<&'static str>), Broken> {
+        self.pair(number, path).map_err(|evidence| Broken { law: Law::TruePair, evidence })
     }
 
     /// Returns a case that breaks the same law and has no step, factor or journey to spare.

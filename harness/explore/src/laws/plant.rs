@@ -155,13 +155,23 @@ impl Case {
         let (mut rng, &(cluster, harmful, repair, _)) = (Rng::from_key(number), harm(number));
         let has_manifests = cluster == Cluster::Manifests
             || (matches!(cluster, Cluster::Any | Cluster::Api) && rng.chance(0.5));
+        let at = 15 + rng.below(20);
+        let steps = Vec::from_iter((at..).zip(harmful).map(|(at, keys)| (at, "culprit", *keys)));
+        Case::among_bystanders(number, &mut rng, (cluster, has_manifests), steps, (at, repair))
+    }
+
+    /// Adds the repair and three harmless steps to `steps`, whose harm begins at second `at`.
+    pub(super) fn among_bystanders(
+        number: u64,
+        rng: &mut Rng,
+        (cluster, has_manifests): (Cluster, bool),
+        mut steps: Vec<(u64, &'static str, &'static str)>,
+        (at, repair): (u64, &'static str),
+    ) -> Case {
         let (system, harmless) = match cluster {
             Cluster::Etcd => (WITH_ETCD.to_owned(), &HARMLESS_FOR_ETCD[..]),
             _ => (with_kubernetes(cluster, has_manifests), &HARMLESS[..]),
         };
-        let at = 15 + rng.below(20);
-        let mut steps =
-            Vec::from_iter((at..).zip(harmful).map(|(at, keys)| (at, "culprit", *keys)));
         steps.extend((!repair.is_empty()).then_some((at + 70, "repairer", repair)));
         let first = rng.below(harmless.len() as u64) as usize;
         for (n, at) in [rng.below(at), at - 1, at + 5 + rng.below(70)].into_iter().enumerate() {

@@ -1,115 +1,228 @@
-//! The law of stories: a scenario gets one harmful step among harmless ones, and its story has to name that one.
+//! The laws of stories: a scenario gets one harmful change, or a harmful pair, among harmless steps.
 //!
-//! Only a false statement breaks the law. A story that leaves out the step, the reason or the end is incomplete.
+//! Only a false statement breaks a law. A story that omits a cause, the reason or the end is
+//! incomplete. The checks count failed requests, and share no threshold with the attribution.
 
+use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
-use harness_scenario::outcome::{Link, OutagePeriod};
-use harness_scenario::{Outcome, Request};
+use harness_scenario::outcome::{OutagePeriod, State};
 
 use super::plant::harm;
-use super::{Case, Checker, request};
-use crate::counterfactual::removal::planned;
-use crate::counterfactual::{Plan, explain};
+use super::{Case, Checker, Law, request};
+use crate::attribution::Attribution;
+use crate::counterfactual::{Mechanism, Plan, explain};
 use crate::runs::summary::is_gone;
-use crate::runs::{NoProgress, RunCache, Runs};
-use crate::story;
+use crate::runs::{Extent, NoProgress, RunCache, RunQuery, RunSummary, Runs};
+use crate::story::{self, Basis, Line, LineKind};
 
-/// One case in so many is also explained, which takes about twenty runs.
+/// One single change in so many is also explained, which takes about twenty runs.
 const EXPLAINED: u64 = 7;
 
-/// Returns the requests of the journeys of an outage that failed in its period.
-fn failed_in(outcome: &Outcome, outage: &OutagePeriod) -> u64 {
-    let buckets = outcome.journeys.iter().flat_map(|journey| &journey.buckets);
-    buckets.filter(|it| (outage.start..outage.end).contains(&it.start)).map(|it| it.failed()).sum()
+/// The laws that hold for a planted case, and what its story lacks.
+pub(super) type Checked = (&'static [Law], Vec<&'static str>);
+
+/// The run of a planted case that has done harm.
+struct Planted<'a> {
+    runs: &'a Runs<'a>,
+    run: &'a RunSummary,
+    outage: &'a OutagePeriod,
 }
 
 impl Checker<'_> {
-    /// Checks the story of the planted case with a number. Returns what it lacks; none if the step did no harm.
-    ///
-    /// # Errors
-    /// A statement of the story is false, or a run fails.
-    pub(super) fn story(
-        &self,
-        number: u64,
-        path: &Path,
-    ) -> Result<Option<Vec<&'static str>>, String> {
-        let request = request(&Case::plant(number), path)?;
-        let (scenario, outcome) = (&request.scenario, (self.execute)(&request)?);
-        let run = story::summarize(scenario, &outcome);
-        let Some(outage) = run.outages.first().or(run.degradation.as_ref()) else {
-            return Ok(None);
-        };
-        let text = String::from_iter(
-            story::story(scenario, &run, None).into_iter().map(|it| it.text + " "),
-        );
-        let failed_without = |switches: &[String]| {
-            let mut settings = request.settings.clone();
-            for switch in switches {
-                settings.set(scenario, &format!("{switch}=off")).map_err(|why| why.to_string())?;
+    /// Checks the story of the planted change with a number.
+    pub(super) fn story(&self, number: u64, path: &Path) -> Result<Checked, String> {
+        self.with_run(&Case::plant(number), path, |case| {
+            let (lines, mut has_end) = (case.recorded()?, true);
+            let mut has_step = lines.iter().any(|it| case.actor(it) == "culprit");
+            if number % EXPLAINED == EXPLAINED - 1 {
+                let lines = case.explained()?.lines;
+                (has_step, has_end) = (case.tested_culprits(&lines) > 0, case.has_end(&lines));
             }
-            (self.execute)(&Request { settings, ..request.clone() })
-                .map(|other| failed_in(&other, outage))
+            // The wording itself is under test here. A mismatch does not break the law.
+            let story = story::story(case.runs.scenario(), case.run, None);
+            let is_told = |words: &&str| story.iter().any(|it| it.text.contains(words));
+            let has_reason = harm(number).3.iter().any(is_told);
+            let lacks =
+                missing([("the step", has_step), ("the reason", has_reason), ("the end", has_end)]);
+            Ok((if lacks.is_empty() { &Law::OF_STORIES } else { &[Law::TrueStory] }, lacks))
+        })
+    }
+
+    /// Checks the explanation of the planted pair with a number.
+    pub(super) fn pair(&self, number: u64, path: &Path) -> Result<Checked, String> {
+        self.with_run(&Case::plant_pair(number), path, |case| {
+            case.recorded()?;
+            let Attribution { lines, interactions, .. } = case.explained()?;
+            for (n, _) in case.run.steps.iter().enumerate().filter(|it| it.1.actor == "culprit") {
+                // The other step does most of the harm alone, so this is no pair.
+                if 2 * failed(&*case.without(n)?, case.period()) > case.outage.failed {
+                    return Ok((&[], Vec::new()));
+                }
+            }
+            let has_both = case.tested_culprits(&lines) == 2;
+            let lacks = missing([
+                ("a cause", has_both),
+                (
+                    "the mechanism",
+                    interactions.iter().any(|it| it.mechanism != Mechanism::default()),
+                ),
+                ("the end", case.has_end(&lines)),
+            ]);
+            let laws: &'static [Law] = &Law::OF_PAIRS;
+            Ok((&laws[..1 + usize::from(has_both) + usize::from(lacks.is_empty())], lacks))
+        })
+    }
+
+    /// Runs a case, and checks it unless it does no harm.
+    fn with_run(
+        &self,
+        case: &Case,
+        path: &Path,
+        check: impl FnOnce(&Planted) -> Result<Checked, String>,
+    ) -> Result<Checked, String> {
+        let (request, directory) = (request(case, path)?, path.with_extension("runs"));
+        // An interrupted check of another build may have left its runs here.
+        let _ = std::fs::remove_dir_all(&directory);
+        let cache = RunCache::open(&directory, &request.scenario, "laws");
+        let runs = Runs::new(cache.map_err(|why| why.to_string())?, self.execute, 1, &NoProgress);
+        let query = RunQuery::new(request.settings, request.seed, Extent::FullRun);
+        let checked = runs.reference("the planted case", &query).and_then(|run| {
+            match run.outages.first().or(run.degradation.as_ref()) {
+                Some(outage) => check(&Planted { runs: &runs, run: &run, outage }),
+                None => Ok((&[], Vec::new())),
+            }
+        });
+        let _ = std::fs::remove_dir_all(directory);
+        checked
+    }
+}
+
+fn missing(parts: [(&'static str, bool); 3]) -> Vec<&'static str> {
+    parts.into_iter().filter(|it| !it.1).map(|it| it.0).collect()
+}
+
+/// Returns the requests that failed in a period.
+fn failed(run: &RunSummary, period: Range<i64>) -> u64 {
+    run.failed.values().flatten().filter(|it| period.contains(&it.0)).map(|it| it.1).sum()
+}
+
+impl Planted<'_> {
+    fn period(&self) -> Range<i64> {
+        self.outage.start..self.outage.end
+    }
+
+    fn actor(&self, line: &Line) -> &str {
+        line.step.map_or("", |n| &self.run.steps[n].actor)
+    }
+
+    fn run_with(&self, set: &[String]) -> Result<Arc<RunSummary>, String> {
+        let mut settings = self.run.key.settings.clone();
+        for given in set {
+            settings.set(self.runs.scenario(), given).map_err(|why| why.to_string())?;
+        }
+        let query = RunQuery::new(settings, self.run.seed, Extent::FullRun);
+        Ok(self.runs.execute("checking the story", &[query])?.remove(0))
+    }
+
+    fn without(&self, step: usize) -> Result<Arc<RunSummary>, String> {
+        let planned = self.run.steps[step].planned_in(self.runs.scenario());
+        self.run_with(planned.map(|step| format!("{}=off", step.switch())).as_slice())
+    }
+
+    fn tested_culprits(&self, lines: &[Line]) -> usize {
+        let tested =
+            lines.iter().filter(|it| it.kind == LineKind::Step && it.basis == Basis::Tested);
+        tested.filter(|it| self.actor(it) == "culprit").count()
+    }
+
+    /// Whether the lines have the planted repair as a tested end, or else the end of a planted step.
+    fn has_end(&self, lines: &[Line]) -> bool {
+        let has_repair = self.run.steps.iter().any(|it| it.actor == "repairer");
+        let is_planted = |line: &Line| match has_repair {
+            true => self.actor(line) == "repairer" && line.basis == Basis::Tested,
+            false => self.actor(line) == "culprit",
         };
-        let account = outage.account.clone().unwrap_or_default();
-        let chain = Vec::from_iter(account.chains.iter().flat_map(|chain| &chain.links));
-        let actor = |link: &Link| link.step.map(|n| &*run.steps[n].actor);
-        for link in
-            chain.iter().copied().chain(&account.end).filter(|it| actor(it) == Some("bystander"))
-        {
-            let switch =
-                link.step.and_then(|n| planned(scenario, &run.steps[n])).map(|step| step.switch());
-            if failed_without(switch.as_slice())?.abs_diff(outage.failed) * 10 <= outage.failed {
+        !self.outage.has_ended || lines.iter().any(|it| it.kind == LineKind::End && is_planted(it))
+    }
+
+    /// Returns the checked lines of `run`.
+    fn recorded(&self) -> Result<Vec<Line>, String> {
+        let lines = story::lines(self.runs.scenario(), self.run);
+        self.check_lines(&lines).map(|()| lines)
+    }
+
+    /// Returns the checked result of `explain`.
+    fn explained(&self) -> Result<Attribution, String> {
+        let (settings, seed) = (self.run.key.settings.clone(), self.run.seed);
+        let plan = Plan { settings, seed, target: None, pairs: 0, timing: false };
+        let found = explain(self.runs, &plan)?;
+        for cause in story::preventing_causes(self.runs.scenario(), self.run, &found, self.outage) {
+            let changes = found.changes_named(&cause.conditions);
+            let set = Vec::from_iter(changes.iter().map(|it| format!("{}={}", it.factor, it.to)));
+            if !is_gone(failed(&*self.run_with(&set)?, self.period()), self.outage) {
                 return Err(format!(
-                    "the story names {}, which is harmless: {text}",
-                    switch.unwrap_or_default()
+                    "requests of the outage still fail with {}",
+                    set.join(" and ")
                 ));
             }
         }
-        if chain.iter().any(|it| actor(it) == Some("repairer"))
-            && !chain.iter().any(|it| actor(it) == Some("culprit"))
-        {
-            return Err(format!("the story takes the repair for the cause: {text}"));
-        }
-        if number % EXPLAINED == EXPLAINED - 1 {
-            let folder = path.with_extension("runs");
-            let cache = RunCache::open(&folder, scenario, "laws").map_err(|why| why.to_string())?;
-            let plan = Plan {
-                settings: request.settings.clone(),
-                seed: request.seed,
-                target: None,
-                pairs: 0,
-                timing: false,
-            };
-            let found = explain(&Runs::new(cache, self.execute, 1, &NoProgress), &plan);
-            let _ = std::fs::remove_dir_all(folder);
-            let found = found?;
-            let causes = match run.outages.len() {
-                ..2 => story::preventing_causes(scenario, &run, &found, outage),
-                _ => Vec::new(),
-            };
-            for cause in causes {
-                let mut switches = cause.conditions;
-                switches
-                    .retain(|name| found.changes().any(|it| it.factor == *name && it.to == "off"));
-                if !switches.is_empty() && !is_gone(failed_without(&switches)?, outage) {
-                    return Err(format!(
-                        "requests of that period still fail without {}: {}",
-                        switches.join(" and "),
-                        found.story.last().map_or("", |it| &it.text)
-                    ));
-                }
+        let attribution = found.attribution().ok_or("the explanation has no story")?;
+        self.check_lines(&attribution.lines).map(|()| attribution.clone())
+    }
+
+    fn check_lines(&self, lines: &[Line]) -> Result<(), String> {
+        for (n, line) in lines.iter().enumerate() {
+            if let Some(mistake) = self.mistake(lines, n)? {
+                return Err(format!("the story {mistake}: {}", line.text));
             }
         }
-        let (.., repair, reasons) = harm(number);
-        let ender = if repair.is_empty() { "culprit" } else { "repairer" };
-        let has_end = account.end.iter().any(|it| actor(it).is_none_or(|actor| actor == ender));
-        let parts = [
-            ("the step", chain.iter().any(|it| actor(it) == Some("culprit"))),
-            // The wording itself is under test here. A mismatch does not break the law.
-            ("the reason", reasons.iter().any(|it| text.contains(it))),
-            ("the end", has_end || !outage.has_ended),
-        ];
-        Ok(Some(parts.into_iter().filter(|it| !it.1).map(|it| it.0).collect()))
+        Ok(())
+    }
+
+    /// Says what is false about line `n`.
+    fn mistake(&self, lines: &[Line], n: usize) -> Result<Option<&'static str>, String> {
+        let (line, total) = (&lines[n], self.outage.failed);
+        let is_step_of = |it: &Line, actor| it.kind == LineKind::Step && self.actor(it) == actor;
+        Ok(match (line.kind, self.actor(line), line.step) {
+            (LineKind::Step | LineKind::End, "bystander", Some(step)) => {
+                let all = |run: &RunSummary| failed(run, i64::MIN..i64::MAX);
+                let difference = all(&*self.without(step)?).abs_diff(all(self.run));
+                (10 * difference <= total).then_some("names a harmless step")
+            }
+            (LineKind::Step, "repairer", _) => (!lines.iter().any(|it| is_step_of(it, "culprit")))
+                .then_some("takes the repair for the cause"),
+            (LineKind::End, "repairer", Some(step)) if line.basis == Basis::Tested => {
+                let later = |run: &RunSummary| failed(run, self.outage.end..i64::MAX);
+                (later(&*self.without(step)?) <= later(self.run))
+                    .then_some("names a useless repair")
+            }
+            (LineKind::State, ..) if line.basis == Basis::Tested => {
+                (!self.needs_its_steps(lines, n)?).then_some("links a state to the wrong step")
+            }
+            _ => None,
+        })
+    }
+
+    /// Whether the state of line `n` is smaller in the run without the steps that lead to it.
+    fn needs_its_steps(&self, lines: &[Line], n: usize) -> Result<bool, String> {
+        let Some(state) = lines[n].state.and_then(|it| self.run.states.as_ref()?.get(it)) else {
+            return Ok(false);
+        };
+        let (mut seen, mut open, mut set) = (vec![false; lines.len()], vec![n], Vec::new());
+        while let Some(n) = open.pop() {
+            if !std::mem::replace(&mut seen[n], true) {
+                let step = lines[n].step.filter(|_| lines[n].kind == LineKind::Step);
+                let step = step.and_then(|it| self.run.steps[it].planned_in(self.runs.scenario()));
+                set.extend(step.map(|it| format!("{}=off", it.switch())));
+                open.extend(&lines[n].causes);
+            }
+        }
+        let (from, to) = (state.start, state.end.unwrap_or(self.run.ended()));
+        let size = |it: &State| it.seconds_within(from, to) + it.count as f64;
+        let other = self.run_with(&set)?;
+        let same = other.states.iter().flatten().filter(|it| it.key() == state.key());
+        Ok(same.filter(|it| it.overlaps(from, to)).map(size).sum::<f64>() < size(state))
     }
 }

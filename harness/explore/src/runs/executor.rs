@@ -164,9 +164,34 @@ impl<'a> Runs<'a> {
         self.skipped.lock().insert(format!("{what}: {}", constraint.describe()));
     }
 
+    /// Records an experiment that the scenario cannot express.
+    pub(crate) fn record_impossible(&self, what: &str) {
+        self.skipped.lock().insert(format!("{what}: the edited scenario would be invalid"));
+    }
+
+    /// Returns the summary of a run of an edited copy of the scenario.
+    pub(crate) fn execute_variant(
+        &self,
+        what: &str,
+        scenario: Scenario,
+        query: RunQuery,
+    ) -> Result<Arc<RunSummary>, String> {
+        let cache = self.cache().open_variant(scenario).map_err(|error| error.to_string())?;
+        let variant = Runs::new(cache, &*self.run, 1, self.progress);
+        *variant.stats.lock() = self.stats();
+        let row = variant.execute(what, &[query])?.remove(0);
+        *self.stats.lock() = variant.stats();
+        Ok(row)
+    }
+
     /// Returns the purposes of the skipped queries, each with its constraint.
     pub fn skipped(&self) -> Vec<String> {
         self.skipped.lock().iter().cloned().collect()
+    }
+
+    /// Whether a query needs no new run.
+    pub(crate) fn is_cached(&self, query: &RunQuery) -> bool {
+        self.cache().find(query).is_some()
     }
 
     fn cache(&self) -> MutexGuard<'_, RunCache> {

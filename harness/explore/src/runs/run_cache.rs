@@ -81,6 +81,11 @@ impl RunCache {
         Ok(RunCache { scenario, build, folder, path, file, rows })
     }
 
+    /// Opens the cache for an edited copy of the scenario.
+    pub(super) fn open_variant(&self, scenario: Scenario) -> Result<Self, RunCacheError> {
+        Self::open(&self.folder.join("experiments"), &Arc::new(scenario), &self.build)
+    }
+
     /// Returns the scenario.
     pub fn scenario(&self) -> &Arc<Scenario> {
         &self.scenario

@@ -33,7 +33,7 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
     let clause = |part: &Part| {
         let barriers = part.own.map_or(&[][..], |own| &own.barriers);
         let ((whole, partly), subject) = (part.causes_by_effect(), &part.subject);
-        let fewer = partly.iter().map(|cause| {
+        let fewer = partly.iter().filter(|cause| cause.same_as.is_none()).map(|cause| {
             let change = changes(scenario, run, found, &[cause], &[]).concat();
             format!("{} {change}", words::thousands(cause.remaining.unwrap_or_default()))
         });
@@ -86,12 +86,16 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
 
     let is_untold =
         |cause: &&Cause| is_sure(cause) && cause.conditions.iter().any(|it| !told.contains(&it));
-    let others: Vec<&Cause> = found.causes.iter().filter(is_untold).collect();
+    let others: Vec<&Cause> =
+        found.causes.iter().filter(|it| it.same_as.is_none()).filter(is_untold).collect();
     if !others.is_empty() && found.target != Severity::DataLoss {
         let all = words::either(changes(scenario, run, found, &others, &[]));
         clauses.push(format!("the run does not become {} {all}", found.target.name()));
     }
-    sentence(Basis::Tested, clauses.join("; "))
+    let mut causes = parts.iter().flat_map(|part| part.causes.iter().flatten());
+    let is_one_seed = causes.any(|cause| cause.seeds.is_empty());
+    let limit = if is_one_seed { " (tested with this seed only)" } else { "" };
+    sentence(Basis::Tested, clauses.join("; ") + limit)
 }
 
 /// Describes the removal of each cause and the addition of each barrier, the settings first and
@@ -115,16 +119,20 @@ pub(super) fn changes(
     let together = |cause: &&Cause| {
         let (ranks, all): (Vec<Rank>, Vec<String>) =
             cause.conditions.iter().filter_map(describe).unzip();
+        let but = cause.failing_seeds().map(|seeds| format!(" (but {seeds} still fail)"));
+        let but = but.unwrap_or_default();
         match all.len() {
-            ..2 => (ranks.first().copied().unwrap_or(Rank::Setting), all.concat()),
+            ..2 => (ranks.first().copied().unwrap_or(Rank::Setting), all.concat() + &but),
             count => (
                 Rank::Combination,
-                format!("after {count} changes together ({})", all.join(" and ")),
+                format!("after {count} changes together ({}){but}", all.join(" and ")),
             ),
         }
     };
     let barriers = barriers.iter().filter_map(describe);
-    let mut all = Vec::from_iter(causes.iter().map(together).chain(barriers));
+    let barriers = barriers.map(|(rank, text)| (rank, text + " with this seed"));
+    let distinct = causes.iter().filter(|cause| cause.same_as.is_none());
+    let mut all = Vec::from_iter(distinct.map(together).chain(barriers));
     all.sort_by_key(|(rank, _)| *rank);
     shorten(all.into_iter().map(|(_, text)| text).collect(), "with any of")
 }

@@ -27,10 +27,13 @@ pub struct VerifyArgs {
     /// each seed on both, and show what the clients saw
     #[arg(long, value_name = "NAME=PATH", conflicts_with = "random")]
     pub against: Option<String>,
-    /// Check only the stories of planted steps, and also save the scenarios of the incomplete ones
+    /// Check only the stories of planted steps, and save the scenarios with incomplete stories
     #[arg(long, requires = "random")]
     pub stories: bool,
-    /// The folder in which random scenarios that break a law are saved
+    /// Like --stories, but plant a pair of causes in every scenario and check `explain` on it
+    #[arg(long, requires = "random", conflicts_with = "stories")]
+    pub pairs: bool,
+    /// Directory for the random scenarios that break a law
     #[arg(long, value_name = "DIR", default_value = ".anatomy/laws", requires = "random")]
     pub out: PathBuf,
     #[command(flatten)]

@@ -18,6 +18,9 @@ use crate::cli::{output, request};
 /// The number of cases of each law that are shrunk. Further ones usually have the same reason.
 const SHRUNK_MAX: usize = 3;
 
+/// Without `--pairs`, one number in so many has a planted pair, which takes about twenty runs.
+const PAIR_INTERVAL: u64 = 10;
+
 /// Checks the cases with these numbers, and saves those that break a law in the folder of `--out`.
 pub fn verify(
     args: &VerifyArgs,
@@ -35,26 +38,34 @@ pub fn verify(
     let checker = Checker { execute, shell: &run_in_shell };
     // The name needs quotes in the replay command.
     let scratch = |number: u64| folder.join(format!("scenario {number}'s $copy.toml"));
-    let check = |number| {
-        let drawn =
-            || checker.check(&Case::draw(number), &scratch(number), Law::ALL[Law::ALL.len() - 1]);
-        let held = if args.stories { Ok(BTreeSet::new()) } else { drawn() };
-        let with_story = held.and_then(|mut held| {
-            let (laws, missing) = checker.check_story(number, &scratch(number))?;
-            held.extend(laws);
-            if args.stories && !missing.is_empty() {
-                let path = folder.join(format!("incomplete-{number}.toml"));
-                let _ = output::write(&path, Case::plant(number).text().as_bytes());
-                output::print_message(&format!(
-                    "{}: its story lacks {}\n",
-                    terminal(&path.to_string_lossy()),
-                    missing.join(", ")
-                ));
-            }
-            Ok(held)
-        });
-        (number, with_story)
+    let only_planted = args.stories || args.pairs;
+    let save_incomplete = |name: String, case: Case, missing: &[&str]| {
+        if only_planted && !missing.is_empty() {
+            let path = folder.join(name);
+            let _ = output::write(&path, case.text().as_bytes());
+            let (path, missing) = (path.to_string_lossy(), missing.join(", "));
+            output::print_message(&format!("{}: its story lacks {missing}\n", terminal(&path)));
+        }
     };
+    let check_laws = |number: u64| -> Result<BTreeSet<Law>, Broken> {
+        let (mut held, path) = (BTreeSet::new(), scratch(number));
+        if !only_planted {
+            held = checker.check(&Case::draw(number), &path, Law::ALL[Law::ALL.len() - 1])?;
+        }
+        if !args.pairs {
+            let (laws, missing) = checker.check_story(number, &path)?;
+            held.extend(laws);
+            save_incomplete(format!("incomplete-{number}.toml"), Case::plant(number), &missing);
+        }
+        if args.pairs || number % PAIR_INTERVAL == 4 {
+            let (laws, missing) = checker.check_pair(number, &path)?;
+            held.extend(laws);
+            let name = format!("incomplete-pair-{number}.toml");
+            save_incomplete(name, Case::plant_pair(number), &missing);
+        }
+        Ok(held)
+    };
+    let check = |number| (number, check_laws(number));
     let count = numbers.end - numbers.start;
     let bar = output::bar(count as usize, "checking random scenarios");
     let mut held: BTreeMap<Law, usize> = BTreeMap::new();
@@ -75,7 +86,8 @@ pub fn verify(
 
     let mut page = format!("{count} random scenarios\n\n   held  broken  law\n");
     let (mut laws, mut saved) = (Vec::new(), Vec::new());
-    for law in Law::ALL.into_iter().filter(|_| !args.stories).chain(Law::OF_STORIES) {
+    let singles = Law::ALL.into_iter().filter(|_| !args.stories).chain(Law::OF_STORIES);
+    for law in singles.filter(|_| !args.pairs).chain(Law::OF_PAIRS) {
         let (held, broken) =
             (held.get(&law).unwrap_or(&0), broken.get(&law).map_or(0, BTreeMap::len));
         let _ = writeln!(page, "{held:>7} {broken:>7}  {}", law.describe());
@@ -86,6 +98,7 @@ pub fn verify(
     let first = broken.values().flat_map(|cases| cases.iter().take(SHRUNK_MAX));
     let shrink = |(number, found): (&u64, &Broken)| match found.law {
         Law::TrueStory => (*number, (Case::plant(*number), found.clone())),
+        Law::TruePair => (*number, (Case::plant_pair(*number), found.clone())),
         _ => (*number, checker.shrink(Case::draw(*number), found.clone(), &scratch(*number))),
     };
     let mut shrunk = BTreeMap::new();

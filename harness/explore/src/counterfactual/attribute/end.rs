@@ -1,0 +1,194 @@
+//! Tests what ends an outage, and finds the part of it that outlasts its trigger.
+//!
+//! A step ends an outage if the outage lasts longer without that step. The expiry of a fault or a
+//! surge ends it if it lasts longer in a run that extends the fault.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use super::failure::{Failure, TestedStep};
+use super::loops::Feedback;
+use super::tree::Tree;
+use super::{Experiments, variant};
+use crate::counterfactual::amount::Amount;
+use crate::counterfactual::mechanism::describe_states;
+use crate::counterfactual::outages::is_prolonged;
+use crate::runs::RunSummary;
+use crate::wording::Basis;
+use harness_scenario::internal::lists;
+use harness_scenario::outcome::StateClass;
+use harness_scenario::outcome::buckets::WIDTH;
+use harness_scenario::{Action, ChangeAction, FaultAction, describe_duration};
+
+/// An outage outlasts its trigger if it continues for this many seconds. Less is ordinary recovery.
+const TAIL_MIN: f64 = 30.0;
+/// The seconds by which an experiment extends a fault.
+const EXTENSION: f64 = 90.0;
+
+/// The part of an outage after its last trigger has ended.
+pub(super) struct Tail<'a> {
+    trigger: &'a TestedStep<'a>,
+    pub window: Range<f64>,
+}
+
+/// Returns when a fault or a surge ends by itself.
+fn expiry(on: &Experiments, step: &TestedStep) -> Option<f64> {
+    let planned = on.planned(step.index).filter(|it| it.rule.is_none())?;
+    let lasts = match &planned.action {
+        Action::Fault(fault) => fault.lasts()?,
+        Action::Change(ChangeAction::Surge { duration, .. }) => *duration,
+        _ => return None,
+    };
+    let repeats = planned.repeat.map(|it| it.every * (it.times - 1)).unwrap_or_default();
+    Some(step.at + (repeats + lasts).as_secs_f64())
+}
+
+/// Returns when a later step has undone a fault or a rollout.
+fn undone(on: &Experiments, step: &TestedStep) -> Option<f64> {
+    let action = &on.planned(step.index).filter(|it| it.rule.is_none())?.action;
+    let mut off = on.base.steps[step.index].machines.clone();
+    for (n, later) in on.base.steps.iter().enumerate().skip(step.index + 1) {
+        if !later.taken || later.error.is_some() {
+            continue;
+        }
+        let is_rollout = |it: &Action| {
+            matches!(it, Action::Deploy { .. } | Action::Change(ChangeAction::Configure(..)))
+        };
+        match (action, &on.planned(n)?.action) {
+            (Action::Fault(_), Action::Fault(FaultAction::Heal)) => return later.ended,
+            (Action::Fault(FaultAction::PowerOff(_)), Action::Fault(FaultAction::PowerOn(_))) => {
+                off.retain(|machine| !later.machines.contains(machine));
+                if off.is_empty() {
+                    return later.ended;
+                }
+            }
+            (_, next) if !is_rollout(action) || next.service() != action.service() => {}
+            (_, Action::Rollback { .. }) => return later.ended,
+            // A rollback would now return to the harmful version.
+            (_, next) if is_rollout(next) => return None,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// Returns the part of an outage in which none of the faults and surges that caused it is active.
+pub(super) fn tail<'a>(on: &Experiments, failure: &'a Failure<'a>) -> Option<Tail<'a>> {
+    let mut ends = Vec::new();
+    for step in &failure.steps {
+        let is_fault = matches!(on.planned(step.index)?.action, Action::Fault(_));
+        // A rollback that ends the outage says nothing about a surge that ended before it.
+        let undone = undone(on, step).filter(|at| is_fault || at + TAIL_MIN <= failure.window.end);
+        match expiry(on, step).into_iter().chain(undone).reduce(f64::min) {
+            Some(end) => ends.push((step, end)),
+            None if is_fault => return None,
+            None => {}
+        }
+    }
+    let (trigger, start) = ends.into_iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
+    let (window, length) = (start..failure.window.end, failure.window.end - start);
+    let failing = failure.failed_buckets(on.base, &window).into_iter().map(|it| it.0);
+    let is_tail = length >= TAIL_MIN
+        && start >= failure.window.start - TAIL_MIN
+        && (2 * WIDTH) as f64 * BTreeSet::from_iter(failing).len() as f64 > length
+        && failure.halves_in(on, &trigger.without, &window);
+    is_tail.then_some(Tail { trigger, window })
+}
+
+impl Tail<'_> {
+    /// Adds the note about the tail. Returns the states that it names.
+    pub fn add(
+        &self,
+        on: &Experiments,
+        failure: &Failure,
+        feedback: Option<&Feedback>,
+        tree: &mut Tree,
+    ) -> Vec<usize> {
+        let (states, length) = (on.states(), self.window.end - self.window.start);
+        let persists = |n: &usize| {
+            let state = &states[*n];
+            state.kind.class() == StateClass::Harm
+                && state.overlaps(self.window.start, self.window.end)
+                && 2.0 * Amount::of(state, states, &self.window).seconds >= length
+                && self.trigger.owns(on, state, &self.window)
+        };
+        let persisting = Vec::from_iter((0..states.len()).filter(persists));
+        let why = match describe_states(persisting.iter().map(|n| &states[*n])) {
+            _ if feedback.is_some_and(|it| it.sustains) => ": a feedback loop sustains it".into(),
+            Some(states) => format!(", while {states}"),
+            None => "; no recorded state shows why".to_owned(),
+        };
+        let bound = if failure.outage.is_some_and(|it| it.has_ended) { "" } else { "at least " };
+        let (name, trigger, length) = (failure.name, &self.trigger.name, describe_duration(length));
+        tree.add_note(format!("in this run, {name} outlasts {trigger} by {bound}{length}{why}"));
+        let kinds = lists::group_by(persisting, |a, b| states[*a].kind == states[*b].kind);
+        kinds.iter().take(2).map(|same| same[0]).collect()
+    }
+}
+
+/// Says until when the failure lasts in `other`, if that is clearly longer.
+fn prolonged(on: &Experiments, failure: &Failure, other: &RunSummary) -> Option<String> {
+    let outage = failure.outage?;
+    let end = match &failure.focus {
+        Some(focus) => focus.period_in(other)?.end,
+        None => {
+            let periods = other.outages.iter().chain(&other.degradation);
+            periods.filter(|it| it.start <= outage.end).map(|it| it.end).max()?
+        }
+    };
+    is_prolonged(outage, end, other).then(|| match end as f64 {
+        end if end >= other.ended().floor() => "this run never recovers".to_owned(),
+        end => format!("this run recovers at {}", on.time(end)),
+    })
+}
+
+/// Adds the lines about the end of an outage.
+pub(super) fn add(
+    on: &Experiments,
+    failure: &Failure,
+    tail: Option<&Tail>,
+    tree: &mut Tree,
+) -> Result<(), String> {
+    let expires = |step: &TestedStep| expiry(on, step).filter(|at| *at > step.at);
+    if let Some(Tail { trigger, window }) = tail
+        && expires(trigger) == Some(window.start)
+    {
+        let text = format!("{} is over, but {} continues", trigger.name, failure.name);
+        tree.add_end(window.start, Some(trigger.index), text, Basis::Observed);
+    }
+    if !failure.outage.is_some_and(|it| it.has_ended) {
+        return Ok(());
+    }
+    let (name, end) = (failure.name, failure.window.end);
+    let mut is_explained = false;
+    for n in 0..on.base.steps.len() {
+        let removal = on.planned(n).and_then(|step| on.found.removal_of(step));
+        if let Some((removal, (line, at))) = removal.zip(on.step_line(n))
+            && (failure.window.start..failure.latest(on)).contains(&at)
+            && !removal.rare_event_differs
+            && let Some(until) = prolonged(on, failure, &*on.run_with(&[removal])?)
+        {
+            let effect = match end - at < TAIL_MIN {
+                true => format!("ends {name}"),
+                false => format!("lets {name} end at {}", on.time(end)),
+            };
+            let text = format!("{}, which {effect} (without it, {until})", line.text);
+            tree.add_end(at, Some(n), text, Basis::Tested);
+            is_explained = true;
+        }
+    }
+    for step in &failure.steps {
+        if let Some(at) = expires(step).filter(|at| end - at < TAIL_MIN && *at < failure.latest(on))
+            && let Some(run) = variant::extend(on, step.index, at - step.at + EXTENSION)?
+            && let Some(until) = prolonged(on, failure, &run)
+        {
+            let text = format!("{} is over, which ends {name} (if extended, {until})", step.name);
+            tree.add_end(at, Some(step.index), text, Basis::Tested);
+            is_explained = true;
+        }
+    }
+    if !is_explained {
+        tree.add_end(end, None, format!("{name} ends"), Basis::Observed);
+    }
+    Ok(())
+}

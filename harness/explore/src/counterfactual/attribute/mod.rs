@@ -1,0 +1,119 @@
+//! Links the recorded states of a run to its steps by experiment. Every link that this module adds
+//! rests on a run with the same seed, and never on closeness in time.
+//!
+//! * `failure`: the violation and the outages to explain, with their tested steps
+//! * `tree`: places each state under the step without which it vanishes or shrinks
+//! * `pairs`: how two causes interact
+//! * `end`: what ends an outage, and whether it outlasts its trigger
+//! * `loops`: states that sustain each other
+//! * `variant`: the edited scenarios that `end` and `loops` run
+//! * `table`: the changes that prevent or reduce a failure
+
+mod end;
+mod failure;
+mod loops;
+mod pairs;
+mod table;
+#[cfg(test)]
+mod tests;
+mod tree;
+mod variant;
+
+use std::sync::Arc;
+
+use super::but_for::ButFor;
+use super::cause_search::run_without;
+use super::explanation::Explanation;
+use crate::attribution::Attribution;
+use crate::runs::{RunSummary, Runs};
+use crate::story::{self, Line, LineKind};
+use crate::wording::{Basis, sentence};
+use harness_scenario::outcome::State;
+use harness_scenario::{Scenario, Step};
+use tree::Tree;
+
+/// The run to explain, and the means to repeat it with changes.
+struct Experiments<'a> {
+    runs: &'a Runs<'a>,
+    /// The scenario with the run's values in place of its braces.
+    scenario: Scenario,
+    base: &'a RunSummary,
+    found: &'a Explanation,
+}
+
+impl Experiments<'_> {
+    /// Returns the states that can be attributed.
+    fn states(&self) -> &[State] {
+        self.base.states.as_deref().unwrap_or_default()
+    }
+
+    fn planned(&self, step: usize) -> Option<&Step> {
+        self.base.steps[step].planned_in(&self.scenario)
+    }
+
+    fn run_with(&self, changes: &[&ButFor]) -> Result<Arc<RunSummary>, String> {
+        run_without(self.runs, self.base, changes)
+    }
+
+    fn time(&self, at: f64) -> String {
+        self.scenario.calendar.time_and_day(at)
+    }
+
+    /// Returns the line that reports a step, with the step's time.
+    fn step_line(&self, step: usize) -> Option<(Line, f64)> {
+        let line = story::step_line(&self.scenario, self.base, step, Basis::Tested)?;
+        let at = line.at?;
+        Some((line, at))
+    }
+}
+
+/// Runs the experiments, and adds their results to the story of `found`.
+pub(super) fn attribute(
+    runs: &Runs,
+    base: &RunSummary,
+    found: &mut Explanation,
+) -> Result<(), String> {
+    let Some(last) = found.story.len().checked_sub(1) else { return Ok(()) };
+    let scenario = runs.scenario().with_settings(&base.key.settings)?;
+    let attribution = attribution(&Experiments { runs, scenario, base, found })?;
+    // The story already has the steps, including those that end an outage.
+    let is_new = |line: &&Line| {
+        let is_expiry = line.kind == LineKind::End && !line.causes.is_empty();
+        line.basis == Basis::Tested && (line.kind == LineKind::Note || is_expiry)
+    };
+    let new = attribution.lines.iter().filter(is_new);
+    found.story.splice(last..last, new.map(|line| sentence(line.basis, line.text.clone())));
+    found.story[0].attribution = Some(Box::new(attribution));
+    Ok(())
+}
+
+fn attribution(on: &Experiments) -> Result<Attribution, String> {
+    let mut tree = Tree::new(story::lines(&on.scenario, on.base));
+    let (failures, mut interactions) = (failure::all(on)?, Vec::new());
+    for failure in &failures {
+        tree.add_steps(on, failure);
+    }
+    for failure in &failures {
+        pairs::add(on, failure, &mut tree, &mut interactions)?;
+        let tail = end::tail(on, failure);
+        let window = tail.as_ref().map_or(&failure.window, |tail| &tail.window);
+        let feedback = loops::find(on, failure, window)?;
+        let mut needed = feedback.as_ref().map(|it| it.states.clone()).unwrap_or_default();
+        if let Some(tail) = &tail {
+            needed.extend(tail.add(on, failure, feedback.as_ref(), &mut tree));
+        }
+        tree.add_states(on, failure, &needed);
+        if let Some(feedback) = &feedback {
+            tree.add_loop(&feedback.edges);
+            tree.add_note(feedback.describe(on));
+        }
+        end::add(on, failure, tail.as_ref(), &mut tree)?;
+    }
+    let is_tested = |step| on.planned(step).is_some_and(|it| on.found.removal_of(it).is_some());
+    Ok(Attribution {
+        lines: tree.into_lines(is_tested),
+        interactions,
+        failed: table::failed(on.base),
+        changes: table::rows(on, &failures)?,
+    })
+}

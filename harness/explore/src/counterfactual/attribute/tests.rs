@@ -1,0 +1,193 @@
+//! Explains constructed runs, whose states and failed requests are a function of their steps.
+
+use std::ops::Range;
+
+use crate::counterfactual::Explanation;
+use crate::fixtures::{self, counterfactual::explained_by};
+use crate::story::{Line, LineKind};
+use crate::wording::Basis;
+use harness_scenario::outcome::StateKind::{self, *};
+use harness_scenario::outcome::{ActSpan, RunRecord, Sample, State, StepOutcome, TimelineEntry};
+use harness_scenario::{Action, ChangeAction, Outcome, Request, Runner, Scenario};
+
+const SCENARIO: &str = r#"
+title = "A timeout, a surge and a repair"
+time-zero = 2024-05-14T12:00:00Z
+cluster = { zones = ["a"], namespace = "shop", etcd-members = 1, apiservers = 1 }
+act = [{ name = "day", starts = "12:00", ends = "12:05" }]
+service = [{ name = "web", replicas = 1, retries = 3 }, { name = "db", cpu-per-request = "70ms" }]
+factor = [{ name = "limit", kind = "environment", levels = ["300ms", "1s"] }]
+manifests = """
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: db}, spec: {selector: {matchLabels: {app: db}},
+ template: {metadata: {labels: {app: db}}, spec: {containers: [{name: db, image: db, livenessProbe: {tcpSocket: {port: 80}}}]}}}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {selector: {app: db}, ports: [{port: 80}]}}
+"""
+step = [
+  { act = "day", at = "+10s", actor = "ci", action = "configure", service = "web", set = { timeout = "{limit}" } },
+  { act = "day", at = "+30s", actor = "users", action = "surge", journey = "visits", rate = 6, duration = "90s" },
+  { act = "day", at = "+200s", actor = "ops", action = "scale", service = "db", replicas = 3 },
+]
+[workload]
+patience = "1s"
+journey = [{ name = "visits", entry = "app", path = ["web", "db"], rate = 1, objective = 0.99, critical = true }]
+"#;
+
+fn explained(runner: Runner) -> Explanation {
+    let scenario = Scenario::parse("shop", "shop.toml", SCENARIO).expect("a valid scenario");
+    explained_by(scenario.into(), runner, |_| {})
+}
+
+/// Returns whether the timeout is short, the surge runs, and the repair runs.
+fn conditions(request: &Request) -> [bool; 3] {
+    let is_on = |step| request.settings.level(step) == "on";
+    let is_short = is_on("step.1") && request.settings.level("limit") == "300ms";
+    [is_short, is_on("step.2"), is_on("step.3")]
+}
+
+fn surge_end(request: &Request) -> u32 {
+    let action = &request.scenario.acts[0].steps[1].action;
+    let Action::Change(ChangeAction::Surge { duration, .. }) = action else { panic!("{action:?}") };
+    30 + duration.as_secs() as u32
+}
+
+/// Returns a run that fails during `failing`. Each state lasts from second 31 to the given one.
+fn run(
+    request: &Request,
+    failing: Range<u32>,
+    states: &[(StateKind, &str, u32)],
+) -> Result<Outcome, String> {
+    let steps = fixtures::steps(request, false);
+    let entry = |(n, step): (usize, &StepOutcome)| TimelineEntry {
+        at: step.due,
+        actor: step.actor.clone(),
+        kind: format!("step.{}", step.action),
+        text: "acts".to_owned(),
+        step: Some(n),
+        ..TimelineEntry::default()
+    };
+    let sample =
+        |at: u32| Sample { journey: "visits".into(), at: at.into(), ok: !failing.contains(&at) };
+    let record = RunRecord {
+        samples: (0..300).map(sample).collect(),
+        acts: vec![ActSpan { name: "day".to_owned(), start: 0.0, end: 300.0 }],
+        digest: xxhash_rust::xxh3::xxh3_128(format!("{:?}", request.settings).as_bytes()),
+        timeline: steps.iter().enumerate().filter(|it| it.1.taken).map(entry).collect(),
+        steps,
+        ..RunRecord::default()
+    };
+    let states = states.iter().filter(|it| it.2 > 31);
+    let states = states.map(|&(kind, name, end)| State::new(kind, name, 31.0, Some(end.into())));
+    Ok(Outcome { states: Some(states.collect()), ..Outcome::of(request, record) })
+}
+
+fn lines(found: &Explanation) -> &[Line] {
+    &found.attribution().expect("an attribution").lines
+}
+
+fn tested(found: &Explanation, kind: LineKind) -> Vec<&str> {
+    let all = lines(found).iter().filter(|it| it.kind == kind && it.basis == Basis::Tested);
+    all.map(|it| it.text.as_str()).collect()
+}
+
+/// Both causes overload `db` for as long as the surge lasts. `web` crashes in every run.
+fn pair(request: &Request) -> Result<Outcome, String> {
+    let end = if matches!(conditions(request), [true, true, _]) { surge_end(request) } else { 0 };
+    run(request, 30..end, &[(Overloaded, "db", end), (Crashing, "web", 300)])
+}
+
+#[test]
+fn state_belongs_to_the_steps_without_which_it_vanishes() {
+    let found = explained(pair);
+    assert_eq!(tested(&found, LineKind::State), [Overloaded.describe("db")]);
+    let all = lines(&found);
+    let state = all.iter().find(|it| it.state == Some(0)).expect("a line");
+    assert_eq!(Vec::from_iter(state.causes.iter().map(|n| all[*n].step)), [Some(1), Some(0)]);
+    assert_eq!(state.depth, 1);
+    assert!(all.iter().all(|it| it.step != Some(2) && it.kind != LineKind::InForce), "{all:?}");
+    let [note] = tested(&found, LineKind::Note)[..] else { panic!("{all:?}") };
+    assert!(note.ends_with(&format!("only with both: {}", state.text)), "{note}");
+}
+
+#[test]
+fn attribution_is_stored_with_the_explanation() {
+    let found = explained(pair);
+    let json = serde_json::to_string(&found).expect("JSON");
+    assert_eq!(lines(&serde_json::from_str(&json).expect("an explanation")), lines(&found));
+}
+
+#[test]
+fn step_and_its_own_factor_are_one_cause() {
+    let found = explained(pair);
+    let rows = &found.attribution().expect("an attribution").changes;
+    assert_eq!(Vec::from_iter(rows.iter().map(|it| it.set.concat())), ["limit=1s", "step.2=off"]);
+    let last = &found.story.last().expect("a story").text;
+    assert!(last.contains("limit=1s") && !last.contains("step.1"), "{last}");
+}
+
+#[test]
+fn expiry_ends_an_outage_only_if_extending_the_step_prolongs_it() {
+    let expected = "the surge step at 12:00:30 is over, which ends the outage (if extended, this \
+                    run recovers at 12:03:30)";
+    assert_eq!(tested(&explained(pair), LineKind::End), [expected]);
+    let by_chance = explained(|it| run(it, 30..if conditions(it)[1] { 120 } else { 0 }, &[]));
+    assert_eq!(tested(&by_chance, LineKind::End), [""; 0]);
+}
+
+#[test]
+fn repair_ends_an_outage_only_if_it_lasts_longer_without_it() {
+    let found = explained(|it| run(it, 30..if conditions(it)[2] { 200 } else { 300 }, &[]));
+    let [end] = tested(&found, LineKind::End)[..] else { panic!("{:?}", lines(&found)) };
+    assert!(end.ends_with("which ends the outage (without it, this run never recovers)"), "{end}");
+    assert_eq!(tested(&explained(|it| run(it, 30..200, &[])), LineKind::End), [""; 0]);
+}
+
+/// The surge overloads `db`, which causes retries and kills. The overload persists if `is_fed`.
+fn storm(request: &Request, is_fed: fn(bool, bool) -> bool) -> Result<Outcome, String> {
+    let profile = |service| request.scenario.platform.profile(service);
+    let retries = profile("web").retries > 0;
+    let kills = request.scenario.source.contains("livenessProbe");
+    let end = match conditions(request)[1] && !profile("db").cpu_per_request.is_zero() {
+        true if is_fed(retries, kills) => 300,
+        true => 120,
+        false => 0,
+    };
+    let [retries, kills] = [retries, kills].map(|is_on| end * u32::from(is_on));
+    let states = [(Overloaded, "db", end), (Retrying, "web", retries), (ProbeKills, "db", kills)];
+    run(request, 30..end, &states)
+}
+
+fn states_in_loop(found: &Explanation) -> Vec<usize> {
+    lines(found).iter().filter(|it| it.in_loop).filter_map(|it| it.state).collect()
+}
+
+#[test]
+fn loop_has_only_the_states_that_feed_each_other() {
+    let found = explained(|it| storm(it, |retries, _| retries));
+    assert_eq!(states_in_loop(&found), [0, 1]);
+    let expected = "in this run, the outage outlasts the surge step at 12:00:30 by at least 3 min: \
+                    a feedback loop sustains it";
+    assert_eq!(tested(&found, LineKind::Note)[0], expected);
+    assert_eq!(states_in_loop(&explained(|it| storm(it, |_, kills| kills))), [0, 2]);
+}
+
+#[test]
+fn backlog_outlasts_its_trigger_without_a_loop() {
+    let found = explained(|it| storm(it, |_, _| true));
+    assert!(states_in_loop(&found).is_empty());
+    let [note] = tested(&found, LineKind::Note)[..] else { panic!("{:?}", lines(&found)) };
+    assert!(note.contains(&format!("3 min, while {}", Overloaded.describe("db"))), "{note}");
+}
+
+#[test]
+fn claim_that_fails_for_some_seeds_says_so_in_the_same_sentence() {
+    let found = explained(|it| {
+        run(it, 30..if conditions(it)[1] || it.seed % 4 == 1 { 120 } else { 0 }, &[])
+    });
+    let exceptions = "4 of 16 other seeds fail without it too";
+    assert!(tested(&found, LineKind::Step)[0].contains(exceptions), "{:?}", lines(&found));
+    let last = &found.story.last().expect("a story").text;
+    assert!(last.contains("(but 4 of 16 other seeds still fail)"), "{last}");
+    let row = &found.attribution().expect("an attribution").changes[0];
+    assert_eq!(row.result(), "prevents it, but with only 12 of 16 other seeds");
+}
