@@ -2,8 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use harness_scenario::Outcome;
-use harness_scenario::outcome::Severity;
+use harness_explore::runs::RunSummary;
+use harness_explore::story::thousands;
+use harness_scenario::internal::lists::distinct;
+use harness_scenario::outcome::{OutagePeriod, Severity, Violation};
+use harness_scenario::{Outcome, Scenario};
+
+/// The number of outages in a headline.
+const OUTAGES_MAX: usize = 2;
+/// A longer list of journeys is replaced by their number.
+const NAMES_MAX: usize = 28;
 
 /// What a verdict leads with.
 #[derive(Clone, Copy, PartialEq)]
@@ -15,10 +23,27 @@ pub(crate) enum Headline {
 
 impl Headline {
     pub fn of(outcome: &Outcome) -> Self {
-        match outcome.severity {
-            Severity::Ok if !outcome.violations.is_empty() => Headline::Violation,
-            Severity::Ok if !outcome.inconclusive.is_empty() => Headline::Inconclusive,
+        Headline::new(outcome.severity, &outcome.violations, &outcome.inconclusive)
+    }
+
+    pub fn of_summary(run: &RunSummary) -> Self {
+        Headline::new(run.severity, &run.violations, &run.inconclusive)
+    }
+
+    fn new(severity: Severity, violations: &[Violation], inconclusive: &[String]) -> Self {
+        match severity {
+            Severity::Ok if !violations.is_empty() => Headline::Violation,
+            Severity::Ok if !inconclusive.is_empty() => Headline::Inconclusive,
             severity => Headline::Severity(severity),
+        }
+    }
+
+    pub fn title(self) -> &'static str {
+        match self {
+            Headline::Severity(Severity::Partial) => "partial outage",
+            Headline::Severity(Severity::Total) => "total outage",
+            Headline::Severity(Severity::DataLoss) => "data loss",
+            other => other.name(),
         }
     }
 
@@ -42,4 +67,40 @@ pub(crate) fn reasons(outcome: &Outcome) -> Vec<String> {
         Headline::Inconclusive => outcome.inconclusive.clone(),
     };
     [own, outcome.reasons.clone()].concat()
+}
+
+/// Says which checks failed and what users lost, in one to three lines.
+pub(crate) fn losses(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
+    let calendar = &scenario.calendar;
+    let describe = |outage: &OutagePeriod| {
+        let who = match (outage.describe_journeys(), outage.journeys.len()) {
+            (names, count @ 2..) if names.len() > NAMES_MAX => format!("{count} journeys"),
+            (names, _) => names,
+        };
+        let [start, end] = [outage.start, outage.end].map(|at| calendar.time_and_day(at as f64));
+        let end = if outage.has_ended { &end } else { "the end" };
+        format!("{who}, {start} to {end}: {}", failed(outage.failed, outage.requests))
+    };
+    let mut lines = match &distinct(run.violations.iter().map(|it| &*it.checker))[..] {
+        [] => Vec::new(),
+        [only] => vec![format!("the check “{only}” failed")],
+        all => vec![format!("{} checks failed", all.len())],
+    };
+    let mut outages = Vec::from_iter(run.outages.iter().take(OUTAGES_MAX).chain(&run.degradation));
+    outages.sort_by_key(|outage| outage.start);
+    lines.extend(outages.into_iter().map(describe));
+    let requests = run.impact.iter().map(|it| it.requests).sum();
+    match (lines.last_mut(), run.outages.len().saturating_sub(OUTAGES_MAX)) {
+        (Some(_), 0) => {}
+        (Some(last), more) => *last += &format!(" (and {more} smaller)"),
+        (None, _) if !run.inconclusive.is_empty() => lines.push("a check has no result".to_owned()),
+        (None, _) if requests == 0 => lines.push("no check failed".to_owned()),
+        (None, _) => lines.push(failed(run.impact.iter().map(|it| it.failed).sum(), requests)),
+    }
+    lines
+}
+
+/// Formats a number of failed requests.
+pub(crate) fn failed(failed: u64, requests: u64) -> String {
+    format!("{} of {} requests failed", thousands(failed), thousands(requests))
 }

@@ -4,5 +4,9 @@ pub mod export;
 mod figures;
 mod headline;
 pub mod incident_report;
+#[doc(hidden)]
+pub mod interactions;
 mod map_view;
+mod storyline;
+mod success_series;
 pub mod terminal;

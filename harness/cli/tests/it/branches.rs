@@ -139,7 +139,7 @@ fn step_runs_now_and_not_at_its_time() {
 #[test]
 fn printed_command_replays_a_run_with_a_recipe() {
     let then = ["--then", "12:01=repair:off", "--then", "+15s=luck:3@clients"];
-    let (page, _) = succeed(&[&["run", SCENARIO], &then[..]].concat());
+    let (page, _) = succeed(&[&["run", SCENARIO, "--verbose"], &then[..]].concat());
     assert!(page.contains("then      12:00:15=luck:3@clients, 12:01:00=repair:off"), "{page}");
     let command = page.rsplit_once("anatomy replay").expect("a command").1;
     let command = command.split("\n\n").next().expect("a command");

@@ -15,7 +15,11 @@ pub fn scenario(name: &str) -> String {
 pub fn analyze(folder: &Folder, arguments: &[&str]) -> (String, Value) {
     let cache = folder.path("cache");
     let arguments = [arguments, &["--cache", &cache]].concat();
-    let page = succeed(&arguments).0.split_whitespace().collect::<Vec<_>>().join(" ");
+    let page = succeed(&super::program::verbose(&arguments))
+        .0
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     (page, parse(&succeed(&[&arguments[..], &["--json"]].concat()).0))
 }
 

@@ -59,7 +59,7 @@ fn operator_can_refrain_until_the_action() {
 
 #[test]
 fn verdict_says_how_and_where_requests_failed() {
-    let page = words(&succeed(&["run", &scenario("late-answers")]).0);
+    let page = words(&succeed(&["run", &scenario("late-answers"), "--verbose"]).0);
     assert_has(
         &page,
         &["132 requests of j were late, with most of their time spent at back, after 1.01 s"],
@@ -69,7 +69,7 @@ fn verdict_says_how_and_where_requests_failed() {
 #[test]
 fn fuzz_and_run_agree_about_a_run_without_faults() {
     let (folder, file) = (Folder::new("leak-without-a-step"), scenario("leak-without-a-step"));
-    let page = words(&succeed(&["run", &file]).0);
+    let page = words(&succeed(&["run", &file, "--verbose"]).0);
     assert!(page.contains("Verdict") && !page.contains("make it a factor"), "{page}");
     let cache = folder.path("cache");
     let refused = anatomy(&["fuzz", &file, "--lasting", "--seeds", "0..2", "--cache", &cache]);
@@ -109,5 +109,5 @@ fn timeline_folds_repeated_lines_unless_it_is_full() {
         let page = words(&succeed(&[&["run", &file], options].concat()).0);
         page.matches("no longer leads kube-scheduler").count()
     };
-    assert_eq!((count(&[]), count(&["--full-timeline"])), (1, 2));
+    assert_eq!((count(&["--verbose"]), count(&["--full-timeline"])), (1, 2));
 }

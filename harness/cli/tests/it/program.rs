@@ -13,6 +13,13 @@ pub fn anatomy(arguments: &[&str]) -> Output {
     command.args(arguments).output().expect("the program starts")
 }
 
+/// Adds `--verbose` to a `run` or `explain` command that does not choose its level of detail.
+pub fn verbose<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
+    let has_level = arguments.iter().any(|it| ["--quiet", "-q", "--verbose", "-v"].contains(it));
+    let adds = matches!(arguments, ["run" | "explain", ..]) && !has_level;
+    arguments.iter().copied().chain(adds.then_some("--verbose")).collect()
+}
+
 /// Checks that the program rejects `arguments` with a message that contains all of `expected`.
 pub fn assert_rejected(arguments: &[&str], expected: &[&str]) {
     let output = anatomy(arguments);

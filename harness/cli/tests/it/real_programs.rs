@@ -216,7 +216,7 @@ fn set_without_a_last_read_is_named_by_the_verdict_the_report_and_the_search() {
         let output = anatomy(arguments).stdout;
         Vec::from_iter(String::from_utf8_lossy(&output).split_whitespace()).join(" ")
     };
-    assert!(page(&["run", &scenario]).contains("─ inconclusive no read of the set"));
+    assert!(page(&["run", &scenario, "--verbose"]).contains("─ inconclusive no read of the set"));
     let search = page(&["fuzz", &scenario, "--seeds", "1", "--cache", &cache]);
     assert!(search.contains("seed 0: no read of the set has succeeded"), "{search}");
     assert!(search.contains("inconclusive schedules: 1 of 1"), "{search}");

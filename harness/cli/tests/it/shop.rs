@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::program::anatomy;
+use super::program::{anatomy, verbose};
 
 pub const MANIFEST: &str = include_str!("../scenarios/shop.yaml");
 const FRAME: &str = r#"title = "A shop"
@@ -49,9 +49,10 @@ pub fn step(at: &str, action: &str) -> String {
     format!("[[step]]\nact = 'day'\nat = '{at}'\nactor = 'team'\n{action}\n")
 }
 
-/// Checks that the program succeeds and prints these texts. Returns its output, with a single space between words.
+/// Checks that the program succeeds and prints these texts on its long page. Returns its output,
+/// with a single space between words.
 pub fn prints(arguments: &[&str], expected: &[&str]) -> String {
-    let output = anatomy(arguments);
+    let output = anatomy(&verbose(arguments));
     assert!(output.status.success(), "{arguments:?}: {output:?}");
     let page = String::from_utf8_lossy(&output.stdout);
     let words = page.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::ending::final_severity;
 use crate::sweep::RunKey;
 use harness_scenario::escape;
-use harness_scenario::outcome::buckets::WIDTH;
+use harness_scenario::internal::ViolationDetail;
+use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 use harness_scenario::outcome::{
     ActSpan, Goal, Outage, OutagePeriod, PoolState, Reached, Severity, State, StepOutcome,
     TimelineEntry, Violation,
@@ -35,6 +36,10 @@ pub struct RunSummary {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failed: BTreeMap<String, Vec<(i64, u64)>>,
+    /// Each journey's requests per bucket, as stretches of consecutive buckets with their start.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub requests: BTreeMap<String, Vec<(i64, Vec<u64>)>>,
     /// The outage, if there was one.
     pub outage: Option<Outage>,
     /// The outages, the largest loss first.
@@ -58,6 +63,10 @@ pub struct RunSummary {
     pub stuck_pools: Vec<PoolState>,
     /// The broken invariants.
     pub violations: Vec<Violation>,
+    /// One item for each violation. Earlier releases did not store them.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub violation_details: Vec<ViolationDetail>,
     /// The assertions of real programs that some run should meet.
     #[doc(hidden)]
     #[serde(default, rename = "assertions", skip_serializing_if = "Vec::is_empty")]
@@ -148,7 +157,14 @@ impl RunSummary {
             let buckets = journey.buckets.iter().filter(|it| it.failed() > 0);
             (journey.name.clone(), Vec::from_iter(buckets.map(|it| (it.start, it.failed()))))
         });
+        let requests = outcome.journeys.iter().map(|journey| {
+            let stretches = journey.buckets.chunk_by(|one, next| next.start - one.start == WIDTH);
+            let counts =
+                |all: &[Bucket]| (all[0].start, all.iter().map(|it| it.requests).collect());
+            (journey.name.clone(), stretches.map(counts).collect())
+        });
         RunSummary {
+            requests: requests.collect(),
             failed: failed.filter(|(_, buckets)| !buckets.is_empty()).collect(),
             seed: outcome.seed,
             severity: outcome.severity,
@@ -165,6 +181,7 @@ impl RunSummary {
             irrelevant_factors: outcome.irrelevant_factors.clone(),
             stuck_pools: outcome.stuck_pools().cloned().collect(),
             violations: outcome.violations.clone(),
+            violation_details: outcome.violation_details().to_vec(),
             goals: outcome.real_programs.iter().flat_map(|it| it.goals.clone()).collect(),
             unchecked: outcome.real_programs.as_ref().and_then(|it| it.unchecked.clone()),
             inconclusive: outcome.inconclusive.clone(),
@@ -209,6 +226,21 @@ impl RunSummary {
             buckets.filter(|(start, _)| (journey.start..journey.end).contains(start)).map(|it| it.1)
         });
         Some(failed.sum()).filter(|failed| !is_gone(*failed, outage))
+    }
+
+    /// Returns a journey's buckets. Empty if an earlier release stored the run.
+    #[doc(hidden)]
+    pub fn buckets(&self, journey: &str) -> Vec<Bucket> {
+        let failed = BTreeMap::from_iter(self.failed.get(journey).into_iter().flatten().copied());
+        let stretches = self.requests.get(journey).into_iter().flatten();
+        let all =
+            stretches.flat_map(|(start, counts)| (*start..).step_by(WIDTH as usize).zip(counts));
+        let bucket = |(start, &requests): (i64, &u64)| Bucket {
+            start,
+            requests,
+            ok: requests.saturating_sub(*failed.get(&start).unwrap_or(&0)),
+        };
+        all.map(bucket).collect()
     }
 
     /// Returns the sum of the lost seconds of all journeys.

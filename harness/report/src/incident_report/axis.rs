@@ -3,6 +3,8 @@
 //! Acts that are long before the last one are narrow strips. The last act and those directly before
 //! it have the rest of the width and are drawn to scale, as one main act.
 
+use std::ops::Range;
+
 use serde::Serialize;
 
 use harness_scenario::outcome::ActSpan;
@@ -65,6 +67,26 @@ impl Axis {
         Axis::of_acts(scenario, outcome.main_period().as_slice(), left, right)
     }
 
+    /// Returns an axis from 0 to `right` on which each period has the same width, and its own ticks.
+    pub fn of_periods(scenario: &Scenario, periods: &[Range<i64>], right: f64) -> Self {
+        let pitch = (right + GAP) / periods.len() as f64;
+        let piece = |(n, period): (usize, &Range<i64>)| Piece {
+            name: String::new(),
+            date: scenario.calendar.date(period.start as f64),
+            x: pitch * n as f64,
+            width: pitch - GAP,
+            from: period.start as f64,
+            to: period.end.max(period.start + 1) as f64,
+            main: true,
+        };
+        Axis { pieces: periods.iter().enumerate().map(piece).collect() }
+    }
+
+    /// Returns whether a piece covers this time.
+    pub fn contains(&self, at: f64) -> bool {
+        self.pieces.iter().any(|piece| (piece.from..piece.to).contains(&at))
+    }
+
     /// Returns the axis of these acts. The last one is the main act.
     fn of_acts(scenario: &Scenario, acts: &[ActSpan], left: f64, right: f64) -> Self {
         let strips = acts.len().saturating_sub(1) as f64;
@@ -98,7 +120,13 @@ impl Axis {
 
     /// Returns ticks at full minutes of the main act.
     pub fn ticks(&self, scenario: &Scenario) -> Vec<Tick> {
-        let Some(main) = self.pieces.iter().find(|piece| piece.main) else { return Vec::new() };
+        let main = self.pieces.iter().filter(|piece| piece.main);
+        let mut ticks = Vec::from_iter(main.flat_map(|piece| self.ticks_of(scenario, piece)));
+        ticks.dedup_by(|next, one| next.x - one.x < BETWEEN_TICKS / 2.0);
+        ticks
+    }
+
+    fn ticks_of(&self, scenario: &Scenario, main: &Piece) -> Vec<Tick> {
         let seconds = (main.to - main.from) * BETWEEN_TICKS / main.width.max(1.0);
         let steps = [1.0, 2.0, 5.0, 10.0, 15.0, 30.0, 60.0, 120.0, 360.0, 720.0, 1440.0];
         let minutes = steps.into_iter().find(|step| step * 60.0 >= seconds).unwrap_or(2880.0);

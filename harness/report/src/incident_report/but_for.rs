@@ -49,7 +49,7 @@ pub fn explained(report: &Report) -> Option<Explained> {
         let counted = found.necessity.iter().find(|n| n.factor == one.factor && n.to == one.to);
         let mut remarks = vec![found.describe_role(one)];
         if one.is_mediated(found.reaches) {
-            remarks.push("only because the staff act differently".to_owned());
+            remarks.push("only because responders act differently".to_owned());
         }
         if one.rare_event_differs {
             remarks.push("the rare event differs between these two runs".to_owned());
@@ -82,7 +82,7 @@ pub fn explained(report: &Report) -> Option<Explained> {
         format!("{first} before {second}: {}{conclusion}", swap.severity.name())
     });
     Some(Explained {
-        target: found.target.name(),
+        target: found.target.noun(),
         other_run: (!report.is_explained())
             .then(|| format!("These rows explain another run than this report: {}", found.replay)),
         rows: rows.collect(),

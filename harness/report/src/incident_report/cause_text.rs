@@ -21,11 +21,11 @@ pub fn lines(report: &Report) -> Vec<String> {
     let Some(found) = explanation(report) else {
         return terminal::causal_chain(report.scenario, report.outcome);
     };
-    let causes = found.causes.iter().map(|cause| {
+    let causes = found.causes.iter().filter(|it| it.same_as.is_none()).map(|cause| {
         format!("{}: {}", found.describe_cause(cause), cause.describe_evidence(found.target))
     });
     let of_one = |subject: String, short: &str, causes: &[Cause], limits: Vec<&str>| {
-        let causes = causes.iter().map(|cause| {
+        let causes = causes.iter().filter(|it| it.same_as.is_none()).map(|cause| {
             format!("{}: {}", found.describe_cause(cause), cause.describe_evidence_for(short))
         });
         let lines = causes.chain(limits.into_iter().map(str::to_owned));
@@ -48,14 +48,15 @@ pub fn lines(report: &Report) -> Vec<String> {
 /// States how the entries of [`lines`] were found.
 pub fn method(report: &Report) -> String {
     match explanation(report) {
-        Some(found) => format!(
-            "A cause is a step or factor whose removal prevented an outage, or {}, in a repeated run.",
-            found.target.name()
-        ),
-        None => "These steps and events may have mattered, but no run has tested them. \"anatomy \
-                 explain\" does, and \"anatomy report --explanation\" shows its result."
-            .to_owned(),
+        Some(_) => {
+            "A cause is a step or factor whose removal prevented the failure in a repeated run."
+        }
+        None => {
+            "Solid arrows are links that this run recorded. No experiment has tested them: run \
+                 \"anatomy explain\", and then \"anatomy report --explanation\"."
+        }
     }
+    .to_owned()
 }
 
 /// Summarizes the analyses of the severity that the run reached, if there are any.
@@ -91,7 +92,7 @@ fn count(n: usize) -> String {
 }
 
 fn of_search(search: &CutSetSearchReport, target: Severity) -> String {
-    let target = target.name();
+    let target = target.noun();
     let orders = || search.cuts.iter().map(|cut| cut.order);
     let (least, most) = (orders().min().unwrap_or(0), orders().max().unwrap_or(0));
     let mut text = match &search.cuts[..] {
@@ -104,7 +105,7 @@ fn of_search(search: &CutSetSearchReport, target: Severity) -> String {
                 ),
                 n => format!("With {} together", count(n)),
             };
-            format!("{conditions}, {} of new seeds reached {target}.", cut.fresh)
+            format!("{conditions}, {} of new seeds had {target}.", cut.fresh)
         }
         cuts => {
             let sizes = match least == most {
@@ -134,9 +135,10 @@ fn of_search(search: &CutSetSearchReport, target: Severity) -> String {
 
 /// Summarizes the counterfactuals of this run.
 fn of_run(found: &Explanation) -> Option<String> {
-    let established = || found.causes.iter().filter(|cause| cause.is_established());
+    let established =
+        || found.causes.iter().filter(|it| it.is_established() && it.same_as.is_none());
     let single = established().filter(|cause| cause.conditions.len() == 1).count();
-    let target = found.target.name();
+    let target = found.target.noun();
     let alone = match single {
         0 => None,
         1 => Some(format!("Removing one condition alone prevents {target} in this run.")),
@@ -163,9 +165,9 @@ fn difference(
         .collect();
     (!names.is_empty()).then(|| {
         format!(
-            "This run needs {}, but the seeds and levels of the search reached {} without that.",
+            "This run needs {}, but the seeds and levels of the search gave {} without that.",
             names.join(", "),
-            target.name()
+            target.noun()
         )
     })
 }

@@ -1,4 +1,4 @@
-//! The availability of each journey and service per minute, with the alerts.
+//! The availability of each journey and service per 10 s, with the alerts.
 //!
 //! The row of a service counts the requests that failed in it or on the way to it. A bar at the bottom
 //! means that an alert was firing. Hatching means that the objective was missed without an alert: users
@@ -28,8 +28,6 @@ const ROW: f64 = 26.0;
 const TOP: f64 = 24.0;
 /// The space between journeys and services.
 const GAP: f64 = 22.0;
-/// The duration of a cell in seconds.
-const CELL: i64 = 60;
 
 /// The drawing of the main act.
 #[derive(Serialize)]
@@ -73,8 +71,6 @@ pub struct Row {
     pub objective: String,
     /// The failed share in the worst ten seconds.
     pub depth: String,
-    /// The failed share, integrated over time.
-    pub lost: String,
     /// The time in which the objective was missed.
     pub missed: String,
     /// The part of this time without an alert.
@@ -87,7 +83,7 @@ pub struct Row {
     pub budget: String,
 }
 
-/// A minute of a journey.
+/// Consecutive buckets with the same colour.
 #[derive(Serialize)]
 pub struct Cell {
     pub x: f64,
@@ -250,7 +246,6 @@ fn rows(report: &Report, impact: &Impact) -> Vec<Row> {
             success: percent(one.success),
             objective: percent(one.objective),
             depth: percent(one.depth),
-            lost: duration(one.lost),
             missed: duration(one.missed),
             undetected: one.undetected.map_or("–".to_owned(), duration),
             detected: one.detected_after.map(duration),
@@ -262,27 +257,24 @@ fn rows(report: &Report, impact: &Impact) -> Vec<Row> {
 }
 
 fn cells(report: &Report, axis: &Axis, line: &Line) -> Vec<Cell> {
-    let mut minutes: BTreeMap<i64, (u64, u64)> = BTreeMap::new();
-    for bucket in &line.buckets {
-        let minute = minutes.entry(bucket.start.div_euclid(CELL) * CELL).or_default();
-        minute.0 += bucket.ok;
-        minute.1 += bucket.requests;
-    }
-    let cell = |(start, (ok, all)): (i64, (u64, u64))| {
-        let ratio = ok as f64 / all as f64;
-        let class = match ratio {
-            r if r >= line.objective => "s4",
-            r if r >= 0.9 => "s3",
-            r if r >= 0.5 => "s2",
-            r if r >= 0.05 => "s1",
-            _ => "s0",
-        };
-        let (x, end) = (axis.x(start as f64), axis.x((start + CELL) as f64));
-        let clock = report.scenario.calendar.minute(start as f64);
-        let text = format!("{clock} {}: {ok} of {all}", line.name);
-        Cell { x: round(x), width: round((end - x).max(0.5)), class, text }
+    let class = |bucket: &Bucket| match bucket.ratio().unwrap_or(1.0) {
+        r if r >= line.objective => "s4",
+        r if r >= 0.9 => "s3",
+        r if r >= 0.5 => "s2",
+        r if r >= 0.05 => "s1",
+        _ => "s0",
     };
-    minutes.into_iter().map(cell).collect()
+    let cell = |buckets: &[Bucket]| {
+        let times =
+            [buckets[0].start, buckets[buckets.len() - 1].start + BUCKET].map(|at| at as f64);
+        let ([x, end], sum) = (times.map(|at| round(axis.x(at))), Bucket::sum(buckets));
+        let clock = times.map(|at| report.scenario.calendar.time(at)).join("–");
+        let text = format!("{clock} {}: {} of {}", line.name, sum.ok, sum.requests);
+        Cell { x, width: round((end - x).max(0.5)), class: class(&buckets[0]), text }
+    };
+    let continues =
+        |one: &Bucket, next: &Bucket| next.start - one.start == BUCKET && class(one) == class(next);
+    line.buckets.chunk_by(continues).map(cell).collect()
 }
 
 fn span(axis: &Axis, from: f64, to: f64) -> Span {

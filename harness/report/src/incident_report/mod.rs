@@ -13,6 +13,7 @@ mod cause_links;
 mod cause_text;
 mod cutsets;
 mod discovery_state;
+mod graph_layout;
 mod hasse;
 mod health;
 mod impact;
@@ -21,6 +22,7 @@ mod interactions;
 mod latent_bands;
 mod lessons_learned;
 mod markdown;
+mod opening;
 mod operations;
 mod overview;
 mod page;
@@ -37,6 +39,7 @@ mod sweep_file;
 mod tests;
 mod timeline;
 mod timeline_arrows;
+mod violation_logs;
 
 pub use analysis_files::Analyses;
 #[doc(hidden)]

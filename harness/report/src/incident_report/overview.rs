@@ -40,10 +40,7 @@ pub fn overview(report: &Report) -> Overview {
             Severity::Ok if !outcome.has_passed() => headline.name(),
             Severity::Ok if is_stalled => "writes never recovered",
             Severity::Ok => "all objectives met",
-            Severity::Degraded => "degraded",
-            Severity::Partial => "partial outage",
-            Severity::Total => "total outage",
-            Severity::DataLoss => "data loss",
+            _ => headline.title(),
         },
         state: match outcome.severity {
             Severity::Ok if headline == Headline::Violation => "down",

@@ -15,9 +15,11 @@ use harness_explore::sweep::RecoveryMap;
 use harness_scenario::{Format, escape};
 
 /// The templates. Their extensions turn on escaping.
-const TEMPLATES: [(&str, &str); 8] = [
+const TEMPLATES: [(&str, &str); 10] = [
     ("findings.html", include_str!("findings.html")),
+    ("opening.html", include_str!("opening.html")),
     ("operations.html", include_str!("operations.html")),
+    ("violation_logs.html", include_str!("violation_logs.html")),
     ("page.html", include_str!("page.html")),
     ("replay.html", include_str!("replay.html")),
     ("sealing.html", include_str!("sealing.html")),
@@ -43,6 +45,7 @@ pub fn html(report: &Report, found: Option<&Sealing>, maps: &[RecoveryMap]) -> S
             later_act => later_act(report),
             faults => Value::from(Serde(faults)),
             settings => Value::from(Serde(&report.outcome.settings)),
+            opening => Value::from(Serde(super::opening::opening(report))),
             overview => Value::from(Serde(overview::overview(report))),
             causes => Value::from(Serde(cause_graph::causes(report))),
             card => Value::from(Serde(summary_card::card(report))),
@@ -51,6 +54,7 @@ pub fn html(report: &Report, found: Option<&Sealing>, maps: &[RecoveryMap]) -> S
             map_legend => map_view::LEGEND,
             timeline => Value::from(Serde(timeline::timeline(report))),
             operations => Value::from(Serde(super::operations::chart(report))),
+            violation_logs => Value::from(Serde(super::violation_logs::moments(report))),
             health => Value::from(Serde(health::health(report))),
             explained => Value::from(Serde(but_for::explained(report))),
             matrices => Value::from(Serde(cutsets::matrices(report))),

@@ -1,22 +1,24 @@
-//! The success ratio per minute, of all journeys together and of each critical journey.
+//! The success ratio per 10 s, of all journeys together and of each critical journey.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use serde::Serialize;
 
 use super::Report;
 use super::axis::{Axis, round};
+use crate::success_series;
 use harness_scenario::outcome::JourneyOutcome;
+use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 
-const MINUTE: i64 = 60;
+/// A line breaks after more seconds than this without a request.
+const SILENCE_MAX: i64 = 60;
 
 /// The success ratio over time.
 #[derive(Serialize)]
 pub struct Line {
     pub name: String,
     pub y: f64,
-    /// The line as an SVG path, with one step per minute.
+    /// The line as an SVG path, with one step per bucket.
     pub path: String,
     /// The height of a ratio of 1.
     pub top: f64,
@@ -39,45 +41,45 @@ pub fn lines(report: &Report, axis: &Axis, top: f64, row: f64) -> Vec<Line> {
             drawn.push((journey.name.as_str(), Some(known.objective), vec![journey]));
         }
     }
-    let counted =
-        drawn.into_iter().map(|(name, objective, of)| (name, objective, minutes(axis, &of)));
-    let used = counted.filter(|(_, _, minutes)| !minutes.is_empty());
-    let line = |(n, (name, objective, minutes)): (usize, (&str, Option<f64>, Minutes))| {
+    let from = axis.pieces.first().map_or(0.0, |main| main.from);
+    let counted = drawn.into_iter().map(|(name, objective, journeys)| {
+        let all = journeys.iter().flat_map(|journey| &journey.buckets);
+        (name, objective, success_series::sum(all.filter(|it| it.start as f64 >= from)))
+    });
+    let used = counted.filter(|(_, _, buckets)| !buckets.is_empty());
+    let line = |(n, (name, objective, buckets)): (usize, (&str, Option<f64>, Vec<Bucket>))| {
         let y = top + row * n as f64;
         let (top, base) = (y + 6.0, y + row - 8.0);
-        let height = |share: f64| round(base - share * (base - top));
-        let share = |(_, (ok, all)): (&i64, &(u64, u64))| *ok as f64 / *all as f64;
-        let least = minutes.iter().map(share).fold(1.0, f64::min);
-        let mut path = String::new();
-        let mut before = None;
-        for (minute, (ok, all)) in &minutes {
-            let (x, end) = (axis.x(*minute as f64), axis.x((*minute + MINUTE) as f64));
-            let y = height(*ok as f64 / *all as f64);
-            let _ = match before {
-                Some(before) if before == *minute => write!(path, "V{y}H{}", round(end)),
-                _ => write!(path, "M{} {y}H{}", round(x), round(end)),
-            };
-            before = Some(*minute + MINUTE);
-        }
-        let objective = objective.map(height);
-        let text = format!("success ratio, minimum {:.1} %", least * 100.0);
+        let path = strokes(axis, &buckets, top, base).into_iter().map(|it| it.1).collect();
+        let objective = objective.map(|share| round(base - share * (base - top)));
+        let text = format!("success ratio, {}", minimum(&buckets));
         Line { name: name.to_owned(), y, path, top, base, objective, text }
     };
     used.enumerate().map(line).collect()
 }
 
-/// The number of successful requests and of all requests, by minute.
-type Minutes = BTreeMap<i64, (u64, u64)>;
+/// Describes the worst bucket.
+pub fn minimum(buckets: &[Bucket]) -> String {
+    format!("minimum {:.1} %", buckets.iter().filter_map(Bucket::ratio).fold(1.0, f64::min) * 100.0)
+}
 
-fn minutes(axis: &Axis, journeys: &[&JourneyOutcome]) -> Minutes {
-    let from = axis.pieces.first().map_or(0.0, |main| main.from);
-    let mut minutes = Minutes::new();
-    for bucket in journeys.iter().flat_map(|journey| &journey.buckets) {
-        if bucket.start as f64 >= from && bucket.requests > 0 {
-            let minute = minutes.entry(bucket.start.div_euclid(MINUTE) * MINUTE).or_default();
-            minute.0 += bucket.ok;
-            minute.1 += bucket.requests;
+/// Returns the left end and the SVG path of each unbroken part of a line.
+pub fn strokes(axis: &Axis, buckets: &[Bucket], top: f64, base: f64) -> Vec<(f64, String)> {
+    let x = |at: i64| round(axis.x(at as f64));
+    let stroke = |part: &[Bucket]| {
+        let mut path = String::new();
+        for level in part.chunk_by(|one, next| one.ratio() == next.ratio()) {
+            let Some(ratio) = level[0].ratio() else { continue };
+            let (verb, y) =
+                (if path.is_empty() { 'M' } else { 'L' }, round(base - ratio * (base - top)));
+            let _ = write!(
+                path,
+                "{verb}{} {y}H{}",
+                x(level[0].start),
+                x(level[level.len() - 1].start + WIDTH)
+            );
         }
-    }
-    minutes
+        (x(part[0].start), path)
+    };
+    buckets.chunk_by(|one, next| next.start - one.start <= SILENCE_MAX).map(stroke).collect()
 }

@@ -8,7 +8,7 @@ use super::cutsets::{self, NamedSearch};
 use super::impact::{Impact, impact};
 use crate::terminal::{duration, thousands};
 use harness_analysis::stats::{Curve, wilson};
-use harness_scenario::outcome::{StepOutcome, StepResult};
+use harness_scenario::outcome::{OutagePeriod, StepOutcome, StepResult};
 
 /// The number of lines about failed requests.
 const FAILURES_MAX: usize = 10;
@@ -58,10 +58,17 @@ pub struct Card {
 /// Returns the card of a run.
 pub fn card(report: &Report) -> Card {
     let Report { scenario, outcome, .. } = report;
+    let outage = |it: &OutagePeriod| {
+        format!(
+            "{}: {}",
+            it.describe(&scenario.calendar),
+            crate::headline::failed(it.failed, it.requests)
+        )
+    };
     Card {
         severity: outcome.severity.name(),
         reasons: crate::headline::reasons(outcome),
-        outages: crate::figures::outages(scenario, outcome),
+        outages: outcome.outages().iter().map(outage).collect(),
         failures: crate::figures::failures(scenario, outcome, FAILURES_MAX),
         service_heads: crate::figures::SERVICE_HEADS,
         services: crate::figures::services(outcome),

@@ -1,7 +1,5 @@
 //! Renders the explanation of a run.
 
-use std::fmt::Write as _;
-
 use super::evidence::{assumed, note};
 use super::table::Table;
 use super::text::{command, duration, heading, paint, paragraph};
@@ -15,20 +13,7 @@ use harness_scenario::{Scenario, escape};
 
 /// Renders the page.
 pub fn explained(scenario: &Scenario, found: &Explanation) -> String {
-    let mut page = String::new();
-    let severity = match found.severity {
-        Severity::Ok if !found.violations.is_empty() => {
-            paint(super::Paint::BAD.bold(), Headline::Violation.name())
-        }
-        severity => paint(severity_style(severity), severity.name()),
-    };
-    let (name, seed) = (escape::terminal(&found.scenario), found.seed);
-    let since = found
-        .since
-        .map(|at| format!(", {} since {}", found.target.name(), clock(scenario, at as f64)));
-    let lost = duration(found.impact.iter().map(|impact| impact.lost_seconds).sum());
-    let since = since.unwrap_or_default();
-    let _ = writeln!(page, "{name}, seed {seed}: {severity}{since}, lost time {lost}\n");
+    let mut page = severity_line(scenario, found) + "\n";
     if !found.story.is_empty() {
         page += &(super::story::story(&found.story) + "\n");
     }
@@ -42,8 +27,27 @@ pub fn explained(scenario: &Scenario, found: &Explanation) -> String {
     windows(&mut page, scenario, found);
     necessity(&mut page, found);
     skipped(&mut page, &found.skipped);
-    let _ = writeln!(page, "replay  {}", escape::terminal(&found.replay));
-    page
+    page + &replay_line(found)
+}
+
+pub(super) fn severity_line(scenario: &Scenario, found: &Explanation) -> String {
+    let severity = match found.severity {
+        Severity::Ok if !found.violations.is_empty() => {
+            paint(super::Paint::BAD.bold(), Headline::Violation.name())
+        }
+        severity => paint(severity_style(severity), severity.name()),
+    };
+    let (name, seed) = (escape::terminal(&found.scenario), found.seed);
+    let since = found
+        .since
+        .map(|at| format!(", {} since {}", found.target.name(), clock(scenario, at as f64)));
+    let lost = duration(found.impact.iter().map(|impact| impact.lost_seconds).sum());
+    let since = since.unwrap_or_default();
+    format!("{name}, seed {seed}: {severity}{since}, lost time {lost}\n")
+}
+
+pub(super) fn replay_line(found: &Explanation) -> String {
+    format!("replay  {}\n", escape::terminal(&found.replay))
 }
 
 fn clock(scenario: &Scenario, at: f64) -> String {
@@ -55,6 +59,9 @@ fn clock(scenario: &Scenario, at: f64) -> String {
 }
 
 fn add_cause(page: &mut String, found: &Explanation, cause: &Cause, target: &str) {
+    if cause.same_as.is_some() {
+        return;
+    }
     for (n, name) in cause.conditions.iter().enumerate() {
         let or = if n > 0 { "or " } else { "" };
         paragraph(page, "  ", 2, &format!("{or}{}", found.describe_condition(name)));
@@ -158,7 +165,7 @@ fn but_for(page: &mut String, scenario: &Scenario, found: &Explanation) {
 fn remarks(found: &Explanation, one: &ButFor) -> Vec<String> {
     let mut remarks = vec![found.describe_role(one)];
     if one.is_mediated(found.reaches) {
-        remarks.push("only because the staff act differently".to_owned());
+        remarks.push("only because responders act differently".to_owned());
     }
     if one.rare_event_differs {
         remarks.push("the rare event differs between these two runs".to_owned());
@@ -181,7 +188,7 @@ fn order(page: &mut String, found: &Explanation) {
     page.push('\n');
 }
 
-fn windows(page: &mut String, scenario: &Scenario, found: &Explanation) {
+pub(super) fn windows(page: &mut String, scenario: &Scenario, found: &Explanation) {
     if found.windows.is_empty() {
         return;
     }
@@ -201,7 +208,7 @@ fn windows(page: &mut String, scenario: &Scenario, found: &Explanation) {
     note(page, "Each time was tried with this seed, and so were five between `from` and `until`.");
 }
 
-fn necessity(page: &mut String, found: &Explanation) {
+pub(super) fn necessity(page: &mut String, found: &Explanation) {
     let Some(seeds) = &found.seeds else { return };
     heading(page, "Necessity and sufficiency");
     let chosen = match seeds.conditioned {
@@ -218,7 +225,7 @@ fn necessity(page: &mut String, found: &Explanation) {
         table.row([one.factor.clone(), one.to.clone(), necessary, sufficient, rare]);
     }
     *page += &table.text();
-    let target = found.target.name();
+    let target = found.target.noun();
     let legend = format!(
         "necessity: share of the seeds with {target} that the change prevents; sufficiency: of \
          the seeds without {target} after the change, the share with {target} before it; 95 % intervals"

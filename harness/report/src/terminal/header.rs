@@ -2,9 +2,13 @@
 
 use std::fmt::Write as _;
 
+use anstyle::Style;
+
 use super::text::{Paint, paint, paragraph};
 use harness_scenario::internal::given_programs;
 use harness_scenario::{Outcome, Scenario, escape, recipe};
+
+const SETTINGS: &str = "settings";
 
 /// Renders the header.
 pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
@@ -12,6 +16,18 @@ pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
     paragraph(&mut page, "", 0, &scenario.title);
     page = paint(Paint::HEAD, page.trim_end()) + "\n";
     let _ = writeln!(page, "{} · seed {}", escape::terminal(&outcome.scenario), outcome.seed);
+    let inputs = inputs(scenario, outcome);
+    if inputs.iter().all(|(label, ..)| *label != SETTINGS) {
+        let _ = writeln!(page, "{SETTINGS:10}defaults");
+    }
+    for (label, style, text) in inputs {
+        paragraph(&mut page, &paint(style, &format!("{label:10}")), 10, &text);
+    }
+    page
+}
+
+/// Returns the label, style and text of each changed or assumed input.
+pub(super) fn inputs(scenario: &Scenario, outcome: &Outcome) -> Vec<(&'static str, Style, String)> {
     let overrides =
         outcome.settings.non_defaults(scenario).filter(|(name, _)| *name != recipe::SETTING);
     let overrides = overrides.filter(|(name, _)| !name.starts_with(given_programs::PREFIX));
@@ -23,31 +39,22 @@ pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
             format!("{name}={setting}{default}")
         })
         .collect();
-    let set = if set.is_empty() { "defaults".to_owned() } else { set.join(", ") };
-    paragraph(&mut page, "settings  ", 10, &set);
     let programs =
         outcome.settings.programs().map(|(name, path)| format!("{name} is {}", path.display()));
-    let programs = Vec::from_iter(programs).join(", ");
-    if !programs.is_empty() {
-        paragraph(&mut page, "programs  ", 10, &programs);
-    }
-    let changes: Vec<&str> = outcome.settings.recipe_texts().collect();
-    if !changes.is_empty() {
-        paragraph(&mut page, "then      ", 10, &changes.join(", "));
-    }
-    if !outcome.assumptions.is_empty() {
-        let assumed = format!("{} (by the author of the scenario)", outcome.assumptions.join(", "));
-        paragraph(&mut page, &paint(Paint::WARN, "assumed   "), 10, &assumed);
-    }
+    let changes = outcome.settings.recipe_texts().map(str::to_owned);
     let mut versions = scenario.assumed_versions();
     versions.retain(|(name, _)| outcome.settings.program(name).is_none());
     if scenario.real_kubernetes(&outcome.settings).is_some() {
         versions.retain(|(name, _)| *name != "etcd-client");
     }
-    if !versions.is_empty() {
-        let versions: Vec<_> = versions.iter().map(|(name, to)| format!("{name} {to}")).collect();
-        let assumed = format!("{} (assumed; set others in [versions])", versions.join(", "));
-        paragraph(&mut page, &paint(Paint::WARN, "versions  "), 10, &assumed);
-    }
-    page
+    let versions = versions.iter().map(|(name, to)| format!("{name} {to}"));
+    let all = [
+        (SETTINGS, Style::new(), set, ""),
+        ("programs", Style::new(), programs.collect(), ""),
+        ("then", Style::new(), changes.collect(), ""),
+        ("assumed", Paint::WARN, outcome.assumptions.clone(), " (by the author of the scenario)"),
+        ("versions", Paint::WARN, versions.collect(), " (assumed; set others in [versions])"),
+    ];
+    let used = all.into_iter().filter(|(_, _, items, _)| !items.is_empty());
+    used.map(|(label, style, items, remark)| (label, style, items.join(", ") + remark)).collect()
 }

@@ -14,12 +14,13 @@ mod odds;
 mod phases;
 mod real_programs;
 mod recovery_map;
+mod screen;
 pub(crate) mod sealing;
 mod sparkline;
 mod story;
 mod sweep;
 mod table;
-mod text;
+pub(crate) mod text;
 mod timeline;
 mod verdict;
 
@@ -35,6 +36,8 @@ pub use fidelity::fidelity_table_of;
 pub use fuzz::{fuzz_results, lasting_results};
 pub use odds::odds;
 pub use recovery_map::recovery_maps;
+#[doc(hidden)]
+pub use screen::{explanation_screen, replay_screen, run_screen};
 pub use sealing::sealing;
 pub use sweep::summary;
 pub use table::Table;

@@ -10,11 +10,22 @@ const LINE_MAX: usize = 200;
 
 /// Renders the output of the programs that have crashed or failed.
 pub(super) fn logs(scenario: &Scenario, outcome: &Outcome) -> String {
+    render(scenario, outcome, usize::MAX, usize::MAX)
+}
+
+/// Renders only the last lines of the first two logs.
+pub(super) fn log_tails(scenario: &Scenario, outcome: &Outcome) -> String {
+    render(scenario, outcome, 2, 4)
+}
+
+fn render(scenario: &Scenario, outcome: &Outcome, logs_max: usize, lines_max: usize) -> String {
     let mut page = String::new();
     let logs = outcome.real_programs.iter().flat_map(|it| &it.logs);
-    for log in logs.filter(|log| !log.lines.is_empty()) {
-        heading(&mut page, &format!("Output of {}", escape::terminal(&log.of)));
-        for (at, line) in &log.lines {
+    for log in logs.filter(|log| !log.lines.is_empty()).take(logs_max) {
+        let skipped = log.lines.len().saturating_sub(lines_max);
+        let title = if skipped > 0 { "Last output" } else { "Output" };
+        heading(&mut page, &format!("{title} of {}", escape::terminal(&log.of)));
+        for (at, line) in &log.lines[skipped..] {
             let (time, millis) =
                 (scenario.calendar.time(*at), (at.rem_euclid(1.0) * 1000.0) as u32);
             let shown: String = line.replace('\t', "    ").chars().take(LINE_MAX).collect();

@@ -9,7 +9,7 @@ use harness_scenario::outcome::{ActSpan, JourneyOutcome};
 use harness_scenario::{Outcome, Scenario};
 
 /// From a success ratio of 0 to 1.
-const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+pub(super) const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 /// The width of the summary behind a sparkline: ` 82.0 % of 24,000`.
 const SUMMARY_WIDTH: usize = 20;

@@ -35,20 +35,14 @@ pub fn severity_style(severity: Severity) -> Style {
 pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
     let mut page = super::real_programs::logs(scenario, outcome);
     heading(&mut page, "Verdict");
-    lead(&mut page, outcome);
-    let calendar = &scenario.calendar;
+    lead(&mut page, outcome, headline::reasons(outcome));
     let outages = (1..).zip(figures::outages(scenario, outcome));
     let mut outages: Vec<String> =
         outages.map(|(n, text): (usize, _)| format!("{n}: {text}")).collect();
     shorten(&mut outages, LINES_MAX, |more| format!("and {more} smaller ones"));
     listed(&mut page, "outages", Paint::BAD, &outages);
     listed(&mut page, "failures", Paint::BAD, &figures::failures(scenario, outcome, LINES_MAX));
-    let down = |period: &Downtime| format!("control plane: {}", period.describe(calendar));
-    let mut down: Vec<String> = outcome.downtimes.iter().map(down).collect();
-    shorten(&mut down, LINES_MAX, |more| {
-        format!("and in {more} later periods, which `--json` lists")
-    });
-    listed(&mut page, "down", Paint::BAD, &down);
+    downtimes(&mut page, scenario, outcome, LINES_MAX);
     candidates(&mut page, scenario, outcome);
     let mut stuck: Vec<String> = outcome
         .stuck_pools()
@@ -61,45 +55,93 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
         );
     }
     listed(&mut page, "lost quota", Paint::WARN, &stuck);
+    findings(&mut page, scenario, outcome);
+    digest(&mut page, outcome);
+    let _ = writeln!(page, "  {:12}{}", "speed", speed(outcome));
+    replay(&mut page, scenario, outcome);
+    page
+}
+
+pub(super) fn downtimes(
+    page: &mut String,
+    scenario: &Scenario,
+    outcome: &Outcome,
+    lines_max: usize,
+) {
+    let down =
+        |period: &Downtime| format!("control plane: {}", period.describe(&scenario.calendar));
+    let mut down: Vec<String> = outcome.downtimes.iter().map(down).collect();
+    shorten(&mut down, lines_max, |more| {
+        format!("and in {more} later periods, which `--json` lists")
+    });
+    listed(page, "down", Paint::BAD, &down);
+}
+
+/// Lists the violations, each followed by the command that stops just before it.
+fn violations(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
+    for (index, violation) in outcome.violations.iter().enumerate() {
+        let text = format!("{}: {}", violation.checker, violation.text);
+        let lines = Vec::from_iter(text.lines().map(str::to_owned));
+        listed(page, if index == 0 { "violations" } else { "" }, Paint::BAD, &lines);
+        let [own, next] = [index, index + 1].map(|n| outcome.stop_command(scenario, n));
+        if let Some(command) = own.filter(|it| Some(it) != next.as_ref()) {
+            let _ = writeln!(
+                page,
+                "{:14}{} {}",
+                "",
+                paint(Paint::DIM, "stop before:"),
+                escape::terminal(&command)
+            );
+        }
+    }
+}
+
+/// Lists the violations, the steps that did not work, and the limits of the checks.
+pub(super) fn findings(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
+    let calendar = &scenario.calendar;
     listed(
-        &mut page,
+        page,
         "no effect",
         Paint::WARN,
         &[outcome.without_effect(calendar), idle_luck(scenario, outcome)].concat(),
     );
     for (name, result) in [("failed", StepResult::Failed), ("unfinished", StepResult::Unfinished)] {
         let steps = outcome.steps_with(result).map(|step| step.describe(calendar));
-        listed(&mut page, name, Paint::WARN, &steps.collect::<Vec<_>>());
+        listed(page, name, Paint::WARN, &steps.collect::<Vec<_>>());
     }
-    listed(&mut page, "stopped", Paint::WARN, &outcome.stopped_rules(calendar));
-    let violations: Vec<String> =
-        outcome.violations.iter().map(|v| format!("{}: {}", v.checker, v.text)).collect();
-    let lines = violations.iter().flat_map(|it| it.lines()).map(str::to_owned);
-    listed(&mut page, "violations", Paint::BAD, &Vec::from_iter(lines));
+    listed(page, "stopped", Paint::WARN, &outcome.stopped_rules(calendar));
+    violations(page, scenario, outcome);
     if let Some(operations) = outcome.operations() {
-        listed(&mut page, "operations", Paint::DIM, &[operations.describe()]);
-        listed(&mut page, "no recovery", Paint::WARN, operations.stalled_writes.as_slice());
+        listed(page, "operations", Paint::DIM, &[operations.describe()]);
+        listed(page, "no recovery", Paint::WARN, operations.stalled_writes.as_slice());
     }
-    let unfinished = outcome.until.iter();
-    let unchecked = unfinished.map(|act| format!("the run stopped after the act {act}"));
-    listed(&mut page, "unchecked", Paint::DIM, &unchecked.collect::<Vec<_>>());
-    outcome
-        .real_programs
-        .iter()
-        .for_each(|it| listed(&mut page, "programs", Paint::DIM, &it.notes));
+    listed(page, "unchecked", Paint::WARN, outcome.describe_stop(scenario).as_slice());
+    outcome.real_programs.iter().for_each(|it| listed(page, "programs", Paint::DIM, &it.notes));
     let not_exact =
         outcome.not_exact().map(|why| format!("{why}; the same seed can give another run"));
-    listed(&mut page, "not exact", Paint::WARN, not_exact.as_slice());
+    listed(page, "not exact", Paint::WARN, not_exact.as_slice());
+}
+
+pub(super) fn digest(page: &mut String, outcome: &Outcome) {
     let _ = writeln!(page, "  {:12}{}", "digest", outcome.digest);
-    let _ = writeln!(page, "  {:12}{}", "speed", speed(outcome));
-    let again = if not_exact.is_some() { "try again" } else { "replay" };
+}
+
+pub(super) fn replay(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
+    let again = if outcome.not_exact().is_some() { "try again" } else { "replay" };
     let _ = writeln!(page, "  {again:12}{}", escape::terminal(&outcome.replay(scenario)));
-    page
+}
+
+pub(super) fn headline_style(headline: Headline) -> Style {
+    match headline {
+        Headline::Severity(severity) => severity_style(severity),
+        Headline::Violation => Paint::BAD.bold(),
+        Headline::Inconclusive => Paint::WARN.bold(),
+    }
 }
 
 /// Renders the headline and its reasons.
-fn lead(page: &mut String, outcome: &Outcome) {
-    let (headline, mut reasons) = (Headline::of(outcome), headline::reasons(outcome));
+pub(super) fn lead(page: &mut String, outcome: &Outcome, mut reasons: Vec<String>) {
+    let headline = Headline::of(outcome);
     if reasons.is_empty() {
         let caveat = if outcome.real_programs.as_ref().is_some_and(|it| it.unchecked.is_some()) {
             ", but operations are not checked"
@@ -112,12 +154,7 @@ fn lead(page: &mut String, outcome: &Outcome) {
         };
         reasons.push(format!("all objectives met{caveat}"));
     }
-    let style = match headline {
-        Headline::Severity(severity) => severity_style(severity),
-        Headline::Violation => Paint::BAD.bold(),
-        Headline::Inconclusive => Paint::WARN.bold(),
-    };
-    listed(page, headline.name(), style, &reasons);
+    listed(page, headline.name(), headline_style(headline), &reasons);
     if headline != Headline::Inconclusive {
         listed(page, Headline::Inconclusive.name(), Paint::WARN, &outcome.inconclusive);
     }
@@ -267,7 +304,7 @@ pub fn causal_chain(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
     outcome.causal_chain.iter().map(describe).collect()
 }
 
-fn listed(page: &mut String, name: &str, style: Style, items: &[String]) {
+pub(super) fn listed(page: &mut String, name: &str, style: Style, items: &[String]) {
     let width = (name.len() + 1).max(12);
     for (n, item) in items.iter().enumerate() {
         let first = match n {

@@ -430,9 +430,23 @@ impl Outcome {
 
     /// Returns the command that tests the candidates of this run.
     pub fn explain_command(&self, scenario: &Scenario) -> String {
-        let sets = self.settings.to_arguments(scenario);
-        format!("anatomy explain {} --seed {}{sets}", argument(scenario), self.seed)
+        command("explain", scenario, &self.settings, self.seed)
     }
+
+    /// Returns those [`Outcome::reasons`] that warn that the severity may be too low.
+    #[doc(hidden)]
+    pub fn caveats(&self, scenario: &Scenario) -> Vec<String> {
+        let known = &scenario.workload.journeys;
+        let sparse = journeys::too_sparse(known, &self.journeys, self.severity);
+        [sparse, self.failing_gaps(scenario)].concat()
+    }
+}
+
+/// Returns the shell command that applies the subcommand `verb` to a run.
+#[doc(hidden)]
+pub fn command(verb: &str, scenario: &Scenario, settings: &Settings, seed: u64) -> String {
+    let sets = settings.to_arguments(scenario);
+    format!("anatomy {verb} {} --seed {seed}{sets}", argument(scenario))
 }
 
 /// Returns the word that selects a scenario in a shell command.

@@ -35,6 +35,18 @@ impl Severity {
     pub const ALL: [Severity; 5] =
         [Severity::Ok, Severity::Degraded, Severity::Partial, Severity::Total, Severity::DataLoss];
 
+    /// Returns the severity as part of a sentence: `a partial outage`.
+    #[doc(hidden)]
+    pub fn noun(self) -> &'static str {
+        match self {
+            Severity::Ok => "a healthy run",
+            Severity::Degraded => "degraded service",
+            Severity::Partial => "a partial outage",
+            Severity::Total => "a total outage",
+            Severity::DataLoss => "data loss",
+        }
+    }
+
     /// Returns the name in output and options.
     pub fn name(self) -> &'static str {
         match self {

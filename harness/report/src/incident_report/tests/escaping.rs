@@ -172,7 +172,9 @@ impl anstyle_parse::Perform for Commands {
 fn commands(report: &Report) -> Commands {
     let mut table = terminal::Table::new(&["name", "text"]);
     table.row([report.scenario.title.clone(), report.scenario.summary.clone()]);
-    let page = terminal::render_run(report.scenario, report.outcome) + &table.text();
+    let page = terminal::render_run(report.scenario, report.outcome)
+        + &terminal::run_screen(report.scenario, report.outcome)
+        + &table.text();
     let (mut parser, mut commands) = (<anstyle_parse::Parser>::default(), Commands::default());
     page.bytes().for_each(|byte| parser.advance(&mut commands, byte));
     commands

@@ -14,7 +14,7 @@ fn summary_of_causes_needs_the_analyzed_severity() {
     let summary = |analyses: &Analyses| with_analyses(analyses, cause_text::summary);
     assert_eq!(summary(&Analyses::default()), None);
     let analysis = Analyses { cut_sets: all.cut_sets.clone(), ..Analyses::default() };
-    let jointly = "With 7 conditions together, ≥ 43.8 % (3/3) of new seeds reached total. Without a \
+    let jointly = "With 7 conditions together, ≥ 43.8 % (3/3) of new seeds had a total outage. Without a \
                    whole cut set, the least certain result is ≤ 43.5 % (0/5).";
     assert_eq!(summary(&analysis).as_deref(), Some(jointly));
     let mut this = all.clone();
@@ -22,7 +22,8 @@ fn summary_of_causes_needs_the_analyzed_severity() {
     let causes = explanation.but_for.iter().filter(|one| !one.reaches).count();
     explanation.digest = with_analyses(&all, |report| report.outcome.digest.clone());
     let text = summary(&this).expect("a summary");
-    let but_for = format!("Removing any one of {causes} conditions prevents total in this run.");
+    let but_for =
+        format!("Removing any one of {causes} conditions prevents a total outage in this run.");
     assert_eq!(text, format!("{jointly} {but_for}"));
 
     let request = fixtures::request();

@@ -52,6 +52,9 @@ pub struct ExplainArgs {
     /// `anatomy run` with the same seed and settings
     #[arg(long, value_name = "N", requires = "sealed", conflicts_with = "target")]
     pub outage: Option<usize>,
+    /// Print the long page, with every experiment and its replay command
+    #[arg(long, short)]
+    pub verbose: bool,
     #[command(flatten)]
     pub analysis: AnalysisArgs,
 }

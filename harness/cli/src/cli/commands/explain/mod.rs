@@ -2,6 +2,8 @@
 
 pub mod args;
 
+use std::sync::Arc;
+
 use serde::Serialize;
 
 use crate::cli::args::RunOptions;
@@ -11,7 +13,7 @@ use crate::cli::{analysis, request};
 use args::ExplainArgs;
 use harness_explore::counterfactual::{Explanation, Plan, explain};
 use harness_explore::formats;
-use harness_explore::runs::{ProgressReporter, Runs};
+use harness_explore::runs::{Extent, ProgressReporter, RunQuery, RunSummary, Runs};
 use harness_explore::sealing::{self, Sealing};
 use harness_report::terminal;
 
@@ -22,6 +24,8 @@ struct Explained {
     explanation: Explanation,
     #[serde(skip_serializing_if = "Option::is_none")]
     sealing: Option<Sealing>,
+    #[serde(skip)]
+    base: Arc<RunSummary>,
 }
 
 /// Explains one run.
@@ -53,10 +57,18 @@ pub fn run(args: &ExplainArgs, engine: &Engine) -> Result<u8, CliError> {
         };
         let sealing = args.sealed.map_or(Ok(None), find)?;
         let explanation = Explanation { skipped: runs.skipped(), stats: runs.stats(), ..found };
-        Ok::<_, CliError>(Explained { explanation, sealing })
+        let query = RunQuery::new(plan.settings.clone(), plan.seed, Extent::FullRun);
+        let base = runs.reference("the run itself", &query)?;
+        Ok::<_, CliError>(Explained { explanation, sealing, base })
     };
-    let render = |Explained { explanation, sealing }: &Explained| {
-        let page = terminal::explained(&scenario, explanation);
+    let render = |Explained { explanation, sealing, base }: &Explained| {
+        let cache = analysis::folder(&args.analysis);
+        let page = match args.verbose {
+            true => terminal::explained(&scenario, explanation),
+            false => {
+                terminal::explanation_screen(&scenario, base, explanation, &cache.to_string_lossy())
+            }
+        };
         let more = sealing.as_ref().map(|found| terminal::sealing(&scenario, found));
         [Some(page), more].into_iter().flatten().collect::<Vec<_>>().join("\n")
     };

@@ -1,0 +1,51 @@
+//! Selects the success curves that open a summary: the worst journeys, and the sum of the rest.
+
+use std::cmp::Reverse;
+
+use harness_explore::runs::RunSummary;
+use harness_scenario::outcome::buckets::{Bucket, missed_buckets};
+use harness_scenario::{Journey, Scenario};
+
+const SERIES_MAX: usize = 4;
+const NAME_MAX: usize = 24;
+
+/// The requests of one or more journeys over time.
+pub(crate) struct Series {
+    pub name: String,
+    pub buckets: Vec<Bucket>,
+    /// The starts of the buckets in which a journey missed its objective.
+    pub missed: Vec<i64>,
+}
+
+/// Returns the curves, starting with the journey that missed its objective for longest.
+pub(crate) fn select(scenario: &Scenario, run: &RunSummary) -> Vec<Series> {
+    let series = |journey: &Journey| {
+        let buckets = run.buckets(&journey.name);
+        let name = match journey.name.chars().count() > NAME_MAX {
+            true => journey.name.chars().take(NAME_MAX - 1).chain(['…']).collect(),
+            false => journey.name.clone(),
+        };
+        Series { name, missed: missed_buckets(&buckets, journey.objective), buckets }
+    };
+    let mut all = Vec::from_iter(scenario.workload.journeys.iter().map(series));
+    all.retain(|it| !it.buckets.is_empty());
+    all.sort_by_key(|it| Reverse(it.missed.len()));
+    let own = all.partition_point(|it| !it.missed.is_empty()).min(SERIES_MAX - 1);
+    if all.len() > own + 1 {
+        let rest = all.split_off(own);
+        all.push(Series {
+            name: format!("{} {}", rest.len(), if own == 0 { "journeys" } else { "others" }),
+            buckets: sum(rest.iter().flat_map(|it| &it.buckets)),
+            missed: rest.into_iter().flat_map(|it| it.missed).collect(),
+        });
+    }
+    all
+}
+
+/// Adds up the buckets that have the same start, and sorts them by time.
+pub(crate) fn sum<'b>(buckets: impl Iterator<Item = &'b Bucket>) -> Vec<Bucket> {
+    let mut all = Vec::from_iter(buckets.copied());
+    all.sort_by_key(|it| it.start);
+    let groups = all.chunk_by(|one, next| one.start == next.start);
+    groups.map(|group| Bucket { start: group[0].start, ..Bucket::sum(group) }).collect()
+}

@@ -1,0 +1,122 @@
+//! The summary of `explain`: the tested story, and the changes that would have helped.
+
+use std::fmt::Write as _;
+
+use super::overview;
+use crate::storyline;
+use crate::terminal::text::{Paint, paint, wrap};
+use crate::terminal::verdict::listed;
+use crate::terminal::{WIDTH, explanation};
+use harness_explore::counterfactual::Explanation;
+use harness_explore::runs::RunSummary;
+use harness_explore::story::describe_change;
+use harness_scenario::internal::lists::{distinct, group_by, shorten};
+use harness_scenario::outcome::{StepResult, Violation, command};
+use harness_scenario::{Scenario, escape};
+
+/// The number of table rows, and the width of the first column.
+const CHANGES_MAX: usize = 12;
+const CHANGE_WIDTH_MAX: usize = 46;
+
+/// Renders the summary of `found`, which explains `run` and is stored in the directory `cache`.
+pub fn explanation_screen(
+    scenario: &Scenario,
+    run: &RunSummary,
+    found: &Explanation,
+    cache: &str,
+) -> String {
+    let mut page = explanation::severity_line(scenario, found);
+    page += &overview(scenario, run, &storyline::lines(scenario, run, Some(found)));
+    for block in [table(&storyline::changes(found)), remarks(scenario, run, found)] {
+        if !block.is_empty() {
+            page += &(block + "\n");
+        }
+    }
+    // Only their own options produce these two.
+    explanation::windows(&mut page, scenario, found);
+    explanation::necessity(&mut page, found);
+    let report = command("report", scenario, &found.settings, found.seed);
+    let next = format!("{report} --explanation {} --open", escape::shell(cache));
+    let _ = writeln!(page, "{}    {}", paint(Paint::HEAD, "next"), escape::terminal(&next));
+    let _ = writeln!(
+        page,
+        "{}    --verbose prints every experiment; ✓ marks what they confirm",
+        paint(Paint::DIM, "more")
+    );
+    page + &explanation::replay_line(found)
+}
+
+/// Renders the changes. Unlike in a [`Table`](crate::terminal::Table), the first column wraps too.
+pub(super) fn table(rows: &[[String; 3]]) -> String {
+    if rows.is_empty() {
+        return String::new();
+    }
+    let shown = &rows[..rows.len().min(CHANGES_MAX)];
+    let widest = |n: usize| shown.iter().map(|row| row[n].chars().count()).fold(6, usize::max);
+    let (left, middle) = (widest(0).min(CHANGE_WIDTH_MAX), widest(1));
+    let line = |change: &str, failed: &str, result: &str| {
+        format!("  {change:left$}  {failed:>middle$}  {result}").trim_end().to_owned()
+    };
+    let mut page = paint(Paint::DIM, &line("change", "failed", "result")) + "\n";
+    for [change, failed, result] in shown {
+        let cells =
+            [wrap(change, left), vec![failed.clone()], wrap(result, WIDTH - left - middle - 6)];
+        for n in 0..cells[0].len().max(cells[2].len()) {
+            let [change, failed, result] =
+                cells.each_ref().map(|it| it.get(n).map_or("", String::as_str));
+            let _ = writeln!(page, "{}", line(change, failed, result));
+        }
+    }
+    if rows.len() > shown.len() {
+        let _ = writeln!(page, "  and {} more", rows.len() - shown.len());
+    }
+    page
+}
+
+/// Lists the run's warnings, and the results and limits that the table does not show.
+fn remarks(scenario: &Scenario, run: &RunSummary, found: &Explanation) -> String {
+    let mut page = String::new();
+    let mut add = |label, style, texts: Vec<String>| listed(&mut page, label, style, &texts);
+    let violation = |same: Vec<&Violation>| {
+        let more = (same.len() > 1).then(|| format!(" (and {} more)", same.len() - 1));
+        let text = same[0].text.lines().next().unwrap_or_default().trim_end_matches(':');
+        format!("{}: {text}{}", same[0].checker, more.unwrap_or_default())
+    };
+    let violations = group_by(&run.violations, |one, other| one.checker == other.checker);
+    add("violations", Paint::BAD, violations.into_iter().map(violation).collect());
+    add("inconclusive", Paint::WARN, run.inconclusive.clone());
+    for (label, result) in [
+        ("no effect", StepResult::NoEffect),
+        ("failed", StepResult::Failed),
+        ("unfinished", StepResult::Unfinished),
+    ] {
+        let steps = run.steps.iter().filter(|step| step.result == result);
+        add(label, Paint::WARN, steps.map(|step| step.describe(&scenario.calendar)).collect());
+    }
+    if found.target != found.severity || found.attribution().is_none() {
+        let causes = found.causes.iter().filter(|it| it.is_established() && it.same_as.is_none());
+        let causes =
+            causes.map(|it| format!("of {}: {}", found.target.noun(), found.describe_cause(it)));
+        add("causes", Paint::HEAD, causes.collect());
+    }
+    let worse = found.changes().filter(|it| it.severity > found.severity);
+    let worse =
+        worse.map(|it| format!("{} {}", it.severity.noun(), describe_change(scenario, run, it)));
+    add("worse", Paint::WARN, worse.collect());
+
+    let of_outages = found.distinct_outages().iter().flat_map(|one| {
+        let outage = one.outage.describe(&scenario.calendar);
+        one.describe_limits().map(move |limit| format!("{outage}: {limit}"))
+    });
+    let of_violations = found.violations.iter().flat_map(|one| {
+        one.describe_limits().map(|limit| format!("{}: {limit}", one.first.checker))
+    });
+    let of_target =
+        found.describe_limits().into_iter().filter(|_| found.reaches || run.violations.is_empty());
+    add("limits", Paint::WARN, distinct(of_target.chain(of_violations).chain(of_outages)));
+    let mut skipped = found.skipped.clone();
+    shorten(&mut skipped, 3, |more| format!("and {more} more runs that constraints forbid"));
+    add("excluded", Paint::WARN, skipped);
+    add("assumed", Paint::WARN, vec![found.assumptions.join(", ")]);
+    page
+}
