@@ -108,6 +108,21 @@ pub fn is_copy() -> bool {
     IS_COPY.load(Ordering::Relaxed)
 }
 
+/// Leaks the tasks of some processes at the end of this run instead of dropping them. `select` gets the machine and
+/// the name of each process, and must accept only those that own nothing but memory.
+///
+/// A copy exits after its run anyway, and freeing an object makes the kernel copy the page that holds it.
+#[doc(hidden)]
+pub fn skip_teardown(select: impl Fn(&str, &str) -> bool) {
+    crate::process_task::leak(crate::world::with_run(|state| {
+        state
+            .processes
+            .iter()
+            .map(|it| select(&state.machines[it.machine].name, &it.name))
+            .collect()
+    }));
+}
+
 /// Counts the threads that can hold a lock.
 fn count_threads() -> io::Result<usize> {
     let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm"));

@@ -4,7 +4,7 @@
 //! panic into a crash of the process.
 
 use std::any::Any;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use std::pin::Pin;
@@ -21,6 +21,13 @@ thread_local! {
     static POLLS: Cell<u64> = const { Cell::new(0) };
     /// The message and the source location of the last panic.
     static PANIC: Cell<Option<String>> = const { Cell::new(None) };
+    /// For each process, whether its tasks are leaked.
+    static LEAKED: RefCell<Vec<bool>> = const { RefCell::new(Vec::new()) };
+}
+
+/// See [`skip_teardown`](crate::fork::skip_teardown).
+pub(crate) fn leak(processes: Vec<bool>) {
+    LEAKED.set(processes);
 }
 
 /// Returns the number of polls of tasks on this thread.
@@ -148,6 +155,9 @@ impl Future for ProcessTask {
 impl Drop for ProcessTask {
     fn drop(&mut self) {
         if let Some(inner) = self.inner.take() {
+            if LEAKED.try_with(|it| it.borrow().get(self.process) == Some(&true)) == Ok(true) {
+                return std::mem::forget(inner);
+            }
             let turn = Turn::begin(self.process, self.cause);
             // The process is already ending, so a panic of a destructor changes nothing.
             let _ = catch_unwind(AssertUnwindSafe(|| drop(inner)));
