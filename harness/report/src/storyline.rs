@@ -18,6 +18,7 @@ const PERIODS_MAX: usize = 6;
 const DEPTH_MAX: usize = 6;
 
 /// A story line, ready to print.
+#[derive(Clone)]
 pub(crate) struct Row {
     pub line: Line,
     /// The clock time, the day or `warm-up`. Empty for a note.
@@ -89,12 +90,13 @@ pub(crate) fn leads(links: &[(usize, usize)], from: usize, to: usize) -> bool {
     seen.contains(&to)
 }
 
-/// Prepares `lines` for printing. `position` locates a time on the curve, and steps at the same
-/// position share a marker.
+/// Prepares `lines` for printing. `position` locates a time on the curve, and steps that are less
+/// than `marker_width` apart share a marker.
 pub(crate) fn rows(
     scenario: &Scenario,
     run: &RunSummary,
     lines: &[Line],
+    marker_width: i64,
     position: impl Fn(f64) -> Option<i64>,
 ) -> Vec<Row> {
     let links = links(lines);
@@ -118,12 +120,26 @@ pub(crate) fn rows(
             || (line.kind == LineKind::End && line.depth == 0);
         position(line.at.filter(|_| is_marked)?)
     };
-    let places = BTreeSet::from_iter(rows.iter().filter_map(place));
+    let mut places = Vec::from_iter(BTreeSet::from_iter(rows.iter().filter_map(place)));
+    places.dedup_by(|next, one| *next - *one < marker_width);
     let markers = Vec::from_iter(('1'..='9').chain('a'..='z').zip(places));
     for row in &mut rows {
-        row.marker = markers.iter().copied().find(|it| Some(it.1) == place(row));
+        let near = |x| markers.iter().copied().find(|it| (it.1..it.1 + marker_width).contains(&x));
+        row.marker = place(row).and_then(near);
     }
-    rows
+    // The chains of several outages stay together, even if their times interleave.
+    if run.outages.len() > 1 { rows } else { in_time_order(&rows) }
+}
+
+/// Sorts the unindented rows by time, each with the rows that follow from it.
+fn in_time_order(rows: &[Row]) -> Vec<Row> {
+    let start = |tree: &[Row]| match tree[0].line.kind {
+        LineKind::Violation => f64::MIN,
+        _ => tree.iter().find_map(|it| it.line.at).unwrap_or(f64::MAX),
+    };
+    let mut trees = Vec::from_iter(rows.chunk_by(|_, next| next.line.depth > 0));
+    trees.sort_by(|one, other| start(one).total_cmp(&start(other)));
+    trees.concat()
 }
 
 /// Returns the table of helpful changes: the change, the run's failed requests, and the result.
@@ -141,7 +157,16 @@ pub(crate) fn changes(found: &Explanation) -> Vec<[String; 3]> {
             Some(own) if own.is_mediated(found.reaches) => "; responders act differently",
             _ => "",
         };
-        [row.text.clone(), failed(row.failed), row.result() + caveat]
+        let result = match row.seeds {
+            Some((hits, all @ 1..)) if hits == all => {
+                format!("{} ({hits} of {all} other seeds)", row.effect)
+            }
+            _ => row.result(),
+        };
+        [row.text.clone(), failed(row.failed), result + caveat]
     });
-    [["none".to_owned(), failed(all.failed), String::new()]].into_iter().chain(rows).collect()
+    [["none (whole run)".to_owned(), failed(all.failed), String::new()]]
+        .into_iter()
+        .chain(rows)
+        .collect()
 }

@@ -16,7 +16,7 @@ fn each_screen_is_short_and_its_commands_work() {
     let (folder, file) = (Folder::new("screen"), scenario("order-herring"));
     let print = |command: &[&str], options: &[&str]| succeed(&[command, options].concat()).0;
     let run = print(&["run", &file], &[]);
-    let curve = run.lines().find(|line| line.ends_with("10 s each")).expect("a curve");
+    let curve = run.lines().find(|line| line.contains("10 s each")).expect("a curve");
 
     let replay = command(&run, "replay ");
     let quiet = print(&replay, &["--quiet"]);

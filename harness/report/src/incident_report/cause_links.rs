@@ -43,7 +43,18 @@ pub(super) fn graph(report: &Report) -> (Vec<Cause>, Vec<(usize, usize)>) {
     outages.sort_by_key(|outage| outage.start);
     outages.into_iter().for_each(|outage| graph.add_outage(outage, found));
     graph.add_other_results(found);
-    (graph.nodes, distinct(graph.edges))
+    (graph.nodes, without_shortcuts(distinct(graph.edges)))
+}
+
+/// Removes each edge that a longer path already implies.
+fn without_shortcuts(mut edges: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
+    for n in (0..edges.len()).rev() {
+        let (from, to) = edges.remove(n);
+        if !leads(&edges, from, to) {
+            edges.insert(n, (from, to));
+        }
+    }
+    edges
 }
 
 /// Returns the steps and factors that are established causes.
@@ -155,14 +166,19 @@ impl Graph<'_> {
         }
         let is_same = |link: &Link| match line.kind {
             LineKind::Step => link.step.is_some() && link.step == line.step,
-            _ => line.at == Some(link.at) && state.is_none_or(|it| it.kind.name() == link.kind),
+            _ => link.state == line.state && (state.is_some() || line.at == Some(link.at)),
         };
         outage.account.iter().flat_map(|it| &it.chains).flat_map(|it| &it.links).any(is_same)
     }
 
     fn add_outage(&mut self, outage: &OutagePeriod, found: Option<&Explanation>) {
+        // Each missed objective of a degradation can have its own cause.
+        let latest = match self.run.outages.is_empty() {
+            true => outage.end as f64,
+            false => outage.decided_at(self.report.scenario),
+        };
         let mut sources = self.find(|line| match line.kind {
-            LineKind::InForce => line.at.is_none_or(|at| at < outage.end as f64),
+            LineKind::InForce => line.at.is_none_or(|at| at < latest),
             _ => self.is_traced(line, outage),
         });
         let mut worse = Vec::new();

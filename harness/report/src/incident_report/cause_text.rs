@@ -52,7 +52,7 @@ pub fn method(report: &Report) -> String {
             "A cause is a step or factor whose removal prevented the failure in a repeated run."
         }
         None => {
-            "Solid arrows are links that this run recorded. No experiment has tested them: run \
+            "This run recorded these steps and states. No experiment has tested them: run \
                  \"anatomy explain\", and then \"anatomy report --explanation\"."
         }
     }

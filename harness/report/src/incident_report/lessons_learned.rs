@@ -79,8 +79,8 @@ fn went_wrong(report: &Report, impact: &Impact) -> Vec<String> {
     }
     if let Some(found) = cause_text::explanation(report) {
         for one in found.changes().filter(|one| one.role.is_cause() && one.kind == Kind::Human) {
-            let (factor, target) = (&one.factor, found.target.name());
-            lessons.push(format!("The staff's step {factor} was a cause of {target}."));
+            let (factor, target) = (&one.factor, found.target.noun());
+            lessons.push(format!("The response step {factor} was a cause of {target}."));
         }
     }
     let escalation = report.analyses.comparison.as_ref().and_then(|comparison| {

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::axis::{Axis, Tick, round};
+use super::axis::{Axis, Tick};
 use super::{Report, cause_text, success_rate};
 use crate::{headline, storyline, success_series};
 use harness_explore::story::summarize;
@@ -10,8 +10,8 @@ use harness_scenario::internal::lists::distinct;
 
 /// The width of the curves' view box, which the page stretches to the window.
 const WIDTH: f64 = 1000.0;
-/// Steps within one such distance share a marker.
-const MARKER_WIDTH: f64 = 16.0;
+/// Steps that are closer than this share a marker.
+const MARKER_WIDTH: i64 = 20;
 
 /// The content of `opening.html`.
 #[derive(Serialize)]
@@ -20,7 +20,7 @@ pub struct Opening {
     pub curves: Vec<Curve>,
     pub ticks: Vec<Tick>,
     /// The label and position of each marker.
-    pub markers: Vec<(char, f64)>,
+    pub markers: Vec<(char, i64)>,
     pub links: Vec<Link>,
     pub changes: Vec<[String; 3]>,
 }
@@ -64,13 +64,9 @@ pub fn opening(report: &Report) -> Opening {
     };
     let curves = Vec::from_iter(success_series::select(scenario, &run).into_iter().map(curve));
     let position =
-        |at| (!curves.is_empty() && axis.contains(at)).then(|| (axis.x(at) / MARKER_WIDTH) as i64);
-    let rows = storyline::rows(scenario, &run, &storyline::lines(scenario, &run, found), position);
-    let markers =
-        distinct(rows.iter().filter_map(|it| it.marker)).into_iter().filter_map(|marker| {
-            let at = rows.iter().find(|it| it.marker == Some(marker))?.line.at?;
-            Some((marker.0, round(axis.x(at))))
-        });
+        |at| (!curves.is_empty() && axis.contains(at)).then(|| axis.x(at).round() as i64);
+    let lines = storyline::lines(scenario, &run, found);
+    let rows = storyline::rows(scenario, &run, &lines, MARKER_WIDTH, position);
     let link = |row: &storyline::Row| Link {
         marker: row.marker.map(|it| it.0),
         time: row.time.clone(),
@@ -82,7 +78,7 @@ pub fn opening(report: &Report) -> Opening {
     Opening {
         losses: headline::losses(scenario, &run),
         ticks: axis.ticks(scenario),
-        markers: markers.collect(),
+        markers: distinct(rows.iter().filter_map(|it| it.marker)),
         links: rows.iter().map(link).collect(),
         changes: found.map(storyline::changes).unwrap_or_default(),
         curves,

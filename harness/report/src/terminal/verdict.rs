@@ -9,7 +9,7 @@ use crate::figures;
 use crate::headline::{self, Headline};
 use harness_explore::counterfactual::removal::{is_repair, planned};
 use harness_explore::story::{clause, ending_steps, fault_duration, phrase, summarize};
-use harness_scenario::internal::lists::shorten;
+use harness_scenario::internal::lists::{group_by, shorten};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{Downtime, Severity, StepResult, TimelineEntry};
 use harness_scenario::recipe::{Change, Effect};
@@ -55,7 +55,7 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
         );
     }
     listed(&mut page, "lost quota", Paint::WARN, &stuck);
-    findings(&mut page, scenario, outcome);
+    findings(&mut page, scenario, outcome, usize::MAX);
     digest(&mut page, outcome);
     let _ = writeln!(page, "  {:12}{}", "speed", speed(outcome));
     replay(&mut page, scenario, outcome);
@@ -77,13 +77,20 @@ pub(super) fn downtimes(
     listed(page, "down", Paint::BAD, &down);
 }
 
-/// Lists the violations, each followed by the command that stops just before it.
-fn violations(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
-    for (index, violation) in outcome.violations.iter().enumerate() {
+/// Lists each checker's first violations, each followed by the command that stops just before it.
+fn violations(page: &mut String, scenario: &Scenario, outcome: &Outcome, per_checker: usize) {
+    let all = &outcome.violations;
+    let groups = group_by(0..all.len(), |one, other| all[*one].checker == all[*other].checker);
+    let mut shown =
+        Vec::from_iter(groups.iter().flat_map(|it| it.iter().copied().take(per_checker)));
+    shown.sort_unstable();
+    for (position, &index) in shown.iter().enumerate() {
+        let violation = &all[index];
         let text = format!("{}: {}", violation.checker, violation.text);
         let lines = Vec::from_iter(text.lines().map(str::to_owned));
         listed(page, if index == 0 { "violations" } else { "" }, Paint::BAD, &lines);
-        let [own, next] = [index, index + 1].map(|n| outcome.stop_command(scenario, n));
+        let [own, next] =
+            [position, position + 1].map(|n| outcome.stop_command(scenario, *shown.get(n)?));
         if let Some(command) = own.filter(|it| Some(it) != next.as_ref()) {
             let _ = writeln!(
                 page,
@@ -94,10 +101,23 @@ fn violations(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
             );
         }
     }
+    if shown.len() < all.len() {
+        listed(
+            page,
+            "",
+            Paint::BAD,
+            &[format!("and {} more from the same checks", all.len() - shown.len())],
+        );
+    }
 }
 
 /// Lists the violations, the steps that did not work, and the limits of the checks.
-pub(super) fn findings(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
+pub(super) fn findings(
+    page: &mut String,
+    scenario: &Scenario,
+    outcome: &Outcome,
+    per_checker: usize,
+) {
     let calendar = &scenario.calendar;
     listed(
         page,
@@ -110,7 +130,7 @@ pub(super) fn findings(page: &mut String, scenario: &Scenario, outcome: &Outcome
         listed(page, name, Paint::WARN, &steps.collect::<Vec<_>>());
     }
     listed(page, "stopped", Paint::WARN, &outcome.stopped_rules(calendar));
-    violations(page, scenario, outcome);
+    violations(page, scenario, outcome, per_checker);
     if let Some(operations) = outcome.operations() {
         listed(page, "operations", Paint::DIM, &[operations.describe()]);
         listed(page, "no recovery", Paint::WARN, operations.stalled_writes.as_slice());

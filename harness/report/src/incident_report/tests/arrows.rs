@@ -192,12 +192,12 @@ fn graph_without_an_explanation_leads_to_each_outage_only_from_earlier_entries()
     let graph = with_outage(cause_graph::causes).expect("the outage has causes");
     assert_eq!((graph.tested, graph.title), (false, "Untested candidates"));
     let (others, outages) = graph.nodes.split_at(graph.nodes.len() - 2);
-    assert_eq!(outages[0].text, "14:10–15:31 Outage of 1 h 21 min for current-payment");
-    assert!(outages[1].text.starts_with("15:13–15:31 Outage of 17 min 50 s for app-feed"));
-    for (outage, begins) in outages.iter().zip(["14:10", "15:13"]) {
+    assert_eq!(outages[0].text, "14:10:00–15:31:00 Outage of 1 h 21 min for current-payment");
+    assert!(outages[1].text.starts_with("15:13:10–15:31:00 Outage of 17 min 50 s for app-feed"));
+    for (outage, begins) in outages.iter().zip(["14:10:00", "15:13:10"]) {
         let mut before = outage.after.iter().map(|n| &others[n - 1]).peekable();
         assert!(before.peek().is_some(), "{}", outage.text);
-        assert!(before.all(|it| &it.time[it.time.len() - 5..] <= begins && it.x < outage.x));
+        assert!(before.all(|it| &it.time[..8] <= begins && it.y < outage.y));
     }
     assert!(others.iter().all(|node| !node.text.contains("deletes")), "the repair is no cause");
     for (n, one) in graph.nodes.iter().enumerate() {
@@ -216,23 +216,24 @@ fn graph_with_an_explanation_has_its_causes_and_no_other_step() {
     let mut explanation = found().explanation.expect("an explanation");
     explanation.digest.clone_from(&outcome.digest);
     explanation.outages.clear();
-    let restart = explanation.but_for.iter_mut().find(|one| one.factor == "mesh-restart");
-    restart.expect("a factor").gone = vec!["mesh.namer.failed".to_owned()];
+    // Like the file of an earlier release, it has no story lines.
+    explanation.story.clear();
     let analyses = &Analyses { explanation: Some(explanation), ..Analyses::default() };
     let scenario = &request.scenario;
     let report = Report { scenario, outcome: &outcome, events: &[], analyses, build: "" };
     let graph = cause_graph::causes(&report).expect("a graph");
     let texts: Vec<&str> = graph.nodes.iter().map(|node| node.text.as_str()).collect();
     let expected = [
-        "condition empty-service=on",
+        "14:10:00–15:31:00 Outage of 1 h 21 min for current-payment",
+        "15:13:10–15:31:00 Outage of 17 min 50 s for app-feed, prepaid-payment, customer-ops and health-check",
+        "11:56:40 accounts-team scales savings-pots to 0",
         "condition linkerd=0.9.1",
-        "14:10 payments-team deploys ledger v2",
-        "14:26 on-call begins to restart all proxies",
-        "14:37 new proxies fail to read the Endpoints and have no routes",
-        "14:10–15:31 Outage of 1 h 21 min",
+        "14:10:00 payments-team deploys ledger v2",
+        "14:26:00 on-call begins to restart all proxies",
+        "result The run has a total outage",
     ];
     assert_eq!(texts, expected);
-    assert_eq!((graph.title, graph.lines.len(), graph.edges.len()), ("Causes", 4, 5));
+    assert_eq!((graph.title, graph.lines.len(), graph.edges.len()), ("Causes", 4, 4));
     let links = timeline_arrows::causal_links(&report);
     assert!(links.iter().all(|link| link.from != 10), "the restart of the apiservers is no cause");
 }
@@ -245,8 +246,8 @@ fn overview_describes_the_outage_in_five_sentences_and_four_figures() {
         "From 15:13, every journey through the mesh failed.",
     ];
     assert_eq!(overview.sentences, sentences);
-    // The sample has no recorded states, so its story has the two losses and the prevention.
-    assert_eq!(overview.story.len(), 3);
+    // The sample has no recorded states, so its story has two losses, untested steps and the prevention.
+    assert_eq!(overview.story.len(), 4);
     assert!(overview.story[0].1.starts_with("From 14:10:00 to 15:31:00, for 1 h 21 min, 4,859 of"));
     let figures: Vec<&str> = overview.figures.iter().map(|(_, value)| value.as_str()).collect();
     assert_eq!(figures[..3], ["1 h 21 min", "1 min 5 s", "1 h 21 min"]);

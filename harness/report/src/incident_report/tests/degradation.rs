@@ -49,8 +49,10 @@ fn with_degradation<T>(test: impl FnOnce(&Report) -> T) -> T {
     };
     let (mut outcome, analyses) = (Outcome::of(&request, record), &Analyses::default());
     outcome.causal_chain = outcome.timeline.clone();
-    let link =
-        |n: usize| Link { entry: Some(n), step: outcome.timeline[n].step, ..Link::default() };
+    let link = |n: usize| {
+        let TimelineEntry { at, step, .. } = outcome.timeline[n];
+        Link { at, entry: Some(n), step, ..Link::default() }
+    };
     let chain = Chain {
         links: (0..3).map(link).collect(),
         arrows: vec![(0, 1), (1, 2)],
@@ -83,14 +85,14 @@ fn graph_leads_from_a_fault_through_its_effects_to_the_missed_objectives() {
     let graph = with_degradation(cause_graph::causes).expect("the fault is a cause");
     let texts: Vec<&str> = graph.nodes.iter().map(|node| node.text.as_str()).collect();
     let expected = [
-        "02:09 separates the nodes",
-        "02:09 node-1 is lost",
-        "02:14 its pods are deleted",
-        "02:19 Objectives missed",
+        "02:09:00 separates the nodes for 18 min 10 s",
+        "02:09:49 node-1 is lost",
+        "02:14:05 its pods are deleted",
+        "02:19:00–02:19:30 Objectives missed",
     ];
     assert_eq!(texts, expected);
     assert_eq!(graph.edges.len(), 3);
-    assert!(graph.nodes.is_sorted_by(|one, other| one.x < other.x));
+    assert!(graph.nodes.is_sorted_by(|one, other| one.y < other.y));
 }
 
 #[test]
@@ -99,4 +101,54 @@ fn burn_rate_of_a_run_below_an_hour_is_that_of_an_hour_with_its_failures() {
     let own = journeys.iter().find(|it| it.name == "customer-ops").expect("the journey");
     let expected = 30.0 / 3600.0 / (1.0 - own.objective);
     assert!(own.burn.is_some_and(|burn| (burn - expected).abs() < 1e-6), "{own:?}");
+}
+
+#[test]
+fn curves_and_heat_map_have_a_resolution_of_ten_seconds() {
+    with_degradation(|report| {
+        let opening = opening::opening(report);
+        assert_eq!(
+            opening.losses,
+            ["customer-ops, 02:19:00 to 02:19:30: 30 of 30 requests failed"]
+        );
+        let curve = &opening.curves[0];
+        assert_eq!([&curve.name, &curve.minimum], ["customer-ops", "minimum 0.0 %"]);
+        assert_eq!(curve.line, "M0 0H350L350 100H362.5L362.5 0H1000");
+        assert_eq!(opening.markers, [('1', 100)]);
+        let cells = health::health(report).strips.into_iter().flat_map(|it| it.cells);
+        let failing = Vec::from_iter(cells.filter(|it| it.class != "s4").map(|it| it.text));
+        assert_eq!(failing, ["02:19:00–02:19:30 customer-ops: 0 of 30"]);
+    });
+}
+
+#[test]
+fn graph_draws_a_feedback_loop_and_omits_shortcuts() {
+    let line = |kind: &str, text: &str, causes: &[usize]| {
+        serde_json::json!({ "kind": kind, "at": 1.0, "depth": 0, "text": text, "basis": "tested",
+            "causes": causes, "in_loop": kind == "state" })
+    };
+    let lines = [
+        line("step", "a surge", &[]),
+        line("state", "retries", &[0, 2]),
+        line("state", "overload", &[0, 1]),
+    ];
+    let story = serde_json::json!([{ "text": "", "basis": "tested",
+        "attribution": { "lines": lines, "interactions": [], "failed": 30, "changes": [] } }]);
+    with_degradation(|report| {
+        let explanation = counterfactual::Explanation {
+            digest: report.outcome.digest.clone(),
+            story: serde_json::from_value(story).expect("a story"),
+            causes: Vec::new(),
+            ..found().explanation.expect("an explanation")
+        };
+        let analyses = &Analyses { explanation: Some(explanation), ..Analyses::default() };
+        let report = Report { analyses, ..*report };
+        let graph = cause_graph::causes(&report).expect("a graph");
+        assert_eq!(Vec::from_iter(graph.edges.iter().map(|it| it.0)), ["link", "loop", "loop"]);
+        let html = report.html();
+        assert_eq!(
+            ["url(#feedback)", "↻ loop", "red outline"].map(|it| html.matches(it).count()),
+            [2, 2, 1]
+        );
+    });
 }

@@ -12,8 +12,8 @@ use harness_explore::runs::RunSummary;
 use harness_scenario::outcome::buckets::Bucket;
 use harness_scenario::{Calendar, Scenario, escape};
 
-/// The room for the scale beside the curve: `  12:00 to 13:30, 2 min each`.
-const SCALE_WIDTH: usize = 30;
+/// The room for the scale beside the curve: `  10 min each from 12:00:00`.
+const SCALE_WIDTH: usize = 27;
 
 /// The success curves of a run.
 pub(super) struct Curve {
@@ -55,11 +55,9 @@ impl Curve {
     /// Renders the curves above the markers of `rows`. Empty if the run has no requests.
     pub fn render(&self, calendar: &Calendar, rows: &[Row]) -> String {
         let (mut page, width) = (String::new(), self.name_width);
-        let periods = || self.columns.iter().flatten();
-        let Some((first, last)) = periods().next().zip(periods().next_back()) else { return page };
-        let [from, to] = [first.start, last.end].map(|at| calendar.minute(at as f64));
-        let mut scale =
-            paint(Paint::DIM, &format!("  {from} to {to}, {} each", duration(self.step as f64)));
+        let Some(first) = self.columns.iter().flatten().next() else { return page };
+        let (step, from) = (duration(self.step as f64), calendar.time(first.start as f64));
+        let mut scale = paint(Paint::DIM, &format!("  {step} each from {from}"));
         for series in &self.series {
             let cells = String::from_iter(self.columns.iter().map(|it| cell(series, it.as_ref())));
             let name = escape::terminal(&series.name);

@@ -16,7 +16,7 @@ use harness_scenario::{Scenario, escape};
 
 /// The number of table rows, and the width of the first column.
 const CHANGES_MAX: usize = 12;
-const CHANGE_WIDTH_MAX: usize = 46;
+const CHANGE_WIDTH_MAX: usize = 54;
 
 /// Renders the summary of `found`, which explains `run` and is stored in the directory `cache`.
 pub fn explanation_screen(

@@ -26,6 +26,9 @@ use harness_scenario::internal::lists::distinct;
 use harness_scenario::outcome::{Severity, command};
 use harness_scenario::{Outcome, Scenario, escape};
 
+/// The number of downtimes, and of violations per checker. The rest are only counted.
+const REPEATS_MAX: usize = 3;
+
 /// Renders the summary of a run.
 pub fn run_screen(scenario: &Scenario, outcome: &Outcome) -> String {
     let mut page = replay_screen(scenario, outcome);
@@ -49,9 +52,9 @@ pub fn replay_screen(scenario: &Scenario, outcome: &Outcome) -> String {
     if !has_states && outcome.severity != Severity::Ok {
         listed(&mut page, "failures", Paint::BAD, &figures::failures(scenario, outcome, 2));
     }
-    verdict::downtimes(&mut page, scenario, outcome, 3);
+    verdict::downtimes(&mut page, scenario, outcome, REPEATS_MAX);
     lost_quota(&mut page, scenario, outcome);
-    verdict::findings(&mut page, scenario, outcome);
+    verdict::findings(&mut page, scenario, outcome, REPEATS_MAX);
     for (label, style, text) in header::inputs(scenario, outcome) {
         listed(&mut page, label, style, &[text]);
     }
@@ -76,7 +79,7 @@ fn overview(scenario: &Scenario, run: &RunSummary, lines: &[Line]) -> String {
         first = " ".repeat(title.len());
     }
     let curve = Curve::of(scenario, run);
-    let mut rows = storyline::rows(scenario, run, lines, |at| curve.column_at(at));
+    let mut rows = storyline::rows(scenario, run, lines, 1, |at| curve.column_at(at));
     // The `violations` lines have the full text, so only a violation with a link is repeated.
     let mut next_depths = Vec::from_iter(rows.iter().skip(1).map(|it| it.line.depth)).into_iter();
     rows.retain(|it| {

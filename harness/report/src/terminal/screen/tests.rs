@@ -67,7 +67,7 @@ fn overview_has_a_headline_a_marked_curve_and_a_bracket_per_loop() {
     }
     let expected = "\
 PARTIAL OUTAGE  current-payment, 14:11:20 to 14:12:20: 60 of 60 requests failed
-  current-payment  ████████▁▁▁▁▁▁████  14:10 to 14:13, 10 s each
+  current-payment  ████████▁▁▁▁▁▁████  10 s each from 14:10:00
                     1           2
 1 14:10:10   a surge begins
   14:11:14 ✓ → web retries     ◄─┐ loop
@@ -75,8 +75,8 @@ PARTIAL OUTAGE  current-payment, 14:11:20 to 14:12:20: 60 of 60 requests failed
   14:11:19 ✓   → db is full    ──┘
   14:11:20 ✓ → api retries   ◄─┐ loop
   14:11:21 ✓   → dns is full ──┘
-2 14:12:10   the surge ends
 1 14:10:15   untested: a clock jumps
+2 14:12:10   the surge ends
 
 ";
     let partial = Outcome { severity: Severity::Partial, ..outcome(&[(0, 180)], 80..140) };
@@ -207,4 +207,15 @@ fn next_command_is_one_that_accepts_the_run() {
         next_command(&scenario, &healthy),
         "anatomy report monzo-2017 --seed 7 --until morning --open"
     );
+}
+
+#[test]
+fn many_violations_of_one_check_do_not_hide_another_check() {
+    let (mut outcome, _) = with_warnings();
+    outcome.violations = vec![outcome.violations[0].clone(); 40];
+    "watch".clone_into(&mut outcome.violations[39].checker);
+    let page = screen(&outcome);
+    assert_eq!(["lease: ", "watch: ", "and 36 more"].map(|it| page.matches(it).count()), [3, 1, 1]);
+    let long = verdict::verdict(&fixtures::request().scenario, &outcome);
+    assert_eq!(long.matches("it is gone").count(), 40);
 }
