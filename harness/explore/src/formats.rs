@@ -26,6 +26,9 @@ pub const COMPARISON: Format = Format::new("comparison of policies", 1);
 pub const FUZZ_RESULT: Format = Format::new("result of `fuzz`", 1);
 /// `odds.json`.
 pub const ODDS: Format = Format::new("result of `fuzz --odds`", 1);
+/// `result.json` of `interactions`.
+#[doc(hidden)]
+pub const INTERACTIONS: Format = Format::new("result of `interactions`", 1);
 /// The question to a worker. Its answer has [`Format::OUTCOME`].
 pub const QUESTION: Format = Format::new("question", 1);
 

@@ -10,6 +10,7 @@
 //! * [`scenario_cutsets`]: which combinations of conditions cause the outage
 //! * [`response`]: which steps of operators help, and which do harm
 //! * [`mod@fuzz`]: which random faults break the system
+//! * `interactions`: which pairs of faults and routine operations are harmful only together
 //! * [`formats`]: the versions of everything that they store
 //! * [`laws`]: whether random scenarios keep the laws of every run
 
@@ -25,6 +26,8 @@ pub mod fixtures;
 pub mod formats;
 mod former_paths;
 pub mod fuzz;
+#[doc(hidden)]
+pub mod interactions;
 pub mod laws;
 pub mod response;
 pub mod runs;

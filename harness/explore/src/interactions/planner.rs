@@ -1,0 +1,64 @@
+//! Orders the pairs of a search, from the runs with one candidate.
+//!
+//! The order has rounds. Each round takes the most promising untried targets for every pair of kinds, and
+//! a pair is followed by its reverse. A larger budget therefore only adds runs.
+
+use std::collections::BTreeMap;
+
+use harness_env::rng::derive;
+
+use super::candidates::{Candidate, Subject};
+use super::result::Single;
+
+/// All pairs of the candidates that cause no outage alone.
+pub(super) struct Order {
+    /// Indices of the first and the second candidate.
+    pub pairs: Vec<[usize; 2]>,
+    /// The length of the first round, which covers every pair of kinds in both orders.
+    pub covering: usize,
+}
+
+pub(super) fn order(singles: &[Single]) -> Order {
+    let usable = Vec::from_iter((0..singles.len()).filter(|n| !singles[*n].is_outage));
+    let mut by_kinds: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (place, &a) in usable.iter().enumerate() {
+        for &b in &usable[place + 1..] {
+            let kinds = [a, b].map(|n| &singles[n].candidate.kind);
+            by_kinds.entry(kinds).or_default().push((priority([&singles[a], &singles[b]]), a, b));
+        }
+    }
+    let covering = 2 * by_kinds.len();
+    let rounds = by_kinds.into_values().flat_map(|mut pairs| {
+        pairs.sort_unstable();
+        pairs.into_iter().enumerate()
+    });
+    let mut all = Vec::from_iter(rounds);
+    all.sort_unstable();
+    Order { pairs: all.into_iter().flat_map(|(_, (_, a, b))| [[a, b], [b, a]]).collect(), covering }
+}
+
+/// Returns the priority of a pair; the lowest runs first.
+fn priority(pair: [&Single; 2]) -> (usize, bool, bool, u64) {
+    let [a, b] = pair.map(|it| &it.candidate);
+    let without_effect = pair.iter().filter(|it| !it.has_effect).count();
+    // A loss shows that the target is on the path of requests.
+    let reaches_users = pair.iter().any(|it| it.loss > 0.0);
+    // The hash spreads equal pairs over all targets.
+    (
+        without_effect,
+        !reaches_users,
+        !share_redundancy(a, b),
+        derive(derive(0, &a.name()), &b.name()),
+    )
+}
+
+/// Whether both draw on the same spare capacity: one service, or two machines of one group.
+fn share_redundancy(a: &Candidate, b: &Candidate) -> bool {
+    match (&a.subject, &b.subject) {
+        (Subject::Services(these), Subject::Services(those)) => {
+            these.iter().any(|it| those.contains(it))
+        }
+        (Subject::Machine(this), Subject::Machine(that)) => this == that && a.target != b.target,
+        _ => false,
+    }
+}

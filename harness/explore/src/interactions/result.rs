@@ -1,0 +1,177 @@
+//! The result of a search, as `--json` prints it.
+//!
+//! A *loss* is lost time in seconds, summed over the journeys, less that of the baseline. Unlike the number
+//! of failed requests, it does not grow merely because a surge sends more requests into a failure.
+
+use std::path::PathBuf;
+
+use harness_scenario::internal::lists::distinct;
+use harness_scenario::outcome::Severity;
+use serde::Serialize;
+
+use super::candidates::Candidate;
+use super::stage::Timing;
+use crate::counterfactual::Mechanism;
+use crate::runs::RunSummary;
+
+/// The share of the single losses that an excess must reach. Large losses vary this much by chance.
+const EXCESS_SHARE_MIN: f64 = 0.25;
+
+/// The result of a search.
+#[derive(Clone, Debug, Serialize)]
+pub struct Interactions {
+    /// The scenario's name.
+    pub scenario: String,
+    /// The seed of all cells.
+    pub seed: u64,
+    /// The times of each run.
+    #[serde(flatten)]
+    pub timing: Timing,
+    /// The smallest excess loss that counts.
+    pub min_excess: f64,
+    /// The confirmed pairs, the worst first.
+    pub findings: Vec<Finding>,
+    /// The top pairs that fresh seeds did not confirm.
+    pub unconfirmed: Vec<Finding>,
+    /// Each candidate, run alone.
+    pub candidates: Vec<Single>,
+    /// Every pair that was run, the worst first.
+    pub cells: Vec<Cell>,
+    /// What was not run.
+    pub not_tried: Coverage,
+}
+
+/// A candidate that was run alone, in the first position.
+#[derive(Clone, Debug, Serialize)]
+pub struct Single {
+    /// The candidate.
+    #[serde(flatten)]
+    pub candidate: Candidate,
+    /// Its loss.
+    pub loss: f64,
+    /// The severity of its run.
+    pub severity: Severity,
+    /// Whether it changed the system.
+    pub has_effect: bool,
+    /// Whether it causes an outage or a violation. Such a candidate is not paired.
+    pub is_outage: bool,
+}
+
+/// The comparison of the four runs of a pair with one seed.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Trial {
+    /// The seed.
+    pub seed: u64,
+    /// The loss with only the first candidate.
+    pub loss_first: f64,
+    /// The loss with only the second candidate, at the same time as in the pair.
+    pub loss_second: f64,
+    /// The loss with both.
+    pub loss_both: f64,
+    /// The loss with both, minus each alone.
+    pub excess: f64,
+    /// The severity with both.
+    pub severity: Severity,
+    /// The checkers that fail only with both.
+    pub violations: Vec<String>,
+    /// Why a check of the run with both has no result.
+    pub inconclusive: Vec<String>,
+    /// Whether the excess is large enough, or there is such a violation.
+    pub interacts: bool,
+}
+
+/// An ordered pair that was run.
+#[derive(Clone, Debug, Serialize)]
+pub struct Cell {
+    /// The name of the first candidate.
+    pub first: String,
+    /// The name of the second candidate.
+    pub second: String,
+    /// Their indices in [`Interactions::candidates`].
+    pub candidates: [usize; 2],
+    /// The losses.
+    #[serde(flatten)]
+    pub trial: Trial,
+    /// The path for the pair's scenario file.
+    pub file: PathBuf,
+}
+
+/// A top pair that was repeated with fresh seeds.
+#[derive(Clone, Debug, Serialize)]
+pub struct Finding {
+    /// The pair, with the losses of its scenario file.
+    #[serde(flatten)]
+    pub cell: Cell,
+    /// The results with fresh seeds.
+    pub confirmations: Vec<Trial>,
+    /// The states in which its four runs differ, if they have recorded any.
+    pub mechanism: Option<Mechanism>,
+    /// The command that replays it.
+    pub replay: String,
+}
+
+/// What a search has left out.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Coverage {
+    /// The ordered pairs beyond the budget.
+    pub pairs: Vec<[String; 2]>,
+    /// The ordered pairs of kinds of which the budget allowed no pair.
+    pub kind_pairs: Vec<[String; 2]>,
+    /// The candidates beyond the number of targets per kind.
+    pub over_limit: Vec<String>,
+    /// The candidates that the user has excluded.
+    pub excluded: Vec<String>,
+}
+
+fn round(seconds: f64) -> f64 {
+    // Adding zero turns -0 into 0.
+    (seconds * 10.0).round() / 10.0 + 0.0
+}
+
+pub(super) fn loss(run: &RunSummary, baseline: &RunSummary) -> f64 {
+    round(run.lost_seconds() - baseline.lost_seconds())
+}
+
+impl Trial {
+    pub(super) fn of([baseline, first, second, both]: [&RunSummary; 4], min_excess: f64) -> Self {
+        let [loss_first, loss_second, loss_both] =
+            [first, second, both].map(|it| loss(it, baseline));
+        // If each candidate cures a loss of the baseline, the pair is not harmful for curing it only once.
+        let alone = loss_first.max(0.0) + loss_second.max(0.0);
+        let excess = round(loss_both - alone);
+        let known = || [baseline, first, second].into_iter().flat_map(|it| &it.violations);
+        let new = both.violations.iter().filter(|it| known().all(|old| old.checker != it.checker));
+        let violations = distinct(new.map(|it| it.checker.to_string()));
+        Trial {
+            seed: both.seed,
+            loss_first,
+            loss_second,
+            loss_both,
+            excess,
+            severity: both.severity,
+            interacts: !violations.is_empty() || excess >= min_excess.max(alone * EXCESS_SHARE_MIN),
+            violations,
+            inconclusive: both.inconclusive.clone(),
+        }
+    }
+
+    /// Orders trials: violations first, then by descending excess.
+    pub(super) fn rank(&self, other: &Trial) -> std::cmp::Ordering {
+        let by_violations = self.violations.is_empty().cmp(&other.violations.is_empty());
+        by_violations.then(other.excess.total_cmp(&self.excess))
+    }
+}
+
+impl Finding {
+    /// Returns the number of fresh seeds with which the pair interacts.
+    pub fn confirmed_seeds(&self) -> usize {
+        self.confirmations.iter().filter(|it| it.interacts).count()
+    }
+
+    /// Whether most fresh seeds agree. A violation is never noise, so it needs only to replay.
+    pub(super) fn is_confirmed(&self) -> bool {
+        let trial = &self.cell.trial;
+        !trial.violations.is_empty()
+            || trial.interacts && 2 * self.confirmed_seeds() > self.confirmations.len()
+    }
+}

@@ -1,0 +1,251 @@
+//! Builds the scenarios of a search: the user's scenario, with a short window after its last step.
+//!
+//! Workers fork only between runs of one scenario text. So the search uses a *catalog*, which has every
+//! candidate as disabled steps, and each run starts up to two of them through its recipe. A saved pair has
+//! the same steps at the same times, and no others.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_env::rng::derive;
+use harness_scenario::outcome::buckets::WIDTH;
+use harness_scenario::recipe::{Change, Effect};
+use harness_scenario::{Act, Action, ChangeAction, Scenario, Settings, Source, Step};
+use serde::Serialize;
+use toml::{Table, Value};
+
+use super::candidates::{Candidate, hyphenate};
+use crate::edit_scenario::with_defaults;
+
+/// The time that the scenario's own steps get to take effect.
+const SETTLE_TIME: Duration = Duration::from_secs(30);
+/// Longer names are shortened, because the cache adds two hashes to them.
+const STEM_MAX: usize = 120;
+/// The names of the factors that switch the two candidates of a saved pair.
+const POSITIONS: [&str; 2] = ["first", "second"];
+
+/// The times of a run, in seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Timing {
+    /// From the start of the first candidate to the start of the second.
+    pub gap: u64,
+    /// From the start of the second candidate to the end of the run.
+    pub window: u64,
+}
+
+impl Timing {
+    /// Returns the duration of a fault. The first fault overlaps half of the window, unless the second
+    /// would then outlast the run.
+    pub(super) fn fault_duration(self) -> Duration {
+        Duration::from_secs((self.gap + self.window / 2).min(self.window))
+    }
+
+    /// Returns the duration of a fault on a whole service, and of a rolling operation.
+    pub(super) fn brief_duration(self) -> Duration {
+        Duration::from_secs(self.fault_duration().as_secs().div_ceil(4))
+    }
+}
+
+/// A healthy scenario, prepared for injections.
+pub struct Stage {
+    source: Source,
+    /// The user's scenario, with the user's settings as its defaults.
+    pub(super) scenario: Arc<Scenario>,
+    pub(super) settings: Settings,
+    pub(super) timing: Timing,
+    pub(super) seed: u64,
+    /// The same scenario, ending with the window.
+    table: Table,
+    /// The start of the first candidate, in seconds from the start of the last act.
+    start: u64,
+}
+
+/// The scenario that contains every candidate.
+pub(super) struct Catalog<'s> {
+    stage: &'s Stage,
+    candidates: &'s [Candidate],
+    pub scenario: Arc<Scenario>,
+    settings: Settings,
+}
+
+impl Stage {
+    /// Prepares a scenario with its settings.
+    ///
+    /// # Errors
+    /// The scenario is invalid with these settings.
+    pub fn new(
+        source: &Source,
+        settings: &Settings,
+        seed: u64,
+        timing: Timing,
+    ) -> Result<Self, String> {
+        let source = Source { text: with_defaults(source, settings)?, ..source.clone() };
+        let scenario = Arc::new(source.parse().map_err(|error| error.to_string())?);
+        let act = last_act(&scenario);
+        let end = |step| scenario.step_time(act, step, settings) + busy_time(step);
+        let busy = act.steps.iter().map(end).max().unwrap_or_default();
+        let start = (busy.as_secs() + 1).next_multiple_of(WIDTH as u64);
+
+        let mut table: Table = source.text.parse().map_err(|error| format!("{error}"))?;
+        // They describe the original run.
+        table.retain(|key, _| !["summary", "phase", "reference"].contains(&key));
+        table.extend(i64::try_from(seed).map(|seed| ("seed".to_owned(), Value::from(seed))));
+        let act = list(&mut table, "act").last_mut().and_then(Value::as_table_mut);
+        let act = act.expect("a checked scenario has an act");
+        act.retain(|key, _| ["name", "doc", "starts", "assumption"].contains(&key));
+        act.insert("ends".to_owned(), format!("+{}s", start + timing.gap + timing.window).into());
+        Ok(Stage { source, scenario, settings: settings.clone(), timing, seed, table, start })
+    }
+
+    /// Returns the start of the candidate in a position (0 or 1), from the start of the last act.
+    fn time(&self, position: usize) -> f64 {
+        (self.start + position as u64 * self.timing.gap) as f64
+    }
+
+    /// Returns a factor name that the scenario does not use. It may be a saved pair itself.
+    fn unused(&self, name: &str) -> String {
+        let numbered = (2..).map(|n| format!("{name}-{n}"));
+        let mut names = std::iter::once(name.to_owned()).chain(numbered);
+        names.find(|name| self.settings.iter().all(|it| it.0 != name)).expect("an endless list")
+    }
+
+    fn add_factor(&self, table: &mut Table, name: &str, levels: [&str; 2], doc: &str) {
+        let mut factor = Table::from_iter([("levels".to_owned(), Value::from(levels.to_vec()))]);
+        extend(&mut factor, [("name", &self.unused(name)), ("kind", "fault"), ("doc", doc)]);
+        list(table, "factor").push(factor.into());
+    }
+
+    fn add_step(&self, table: &mut Table, at: f64, factor: &str, action: &Action) {
+        let mut step = action.to_table();
+        let actor = if matches!(action, Action::Fault(_)) { "chance" } else { "ops" };
+        let (act, at) = (last_act(&self.scenario).name.as_str(), format!("+{at}s"));
+        extend(
+            &mut step,
+            [("act", act), ("at", &at), ("actor", actor), ("factor", &self.unused(factor))],
+        );
+        list(table, "step").push(step.into());
+    }
+
+    /// Parses a derived scenario, and carries over the settings that a file cannot hold.
+    fn load(&self, source: &Source) -> Result<(Arc<Scenario>, Settings), String> {
+        let scenario = source.parse().map_err(|error| error.to_string())?;
+        let added = scenario.steps().count() - self.scenario.steps().count();
+        let mut settings = scenario.defaults();
+        for (name, value) in self.settings.non_defaults(&self.scenario) {
+            let name = match self.scenario.switched_step(name) {
+                // Rules are numbered after all steps.
+                Some((_, step)) if step.rule.is_some() => format!("step.{}", step.number + added),
+                _ => name.to_owned(),
+            };
+            settings.set(&scenario, &format!("{name}={value}")).map_err(|it| it.to_string())?;
+        }
+        Ok((Arc::new(scenario), settings))
+    }
+
+    pub(super) fn catalog<'s>(
+        &'s self,
+        candidates: &'s [Candidate],
+    ) -> Result<Catalog<'s>, String> {
+        let (mut table, end) = (self.table.clone(), self.time(1) + self.timing.window as f64);
+        self.add_factor(&mut table, "candidates", ["off", "on"], "the steps that a search starts");
+        for (_, action) in candidates.iter().flat_map(|it| &it.steps) {
+            self.add_step(&mut table, end, "candidates", action);
+        }
+        let (scenario, settings) =
+            self.load(&Source { text: table.to_string(), ..self.source.clone() })?;
+        Ok(Catalog { stage: self, candidates, scenario, settings })
+    }
+
+    /// Returns the scenario file of a pair.
+    pub fn pair(&self, pair: [&Candidate; 2]) -> Source {
+        let (mut table, mut steps) = (self.table.clone(), Vec::new());
+        let title = pair.map(Candidate::name).join(", then ");
+        for (position, (candidate, factor)) in pair.into_iter().zip(POSITIONS).enumerate() {
+            self.add_factor(&mut table, factor, ["on", "off"], &candidate.name());
+            let own = candidate.steps.iter();
+            steps.extend(own.map(|(delay, action)| (self.time(position) + delay, factor, action)));
+        }
+        steps.sort_by(|a, b| a.0.total_cmp(&b.0));
+        for (at, factor, action) in steps {
+            self.add_step(&mut table, at, factor, action);
+        }
+        extend(&mut table, [("title", title.as_str())]);
+        Source { name: file_stem(pair), text: table.to_string(), ..self.source.clone() }
+    }
+
+    /// Returns the scenario of a pair, and its settings for neither, the first, the second and both.
+    pub(super) fn four_runs(
+        &self,
+        pair: [&Candidate; 2],
+    ) -> Result<(Arc<Scenario>, [Settings; 4]), String> {
+        let (scenario, both) = self.load(&self.pair(pair))?;
+        let without = |factors: &[&str]| {
+            let mut settings = both.clone();
+            for factor in factors {
+                let off = format!("{}=off", self.unused(factor));
+                settings.set(&scenario, &off).expect("a factor of the pair");
+            }
+            settings
+        };
+        let settings = [&POSITIONS[..], &POSITIONS[1..], &POSITIONS[..1], &[]].map(without);
+        Ok((scenario, settings))
+    }
+}
+
+impl Catalog<'_> {
+    /// Returns the settings of the run that has these candidates in the first and the second position.
+    pub fn settings(&self, candidates: [Option<usize>; 2]) -> Result<Settings, String> {
+        let (act, mut settings) = (last_act(&self.scenario), self.settings.clone());
+        let added = &act.steps[last_act(&self.stage.scenario).steps.len()..];
+        for (position, index) in candidates.into_iter().enumerate() {
+            let Some(index) = index else { continue };
+            let before: usize = self.candidates[..index].iter().map(|it| it.steps.len()).sum();
+            for ((delay, _), step) in self.candidates[index].steps.iter().zip(&added[before..]) {
+                let at =
+                    act.starts.plus(Duration::from_secs_f64(self.stage.time(position) + delay));
+                let change = Change { at, effect: Effect::Now(step.switch()) };
+                settings = settings.then(&self.scenario, &change).map_err(|it| it.to_string())?;
+            }
+        }
+        Ok(settings)
+    }
+
+    /// Returns the factor of the candidates' steps.
+    pub fn factor(&self) -> String {
+        self.stage.unused("candidates")
+    }
+}
+
+/// Returns the name of a pair's scenario.
+pub(super) fn file_stem(pair: [&Candidate; 2]) -> String {
+    let name = hyphenate(&pair.map(Candidate::name).join(" then "));
+    match name.char_indices().find(|(index, _)| *index >= STEM_MAX) {
+        Some((end, _)) => format!("{}-{:x}", &name[..end], derive(0, &name)),
+        None => name,
+    }
+}
+
+fn last_act(scenario: &Scenario) -> &Act {
+    scenario.acts.last().expect("a checked scenario has an act")
+}
+
+/// Returns how long after its start a step of the user's scenario is taken to be over.
+fn busy_time(step: &Step) -> Duration {
+    let length = match &step.action {
+        _ if step.rule.is_some() => return Duration::ZERO,
+        Action::Fault(fault) => fault.lasts().unwrap_or_default(),
+        Action::RestartMesh { within: time }
+        | Action::Change(ChangeAction::Surge { duration: time, .. }) => *time,
+        _ => Duration::ZERO,
+    };
+    step.repeat.map_or(Duration::ZERO, |it| it.every * (it.times - 1)) + length + SETTLE_TIME
+}
+
+fn list<'t>(table: &'t mut Table, key: &str) -> &'t mut Vec<Value> {
+    let value = table.entry(key).or_insert(Value::Array(Vec::new()));
+    value.as_array_mut().expect("a checked scenario has a list here")
+}
+
+fn extend<const N: usize>(table: &mut Table, keys: [(&str, &str); N]) {
+    table.extend(keys.map(|(key, value)| (key.to_owned(), Value::from(value))));
+}
