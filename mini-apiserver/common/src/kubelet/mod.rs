@@ -78,6 +78,17 @@ pub struct Config {
     pub runtime: Arc<dyn Runtime>,
 }
 
+/// `--kube-api-qps` and `--kube-api-burst`. Each must be positive, and defaults to the release's value.
+///
+/// Setting either also selects the real kubelet's accounting, which matters only near the limit: a status update
+/// counts as two requests, and heartbeats are exempt since 1.8.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RateLimit {
+    pub qps: Option<f64>,
+    pub burst: Option<u32>,
+}
+
 /// Why a kubelet stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -93,7 +104,8 @@ struct Node {
     name: String,
     has_token_secrets: bool,
     client: Client,
-    /// The connection of `client`.
+    heartbeat_client: Client,
+    /// The connection of both clients.
     connection: SharedConnection,
     runtime: Arc<dyn Runtime>,
     addresses: Arc<addresses::Addresses>,
@@ -154,7 +166,21 @@ pub fn run_with(
     version: Version,
     rules: Vec<Rule>,
 ) -> BoxFuture<'static, Result<(), Error>> {
-    Box::pin(run_kubelet(env, config, version, rules))
+    Box::pin(run_kubelet(env, config, version, rules, RateLimit::default()))
+}
+
+/// As [`run_release`], with another API rate limit.
+///
+/// # Errors
+/// None at present.
+#[doc(hidden)]
+pub fn run_limited(
+    env: Env,
+    config: Config,
+    version: Version,
+    limit: RateLimit,
+) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(run_kubelet(env, config, version, Vec::new(), limit))
 }
 
 async fn run_kubelet(
@@ -162,19 +188,23 @@ async fn run_kubelet(
     config: Config,
     version: Version,
     rules: Vec<Rule>,
+    limit: RateLimit,
 ) -> Result<(), Error> {
     let user = Identity::User(format!("system:node:{}", config.node));
     let name = format!("kubelet/{}", config.node);
     let connection = SharedConnection::new(&env, config.server);
     let (qps, burst) = if version >= Version::V1_35 { RATE } else { RATE_OF_1_7 };
-    let client = Client::new(&env, &name, config.server, user).with_rate_limit(qps, burst);
-    let client = client.with_http2(connection.clone());
+    let has_custom_limit = limit.qps.is_some() || limit.burst.is_some();
+    let unlimited = Client::new(&env, &name, config.server, user).with_http2(connection.clone());
+    let client = unlimited.with_rate_limit(limit.qps.unwrap_or(qps), limit.burst.unwrap_or(burst));
+    let exempts_heartbeats = has_custom_limit && version >= Version::V1_8;
     let kubelet = Arc::new(Node {
         version,
         env: env.clone(),
         name: config.node.clone(),
         has_token_secrets: config.has_token_secrets,
         client: client.clone(),
+        heartbeat_client: if exempts_heartbeats { unlimited } else { client.clone() },
         connection,
         addresses: addresses::Addresses::new(config.pod_ips.clone()),
         secrets: secrets::Secrets::new(client.clone()),
@@ -194,7 +224,7 @@ async fn run_kubelet(
     });
     tasks.spawn({
         let kubelet = kubelet.clone();
-        async move { kubelet.statuses.run(&kubelet.client).await }
+        async move { kubelet.statuses.run(&kubelet.client, has_custom_limit).await }
     });
     if let Some(engine) = config.runtime.engine() {
         tasks.spawn(server::run(env.clone(), engine));

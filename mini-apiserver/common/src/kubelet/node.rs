@@ -43,8 +43,8 @@ pub(super) async fn run(node: Arc<Node>, config: Config) {
     tracing::info!(kind = "node.registered", node = %node.name, "{} is registered", node.name);
     let closes_dead_connections = node.version >= Version::V1_10;
     let client = match closes_dead_connections {
-        true => node.client.with_timeout(TIMEOUT),
-        false => node.client.clone(),
+        true => node.heartbeat_client.with_timeout(TIMEOUT),
+        false => node.heartbeat_client.clone(),
     };
     loop {
         for attempt in 1..=ATTEMPTS_MAX {

@@ -22,6 +22,8 @@ use crate::version::Version;
 
 /// `syncPeriod`.
 const BATCH: Duration = Duration::from_secs(10);
+/// The kubelet logs a backlog that delays a report for longer than this.
+const NOTABLE_DELAY: Duration = Duration::from_secs(2);
 
 /// The pending reports and the last status of each pod.
 pub(super) struct Statuses {
@@ -95,10 +97,28 @@ impl Statuses {
     }
 
     /// Writes reports forever.
-    pub(super) async fn run(&self, client: &Client) {
-        let throttle = Throttle::default();
+    pub(super) async fn run(&self, client: &Client, has_custom_limit: bool) {
+        let (throttle, mut is_behind) = (Throttle::default(), false);
         loop {
+            if is_behind && self.state.lock().waiting.is_empty() {
+                is_behind = false;
+                tracing::info!(kind = "kubelet.caught-up", "has sent all delayed pod statuses");
+            }
             let report = self.next().await;
+            if has_custom_limit {
+                let is_late = report.not_before.elapsed() > NOTABLE_DELAY;
+                if !is_behind && is_late && client.is_throttled() {
+                    is_behind = true;
+                    tracing::info!(
+                        kind = "kubelet.throttled",
+                        "reports pod statuses late because of its API rate limit"
+                    );
+                }
+                if self.version >= Version::V1_35 {
+                    // The real kubelet reads the pod before each patch.
+                    client.take_token().await;
+                }
+            }
             match write(client, &report, self.version).await {
                 Ok(()) => throttle.clear("status"),
                 Err(error) => {

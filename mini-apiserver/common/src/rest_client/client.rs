@@ -98,6 +98,18 @@ impl Client {
         Client { limiter: Some(Arc::new(Limiter::new(qps, burst))), ..self.clone() }
     }
 
+    /// Whether the rate limit would delay the next request.
+    pub(crate) fn is_throttled(&self) -> bool {
+        self.limiter.as_ref().is_some_and(|it| it.is_empty(tokio::time::Instant::now()))
+    }
+
+    /// Counts one request against the rate limit, and waits for its turn.
+    pub(crate) async fn take_token(&self) {
+        if let Some(limiter) = &self.limiter {
+            limiter.take().await;
+        }
+    }
+
     /// Returns this client with HTTP/2: all its requests and watches use `connection`.
     #[must_use]
     pub fn with_http2(&self, connection: SharedConnection) -> Client {
@@ -277,9 +289,7 @@ impl Client {
         path: &str,
         body: Option<(&'static str, Bytes)>,
     ) -> Result<(Response<Incoming>, Option<Connection>), Error> {
-        if let Some(limiter) = &self.limiter {
-            limiter.take().await;
-        }
+        self.take_token().await;
         let pool = match &self.transport {
             Transport::Http1(pool) => pool,
             Transport::Http2(connection) => {

@@ -35,6 +35,11 @@ impl Limiter {
         }
     }
 
+    /// Whether the next request has to wait.
+    pub(crate) fn is_empty(&self, now: Instant) -> bool {
+        self.full_at.lock().is_some_and(|at| at > now + self.interval * (self.burst - 1))
+    }
+
     /// Takes a token and returns the time until it is available.
     pub(crate) fn reserve(&self, now: Instant) -> Duration {
         let mut full_at = self.full_at.lock();
@@ -55,6 +60,7 @@ mod tests {
         assert!(waits[..10].iter().all(Duration::is_zero));
         assert_eq!(waits[10..], [Duration::from_millis(200), Duration::from_millis(400)]);
         let later = now + Duration::from_secs(60);
+        assert!(limiter.is_empty(now) && !limiter.is_empty(later));
         assert!((0..10).all(|_| limiter.reserve(later).is_zero()), "the bucket filled up again");
         assert!(!limiter.reserve(later).is_zero(), "and holds no more than a burst");
     }
