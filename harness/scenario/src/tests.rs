@@ -378,6 +378,7 @@ fn fault_can_target_every_machine_of_a_bank() {
         "action = \"packet-loss\"\nfrom = \"all masters\"\nto = \"all members\"\namount = \"2.5%\"",
         "action = \"partition\"\nfrom = \"node-1 to node-3, zone b\"\nto = \"load-balancer\"",
         "action = \"drop-connections\"\nfrom = \"all nodes\"\nto = \"load-balancer\"",
+        "action = \"partition\"\nfrom = \"node-1\"\nto = \"users-load-balancer\"",
         "action = \"kill\"\non = \"all\"\nevery = \"6s\"\ntimes = 35",
         "action = \"slow-disk\"\non = \"member 2\"\namount = \"50ms\"",
         "action = \"disk-full\"\non = \"a follower\"\nduration = \"1m\"",

@@ -48,11 +48,15 @@ pub enum ResolvedTarget {
     /// The program that holds the Lease `NAMESPACE/NAME`, or its machine.
     #[doc(hidden)]
     Holder(String),
+    /// The load balancer between the users and the workers.
+    #[doc(hidden)]
+    UsersLoadBalancer,
 }
 
 /// The beginning of the text of [`ResolvedTarget::Holder`].
 pub(crate) const HOLDER: &str = "the holder of ";
 const LOAD_BALANCER: &str = "load-balancer";
+const USERS_LOAD_BALANCER: &str = "users-load-balancer";
 
 impl ResolvedTarget {
     fn parse(text: &str, zones: &[String]) -> Option<Self> {
@@ -98,7 +102,8 @@ impl ResolvedTarget {
             "the largest zone" | "the fullest zone" => ResolvedTarget::LargestZone,
             "the leader" => ResolvedTarget::Leader,
             "a follower" => ResolvedTarget::Follower,
-            LOAD_BALANCER => ResolvedTarget::LoadBalancer,
+            LOAD_BALANCER | "api-load-balancer" => ResolvedTarget::LoadBalancer,
+            USERS_LOAD_BALANCER => ResolvedTarget::UsersLoadBalancer,
             _ => match (count, text.split_once(' ')) {
                 (Some(count), _) => ResolvedTarget::FirstRunning(number(count)?),
                 (None, Some(("member", n))) => ResolvedTarget::Member(number(n)?),
@@ -144,6 +149,7 @@ impl fmt::Display for ResolvedTarget {
             ResolvedTarget::Named(name) => f.write_str(name),
             ResolvedTarget::Holder(lease) => write!(f, "{HOLDER}{lease}"),
             ResolvedTarget::LoadBalancer => f.write_str(LOAD_BALANCER),
+            ResolvedTarget::UsersLoadBalancer => f.write_str(USERS_LOAD_BALANCER),
             ResolvedTarget::Member(n) => write!(f, "member {n}"),
             ResolvedTarget::FirstRunning(1) => f.write_str("1 running member"),
             ResolvedTarget::FirstRunning(n) => write!(f, "{n} running members"),

@@ -89,12 +89,16 @@ fn check(
         }
         Some(ResolvedTarget::AllMasters | ResolvedTarget::Holder(_)) => has("master", 1),
         Some(ResolvedTarget::AllNodes) => has("node", 1),
-        Some(ResolvedTarget::LoadBalancer) if reach != Reach::Path && has("master", 1) => {
-            let message = "`load-balancer` is a service of the cloud provider, not a machine: only \
-                           faults with `from` and `to` can affect it";
+        Some(ResolvedTarget::LoadBalancer | ResolvedTarget::UsersLoadBalancer)
+            if reach != Reach::Path && has("master", 1) =>
+        {
+            let message = format!(
+                "`{text}` is a service of the cloud provider, not a machine: only faults with \
+                 `from` and `to` can affect it"
+            );
             return Err(problem(span, message));
         }
-        Some(ResolvedTarget::LoadBalancer) => has("master", 1),
+        Some(ResolvedTarget::LoadBalancer | ResolvedTarget::UsersLoadBalancer) => has("master", 1),
         Some(ResolvedTarget::Member(n)) => n <= inventory.member_machines(),
         other => other.is_some(),
     };
@@ -117,7 +121,8 @@ fn unknown_target(text: &str, span: Range<usize>, inventory: &Inventory) -> Prob
     let mut help = format!("machines: {machines}; {zones}");
     if inventory.system == SystemKind::KUBERNETES {
         help += "; programs, also with \"on MACHINES\": apiservers, controller-managers, schedulers, \
-                 kubelets, proxies, pods, service NAME, pod NAME; the holder of NAMESPACE/LEASE";
+                 kubelets, proxies, pods, service NAME, pod NAME; the holder of NAMESPACE/LEASE; \
+                 in `from` and `to`: api-load-balancer, users-load-balancer";
     }
     let message = format!("the target `{text}` does not exist; allowed: {forms}");
     Problem { span, message, help: Some(help) }

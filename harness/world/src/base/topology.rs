@@ -12,6 +12,8 @@ use harness_scenario::{Scenario, Settings};
 
 /// The machine of the load balancer in front of the apiservers.
 pub const API_BALANCER: &str = "elb-api";
+/// The machine of the load balancer between the users and the workers.
+pub(crate) const EDGE_BALANCER: &str = "elb-edge";
 
 /// The largest etcd cluster that a scenario can grow to.
 const ETCD_MAX: usize = 9;
@@ -152,7 +154,7 @@ impl Topology {
             masters: spread("master", 2, scenario.cluster.apiservers as usize),
             workers: (0..workers).map(worker).collect(),
             api_balancer: inside(API_BALANCER, 1),
-            edge_balancer: inside("elb-edge", 2),
+            edge_balancer: inside(EDGE_BALANCER, 2),
             database: inside("database", 3),
             data_centres: match scenario.has_data_centres() {
                 true => vec![outside("dc-1", 1), outside("dc-2", 2)],

@@ -5,7 +5,7 @@ use harness_scenario::internal::lists::distinct;
 use harness_scenario::{Action, FaultAction, ResolvedTarget, Target};
 
 use super::FaultInjector;
-use crate::base::topology::{API_BALANCER, Host};
+use crate::base::topology::{API_BALANCER, EDGE_BALANCER, Host};
 use crate::programs::Programs;
 
 impl FaultInjector {
@@ -63,6 +63,7 @@ impl FaultInjector {
             ResolvedTarget::AllMasters => of_kind("master"),
             ResolvedTarget::AllNodes => of_kind("node"),
             ResolvedTarget::LoadBalancer => vec![API_BALANCER.to_owned()],
+            ResolvedTarget::UsersLoadBalancer => vec![EDGE_BALANCER.to_owned()],
             ResolvedTarget::Programs(programs, on) => {
                 let mut machines = self.select(*on);
                 machines.retain(|name| name.starts_with(programs.machine_kind()));

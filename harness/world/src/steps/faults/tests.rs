@@ -158,5 +158,5 @@ fn side_of_a_path_is_described_by_ranges_of_machines() {
         |names: &[&str]| describe_side(&names.iter().map(ToString::to_string).collect::<Vec<_>>());
     assert_eq!(side(&["node-1", "node-2", "node-3", "node-5"]), "(node-1 to node-3, node-5)");
     assert_eq!(side(&["etcd-1", "etcd-2", "master-3"]), "(etcd-1, etcd-2, master-3)");
-    assert_eq!(side(&[API_BALANCER]), "the load balancer");
+    assert_eq!(side(&[API_BALANCER]), "the API load balancer");
 }

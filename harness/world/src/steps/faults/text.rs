@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use harness_scenario::describe_duration;
 
-use crate::base::topology::API_BALANCER;
+use crate::base::topology::{API_BALANCER, EDGE_BALANCER};
 use crate::base::wording::join_names;
 
 /// Formats a duration: `500 ms`, `1.5 s`, and from two minutes on `17 min`.
@@ -68,7 +68,8 @@ pub(super) fn describe_machines(machines: &[String]) -> String {
         }
     }
     let describe = |range: Vec<&str>| match &range[..] {
-        [API_BALANCER] => vec!["the load balancer".to_owned()],
+        [API_BALANCER] => vec!["the API load balancer".to_owned()],
+        [EDGE_BALANCER] => vec!["the users' load balancer".to_owned()],
         [first, _, .., last] => vec![format!("{first} to {last}")],
         few => few.iter().map(|name| (*name).to_owned()).collect(),
     };
