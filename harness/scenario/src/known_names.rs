@@ -48,6 +48,8 @@ pub const NUMBERS: &[(&str, f64, (f64, f64))] = &[
     ("snapshot-count", 10_000.0, (100.0, 100_000.0)),
     ("reaction", 0.0, (0.0, 3600.0)),
     ("recheck-interval", 0.0, (0.0, 3600.0)),
+    ("kubelet-qps", 50.0, (1.0, 10_000.0)),
+    ("kubelet-burst", 100.0, (1.0, 10_000.0)),
 ];
 
 /// Returns the switches of a system.

@@ -22,7 +22,7 @@ pub struct Hop {
 #[derive(Clone, Debug)]
 pub struct Calls {
     hops: BTreeMap<String, Vec<Hop>>,
-    /// The services of each journey, with their sidecars, the callees of their probes, and those that steps add.
+    /// The services of each journey, with their sidecars, route sources and probes' callees, and those that steps add.
     needs: BTreeMap<String, BTreeSet<String>>,
     /// All services, and whether each can harm journeys that do not call it, as DNS or a user of the API can.
     is_shared: BTreeMap<String, bool>,
@@ -45,10 +45,13 @@ impl Calls {
         };
         let needs = |journey: &Journey| {
             let (mut all, mut open) = (BTreeSet::new(), journey.path.clone());
+            let nodes = scenario.platform.nodes.as_ref().filter(|_| !open.is_empty());
+            open.extend(nodes.and_then(|it| it.routes_from.clone()));
             while let Some(name) = open.pop() {
                 if all.insert(name.clone()) {
                     let workload = scenario.manifests.workload(&name);
                     open.extend(workload.into_iter().flat_map(|it| it.sidecars.clone()));
+                    open.extend(profiles(&name).into_iter().filter_map(|it| it.routes_from));
                     open.extend(profiles(&name).into_iter().flat_map(|it| {
                         [it.calls, it.optional_calls, it.readiness_calls, it.liveness_calls]
                             .concat()

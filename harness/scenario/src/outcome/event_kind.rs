@@ -179,6 +179,7 @@ event_kinds! {
     POD_OUT_OF_MEMORY        "pod.out-of-memory"           Series     Nodes        Bad .link();
     POD_OVERLOADED           "pod.overloaded"              Series     Nodes        Bad .link();
     POD_PENDING              "pod.pending"                 Series     Nodes        Bad .link();
+    POD_REJECTED             "pod.rejected"                Series     ControlPlane Bad .link();
     POD_PREEMPTED            "pod.preempted"               Series     Nodes        Bad .link();
     WEBHOOK_FAILED           "apiserver.webhook-failing"   Series     ControlPlane Bad .link();
     POD_PULL_FAILED          "pod.pull-failed"             Series     Nodes        Bad .link();
@@ -188,6 +189,13 @@ event_kinds! {
     PROGRAM_WARNING          "program.warning"             Always     Other        Neutral;
     POLICY_ASSUMED           "network-policy.assumed"      Always     Other        Neutral;
     PROGRAM_WROTE            "program.wrote"               Series     Operators    Action;
+    ROUTES_STREAM_LOST       "routes.stream-lost"          Series     Mesh         Neutral;
+    ROUTES_MISSING           "routes.missing"              Series     Mesh         Bad;
+    ROUTES_FROZEN            "routes.frozen"               Series     Mesh         Bad .link();
+    ROUTES_DROPPED           "routes.dropped"              Series     Mesh         Bad .link();
+    ROUTES_RESTORED          "routes.restored"             Series     Mesh         Good;
+    KUBELET_THROTTLED        "kubelet.throttled"           Series     Nodes        Bad .link();
+    KUBELET_CAUGHT_UP        "kubelet.caught-up"           Series     Nodes        Good;
     DRAIN_BLOCKED            "drain.blocked"               Always     Operators    Neutral;
     RULE_STOPPED             "rule.stopped"                Always     Operators    Neutral;
     RULE_ENDED               "rule.ended"                  Always     Operators    Good;

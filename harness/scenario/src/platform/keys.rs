@@ -171,6 +171,11 @@ pub(super) fn switch(text: &str) -> Parsed<bool> {
     }
 }
 
+pub(super) fn name(text: &str) -> Parsed<String> {
+    let is_name = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+    is_name.then(|| text.to_owned()).ok_or_else(|| Allowed::new("a service name"))
+}
+
 /// Parses a list of services, as an array of TOML or with commas.
 pub(super) fn names(text: &str) -> Parsed<Vec<String>> {
     let all = text.split(['[', ']', '"', ',', ' ']).filter(|name| !name.is_empty());

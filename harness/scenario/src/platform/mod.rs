@@ -4,6 +4,7 @@
 
 mod keys;
 mod profile;
+mod route_stream;
 #[cfg(test)]
 mod tests;
 
@@ -11,12 +12,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use keys::{
-    DAY, HOUR, MINUTE, SECOND, ZERO, count, cpu, one_of, optional, schema, size, size_within,
-    switch, time,
+    DAY, HOUR, MINUTE, SECOND, ZERO, count, cpu, name, names, one_of, optional, schema, size,
+    size_within, switch, time,
 };
 
 pub use keys::{Keys, Schema, describe_size};
 pub use profile::{ApiRequest, Profile, Role};
+#[doc(hidden)]
+pub use route_stream::RouteStream;
 
 /// The optional keys of a scenario, before any step changes them.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -59,6 +62,16 @@ schema! {
         "repair-after" repair_after: Option<Duration> = "none", optional(time(MINUTE, DAY));
         /// The number of workers that are recreated at the same time.
         "repairs-at-once" repairs_at_once: u32 = "1", count(1, 1000);
+        /// The service that streams routes to each worker. With `none`, kube-proxy supplies them.
+        "routes-from" routes_from: Option<String> = "none", optional(name);
+        /// The services whose calls use these routes. By default, all do.
+        "routes-to" routes_to: Vec<String>, names;
+        /// How long a worker keeps its routes after the stream closes or falls silent. With `none`, they stay frozen.
+        "routes-grace" routes_grace: Option<Duration> = "none", optional(time(ZERO, DAY));
+        /// How long a worker waits on a silent stream before it reconnects. With `none`, it waits forever.
+        "routes-keepalive" routes_keepalive: Option<Duration> = "none", optional(time(3 * SECOND, DAY));
+        /// Whether a worker reconnects when its source pod is no longer a ready endpoint.
+        "routes-failover" routes_failover: bool = "false", switch;
     }
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::keys::{
-    DAY, HOUR, MILLISECOND, MINUTE, SECOND, ZERO, count, cpu, names, one_of, optional, schema,
-    share, size, size_within, switch, time,
+    DAY, HOUR, MILLISECOND, MINUTE, SECOND, ZERO, count, cpu, name, names, one_of, optional,
+    schema, share, size, size_within, switch, time,
 };
 
 /// The program in the pods of a service.
@@ -121,6 +121,16 @@ schema! {
         /// The time without an answer from the apiservers after which a pod refuses requests. By default it keeps
         /// serving.
         "api-grace" api_grace: Option<Duration> = "none", optional(time(10 * SECOND, DAY));
+        /// The service that streams routes to each pod. With `none`, a pod uses its worker's routes.
+        "routes-from" routes_from: Option<String> = "none", optional(name);
+        /// The services whose calls use these routes. By default, all do.
+        "routes-to" routes_to: Vec<String>, names;
+        /// How long a pod keeps its routes after the stream closes or falls silent. With `none`, they stay frozen.
+        "routes-grace" routes_grace: Option<Duration> = "none", optional(time(ZERO, DAY));
+        /// How long a pod waits on a silent stream before it reconnects. With `none`, it waits forever.
+        "routes-keepalive" routes_keepalive: Option<Duration> = "none", optional(time(3 * SECOND, DAY));
+        /// Whether a pod reconnects when its source pod is no longer a ready endpoint.
+        "routes-failover" routes_failover: bool = "false", switch;
     }
 }
 

@@ -24,6 +24,10 @@ pub(super) fn read<S: Schema>(written: &WrittenKeys) -> Result<Keys, Problem> {
 /// Returns the one spelling that pods receive: small letters, except in `M` and in the binary units.
 fn with_usual_unit(text: &str) -> String {
     let small = text.to_lowercase();
+    if small.starts_with(char::is_alphabetic) {
+        // A name such as `uwsgi` ends like a unit.
+        return small;
+    }
     let restore = |unit: &&str| Some(small.strip_suffix(&unit.to_lowercase())?.to_owned() + unit);
     let mut units = ["Ki", "Mi", "Gi", "Ti"].iter().chain(text.ends_with('M').then_some(&"M"));
     units.find_map(restore).unwrap_or(small)

@@ -14,10 +14,13 @@ use super::texts::Text;
 use crate::action::object::describe_object;
 use crate::error::{Problem, not_among, problem};
 use crate::internal::manifests::{
-    ApiResource, ImageProgram, InstalledWorkload, Manifests, has_foreign_address,
+    ApiResource, ImageProgram, InstalledWorkload, Manifests, WebhookPort, has_foreign_address,
     is_made_by_cluster,
 };
+use crate::platform::{Platform, Role};
 use crate::{ObjectAction, Selection, SystemKind, placeholder};
+
+const NO_SERVER: &str = "no [[image]] gives its server a program";
 
 /// A warning about a manifest.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +45,11 @@ struct Located<'f> {
 }
 
 /// Returns the manifests of a file.
-pub(super) fn read(file: &File, world: SystemKind) -> Result<Manifests, Problem> {
+pub(super) fn read(
+    file: &File,
+    world: SystemKind,
+    platform: &Platform,
+) -> Result<Manifests, Problem> {
     let own = file.manifests.as_ref();
     if let (SystemKind::STANDALONE, Some(written)) = (world, own) {
         return Err(problem(written.span(), "`manifests` is not allowed in this kind of scenario"));
@@ -80,13 +87,18 @@ pub(super) fn read(file: &File, world: SystemKind) -> Result<Manifests, Problem>
             warnings.extend(located.check(&manifests)?);
         }
     }
-    manifests.warnings = join_left_out(warnings);
     let [installed, applied] =
         [installed, applied].map(|all| manifests.complete(all.into_iter().map(|it| it.object)));
     if manifests.is_given {
         let all = [&installed[..], &applied].concat();
         manifests.workloads = InstalledWorkload::among(&all, installed.len());
+        let webhooks = platform.with_role(Role::Webhook).filter_map(|it| manifests.workload(it));
+        manifests.webhooks = webhooks.flat_map(|it| WebhookPort::of(it, &all)).collect();
+        for object in all.iter().filter(|it| manifests.has_simulated_webhooks(it)) {
+            warnings.remove(&left_out(object, NO_SERVER));
+        }
     }
+    manifests.warnings = join_left_out(warnings);
     manifests.objects = installed;
     Ok(manifests)
 }
@@ -265,7 +277,7 @@ impl Located<'_> {
             "APIService" | "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration"
                 if manifests.images.is_empty() =>
             {
-                Some(left_out(&self.object, "no [[image]] gives its server a program"))
+                Some(left_out(&self.object, NO_SERVER))
             }
             _ => None,
         })

@@ -30,6 +30,7 @@ mod parse;
 mod platform;
 mod requests;
 mod resolve;
+mod route_streams;
 mod rule;
 pub(crate) mod schema;
 mod services;

@@ -12,7 +12,8 @@ fn supported(name: &str) -> (f64, f64, bool) {
         "services" => (0.0, SERVICES_MAX as f64, true),
         "workers" => (1.0, 1000.0, true),
         "controller-qps" => (5.0, 10_000.0, false),
-        "controller-burst" => (1.0, 10_000.0, true),
+        "kubelet-qps" => (1.0, 10_000.0, false),
+        "controller-burst" | "kubelet-burst" => (1.0, 10_000.0, true),
         "snapshot-count" => (1.0, 1e6, true),
         // grpc-go raises a shorter time to 10 s (`KeepaliveMinPingTime`).
         "etcd-keepalive-time" => (10.0, 3600.0, false),

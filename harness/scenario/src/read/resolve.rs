@@ -79,7 +79,7 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
         .map_err(|wrong| problem(file.time_zero.span(), wrong))?;
     let (world, factors) = (world(file)?, factors(file)?);
     let platform = platform::read(file, world)?;
-    let manifests = Arc::new(manifests::read(file, world)?);
+    let manifests = Arc::new(manifests::read(file, world, &platform)?);
     let services = services::read(file, &platform, &manifests)?;
     let cluster = cluster(&file.cluster, world, commands::is_of_machines(file))?;
     let (numbers, mut commands) = (number::numbers(file, &services)?, commands::read(file, world)?);
@@ -131,6 +131,7 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
     };
     limits::check_totals(file, &scenario)?;
     services::check(file, &scenario)?;
+    super::route_streams::check(file, &scenario)?;
     super::object_names::check(file, &scenario)?;
     Ok(scenario)
 }

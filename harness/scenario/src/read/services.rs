@@ -68,7 +68,7 @@ pub(super) fn read(
 }
 
 /// Returns the keys that tables and steps give to services.
-fn all_keys(file: &File) -> impl Iterator<Item = (&str, &WrittenKeys)> {
+pub(super) fn all_keys(file: &File) -> impl Iterator<Item = (&str, &WrittenKeys)> {
     let steps = file.step.iter().filter(|step| step.action.get_ref() == "configure");
     let steps =
         steps.filter_map(|step| Some((step.service.as_ref()?, step.set.as_ref()?.get_ref())));
@@ -91,11 +91,13 @@ pub(super) fn check(file: &File, scenario: &Scenario) -> Result<(), Problem> {
                         "the manifest of `{name}` decides `{key}`; the action `patch` changes it"
                     )
                 }
+                "role" if is_sidecar => format!("`{name}` is a sidecar, and cannot have a role"),
                 "role"
                     if manifests.has_service(name)
-                        && (is_sidecar || profile.role == Role::Webhook) =>
+                        && profile.role == Role::Webhook
+                        && manifests.webhooks.iter().all(|it| it.service != name) =>
                 {
-                    format!("`{name}` comes from a manifest, and cannot have this role")
+                    format!("the webhook `{name}` needs a Service that selects its pods")
                 }
                 "calls" | "optional-calls" | "books" if is_sidecar => {
                     format!("`{name}` is a sidecar: give `{key}` to the service of its pod")
@@ -133,7 +135,7 @@ pub(super) fn check(file: &File, scenario: &Scenario) -> Result<(), Problem> {
     hops.try_for_each(|hop| check_callee(scenario, hop.get_ref(), hop.span()))
 }
 
-fn check_callee(
+pub(super) fn check_callee(
     scenario: &Scenario,
     name: &str,
     span: std::ops::Range<usize>,
@@ -158,7 +160,7 @@ fn check_callee(
     Err(problem(span, format!("`{name}` cannot be called: {why}")))
 }
 
-fn reaches(graph: &BTreeMap<&str, BTreeSet<String>>, from: &str, to: &str) -> bool {
+pub(super) fn reaches(graph: &BTreeMap<&str, BTreeSet<String>>, from: &str, to: &str) -> bool {
     let (mut seen, mut open) = (BTreeSet::from([from]), vec![from]);
     while let Some(name) = open.pop() {
         let callees = graph.get(name).into_iter().flatten().map(String::as_str);

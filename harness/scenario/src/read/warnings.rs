@@ -113,6 +113,7 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
     let sets = configured.filter_map(|step| Some(step.set.as_ref()?.get_ref()));
     let written = sets.chain(file.service.iter().map(|service| &service.keys));
     let has_calls = CALLS.iter().any(|key| written.clone().any(|keys| keys.contains_key(*key)));
+    let sources = scenario.route_sources();
     for name in scenario.services.iter().map(|service| &service.name) {
         let own = file.service.iter().filter(|service| service.name.get_ref() == name);
         let tables = own.map(|service| &service.keys).chain(changes(file, "configure", name));
@@ -122,6 +123,7 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
         let has_manifest = scenario.manifests.has_service(name);
         let is_called = has_calls
             || has_manifest
+            || sources.contains(name)
             || paths().any(|path| path.contains(name))
             || matches!(scenario.platform.profile(name).role, Role::Dns | Role::Webhook);
         warnings.extend(check(tables, |key, has| {

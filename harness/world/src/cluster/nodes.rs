@@ -39,7 +39,8 @@ pub fn start(
     images: &Arc<Images>,
     version: Version,
 ) -> Vec<SupervisedMachine> {
-    Workers::start(world, topology, images, version, None, false).machines
+    Workers::start(world, topology, images, version, None, false, kubelet::RateLimit::default())
+        .machines
 }
 
 /// The workers, with the spare ones at the end.
@@ -80,6 +81,7 @@ impl Workers {
         version: Version,
         programs: Option<&harness_containers::Runtime>,
         has_real_scheduler: bool,
+        rate_limit: kubelet::RateLimit,
     ) -> Self {
         let mut workers = Workers {
             machines: Vec::new(),
@@ -136,7 +138,8 @@ impl Workers {
             }
             let kubelet = program(move |env, _| {
                 let config = kubelet::Config { pod_ips: engine.addresses(), ..config.clone() };
-                kubelet::run_release(env, config, *installed.lock()).map_err(|e| e.to_string())
+                kubelet::run_limited(env, config, *installed.lock(), rate_limit)
+                    .map_err(|e| e.to_string())
             });
             let mut units = vec![Unit::new(world, &worker.host.name, "kubelet", kubelet)];
             units.extend(start_routing(world, worker, images));
@@ -183,6 +186,11 @@ fn start_routing(world: World, worker: &Worker, images: &Images) -> Option<Unit>
     });
     // They belong to the kernel, so they are no program that a fault can kill.
     Unit::new(world, name, "node-ports", ports).start();
+    if routes.subscription().is_some() {
+        let own = routes.clone();
+        let follow = program(move |env, _| own.clone().follow_source(world, env));
+        Unit::new(world, name, "routes", follow).start();
+    }
     let follow = program(move |env, _| routes.clone().follow(world, env));
     Some(Unit::new(world, name, KUBE_PROXY, follow))
 }

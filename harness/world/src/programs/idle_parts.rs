@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::services::pods::real_pods::{RealPods, all_objects, has_program, rule_for, template_of};
 
-/// Whether an object needs no server in the cluster, or that server has a program. A model would not answer.
+/// Whether an object needs no server in the cluster, or that server has a program or the role `webhook`.
 pub(crate) fn has_server(manifests: &Manifests, object: &Value) -> bool {
     let services: Vec<&Value> = match text(object, "/kind") {
         "APIService" => vec![&object["spec"]["service"]],
@@ -26,7 +26,7 @@ pub(crate) fn has_server(manifests: &Manifests, object: &Value) -> bool {
         let is_near = |it: &&Value| it["metadata"]["namespace"] == service["namespace"];
         manifests.objects.iter().filter(is_near).any(is_real)
     };
-    services.into_iter().all(is_served)
+    manifests.has_simulated_webhooks(object) || services.into_iter().all(is_served)
 }
 
 /// Returns a sentence on each part of a scenario with `[[image]]` that does not act.

@@ -6,13 +6,15 @@ use crate::base::topology;
 use crate::services::generated_objects;
 
 /// The lowest and the highest value of each number.
-const NUMBERS: [(&str, f64, f64); 6] = [
+const NUMBERS: [(&str, f64, f64); 8] = [
     ("workers", 1.0, 1000.0),
     ("services", 0.0, 10_000.0),
     ("preemption", 0.0, 1.0),
     ("snapshot-count", 1.0, 1e9),
     ("reaction", 0.0, 1e6),
     ("recheck-interval", 0.0, 1e6),
+    ("kubelet-qps", 1.0, 10_000.0),
+    ("kubelet-burst", 1.0, 10_000.0),
 ];
 
 /// The number of services that can begin a journey. Each has a port of its own, below the

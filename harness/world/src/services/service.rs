@@ -276,8 +276,12 @@ impl Pod {
                 ));
             }
         };
+        let kind = routes.map(|it| it.failure_kind(next, to.ip())).unwrap_or_default();
         // A call on an idle connection skips the look-up.
-        let sends = || trace.sends(&env.identity().machine, next, target);
+        let sends = || {
+            trace.sends(&env.identity().machine, next, target);
+            trace.classify(kind);
+        };
         sends();
         let look_up = async {
             if self.container.dns.is_some() || self.resolver.is_blocked() {
@@ -298,7 +302,7 @@ impl Pod {
                 let reuses = self.container.profile.has_keepalive;
                 let answer = self.client.send_after(look_up, reuses, outgoing).await;
                 if routes.is_some() {
-                    routes::explain(trace, &answer);
+                    routes::explain(trace, kind, &answer);
                 }
                 trace.called(from, &answer);
                 answer

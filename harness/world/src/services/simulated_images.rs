@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::try_join;
 use harness_env::Env;
 use harness_env::host::BoxFuture;
 use mini_apiserver::kubelet::Sandbox;
@@ -12,6 +13,7 @@ use mini_apiserver::kubelet::Sandbox;
 use super::generated_objects::{Application, BANK, MESH};
 use super::network::directory::Directory;
 use super::network::routes::Routes;
+use super::network::streams::serve_routes;
 use super::pods::api_use::Api;
 use super::pods::container::{self, Container, Spec};
 use super::pods::mechanisms::Mechanisms;
@@ -168,10 +170,18 @@ impl Images {
             (self.apiserver, namespace.to_owned(), self.webhooks.clone());
         Box::new(move |container| {
             let api = Api::start(&container, server, namespace);
-            match (container.profile.role, webhooks) {
-                (Role::Dns, _) => Box::pin(dns::run(container, api, port)),
-                (Role::Webhook, Some(webhooks)) => Box::pin(webhooks.run(container)),
-                _ => Box::pin(service::run_in(container, config)),
+            let routes = container.routes.clone().filter(|it| it.is_route_source(&config.name));
+            let streams =
+                routes.map(|it| serve_routes(container.clone(), it, api.client.clone(), port));
+            let program: BoxFuture<'static, Result<(), String>> =
+                match (container.profile.role, webhooks) {
+                    (Role::Dns, _) => Box::pin(dns::run(container, api, port)),
+                    (Role::Webhook, Some(webhooks)) => Box::pin(webhooks.run(container)),
+                    _ => Box::pin(service::run_in(container, config)),
+                };
+            match streams {
+                Some(streams) => Box::pin(async { try_join(program, streams).await.map(drop) }),
+                None => program,
             }
         })
     }

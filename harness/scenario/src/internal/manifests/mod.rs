@@ -2,6 +2,7 @@
 
 mod ports;
 mod resources;
+mod webhooks;
 mod workloads;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use serde_json::Value;
 pub(crate) use ports::{PROBES, port_warnings};
 pub use ports::{open_ports, probe_port};
 pub use resources::ApiResource;
+pub use webhooks::WebhookPort;
 pub(crate) use workloads::Services;
 pub use workloads::{InstalledWorkload, main_container, server_containers};
 
@@ -28,6 +30,8 @@ pub struct Manifests {
     pub objects: Vec<Value>,
     /// The workloads of these objects and of those that steps apply.
     pub workloads: Vec<InstalledWorkload>,
+    /// The ports of the workloads with the role `webhook`.
+    pub webhooks: Vec<WebhookPort>,
     /// The resources that the manifests define.
     pub custom: Vec<ApiResource>,
     /// The images that have programs.

@@ -28,7 +28,7 @@ pub fn open_ports(pod: &Value, container: &Value) -> Option<BTreeSet<u64>> {
 }
 
 /// Kubernetes replaces a zero value with `port`.
-fn target_port(port: &Value) -> &Value {
+pub(super) fn target_port(port: &Value) -> &Value {
     port.get("targetPort")
         .filter(|it| !it.is_null() && **it != 0 && **it != "")
         .unwrap_or(&port["port"])

@@ -41,6 +41,12 @@ pub enum FailureKind {
     NxDomain,
     /// DNS responded with another error, or without the right address.
     BadDnsResponse,
+    /// Streamed routes led to a former endpoint, or lacked the current ones.
+    StaleRoute,
+    /// The calling pod has dropped its streamed routes, or has none yet.
+    PodWithoutRoutes,
+    /// The same for the caller's or the destination's worker.
+    NodeWithoutRoutes,
     #[default]
     Other,
 }

@@ -10,13 +10,15 @@ use harness_scenario::outcome::event_kind::POLICY_ASSUMED;
 use harness_scenario::platform::Role;
 use harness_sim::World;
 use mini_apiserver::rest_client::accessors::{self, items};
+use mini_apiserver::rest_client::informer::Store;
 use serde_json::Value;
 
 use super::assumptions::Verdict;
-use super::endpoints::protocol;
+use super::endpoints::{Table, protocol};
 use super::pod_index::PodIndex;
 use super::policy::workload_labels;
 use super::routes::Ports;
+use super::streams::Streams;
 use crate::base::topology::{Topology, port};
 use crate::services::pods::mechanisms::Mechanisms;
 use crate::services::pods::occupants::Occupants;
@@ -74,6 +76,7 @@ pub struct Directory {
     pub(super) api: SocketAddr,
     pub(super) mechanisms: Mechanisms,
     pub(super) pods: Arc<PodIndex>,
+    pub(super) streams: Streams,
     /// The uncertain verdicts so far, with their traffic.
     pub(super) assumed: Lock<BTreeSet<(Verdict, String)>>,
     pod_watch: Once,
@@ -96,10 +99,24 @@ impl Directory {
             api: topology.api(),
             mechanisms,
             pods: Arc::default(),
+            streams: Streams::of(scenario, topology),
             assumed: Lock::default(),
             pod_watch: Once::new(),
             office: topology.office.name.clone(),
         })
+    }
+
+    /// Returns the API path from which routes are read.
+    pub(super) fn endpoints_path(&self) -> &'static str {
+        match self.mechanisms.endpoint_slices {
+            true => "/apis/discovery.k8s.io/v1/endpointslices",
+            false => "/api/v1/endpoints",
+        }
+    }
+
+    /// Wraps the objects from [`Directory::endpoints_path`].
+    pub(super) fn endpoints_table(&self, store: Store) -> Table {
+        if self.mechanisms.endpoint_slices { Table::Slices(store) } else { Table::Endpoints(store) }
     }
 
     /// Starts the watch behind `pods`, unless it runs.

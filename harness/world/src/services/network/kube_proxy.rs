@@ -1,6 +1,7 @@
 //! Keeps a worker's tables up to date. Like iptables rules, they stay in force while kube-proxy is down.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use harness_env::Env;
@@ -27,6 +28,8 @@ pub(super) struct Tables {
     pub policy_index: Option<Arc<Policies>>,
     /// When the worker last had a ready pod of each service that users call.
     pub last_local: BTreeMap<String, Instant>,
+    /// The stream address of the worker's latest pod of each route source.
+    pub local_sources: BTreeMap<String, SocketAddr>,
 }
 
 impl Routes {
@@ -44,10 +47,8 @@ impl Routes {
                 informer
             }
         };
-        let table = match mechanisms.endpoint_slices {
-            true => Table::Slices(watch("/apis/discovery.k8s.io/v1/endpointslices").await.store),
-            false => Table::Endpoints(watch("/api/v1/endpoints").await.store),
-        };
+        let table =
+            self.directory.endpoints_table(watch(self.directory.endpoints_path()).await.store);
         if mechanisms.services {
             let services = watch("/api/v1/services").await;
             self.tables.lock().services = services.store;

@@ -4,6 +4,7 @@
 //! * `kube_proxy`: the watches that fill a worker's tables; `routes`: routes a call with those tables
 //! * `endpoints`: kube-proxy's rules for choosing endpoints
 //! * `policy`: NetworkPolicy rules; `pod_index`: finds the pod that has an address
+//! * `streams`: routes that come from another service instead of kube-proxy
 //! * `node_ports`: forwards users' requests from the load balancer to a pod
 //! * `assumptions`: what the model assumes where clusters differ; `warnings`: finds those cases before a run
 
@@ -15,6 +16,7 @@ mod node_ports;
 mod pod_index;
 mod policy;
 pub mod routes;
+pub mod streams;
 pub mod warnings;
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ impl Routes {
         }
     }
 
-    fn is_of_boot(&self, boot: u64) -> bool {
+    pub(super) fn is_of_boot(&self, boot: u64) -> bool {
         self.tables.lock().endpoints.as_ref().is_some_and(|(known, _)| *known == boot)
     }
 
@@ -54,7 +54,7 @@ impl Routes {
         entries: Vec<(String, u16)>,
         workload: Arc<Workload>,
     ) -> Result<(), String> {
-        while !self.is_of_boot(world.boot(&env.identity().machine)) {
+        while !self.is_of_boot(world.boot(&env.identity().machine)) || self.awaits_first_routes() {
             sleep(POLL).await;
         }
         let tasks = env.tasks();
@@ -119,12 +119,14 @@ impl NodePort {
             Some(call) => Box::pin(call.send(&self.client, async { Ok(()) }, &request)).await,
             None => {
                 trace.sends(&self.routes.node.0, host, Some(to.ip()));
+                let kind = self.routes.failure_kind(host, to.ip());
+                trace.classify(kind);
                 let (method, body) = (Method::POST, incoming.body);
                 let result = self
                     .client
                     .send(OutgoingRequest { method, to, host, path, body, within })
                     .await;
-                explain(trace, &result);
+                explain(trace, kind, &result);
                 trace.called(began, &result);
                 result
             }

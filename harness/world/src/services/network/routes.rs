@@ -159,10 +159,23 @@ impl Routes {
         from: Option<IpAddr>,
         rng: &mut Rng,
     ) -> Result<SocketAddr, Unrouted> {
+        self.pick_with(None, service, port, from, rng)
+    }
+
+    /// As [`Routes::pick`], with the endpoints in `table`.
+    pub(super) fn pick_in(
+        &self,
+        table: Option<Table>,
+        service: &str,
+        port: ServicePort,
+        from: Option<IpAddr>,
+        rng: &mut Rng,
+    ) -> Result<SocketAddr, Unrouted> {
         let no_route = |why: &str| (FailureReason::NoRoute, FailureKind::Other, why.to_owned());
         let no_port = || no_route("its Service has no port for the call");
-        self.table().ok_or_else(|| no_route("kube-proxy has no routes yet"))?;
-        let known = self.directory.services.get(service).zip(self.backends(service));
+        let table = table.ok_or_else(|| no_route("kube-proxy has no routes yet"))?;
+        let known =
+            self.directory.services.get(service).and_then(|it| Some((it, table.get(&it.key)?)));
         let (entry, backends) =
             known.ok_or_else(|| no_route("it has no Service or no Endpoints"))?;
         let mut endpoints = backends.serving();
@@ -289,8 +302,12 @@ pub async fn await_dropped(reason: FailureReason, timeout: Duration) {
 }
 
 /// Notes why a call without a proxy has failed, if no service can.
-pub fn explain(trace: Trace<'_>, result: &Result<Answer, RequestError>) {
+pub fn explain(trace: Trace<'_>, kind: FailureKind, result: &Result<Answer, RequestError>) {
     if let Err(RequestError::Connect(..)) = result {
-        trace.fails(FailureReason::Refused, "the connection to the pod fails");
+        let detail = match kind {
+            FailureKind::StaleRoute => "a stale route leads to a former endpoint",
+            _ => "the connection to the pod fails",
+        };
+        trace.fails_as(FailureReason::Refused, kind, detail);
     }
 }

@@ -6,6 +6,8 @@ use crate::record::telemetry::FailureKind;
 pub enum LookupError {
     NoServer,
     NoResponse,
+    /// Streamed routes are missing or stale, so the query reached no server.
+    Unrouted(FailureKind),
     NxDomain,
     ServFail,
     Refused,
@@ -14,6 +16,13 @@ pub enum LookupError {
 }
 
 impl LookupError {
+    /// Returns `Unrouted` if streamed routes are to blame for a failure of this kind.
+    pub fn unrouted(kind: FailureKind) -> Option<Self> {
+        use FailureKind::{NodeWithoutRoutes, PodWithoutRoutes, StaleRoute};
+        matches!(kind, StaleRoute | PodWithoutRoutes | NodeWithoutRoutes)
+            .then_some(Self::Unrouted(kind))
+    }
+
     /// Returns whether a resolver gives up without asking another server.
     pub fn is_final(self) -> bool {
         matches!(self, Self::NxDomain | Self::NoAddress | Self::WrongAddress)
@@ -22,6 +31,7 @@ impl LookupError {
     pub fn kind(self) -> FailureKind {
         match self {
             Self::NoServer | Self::NoResponse => FailureKind::Other,
+            Self::Unrouted(kind) => kind,
             Self::NxDomain => FailureKind::NxDomain,
             Self::ServFail | Self::Refused | Self::NoAddress | Self::WrongAddress => {
                 FailureKind::BadDnsResponse
@@ -33,6 +43,7 @@ impl LookupError {
         match self {
             Self::NoServer => "no DNS server is ready",
             Self::NoResponse => "no DNS server answers",
+            Self::Unrouted(_) => "no route to a DNS server",
             Self::NxDomain => "NXDOMAIN",
             Self::ServFail => "SERVFAIL",
             Self::Refused => "REFUSED",

@@ -162,6 +162,10 @@ async fn answer_jobs(
         container.spawn(async move {
             let calls = match job {
                 Job::Request => &[][..],
+                Job::Readiness if own.subscription.as_ref().is_some_and(|it| !it.has_synced()) => {
+                    drop(reply.send(Err("it has received no routes yet".to_owned())));
+                    return;
+                }
                 Job::Readiness => &own.profile.readiness_calls,
                 Job::Liveness => &own.profile.liveness_calls,
             };

@@ -77,7 +77,7 @@ impl RealCall<'_> {
             }
             Ok(_) => trace.called(from, &Err(RequestError::Broken(to, String::new()))),
             Err(_) => {
-                crate::services::network::routes::explain(trace, &result);
+                crate::services::network::routes::explain(trace, FailureKind::Other, &result);
                 trace.called(from, &result);
             }
         }

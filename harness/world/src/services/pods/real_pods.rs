@@ -84,6 +84,20 @@ pub fn rule_for(scenario: &Scenario, ingress: &Value, service: &str) -> Option<[
     found.or_else(|| is_default.then(|| [String::new(), "/".to_owned()]))
 }
 
+/// Checks that no real program is a route source or has the role `webhook`. Only simulated pods speak those protocols.
+pub fn check_simulated_roles(scenario: &Scenario) -> Result<(), String> {
+    let sources = scenario.route_sources();
+    for name in RealPods::of(scenario).services {
+        if sources.contains(&name) {
+            return Err(format!("`routes-from` cannot name {name}, which runs a real program"));
+        }
+        if scenario.platform.profile(&name).role == Role::Webhook {
+            return Err(format!("{name} runs a real program; remove its role `webhook`"));
+        }
+    }
+    Ok(())
+}
+
 impl RealPods {
     pub fn of(scenario: &Scenario) -> Self {
         let (manifests, mut real) = (&scenario.manifests, RealPods::default());

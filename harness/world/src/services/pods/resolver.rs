@@ -67,10 +67,10 @@ impl Resolver {
             Some(age) if profile.dns_cache.is_some_and(|lifetime| age < lifetime) => Ok(()),
             Some(_) if profile.uses_stale_dns => {
                 let (resolver, name) = (self.clone(), name.to_owned());
-                self.container.spawn(async move { _ = resolver.ask(&dns, &name).await });
+                self.container.spawn(async move { _ = resolver.ask(&dns, &name, Trace("")).await });
                 Ok(())
             }
-            _ => Box::pin(self.ask(&dns, name)).await.map_err(|why| {
+            _ => Box::pin(self.ask(&dns, name, trace)).await.map_err(|why| {
                 let what = format!("cannot resolve {name}");
                 self.container.report_why(DNS_FAILED, &what, why.describe());
                 trace.classify(why.kind());
@@ -79,21 +79,28 @@ impl Resolver {
         }
     }
 
-    async fn ask(&self, dns: &str, name: &str) -> Result<(), LookupError> {
+    /// Classifies `trace` before each wait, because the caller can give up first.
+    async fn ask(&self, dns: &str, name: &str, trace: Trace<'_>) -> Result<(), LookupError> {
         let (profile, mut why) = (&self.container.profile, LookupError::NoResponse);
         let host = self.container.routes.as_ref().and_then(|routes| routes.host_name(name));
         let path = &format!("/{}/{}", host.as_deref().unwrap_or(name), profile.dns_lookups);
         for _ in 0..ATTEMPTS {
             let to = match self.container.route(dns, ServicePort::Dns, self.proxy) {
                 Ok(to) => to,
-                Err((FailureReason::TimedOut, ..)) => {
+                Err((FailureReason::TimedOut, kind, _)) => {
+                    why = LookupError::unrouted(kind).unwrap_or(LookupError::NoResponse);
+                    trace.classify(why.kind());
                     tokio::time::sleep(profile.dns_timeout).await;
-                    why = LookupError::NoResponse;
                     continue;
                 }
-                Err(_) => return Err(LookupError::NoServer),
+                Err((_, kind, _)) => {
+                    return Err(LookupError::unrouted(kind).unwrap_or(LookupError::NoServer));
+                }
             };
-            let real = self.container.routes.as_ref().and_then(|it| it.real_pod(dns, to.ip()));
+            let routes = self.container.routes.as_ref();
+            let kind = routes.map(|it| it.failure_kind(dns, to.ip())).unwrap_or_default();
+            trace.classify(kind);
+            let real = routes.and_then(|it| it.real_pod(dns, to.ip()));
             let result = match real {
                 Some(pod) => {
                     self.ask_program(&pod, to, (name, host.as_deref().unwrap_or(name))).await
@@ -106,7 +113,7 @@ impl Resolver {
                     return Ok(());
                 }
                 Err(error) if error.is_final() => return Err(error),
-                Err(error) => why = error,
+                Err(error) => why = LookupError::unrouted(kind).unwrap_or(error),
             }
         }
         Err(why)

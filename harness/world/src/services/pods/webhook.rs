@@ -1,11 +1,14 @@
 //! A validating webhook that allows everything, and its registration. The apiserver calls it as any other.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use futures_util::future::try_join_all;
 use harness_http::Limits;
 use harness_scenario::Scenario;
+use harness_scenario::internal::manifests::WebhookPort;
 use harness_scenario::platform::{Role, Webhook};
 use http::{Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};
@@ -24,6 +27,7 @@ pub const PATH: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookc
 #[derive(Clone)]
 pub struct Webhooks {
     namespace: String,
+    ports: Arc<[WebhookPort]>,
     authority: String,
     pair: tls::KeyPair,
 }
@@ -33,17 +37,37 @@ impl Webhooks {
     pub fn of(scenario: &Scenario) -> Option<Self> {
         let namespace = scenario.cluster.namespace.clone();
         let names = scenario.platform.with_role(Role::Webhook);
-        let hosts: Vec<String> = names.map(|name| format!("{name}.{namespace}.svc")).collect();
+        let generated =
+            names.filter(|it| !scenario.manifests.has_service(it)).map(|name| WebhookPort {
+                service: name.to_owned(),
+                namespace: namespace.clone(),
+                name: name.to_owned(),
+                port: port::SERVICE,
+                target: port::SERVICE,
+                label: ("app".to_owned(), name.to_owned()),
+            });
+        let ports: Arc<[_]> = generated.chain(scenario.manifests.webhooks.clone()).collect();
+        let hosts =
+            Vec::from_iter(ports.iter().map(|it| format!("{}.{}.svc", it.name, it.namespace)));
         hosts.first()?;
         let authority = Authority::new("webhooks").expect("a run has random numbers");
         let pair = authority.server(&Vec::from_iter(hosts.iter().map(String::as_str)));
         let (pair, authority) =
             (pair.expect("names are ASCII"), STANDARD.encode(authority.certificate()));
-        Some(Webhooks { namespace, authority, pair })
+        Some(Webhooks { namespace, ports, authority, pair })
+    }
+
+    /// Makes a manifest's webhook configuration trust the simulated servers, as a CA injector would.
+    pub fn inject_ca(&self, configuration: &mut Value) {
+        for webhook in configuration["webhooks"].as_array_mut().into_iter().flatten() {
+            webhook["clientConfig"]["caBundle"] = self.authority.as_str().into();
+        }
     }
 
     /// Returns the ValidatingWebhookConfiguration of a service.
     pub fn registration(&self, service: &str, settings: &Webhook) -> Value {
+        let own = self.ports.iter().filter(|it| it.service == service);
+        let to = own.min_by_key(|it| it.port != 443).expect("a webhook's Service was checked");
         let mut webhook = json!({
             "name": format!("{service}.bank.example"),
             "admissionReviewVersions": ["v1"],
@@ -51,7 +75,7 @@ impl Webhooks {
             "failurePolicy": if settings.ignores_failures { "Ignore" } else { "Fail" },
             "timeoutSeconds": settings.timeout.as_secs(),
             "clientConfig": {
-                "service": { "namespace": self.namespace, "name": service, "port": port::SERVICE },
+                "service": { "namespace": to.namespace, "name": to.name, "port": to.port },
                 "caBundle": self.authority,
             },
             "rules": [{
@@ -60,7 +84,8 @@ impl Webhooks {
             }],
         });
         if !settings.is_cluster_wide {
-            let others = json!({ "key": "app", "operator": "NotIn", "values": [service] });
+            let (key, value) = &to.label;
+            let others = json!({ "key": key, "operator": "NotIn", "values": [value] });
             webhook["rules"][0]["scope"] = "Namespaced".into();
             webhook["objectSelector"] = json!({ "matchExpressions": [others] });
             webhook["namespaceSelector"] =
@@ -76,9 +101,15 @@ impl Webhooks {
 
     /// Serves until dropped.
     pub async fn run(self, container: Arc<Container>) -> Result<(), String> {
+        let own = self.ports.iter().filter(|it| it.service == container.service);
+        let ports = BTreeSet::from_iter(own.map(|it| it.target));
+        let servers = Vec::from_iter(ports.into_iter().map(|it| self.serve(container.clone(), it)));
+        try_join_all(servers).await.map(drop)
+    }
+
+    async fn serve(&self, container: Arc<Container>, port: u16) -> Result<(), String> {
         let acceptor = Acceptor::new(&self.pair).map_err(|error| error.to_string())?;
-        let (tasks, listener) =
-            (container.env.tasks(), listen(&container.env, port::SERVICE).await?);
+        let (tasks, listener) = (container.env.tasks(), listen(&container.env, port).await?);
         let limits = Limits { buffer: 64 << 10, idle_time: None, accepts_http2: false };
         tls::serve(&tasks, listener, acceptor, limits, move |it| review(container.clone(), it))
             .await;
@@ -95,7 +126,7 @@ async fn review(
     let status =
         container.work(1).await.map_or(StatusCode::SERVICE_UNAVAILABLE, |_| StatusCode::OK);
     let answer = json!({
-        "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview",
+        "apiVersion": review["apiVersion"], "kind": "AdmissionReview",
         "response": { "uid": review["request"]["uid"], "allowed": true },
     });
     let response =

@@ -193,8 +193,14 @@ impl ClusterStaff {
                 let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
                 self.create("/api/v1/namespaces", &namespace).await?;
             }
+            let mut applied = object.clone();
+            if let Some(webhooks) = &self.context.images.webhooks
+                && self.manifests().has_simulated_webhooks(object)
+            {
+                webhooks.inject_ca(&mut applied);
+            }
             let result =
-                self.patch(&self.path_of(object), "application/apply-patch+yaml", object).await;
+                self.patch(&self.path_of(object), "application/apply-patch+yaml", &applied).await;
             written.extend(result.map_err(|why| format!("{}: {why}", describe_object(object)))?);
         }
         Ok(written)
@@ -202,17 +208,25 @@ impl ClusterStaff {
 
     /// Installs the manifests of the scenario, and waits until their pods are ready.
     pub(super) async fn install_manifests(&self) -> Result<(), String> {
+        // A webhook that is registered before it serves would reject the first pods, including its own.
+        let (webhooks, others): (Vec<_>, Vec<_>) = self
+            .manifests()
+            .objects
+            .iter()
+            .cloned()
+            .partition(|it| self.manifests().has_simulated_webhooks(it));
+        let failed = |why: String| format!("the cluster does not start: {why}");
         let installed = async {
-            let written = self.apply_all(&self.manifests().objects).await?;
+            let written = self.apply_all(&others).await?;
             self.await_rollouts(written.iter().map(|(_, object)| object)).await
         };
-        installed.await.map_err(|why| format!("the cluster does not start: {why}"))?;
+        installed.await.map_err(failed)?;
         // A pod without a readiness probe is ready before it serves.
         let (workloads, platform) =
             (self.manifests().workloads.iter(), &self.context.scenario.platform);
         let start_times = workloads.map(|workload| platform.profile(&workload.service).start_time);
         crate::base::retry::wait(start_times.max().unwrap_or_default()).await;
-        Ok(())
+        self.apply_all(&webhooks).await.map(drop).map_err(failed)
     }
 
     /// Returns the name of the disruption budget that covers a pod.

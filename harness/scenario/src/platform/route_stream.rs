@@ -1,0 +1,63 @@
+//! The `routes-*` keys, which `[[service]]` and `[nodes]` share.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::{Nodes, Profile, Schema};
+use crate::{Action, ChangeAction, Scenario};
+
+/// How a pod or a worker takes its routes from another service.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RouteStream {
+    pub source: String,
+    /// Empty for all services.
+    pub destinations: Vec<String>,
+    pub grace: Option<Duration>,
+    pub keepalive: Option<Duration>,
+    pub fails_over: bool,
+}
+
+macro_rules! impl_route_stream {
+    ($($table:ty),*) => {$(
+        impl $table {
+            /// Returns the `routes-*` keys, if they name a source.
+            #[doc(hidden)]
+            pub fn route_stream(&self) -> Option<RouteStream> {
+                Some(RouteStream {
+                    source: self.routes_from.clone()?,
+                    destinations: self.routes_to.clone(),
+                    grace: self.routes_grace,
+                    keepalive: self.routes_keepalive,
+                    fails_over: self.routes_failover,
+                })
+            }
+        }
+    )*};
+}
+impl_route_stream!(Profile, Nodes);
+
+impl Scenario {
+    /// Returns the services that a table or a step names in `routes-from`.
+    #[doc(hidden)]
+    pub fn route_sources(&self) -> BTreeSet<String> {
+        let later = self.steps().filter_map(|step| match &step.action {
+            Action::Change(ChangeAction::Configure(_, keys)) => Some(keys),
+            _ => None,
+        });
+        let tables = self.platform.services.values().chain(later);
+        let of_nodes = self.platform.nodes.as_ref().and_then(|it| it.routes_from.clone());
+        tables.filter_map(|keys| Profile::of(keys).routes_from).chain(of_nodes).collect()
+    }
+
+    /// Whether a service is a DaemonSet.
+    #[doc(hidden)]
+    pub fn runs_on_every_node(&self, service: &str) -> bool {
+        match self.manifests.workload(service) {
+            Some(workload) => workload.replicas.is_none(),
+            None if self.manifests.has_service(service) => false,
+            None => self.services.iter().any(|it| it.name == service && it.replicas.is_none()),
+        }
+    }
+}
