@@ -83,6 +83,41 @@ fn load_balancer_leaves_an_isolated_node_once_it_is_not_ready() {
 }
 
 #[test]
+fn users_load_balancer_leaves_a_node_that_it_cannot_reach() {
+    let cut = step("+0s", "action = 'partition'\nfrom = 'node-2'\nto = 'users-load-balancer'");
+    let last = last_failure(&Shop::with("net-users", &cut));
+    assert!(matches!(last, Some(0..=10)), "{last:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn webhook_from_a_manifest_blocks_pods_until_it_responds() {
+    let configuration = "---\n{apiVersion: admissionregistration.k8s.io/v1, \
+        kind: MutatingWebhookConfiguration, metadata: {name: cart}, webhooks: [{name: a.shop.example, \
+        admissionReviewVersions: [v1], sideEffects: None, \
+        clientConfig: {service: {namespace: shop, name: cart, port: 80}}, \
+        rules: [{operations: [CREATE], apiGroups: [''], apiVersions: [v1], resources: [pods]}]}]}";
+    let install =
+        step("+0s", "action = 'install-webhook'\nservice = 'cart'\nset = { resources = 'pods' }");
+    let steps = step("+5s", "action = 'pause'\non = 'service cart'\nduration = '40s'")
+        + &step("+6s", "action = 'delete'\nobject = 'pods'\nselector = 'app=web'");
+    let manifest = MANIFEST
+        .replace(
+            "name: cart, image",
+            "name: cart, ports: [{name: tls, containerPort: 9443}], image",
+        )
+        .replace("cart}, ports: [{port: 80", "cart}, ports: [{targetPort: tls, port: 80");
+    for (install, configuration) in [(&*install, ""), ("", configuration)] {
+        let role = "service = [{ name = 'cart', role = 'webhook' }]\n";
+        let shop = Shop::with("net-webhook", &[role, install, &steps].concat());
+        shop.write("shop.yaml", &format!("{manifest}{configuration}"));
+        assert_eq!(warnings(&shop), "");
+        let last = last_failure(&shop);
+        assert!(matches!(last, Some(40..=60)), "{install}: {last:?}");
+    }
+}
+
+#[test]
 fn egress_policy_without_dns_fails_calls_and_warns() {
     let policy = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: out}, \
                   spec: {podSelector: {}, policyTypes: [Egress], egress: [{ports: [{port: 80}]}]}}";
