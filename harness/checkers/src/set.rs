@@ -48,6 +48,8 @@ struct Element {
     added: Span,
     /// The read that returned it first.
     seen: Span,
+    /// The call of the last read that returned it.
+    last_seen: u64,
 }
 
 impl Element {
@@ -72,6 +74,8 @@ pub struct Report<E> {
     pub unexpected: Vec<Anomaly<E>>,
     /// The number of reads that lack a known element which came back later.
     pub stale_reads: usize,
+    /// The call of the first read that shows a lost, a vanished and an unexpected element.
+    pub first_reads: [u64; 3],
 }
 
 impl<E> Default for Set<E> {
@@ -84,7 +88,12 @@ impl<E: Ord> Set<E> {
     fn entry(&mut self, element: E) -> (u32, &mut Element) {
         let index = *self.indices.entry(element).or_insert_with(|| {
             let never = Span { called: NEVER, returned: NEVER };
-            self.elements.push(Element { possible: NEVER, added: never, seen: never });
+            self.elements.push(Element {
+                possible: NEVER,
+                added: never,
+                seen: never,
+                last_seen: 0,
+            });
             self.elements.len() as u32 - 1
         });
         (index, &mut self.elements[index as usize])
@@ -110,6 +119,7 @@ impl<E: Ord> Set<E> {
             if span.returned < element.seen.returned {
                 element.seen = span;
             }
+            element.last_seen = element.last_seen.max(span.called);
             indices.push(index);
         }
         indices.sort_unstable();
@@ -124,9 +134,10 @@ impl<E: Ord> Set<E> {
         let acknowledged = self.elements.iter().filter(|it| is_acknowledged(it)).count();
         let stale_reads = self.count_stale_reads(present);
         let mut lists: [Vec<(u32, Anomaly<E>)>; 3] = Default::default();
+        let mut since = [NEVER; 3];
         for (name, index) in self.indices {
             let (element, [lost, vanished, unexpected]) =
-                (&self.elements[index as usize], &mut lists);
+                (&self.elements[index as usize], [0, 1, 2]);
             let is_lost = element.known() < last.called && present.binary_search(&index).is_err();
             let (add, read) = (element.added.called, element.seen.called);
             let (list, mut calls) = if is_lost && is_acknowledged(element) {
@@ -139,11 +150,16 @@ impl<E: Ord> Set<E> {
                 continue;
             };
             calls.retain(|call| *call != NEVER);
-            list.push((index, (name, calls)));
+            lists[list].push((index, (name, calls)));
+            let missing = element.known().max(element.last_seen) + 1;
+            since[list] = since[list].min(if list == unexpected { read } else { missing });
         }
         let [lost, vanished, unexpected] =
             lists.map(|list| BTreeMap::from_iter(list).into_values().collect());
-        Some(Report { acknowledged, lost, vanished, unexpected, stale_reads })
+        let calls = self.reads.iter().map(|(span, _)| span.called);
+        let first_reads =
+            since.map(|since| calls.clone().filter(|it| *it >= since).min().unwrap_or(last.called));
+        Some(Report { acknowledged, lost, vanished, unexpected, stale_reads, first_reads })
     }
 
     /// Compares counts, so that the time is linear in the size of the reads.

@@ -145,6 +145,12 @@ impl Container {
         self.pod.config.ip
     }
 
+    /// Returns the host name of its pod.
+    #[doc(hidden)]
+    pub fn hostname(&self) -> &str {
+        &self.pod.config.hostname
+    }
+
     /// Returns the machine of its node.
     pub fn machine(&self) -> &str {
         &self.pod.machine

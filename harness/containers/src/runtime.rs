@@ -1,7 +1,8 @@
 //! The containers of all nodes of a run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use harness_env::Env;
 use harness_sim::World;
 use harness_vtime::{Network, Store};
 use mini_apiserver::kubelet::engine::Engine;
+use mini_apiserver::rest_client::accessors;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use crate::container::{Container, Notice};
@@ -17,6 +19,7 @@ use crate::image::{Image, Selector};
 use crate::pod::Pod;
 use crate::services::{Passage, Services};
 use crate::shared::{Report, Shared};
+use crate::volumes;
 
 /// The container runtime of a simulated cluster. Clones are the same runtime.
 #[derive(Clone)]
@@ -115,6 +118,26 @@ impl Runtime {
     pub fn running(&self, name: &str) -> Option<Arc<Container>> {
         let state = self.registry.state.lock();
         state.runs.values().flatten().find(|it| it.name == name && it.process().is_alive()).cloned()
+    }
+
+    /// Returns the containers that run.
+    #[doc(hidden)]
+    pub fn all_running(&self) -> Vec<Arc<Container>> {
+        let state = self.registry.state.lock();
+        state.runs.values().flatten().filter(|it| it.process().is_alive()).cloned().collect()
+    }
+
+    /// Returns the directories that hold volumes, each under a relative path that a user recognises.
+    #[doc(hidden)]
+    pub fn volumes(&self) -> BTreeMap<String, PathBuf> {
+        let state = self.registry.state.lock();
+        let pods = state.runs.values().flatten().map(|container| {
+            let pod = container.pod();
+            (format!("pods/{}", accessors::key(&pod)), volumes::of_pod(accessors::uid(&pod), ""))
+        });
+        let shared = [volumes::PERSISTENT, volumes::NODES].map(|it| (it.to_owned(), it.into()));
+        let all = pods.chain(shared).map(|(name, path)| (name, self.shared.store.path(path)));
+        all.filter(|(_, path)| path.exists()).collect()
     }
 
     /// Returns when a program wrote the latest bytes of that connection.

@@ -23,6 +23,10 @@ const SHARED_FILE: u32 = 0o660;
 /// `MAXSYMLINKS` of Linux.
 const LINKS_MAX: usize = 40;
 
+/// The directories of the PersistentVolumes, and of each node's `hostPath` volumes.
+pub(crate) const PERSISTENT: &str = "persistent";
+pub(crate) const NODES: &str = "nodes";
+
 pub(crate) fn pod_folder(uid: &str) -> PathBuf {
     Path::new("pods").join(uid)
 }
@@ -41,9 +45,9 @@ pub(crate) fn source(
     let pod = accessors::uid(&config.pod.object);
     let (top, mode) = match &mount.volume {
         Volume::Pod(volume) => (of_pod(pod, volume), POD_VOLUME_MODE),
-        Volume::Persistent(volume) => (Path::new("persistent").join(volume), FOLDER_MODE),
+        Volume::Persistent(volume) => (Path::new(PERSISTENT).join(volume), FOLDER_MODE),
         Volume::Node(path) => {
-            let node = Path::new("nodes").join(machine);
+            let node = Path::new(NODES).join(machine);
             (follow(store, &node, path.trim_start_matches('/'))?, FOLDER_MODE)
         }
     };

@@ -57,7 +57,7 @@ fn view(scenario: &Scenario, map: &RecoveryMap, origin: Option<String>) -> MapVi
     let shared = settings.iter().filter(|(name, _)| shown.contains(name) && !axes.contains(name));
     let mut evidence = vec![format!("seeds {}", seeds(&map.seeds()))];
     evidence.extend(shared.map(|(name, value)| format!("{name}={value}")));
-    evidence.extend(map.key.until.iter().map(|act| format!("until the act {act}")).chain(origin));
+    evidence.extend(map.key.until.iter().map(|end| format!("until {end}")).chain(origin));
 
     let (mut heads, mut boundary) = (vec![map.rows.name.clone()], Vec::new());
     if let Some(axis) = &map.columns {

@@ -31,6 +31,7 @@ mod scenario;
 mod settings;
 mod spelling;
 mod step;
+mod stop;
 pub mod suggest;
 mod system;
 mod text_file;

@@ -13,7 +13,7 @@ use super::spelling::keyword;
 use super::step::SWITCH_PREFIX;
 use super::{Act, Scenario, Settings, Step, known_names, suggest};
 
-mod time;
+pub(crate) mod time;
 
 #[cfg(test)]
 mod tests;

@@ -15,7 +15,7 @@ pub struct Request {
     pub settings: Settings,
     /// The seed of every random stream of the run.
     pub seed: u64,
-    /// The act after which the run stops; `None`: after the last one.
+    /// The act after which the run stops, or the time at which it does; `None`: at its end.
     pub until: Option<String>,
     /// The severity at which the run stops as soon as it is reached.
     pub goal: Option<outcome::Severity>,

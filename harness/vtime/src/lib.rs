@@ -60,6 +60,8 @@ pub use clock::Clock;
 #[doc(hidden)]
 pub use container::Groups;
 pub use container::{Base, Interior, Root, Store};
+#[doc(hidden)]
+pub use disk::export_files;
 pub use disk::{Disk, Loss};
 #[doc(hidden)]
 pub use driver::Host;
@@ -73,5 +75,5 @@ pub use launch::{Isolation, Launch};
 pub use points::{Points, Trap};
 pub use probe::probe;
 #[doc(hidden)]
-pub use scheduler::ASSERTIONS;
+pub use scheduler::{ASSERTIONS, debug_on_drop};
 pub use sockets::{Directory, Interface, Network, Record};

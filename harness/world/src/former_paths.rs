@@ -40,7 +40,14 @@ pub mod director {
         external: external_systems::ExternalSystems,
     ) -> Result<DirectorState, String> {
         let images = crate::programs::pods::find(&request.scenario)?;
-        let run = crate::run::kubernetes::run(world, request, (topology, external), images, None);
+        let stop = crate::run::stop::Stop::new(request, None);
+        let run = crate::run::kubernetes::run(
+            world,
+            (request, &stop),
+            (topology, external),
+            images,
+            None,
+        );
         run.await.map_err(|error| error.to_string())
     }
 }
@@ -63,7 +70,8 @@ pub mod etcd_only {
         request: &super::Request,
         machines: machines::Machines,
     ) -> Result<crate::SimulatedRun, String> {
-        crate::run::standalone::run(world, request, machines, None).await
+        let stop = crate::run::stop::Stop::new(request, None);
+        crate::run::standalone::run(world, (request, &stop), machines, None).await
     }
 
     /// The state that the staff of etcd share.

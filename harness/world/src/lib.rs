@@ -26,8 +26,10 @@ pub use former_paths::*;
 pub use programs::idle_parts::idle_parts;
 #[doc(hidden)]
 pub use programs::pods::{check_images, unused_images};
+#[doc(hidden)]
+pub use run::inspection::{Inspection, Inspector};
 pub use run::limits::check_capacity;
 pub use run::outcome::SimulatedRun;
-pub use run::{actors, family, run, try_run};
+pub use run::{actors, family, inspect, run, try_run};
 #[doc(hidden)]
 pub use services::network::warnings::network_warnings;

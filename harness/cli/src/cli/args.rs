@@ -22,8 +22,9 @@ pub struct RunOptions {
     /// steps at that time. Can be repeated; the list of changes is called the recipe of the run
     #[arg(long, value_name = "TIME=CHANGE")]
     pub then: Vec<String>,
-    /// Stop after this act, which is one of the scenario's time windows
-    #[arg(long, value_name = "ACT")]
+    /// Stop after this act (one of the scenario's time windows), or at a time such as `12:00:13` or
+    /// `+90s`. The final checks do not run
+    #[arg(long, value_name = "ACT|TIME")]
     pub until: Option<String>,
 }
 

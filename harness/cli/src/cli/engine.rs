@@ -12,6 +12,7 @@ use harness_explore::workers::{Failure, Workers};
 use harness_scenario::internal::RunError;
 use harness_scenario::outcome::migration;
 use harness_scenario::{Outcome, Request};
+use harness_world::Inspection;
 
 /// Executes a run in this process.
 #[derive(Clone, Copy)]
@@ -29,6 +30,16 @@ impl Runner {
             return pool::execute_with(harness_world::try_run, request);
         };
         pool::execute(runner, request).map_err(migration::run_error)
+    }
+
+    /// As [`Runner::execute`], and looks inside the run if this is the simulator.
+    pub fn inspect(self, request: Request, inspection: Inspection) -> Result<Outcome, RunError> {
+        match self {
+            Runner::Given(_) => self.execute(request),
+            Runner::Simulator => {
+                pool::execute_with(|it| harness_world::inspect(it, inspection), request)
+            }
+        }
     }
 }
 

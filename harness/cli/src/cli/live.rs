@@ -30,7 +30,8 @@ const ENTRIES_MAX: usize = 12;
 struct State {
     name: String,
     calendar: Calendar,
-    times: ExpectedTimes,
+    /// `None` with real programs, whose start-up and recovery cost far more than their steady state.
+    times: Option<ExpectedTimes>,
     entries: VecDeque<String>,
     simulated: Duration,
     at: f64,
@@ -47,7 +48,7 @@ impl LiveView {
     /// Shows the progress of `request`, which must not have started.
     pub fn start(request: &mut Request) -> Self {
         let cost = RunCost::of(request);
-        if cost.seconds > LONG_RUN {
+        if cost.is_known && cost.seconds > LONG_RUN {
             output::print_message(&format!("note: this run takes {}\n", cost.describe()));
         }
         let state = Arc::new(Lock::new(State::new(request)));
@@ -93,7 +94,8 @@ impl State {
         State {
             name: escape::terminal(&request.scenario.name),
             calendar: request.scenario.calendar,
-            times: ExpectedTimes::of(request),
+            times: (!super::request::runs_real_programs(request))
+                .then(|| ExpectedTimes::of(request)),
             entries: VecDeque::new(),
             simulated: Duration::ZERO,
             at: 0.0,
@@ -128,9 +130,11 @@ impl State {
         }
         let speed = self.simulated.as_secs_f64() / elapsed.max(0.001);
         let (date, time) = (self.calendar.date(self.at), self.calendar.time(self.at));
-        let left = duration(self.times.after(self.at) / speed);
+        let times = self.times.as_ref().filter(|it| it.has_begun(self.at));
+        let left = times.map(|it| it.after(self.at) / speed).filter(|left| *left >= 1.0);
+        let left = left.map_or(String::new(), |it| format!(" · about {} left", duration(it)));
         let speed = speedup(speed);
-        format!("{name} {date} {time} {dim}· {speed} real time · about {left} left{dim:#}")
+        format!("{name} {date} {time} {dim}· {speed} real time{left}{dim:#}")
     }
 }
 
@@ -168,5 +172,10 @@ mod tests {
         let expected =
             "monzo-2017 Fri 27 Oct 2017 14:10:19 · 17× real time · about 4 min 59 s left";
         assert_eq!(lines[12], expected);
+        // Neither the start-up nor the final checks have an estimate.
+        for at in [-1e8, 1e5] {
+            state.at = at;
+            assert!(!state.describe(7.0).contains("left"));
+        }
     }
 }

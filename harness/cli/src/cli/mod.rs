@@ -11,6 +11,7 @@ mod digest_store;
 mod engine;
 mod error;
 mod help;
+mod inspection;
 mod json;
 mod live;
 mod output;
@@ -33,8 +34,8 @@ use clap::Parser;
 
 use args::WorkerArgs;
 use commands::{
-    Cli, Command, answer, check, compare, completions, cover, cutsets, explain, export, fuzz, list,
-    merge, new, replay, report, run, schema, sweep, test, verify,
+    Cli, Command, answer, check, compare, completions, cover, cutsets, explain, export, fuzz,
+    interactions, list, merge, new, replay, report, run, schema, sweep, test, verify,
 };
 use engine::{CannotRun, Engine, Runner};
 use error::CliError;
@@ -101,6 +102,7 @@ fn dispatch(
         Command::Compare(args) => compare::run(&args, engine(&args.analysis.workers)),
         Command::Fuzz(args) if args.odds => fuzz::odds::run(&args, &engine(&args.analysis.workers)),
         Command::Fuzz(args) => fuzz::run(&args, &workers(&args.analysis.workers)),
+        Command::Interactions(args) => interactions::run(&args, &engine(&args.analysis.workers)),
         Command::Cover(args) => cover::run(&args, &engine(&args.analysis.workers)),
         Command::Report(args) => report::report(&args, runner),
         Command::Export(command) => export::export(&command, runner),

@@ -53,7 +53,16 @@ pub fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 /// Creates a progress bar with `len` steps, their rate and the time left. If standard
 /// error is not a terminal, it prints a line every minute.
 pub fn bar(len: usize, message: &str) -> ProgressBar {
-    let bar = styled_bar(len, message, "{msg} {wide_bar} {pos}/{len} · {per_sec:1} · {eta} left");
+    followed_bar(len, message, "{msg} {wide_bar} {pos}/{len} · {per_sec:1} · {eta} left")
+}
+
+/// As [`bar`], for steps whose cost differs too much for an estimate.
+pub fn uneven_bar(len: usize, message: &str) -> ProgressBar {
+    followed_bar(len, message, "{msg} {wide_bar} {pos}/{len} · {elapsed}")
+}
+
+fn followed_bar(len: usize, message: &str, template: &str) -> ProgressBar {
+    let bar = styled_bar(len, message, template);
     if !std::io::stderr().is_terminal() {
         let interval = Duration::from_secs_f64(LINE_INTERVAL);
         follow(&bar, format!("{message}: "), len, interval, |line| print_message(&line));

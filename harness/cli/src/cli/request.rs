@@ -7,8 +7,7 @@ use super::args::RunOptions;
 use super::error::CliError;
 use harness_scenario::internal::given_programs;
 use harness_scenario::recipe::{Change, RecipeError};
-use harness_scenario::{self as scenario, suggest};
-use harness_scenario::{Request, Scenario, Settings};
+use harness_scenario::{self as scenario, Request, Scenario, Settings};
 use harness_world as world;
 
 /// Returns whether machines or pods of a run have real programs.
@@ -60,14 +59,10 @@ pub fn request(
     if !options.then.is_empty() {
         settings.check_recipe(scenario).map_err(wrong)?;
     }
-    if let Some(until) = &options.until
-        && scenario.act(until).is_none()
-    {
-        let acts = scenario.acts.iter().map(|act| act.name.as_str());
-        let help = suggest::allowed(until, acts);
-        let message = format!("--until {until}: `{}` has no such act; {help}", scenario.name);
-        return Err(CliError::Usage(message));
-    }
+    let until = options.until.as_ref().map(|text| {
+        scenario.parse_until(text).map_err(|why| CliError::Usage(format!("--until {text}: {why}")))
+    });
+    let until = until.transpose()?;
     let has_set = options
         .set
         .iter()
@@ -77,7 +72,7 @@ pub fn request(
         .map_err(|why| CliError::Combination { origin: origin.to_owned(), why })?;
     let seed = seed.unwrap_or(scenario.seed);
     let mut request = Request::new(Arc::clone(scenario), settings, seed);
-    request.until = options.until.as_ref().and_then(|name| Some(scenario.act(name)?.name.clone()));
+    request.until = until;
     world::actors::check_recipe(&request).map_err(wrong)?;
     Ok(request)
 }

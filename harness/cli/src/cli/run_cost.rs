@@ -12,11 +12,17 @@ impl ExpectedTimes {
         let scenario = &request.scenario;
         let last = scenario.acts.iter().position(|act| Some(&act.name) == request.until.as_ref());
         let acts = &scenario.acts[..last.map_or(scenario.acts.len(), |last| last + 1)];
+        let stop = request.stop_time().map_or(f64::MAX, |at| scenario.calendar.offset_of(at));
         let times = acts.iter().map(|act| {
             let starts = scenario.calendar.offset_of(act.starts);
-            (starts, starts + expected_seconds(act))
+            (starts, stop.min(starts + expected_seconds(act)))
         });
         ExpectedTimes(times.collect())
+    }
+
+    /// Returns whether the first act has begun at `at`.
+    pub fn has_begun(&self, at: f64) -> bool {
+        self.0.first().is_some_and(|(starts, _)| *starts < at)
     }
 
     /// Returns the simulated seconds after `at`, which counts from the scenario's zero.
@@ -52,6 +58,8 @@ const AROUND_THE_ACTS: f64 = 30.0;
 pub struct RunCost {
     /// The duration in seconds.
     pub seconds: f64,
+    /// Whether the programs of the run are among those that were measured.
+    pub is_known: bool,
     requests: f64,
     simulated: f64,
 }
@@ -87,6 +95,7 @@ impl RunCost {
         let programs = programs + f64::from(masters) * (MASTER_START + MASTER * simulated);
         RunCost {
             seconds: programs + machines * simulated + REQUEST * requests,
+            is_known: servers == 0 && scenario.manifests.images.is_empty(),
             requests,
             simulated,
         }
@@ -100,7 +109,11 @@ impl RunCost {
             0 => String::new(),
             count => format!("{} requests in ", thousands(count)),
         };
-        format!("about {takes} for {requests}{simulated} of simulated time")
+        let takes = match self.is_known {
+            true => format!("about {takes}"),
+            false => "as long as its programs need".to_owned(),
+        };
+        format!("{takes} for {requests}{simulated} of simulated time")
     }
 }
 
@@ -134,7 +147,8 @@ mod tests {
 
     #[test]
     fn scenario_without_journeys_has_no_count_of_requests() {
-        let cost = RunCost { seconds: 3.0, requests: 0.0, simulated: 40.0 };
+        let cost = RunCost { seconds: 3.0, is_known: true, requests: 0.0, simulated: 40.0 };
         assert_eq!(cost.describe(), "about 3 s for 40 s of simulated time");
+        assert!(!RunCost { is_known: false, ..cost }.describe().contains("3 s"));
     }
 }

@@ -506,7 +506,7 @@ fn bare_json_keeps_its_meaning_in_each_command() {
         panic!("it takes no file")
     };
     assert!(
-        args.analysis.json.is_printed() && args.scenario == "quiet-etcd" && args.seeds == (0..3)
+        args.analysis.json.is_printed() && args.scenario == "quiet-etcd" && args.seeds() == (0..3)
     );
     let Ok(Some(Command::Run(args))) = parse("anatomy run --json quiet-etcd") else {
         panic!("it takes a file")

@@ -12,6 +12,7 @@ mod harm;
 mod histories;
 mod hosts;
 mod inspection;
+mod interactions;
 mod kubernetes;
 mod laws;
 mod linux;

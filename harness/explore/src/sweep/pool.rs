@@ -21,7 +21,7 @@ pub fn execute(runner: Runner, request: Request) -> Result<Outcome, String> {
 /// As [`execute`], with the errors of the runner.
 #[doc(hidden)]
 pub fn execute_with<E: From<String> + Send + 'static>(
-    runner: fn(&Request) -> Result<Outcome, E>,
+    runner: impl FnOnce(&Request) -> Result<Outcome, E> + Send + 'static,
     request: Request,
 ) -> Result<Outcome, E> {
     let thread = Builder::new().name(format!("seed-{}", request.seed)).stack_size(STACK_BYTES);

@@ -19,3 +19,4 @@ pub use crate::action::object::describe_object;
 pub use crate::request::RunError;
 pub use crate::rule::RULE_VARIABLES;
 pub use crate::settings::given_programs;
+pub use crate::stop::{ViolationDetail, stop_options};

@@ -4,14 +4,22 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-/// The kinds of an outcome's downtimes and failures.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+use crate::stop::ViolationDetail;
+
+/// The kinds of an outcome's downtimes, failures and violations.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Classification {
     /// One item for each of the outcome's `downtimes`.
     pub downtimes: Vec<DowntimeKind>,
     /// The indexes of the outcome's `failures` in which DNS responded with NXDOMAIN.
     pub nxdomain_failures: BTreeSet<usize>,
+    /// One item for each of the outcome's `violations`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub violations: Vec<ViolationDetail>,
+    /// The final checks that did not run because of the outcome's `until`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub skipped_checks: Vec<String>,
 }
 
 /// The reason for a downtime, and whether it was continuous.

@@ -31,6 +31,16 @@ pub struct Event {
 }
 
 impl Event {
+    /// If this is a line of a real program's output, returns its machine, or its `POD` or `POD/CONTAINER`.
+    #[doc(hidden)]
+    pub fn output_source(&self) -> Option<&str> {
+        match self.kind.as_str() {
+            "program.line" => Some(&self.machine),
+            "program.output" => self.fields.get("container").map(String::as_str),
+            _ => None,
+        }
+    }
+
     /// Describes the event with its place and kind.
     pub fn describe(&self) -> String {
         let place: Vec<&str> =

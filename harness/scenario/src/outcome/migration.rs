@@ -24,6 +24,7 @@ pub fn upgrade(mut outcome: Outcome) -> Outcome {
     outcome.classification = Some(Classification {
         downtimes: outcome.downtimes.iter().map(|it| downtime_kind(&it.why)).collect(),
         nxdomain_failures: (0..outcome.failures.len()).filter(is_nxdomain).collect(),
+        ..Classification::default()
     });
     outcome
 }

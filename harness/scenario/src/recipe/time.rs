@@ -7,7 +7,7 @@ use crate::settings::step_time;
 use crate::{Act, Scenario, format_duration};
 
 /// Parses an instant. A clock time that several acts contain means that of the main act.
-pub(super) fn parse(scenario: &Scenario, written: &str) -> Result<WallTime, Mistake> {
+pub(crate) fn parse(scenario: &Scenario, written: &str) -> Result<WallTime, Mistake> {
     let written = written.trim();
     let inside = |act: &Act, time: &str| {
         let offset = step_time::parse(&scenario.calendar, act, time)?;

@@ -63,6 +63,12 @@ impl Calendar {
         self.civil(at).strftime("%H:%M:%S").to_string()
     }
 
+    /// Formats a clock time with milliseconds: `14:10:00.250`.
+    #[doc(hidden)]
+    pub fn precise_time(&self, at: f64) -> String {
+        self.civil((at * 1e3).round() / 1e3).strftime("%H:%M:%S%.3f").to_string()
+    }
+
     /// Formats a clock time without seconds: `14:10`.
     pub fn minute(&self, at: f64) -> String {
         self.civil(at).strftime("%H:%M").to_string()

@@ -6,6 +6,7 @@
 
 mod content;
 mod damage;
+mod export;
 mod files;
 mod mapping;
 mod names;
@@ -31,6 +32,7 @@ use rustix::io::Errno;
 use crate::container::files::FOLDER_MODE;
 use crate::container::{Root, Store};
 use content::Content;
+pub use export::export_files;
 use files::Finder;
 use mapping::Mapping;
 pub(crate) use names::Change;

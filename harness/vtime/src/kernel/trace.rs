@@ -121,6 +121,15 @@ impl Tracee {
         self.request(libc::PTRACE_INTERRUPT as _, 0, 0);
     }
 
+    /// Stops tracing a stopped thread. It handles `SIGSTOP` before it runs another instruction.
+    pub fn detach_stopped(self) {
+        // SAFETY: the arguments are numbers.
+        unsafe {
+            libc::syscall(libc::SYS_tkill, c_long::from(self.0), c_long::from(libc::SIGSTOP))
+        };
+        self.request(libc::PTRACE_DETACH as _, 0, 0);
+    }
+
     pub fn registers(self) -> Registers {
         // SAFETY: the request writes one structure of this type.
         unsafe { self.get(GET_REGISTERS, 0, Registers::default()) }

@@ -265,6 +265,7 @@ impl Scheduler {
 /// Kills all processes. A traced thread remains until its tracer has seen its end.
 impl Drop for Scheduler {
     fn drop(&mut self) {
+        self.run_debuggers();
         self.processes.values().for_each(|process| process.signal(rustix::process::Signal::KILL));
         self.settings.shared.limits.lock().retain(|pid, _| !self.processes.contains_key(pid));
         let mut guests = self.settings.shared.guests.lock();

@@ -6,9 +6,10 @@
 //! * `dispatch` hands each call to `syscalls`, and `waits` picks the next `thread`. `followed` calls run in the kernel.
 //! * `life` tracks thread creation and exit. `timers` and `signals` hold the state of asynchronous wake-ups.
 //! * `spins`, `loops`, `fairness` and `points` preempt a busy thread, and the `watchdog` ends a stuck run.
-//! * `journal` logs calls, and `reports` collects the program's assertions.
+//! * `journal` logs calls, `reports` collects the program's assertions, and `debugger` hands it over to gdb.
 
 mod census;
+mod debugger;
 mod dispatch;
 mod fairness;
 mod followed;
@@ -44,6 +45,7 @@ use crate::points::{Points, Trap};
 use crate::process::Process;
 use crate::sockets::Member;
 use crate::vdso::{self, Patch};
+pub use debugger::debug_on_drop;
 use fairness::Fairness;
 pub(crate) use journal::{Journal, VARIABLE as JOURNAL_VARIABLE};
 use points::Preemption;

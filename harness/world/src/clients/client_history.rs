@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
+use std::time::Duration;
 
 use harness_env::Lock;
 use tokio::time::Instant;
@@ -53,6 +54,12 @@ pub struct HistoryData {
     pub violations: Vec<Violation>,
     /// The operations that violations are about, each by the order of its call.
     pub culprits: Vec<u64>,
+    /// When violations first showed. The others showed in the final checks.
+    pub(crate) violation_times: Vec<(Violation, Duration)>,
+    /// When the clients made their `readings`.
+    pub(crate) reading_times: Vec<Duration>,
+    /// When the responses of each of the `watches` arrived.
+    pub(crate) response_times: BTreeMap<usize, Vec<Duration>>,
 }
 
 impl ClientHistory {
@@ -100,6 +107,32 @@ impl ClientHistory {
     /// Records a violation.
     pub fn record_violation(&self, checker: &str, text: String, data_loss: bool) {
         let violation = Violation { checker: checker.to_owned(), text, data_loss };
+        self.data().violation_times.push((violation.clone(), self.elapsed()));
         self.data().violations.push(violation);
+    }
+
+    /// Returns the time on the history's clock.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.began.elapsed()
+    }
+
+    /// Describes the operations and the revisions that clients saw, one line each, in the order of their calls.
+    pub(crate) fn describe(&self, clock: impl Fn(Duration) -> String) -> Vec<String> {
+        let data = self.data();
+        let operations = data.operations.iter().map(|it| {
+            let result = match &it.outcome {
+                Outcome::Ok(answer, at) => format!("{answer} at {}", clock(at.at)),
+                Outcome::Failed => "failed".to_owned(),
+                Outcome::Unknown => "unknown".to_owned(),
+            };
+            (it.called, format!("client {}: {} → {result}", it.client, it.request))
+        });
+        let revisions = data.stamps.iter().map(|it| {
+            let end = clock(it.returned.at);
+            (it.called, format!("{} → revision {} at {end}", it.what, it.revision))
+        });
+        let mut lines = Vec::from_iter(operations.chain(revisions));
+        lines.sort();
+        lines.into_iter().map(|(called, text)| format!("{} {text}", clock(called.at))).collect()
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use harness_checkers::Violation;
 use harness_env::Env;
 use harness_scenario::Scenario;
+use harness_scenario::internal::ViolationDetail;
 use harness_scenario::internal::commands::{Check, Client};
 use harness_scenario::outcome::{self, FailureReason};
 use harness_sim::World;
@@ -81,7 +82,8 @@ async fn run_client(
     if ended.exit != Exit::Status(0) && !ended.is_asked {
         let text = format!("{label} ends with {}", ended.describe());
         let violation = Violation { checker: CLIENT.to_owned(), text, data_loss: false };
-        programs.record_violation(violation, &label, Some(&ended));
+        let detail = ended.detail(CLIENT, programs.now());
+        programs.record_violation((violation, detail), &label, Some(&ended));
     }
 }
 
@@ -111,6 +113,7 @@ pub(crate) async fn run_checks(
     programs: &Programs,
     checks: &[Check],
     printed: &Printed,
+    mut on_done: impl FnMut(),
 ) -> bool {
     let mut checks_history = checks.iter().any(Check::uses_history);
     for check in checks {
@@ -124,12 +127,14 @@ pub(crate) async fn run_checks(
         let run = move |env| run_check(shared, env, own);
         world.start(&check.command.machine, &name, run).exited().await;
         checks_history |= programs.was_history_read();
+        on_done();
     }
     checks_history
 }
 
 async fn run_check(programs: Programs, env: Env, check: Check) -> Result<(), String> {
     let label = format!("the check {}", check.name);
+    let detail = ViolationDetail::at(programs.now());
     let spec = Spec::of(&label, &check.command).with_role(Role::Check);
     let ended = timeout(check.within, programs.run(&env, &spec, pending(), |_| Ok(()))).await.ok();
     let (text, data_loss) = match &ended {
@@ -142,6 +147,6 @@ async fn run_check(programs: Programs, env: Env, check: Check) -> Result<(), Str
         None => (format!("it has not ended within {} s", check.within.as_secs()), false),
     };
     let violation = Violation { checker: check.name, text, data_loss };
-    programs.record_violation(violation, &label, ended.as_ref());
+    programs.record_violation((violation, detail), &label, ended.as_ref());
     Ok(())
 }

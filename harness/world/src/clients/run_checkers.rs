@@ -1,6 +1,7 @@
 //! Runs all checkers on the recorded history.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use anatomy_proto::mvccpb::{Event, KeyValue};
 use bytes::Bytes;
@@ -38,17 +39,57 @@ pub fn violations(history: &ClientHistory, observers: &MemberObservers) -> Vec<V
 
 fn check_linearizability(data: &mut HistoryData) -> Option<Violation> {
     let report = linearizability::check(&data.operations, linearizability::BUDGET);
-    let text = match report.verdict {
+    let (text, at) = match report.verdict {
         Verdict::Linearizable => return None,
         Verdict::NotLinearizable(found) => {
             let culprits = found.before.iter().chain([&found.operation]);
             data.culprits.extend(culprits.map(|it| it.called.order));
-            found.to_string()
+            (found.to_string(), Some(found.operation.called.at))
         }
         // Not a known violation, but the check has no result.
-        Verdict::Unknown => "not decided within the budget of the search".to_owned(),
+        Verdict::Unknown => ("not decided within the budget of the search".to_owned(), None),
     };
-    Some(Violation { checker: linearizability::NAME.to_owned(), text, data_loss: false })
+    let violation = Violation { checker: linearizability::NAME.to_owned(), text, data_loss: false };
+    data.violation_times.extend(at.map(|at| (violation.clone(), at)));
+    Some(violation)
+}
+
+/// Returns when a violation first showed, on the history's clock; `None` if only the final checks show it.
+pub(crate) fn time_of(violation: &Violation, data: &HistoryData) -> Option<Duration> {
+    // Finds the record with which a checker begins to report the violation.
+    let first = |count: usize, check: &dyn Fn(usize) -> Vec<Violation>| {
+        Vec::from_iter(1..=count).partition_point(|length| !check(*length).contains(violation))
+    };
+    match violation.checker.as_str() {
+        revisions::NAME => {
+            let index = first(data.stamps.len(), &|n| revisions::check(&data.stamps[..n]));
+            Some(data.stamps.get(index)?.called.at)
+        }
+        lock::NAME => {
+            let mut holds = data.holds.clone();
+            holds.sort_by_key(|hold| hold.from);
+            Some(holds.get(first(holds.len(), &|n| lock::check(&holds[..n])))?.from)
+        }
+        transfers::NAME => {
+            let check = |n: usize| {
+                transfers::check(&data.readings[..n], transfer::ACCOUNTS, transfer::TOTAL)
+            };
+            data.reading_times.get(first(data.readings.len(), &check)).copied()
+        }
+        watch::NAME => {
+            let history = revision_history(data);
+            data.response_times.iter().find_map(|(index, times)| {
+                let check = |n| {
+                    let mut part =
+                        watch::Watch { complete_until: None, ..data.watches[*index].clone() };
+                    part.responses.truncate(n);
+                    watch::check(&part, &history)
+                };
+                times.get(first(times.len(), &check)).copied()
+            })
+        }
+        _ => data.violation_times.iter().find(|(known, _)| known == violation).map(|it| it.1),
+    }
 }
 
 /// The true history of etcd: the events of all watches together, and the acknowledged writes.
@@ -77,4 +118,29 @@ fn revision_history(data: &HistoryData) -> watch::History {
         }
     }
     watch::History::new(2, events.into_values()).compacted(data.compacted)
+}
+
+#[test]
+fn violation_has_the_time_of_the_first_record_that_shows_it() {
+    let (history, second) = (ClientHistory::new(None), Duration::from_secs);
+    for (n, revision) in [(1, 5), (2, 6), (3, 4), (4, 7)] {
+        let [called, returned] =
+            [0, 1].map(|it| linearizability::Moment { order: 2 * n + it, at: second(n) });
+        let (mut data, what) = (history.data(), "put".to_owned());
+        data.stamps.push(revisions::RevisionedResponse {
+            what,
+            called,
+            returned,
+            revision,
+            writes: true,
+        });
+        let until = second(10 * n + if n == 1 { 15 } else { 5 });
+        data.holds.push(lock::Hold { from: second(10 * n), until, ..lock::Hold::default() });
+        let balances = BTreeMap::from_iter((n == 4).then(|| ("a".to_owned(), 1)));
+        data.readings.push(transfers::Reading { by: n.to_string(), balances });
+        data.reading_times.push(second(100 * n));
+    }
+    let found = violations(&history, &MemberObservers::default());
+    let times = Vec::from_iter(found.iter().map(|it| time_of(it, &history.data())));
+    assert_eq!(times, [3, 20, 400].map(|it| Some(second(it))));
 }

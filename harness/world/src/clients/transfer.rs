@@ -62,6 +62,7 @@ pub async fn run(context: ClientContext) -> Result<(), String> {
         let Some(Reply::Got(pairs)) = answer.replies.into_iter().next() else { continue };
         let at = history.moment().at.as_secs_f64();
         let by = format!("client {client} at {at:.3} s");
+        history.data().reading_times.push(history.elapsed());
         history.data().readings.push(reading(by, pairs.iter().map(|(k, v)| (k, v))));
         if let Some(transfer) = transfer(&mut rng, &pairs, &format!("t{number}-{n}")) {
             // The readings show whether it succeeded.

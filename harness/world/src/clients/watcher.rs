@@ -52,6 +52,7 @@ pub async fn run(context: ClientContext) -> Result<(), String> {
                 let last = response.events.last().map(revision);
                 next = last.map_or(next, |last| last + 1).max(response.compact_revision);
                 history.data().watches[index].responses.push(response);
+                history.data().response_times.entry(index).or_default().push(history.elapsed());
             }
         }
         session.replace_client(client_number);

@@ -4,6 +4,7 @@ use harness_checkers::Violation;
 use harness_containers::Assertions;
 use harness_env::WallTime;
 use harness_scenario::Calendar;
+use harness_scenario::internal::ViolationDetail;
 use harness_scenario::outcome::{Gap, GapKind, Goal};
 
 use super::Record;
@@ -23,6 +24,11 @@ impl Record {
         });
         // A crash often follows a failed assertion, which has the place.
         self.violations.splice(..0, violations);
+        let details = failures.iter().take(FAILURES_MAX).map(|(name, failure)| ViolationDetail {
+            at: calendar.offset_of(WallTime(failure.wall)),
+            identity: (*name).clone(),
+        });
+        self.details.splice(..0, details);
         let goals = assertions.all().filter_map(|(name, it)| {
             Some(Goal { assertion: name.clone(), place: it.place.clone(), met: it.is_met? })
         });

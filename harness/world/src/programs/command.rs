@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::{Ended, Programs, Role, Spec};
 
 /// The time limit of a command, and of the one that undoes it.
-const COMMAND_TIME: Duration = Duration::from_secs(60);
+pub(super) const COMMAND_TIME: Duration = Duration::from_secs(60);
 /// That of a role. The fault waits for it.
 const ROLE_TIME: Duration = Duration::from_secs(1);
 /// How often a command that waits for the power of its machine looks at it.
@@ -32,6 +32,14 @@ pub(super) struct Container {
 impl Container {
     pub fn is_alive(&self) -> bool {
         self.life.has_changed().is_ok()
+    }
+}
+
+/// Waits until the program of a container has ended; forever without a container.
+pub(super) async fn end_of(container: Option<Container>) {
+    match container {
+        Some(mut container) => _ = container.life.changed().await,
+        None => pending().await,
     }
 }
 
@@ -121,14 +129,18 @@ impl Programs {
         }
     }
 
-    async fn execute(&self, machine: &str, name: &str, text: &str, limit: Duration) -> Completion {
+    pub(super) fn command_spec(&self, machine: &str, name: &str, text: &str) -> Spec {
         let mut tables = self.0.request.scenario.commands.machines.iter();
         let has_number = !tables.any(|it| it.group == machine);
         let number =
             machine.rsplit('-').next().filter(|_| has_number).and_then(|it| it.parse().ok());
         let command =
             Command { text: text.to_owned(), number: number.unwrap_or(1), ..Command::default() };
-        let spec = Spec::of(name, &command).with_role(Role::Command);
+        Spec::of(name, &command).with_role(Role::Command)
+    }
+
+    async fn execute(&self, machine: &str, name: &str, text: &str, limit: Duration) -> Completion {
+        let spec = self.command_spec(machine, name, text);
         let (programs, (sender, completion)) = (self.clone(), oneshot::channel());
         self.0.world.start(machine, name, move |env| async move {
             programs.run_command(&env, &spec, limit, sender).await;
@@ -146,12 +158,6 @@ impl Programs {
     ) {
         let (mut child, container) = self.spawn(env, spec).await;
         let is_guest = container.is_some();
-        let end_of_container = async {
-            match container {
-                Some(mut container) => _ = container.life.changed().await,
-                None => pending().await,
-            }
-        };
         let run = async {
             let first = timeout(limit, self.drive(env, spec, &mut child, pending(), |_| Ok(())));
             let Ok(ended) = first.await else {
@@ -172,6 +178,6 @@ impl Programs {
                 self.drive(env, spec, &mut child, pending(), |_| Ok(())).await;
             }
         };
-        tokio::select! { biased; () = end_of_container => {}, () = run => {} }
+        tokio::select! { biased; () = end_of(container) => {}, () = run => {} }
     }
 }

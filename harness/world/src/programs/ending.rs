@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use harness_checkers::Violation;
+use harness_scenario::internal::ViolationDetail;
 use harness_scenario::outcome::ProgramLog;
 use harness_scenario::outcome::event_kind::PROCESS_CRASHED;
 use harness_sim::{Fault, FaultReport};
@@ -59,6 +60,18 @@ impl Ended {
     /// Returns its first line, in which a short command names what went wrong, or else its exit.
     pub fn describe_briefly(&self) -> String {
         self.lines.front().map_or_else(|| self.exit.to_string(), |(_, line)| message(line))
+    }
+
+    /// Identifies a failure at `now` by its exit and its message, without the times, addresses and IDs in that.
+    pub fn detail(&self, program: &str, now: f64) -> ViolationDetail {
+        // An older line is ordinary output, which says nothing about the failure.
+        let last = self.lines.back().filter(|(at, _)| now - at < 0.01);
+        let line = self.last_words().map(|at| &self.lines[at]).or(last);
+        let text = line.map(|(_, line)| message(line)).unwrap_or_default();
+        let words = text.split(|it: char| !it.is_alphanumeric());
+        let words = words.filter(|it| !it.is_empty() && !it.contains(char::is_numeric));
+        let identity = format!("{program}, {}: {}", self.exit, Vec::from_iter(words).join(" "));
+        ViolationDetail { at: now, identity }
     }
 
     fn last_words(&self) -> Option<usize> {
@@ -165,7 +178,7 @@ impl Programs {
     /// Records the first violation of a program with its output, and returns its index.
     pub fn record_violation(
         &self,
-        violation: Violation,
+        (violation, detail): (Violation, ViolationDetail),
         label: &str,
         ended: Option<&Ended>,
     ) -> Option<usize> {
@@ -174,6 +187,7 @@ impl Programs {
             let lines = ended.map(Ended::excerpt).unwrap_or_default();
             record.programs.logs.push(ProgramLog { of: label.to_owned(), lines });
             record.violations.push(violation);
+            record.details.push(detail);
             record.violations.len() - 1
         })
     }
@@ -206,7 +220,8 @@ impl Programs {
                 let time = scenario.calendar.time(scenario.calendar.offset_of(world.wall()));
                 let (checker, text) = (CRASH.to_owned(), format!("at {time}, {text}"));
                 let crash = Violation { checker, text: text.clone(), data_loss: false };
-                if let Some(index) = self.record_violation(crash, &label, Some(ended)) {
+                let detail = ended.detail(&spec.name, self.now());
+                if let Some(index) = self.record_violation((crash, detail), &label, Some(ended)) {
                     known.crash = Some((text, index));
                 }
                 if let (Some((first, index)), count @ 2..) = (&known.crash, known.count) {

@@ -87,9 +87,7 @@ impl Programs {
             Some((known, interface)) if *known == boot => {
                 return Ok((machine.disk.clone(), interface.clone()));
             }
-            Some(_) => machine
-                .disk
-                .lose_power(world.rng(&format!("power loss {boot} of {name}")).bits())?,
+            Some(_) => machine.disk.lose_power(power_loss_seed(world, name, boot))?,
             None => Loss::default(),
         };
         let (sender, interface) = watch::channel(None);
@@ -103,6 +101,11 @@ impl Programs {
         machine.boot = Some((boot, interface.clone()));
         Ok((machine.disk.clone(), interface))
     }
+}
+
+/// Returns the seed that decides which writes a machine has lost at a boot.
+pub(super) fn power_loss_seed(world: World, name: &str, boot: u64) -> u64 {
+    world.rng(&format!("power loss {boot} of {name}")).bits()
 }
 
 /// Returns the name of the program with which the last line of a command begins.

@@ -9,6 +9,7 @@
 //! * [`member`]: a real etcd as a member; [`kubernetes`]: the programs of the masters; `trap`: the fault of that name
 //! * `command`: the commands of steps and roles; `damage`: faults of files; `assertions`: those of the programs
 //! * `pods`: real programs for the images of manifests; `api_writes`: their writes; `notices`: their output and exits
+//! * `inspection`: disk copies and the user's commands when a run has stopped
 //! * `traffic`: their calls of simulated pods; `idle_parts`: the objects and keys that have no effect beside them
 
 pub(crate) mod ansi;
@@ -18,6 +19,7 @@ mod command;
 mod damage;
 mod ending;
 pub(crate) mod idle_parts;
+mod inspection;
 pub(crate) mod kubernetes;
 mod machine;
 pub(crate) mod member;
@@ -34,9 +36,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_checkers::Violation;
-use harness_containers::Assertions;
+use harness_containers::{Assertions, Runtime};
 use harness_env::Lock;
 use harness_scenario::internal::RunError;
+use harness_scenario::internal::ViolationDetail;
 use harness_scenario::internal::commands::{Command, Points};
 use harness_scenario::outcome::RealPrograms;
 use harness_scenario::outcome::history::History;
@@ -82,6 +85,7 @@ struct State {
     commanded: BTreeMap<String, Duration>,
     assertions: Assertions,
     leaders: Leaders,
+    runtime: Option<Runtime>,
     record: Record,
 }
 
@@ -90,6 +94,8 @@ struct State {
 pub(crate) struct Record {
     pub programs: RealPrograms,
     pub violations: Vec<Violation>,
+    /// One item for each violation.
+    pub details: Vec<ViolationDetail>,
 }
 
 /// What to start.
@@ -114,6 +120,8 @@ pub(crate) enum Role {
     Check,
     /// It runs in the container of the supervised program, if there is one.
     Command,
+    /// The same, with output that goes to the user.
+    Exec,
     Other,
 }
 
@@ -139,6 +147,7 @@ impl Spec {
 }
 
 /// Runs the director of a request with its programs, if it has any. `machines` are the names that they can resolve.
+/// `at_end` sees them for the last time, also after an error.
 ///
 /// # Errors
 /// That of the director, or a program cannot run.
@@ -147,6 +156,7 @@ pub(crate) async fn around<T>(
     request: &Request,
     machines: &[String],
     director: impl AsyncFnOnce(Option<Programs>) -> Result<T, RunError>,
+    at_end: impl FnOnce(&Programs),
 ) -> Result<(T, Option<Record>), RunError> {
     if !request.scenario.has_real_programs(&request.settings) {
         return Ok((director(None).await?, None));
@@ -171,6 +181,7 @@ pub(crate) async fn around<T>(
         }
         result = director(Some(programs.clone())) => result,
     };
+    at_end(&programs);
     let State { mut record, assertions, .. } = std::mem::take(&mut *programs.0.state.lock());
     record.add_assertions(&assertions, &request.scenario.calendar);
     Ok((result?, Some(record)))
@@ -181,6 +192,11 @@ impl Programs {
     pub async fn fail<T>(&self, why: impl ToString) -> T {
         self.0.failure.send_modify(|first| _ = first.get_or_insert(why.to_string()));
         std::future::pending().await
+    }
+
+    /// Returns the time in seconds from the scenario's zero.
+    pub fn now(&self) -> f64 {
+        self.0.request.scenario.calendar.offset_of(self.0.world.wall())
     }
 
     /// Gives the printed operations to the checks.

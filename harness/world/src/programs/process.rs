@@ -197,8 +197,9 @@ impl Programs {
     pub(super) async fn spawn(&self, env: &Env, spec: &Spec) -> (Child, Option<Container>) {
         let (disk, interface) = self.boot(&env.identity().machine).await;
         loop {
-            let container =
-                self.container(&env.identity().machine).filter(|_| spec.role == Role::Command);
+            let container = self
+                .container(&env.identity().machine)
+                .filter(|_| matches!(spec.role, Role::Command | Role::Exec));
             let launch = self.prepare(env, spec, &disk, container.as_ref()).await;
             match launch.spawn_in(self.0.world).await {
                 Ok(mut child) => {
@@ -226,7 +227,7 @@ impl Programs {
         };
         // The requests of a journey are one simulated process.
         launch.seed(env.rng(&format!("program at {:?}", self.0.world.now())).bits());
-        if spec.role == Role::Client {
+        if matches!(spec.role, Role::Client | Role::Exec) {
             launch.keep_output();
         }
         let can_stop = spec.points.pauses > 0.0 || (self.0.has_traps && spec.is_supervised());

@@ -12,7 +12,9 @@ const KINDS: [(&str, LuckScope); 3] = [
     ("director", LuckScope::Director),
 ];
 
-pub(super) fn machines(request: &Request) -> Vec<String> {
+/// Returns the names of all machines.
+#[doc(hidden)]
+pub fn machines(request: &Request) -> Vec<String> {
     super::machines(request).iter().map(|spec| spec.name().to_owned()).collect()
 }
 

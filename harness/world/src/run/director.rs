@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::branch::Branch;
 use super::race::DirectedRace;
+use super::stop::Stop;
 use crate::cluster::downtimes::Downtimes;
 use crate::record::samples::Samples;
 use crate::record::telemetry;
@@ -96,7 +97,7 @@ pub(super) fn start_warm_up_rules<D: Staff>(
 
 /// Runs the acts of a request in order, with the staff that `staff` creates.
 pub(super) async fn run_acts<D: Staff>(
-    request: &Request,
+    (request, stop): (&Request, &Stop),
     runner: &StepRunner,
     (faults, race): (&FaultInjector, Option<&DirectedRace<'_>>),
     samples: &Samples,
@@ -115,12 +116,23 @@ pub(super) async fn run_acts<D: Staff>(
         })
     };
     for (number, act) in request.scenario.acts.iter().enumerate() {
+        if stop.reach(act.starts) {
+            // An outcome has at least one act.
+            if number == 0 {
+                let start = calendar.offset_of(act.starts);
+                state.acts.push(ActSpan { name: act.name.clone(), start, end: start });
+                state.ends.push((act.name.clone(), world.now()));
+            }
+            return state;
+        }
         faults.skip(Duration::from_nanos((act.starts.0 - world.wall().0).try_into().unwrap_or(0)));
         world.jump_wall(act.starts);
+        let steps =
+            run_act(&branch, (number, act), runner, &staff, race.and_then(|it| it.begin(act)));
         tokio::select! {
             biased;
             () = samples.stop_condition_reached() => state.stopped = true,
-            () = run_act(&branch, (number, act), runner, &staff, race.and_then(|it| it.begin(act))) => {}
+            _ = stop.limit(world, steps) => {}
         }
         state.acts.push(ActSpan {
             name: act.name.clone(),
@@ -128,7 +140,7 @@ pub(super) async fn run_acts<D: Staff>(
             end: calendar.offset_of(world.wall()),
         });
         state.ends.push((act.name.clone(), world.now()));
-        if state.stopped || request.until.as_ref() == Some(&act.name) {
+        if state.stopped || stop.is_reached() || request.until.as_ref() == Some(&act.name) {
             return state;
         }
     }

@@ -70,7 +70,7 @@ pub fn run_family(requests: Vec<Request>, deliver: Deliver) -> String {
     }
     let request = first.request.clone();
     let family = Family { members, deliver, answered: BTreeSet::new(), parent: None };
-    super::execute(&request, Some(family))
+    super::execute(&request, Some(family), None)
         .expect_err("a run of a family ends its process")
         .to_string()
 }

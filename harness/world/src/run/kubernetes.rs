@@ -18,6 +18,7 @@ use super::director::{DirectorState, end_scenario, run_acts, start_warm_up_rules
 use super::outcome::SimulatedRun;
 use super::race::DirectedRace;
 use super::release;
+use super::stop::Stop;
 use crate::base::topology::{Topology, port};
 use crate::cluster::balancer::{self, Backends};
 use crate::cluster::control_plane::{self, ControlPlane};
@@ -45,22 +46,23 @@ const SETTLE_TIME: Duration = Duration::from_secs(30);
 /// Runs the scenario of a request. `images` are those that have programs.
 pub(crate) async fn run(
     world: World,
-    request: &Request,
+    (request, stop): (&Request, &Stop),
     (topology, external): (Arc<Topology>, ExternalSystems),
     images: ProgramImages,
     real: Option<Programs>,
 ) -> Result<DirectorState, RunError> {
     if images.is_empty() {
-        return run_cluster(world, request, (topology, external), None, real).await;
+        return run_cluster(world, (request, stop), (topology, external), None, real).await;
     }
     let (programs, notices) =
         ImagePrograms::start(world, &topology, &request.scenario, images, real.clone())
             .map_err(RunError::CannotRun)?;
+    real.iter().for_each(|real| real.set_runtime(programs.runtime.clone()));
     let mut containers = Containers::default();
     let result = tokio::select! {
         biased;
         why = containers.follow(notices, real.as_ref()) => Err(RunError::CannotRun(why)),
-        result = run_cluster(world, request, (topology, external), Some(&programs), real.clone()) => result,
+        result = run_cluster(world, (request, stop), (topology, external), Some(&programs), real.clone()) => result,
     };
     real.inspect(|real| real.add_assertions(programs.runtime.assertions()));
     result.map_err(|error| containers.explain(error, &programs.runtime))
@@ -68,7 +70,7 @@ pub(crate) async fn run(
 
 async fn run_cluster(
     world: World,
-    request: &Request,
+    (request, stop): (&Request, &Stop),
     (topology, external): (Arc<Topology>, ExternalSystems),
     programs: Option<&ImagePrograms>,
     real: Option<Programs>,
@@ -130,6 +132,14 @@ async fn run_cluster(
         external.start_database(world, &topology);
     }
     let runtime = programs.map(|programs| &programs.runtime);
+    // Without a number, each kubelet has the default of its release.
+    let declared = |name: &str| {
+        scenario.numbers.iter().any(|it| it.name == name).then(|| settings.number(name))
+    };
+    let kubelet_limit = mini_apiserver::kubelet::RateLimit {
+        qps: declared("kubelet-qps"),
+        burst: declared("kubelet-burst").map(|it| it as u32),
+    };
     let workers = Arc::new(nodes::Workers::start(
         world,
         &topology,
@@ -137,6 +147,7 @@ async fn run_cluster(
         version,
         runtime,
         has_real_masters,
+        kubelet_limit,
     ));
     programs.inspect(|programs| programs.register_in(world, workers.pods.clone(), &images));
     let (others, zones) = (
@@ -145,7 +156,7 @@ async fn run_cluster(
     );
     let leases = scenario.names_lease_holder().then(|| Leases::follow(world, &topology));
     let faults = FaultInjector::new(world, etcd.clone(), leaders.clone(), others, zones, settings)
-        .with_programs(real, &scenario.commands)
+        .with_programs(real.clone(), &scenario.commands)
         .with_leases(leases.unwrap_or_default())
         .with_pods(workers.pods.clone(), images.registry.clone());
 
@@ -173,9 +184,10 @@ async fn run_cluster(
         move |env, actor: &str| staff::ClusterStaff::new(env, context.clone(), actor)
     };
     start_warm_up_rules(request, &runner, &staff);
-    context.deploy_bank(&mesh).await?;
+    stop.limit(world, context.deploy_bank(&mesh)).await.transpose()?;
     // A step can bring its container later.
-    let has_later = scenario.steps().any(|step| matches!(step.action, Action::Object(_)));
+    let has_later =
+        stop.is_reached() || scenario.steps().any(|step| matches!(step.action, Action::Object(_)));
     if let Some(name) = runtime.and_then(|it| it.find_unused()).filter(|_| !has_later) {
         let why = format!("no container of the cluster has the image `{name}`");
         return Err(RunError::CannotRun(why));
@@ -187,23 +199,30 @@ async fn run_cluster(
     if let Some(nodes) = &topology.nodes {
         cloud::start(world, &topology, &context.workers, nodes);
     }
-    sleep(SETTLE_TIME).await;
+    stop.limit(world, sleep(SETTLE_TIME)).await;
 
     let downtimes = Downtimes::watch(world, etcd, leaders, Some(apiservers));
     let race =
         directed.map(|(event, race)| DirectedRace { race, event, context: &context, backends });
-    let state = run_acts(
-        request,
+    let mut state = run_acts(
+        (request, stop),
         &runner,
         (&context.faults, race.as_ref()),
         &external.history.samples,
         staff,
     )
     .await;
-    external.drain_requests().await;
-    let state = end_scenario(state, &runner, &downtimes, &context.faults);
+    state.complete &= stop.limit(world, external.drain_requests()).await.is_some();
+    let mut state = end_scenario(state, &runner, &downtimes, &context.faults);
     if state.complete && scenario.has_database() {
-        external.reconcile_and_audit(world, &topology).await;
+        let audit = external.reconcile_and_audit(world, &topology);
+        state.complete = stop.limit(world, audit).await.is_some();
+    }
+    if !state.complete && scenario.has_database() {
+        stop.skipped_checks.lock().push(harness_checkers::payments::NAME.to_owned());
+    }
+    if let Some((inspection, programs)) = stop.inspection.as_ref().zip(real.as_ref()) {
+        inspection.inspect(request, programs).await;
     }
     Ok(state)
 }

@@ -5,11 +5,13 @@ mod branch;
 pub mod director;
 pub mod family;
 mod fault_ends;
+pub mod inspection;
 pub mod kubernetes;
 pub mod limits;
 pub mod outcome;
 mod race;
 pub mod standalone;
+pub mod stop;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,8 +28,10 @@ use crate::programs::{self, Programs};
 use crate::record::{telemetry, timeline};
 use crate::services::external_systems::ExternalSystems;
 use family::Family;
+use inspection::Inspection;
 use limits::check_capacity;
 use outcome::{SimulatedRun, build_outcome, event_of};
+use stop::Stop;
 
 /// The time between the boot of the machines and the first act.
 const BOOT_LEAD_TIME: Duration = Duration::from_secs(3600);
@@ -44,7 +48,13 @@ pub fn run(request: &Request) -> Result<Outcome, String> {
 /// As [`run`], with the kind of the error.
 #[doc(hidden)]
 pub fn try_run(request: &Request) -> Result<Outcome, RunError> {
-    execute(&with_values(request)?, None)
+    execute(&with_values(request)?, None, None)
+}
+
+/// As [`try_run`], and looks inside the run when it has stopped.
+#[doc(hidden)]
+pub fn inspect(request: &Request, inspection: Inspection) -> Result<Outcome, RunError> {
+    execute(&with_values(request)?, None, Some(inspection))
 }
 
 /// Returns the request with its settings in place of the names in braces.
@@ -55,25 +65,30 @@ fn with_values(request: &Request) -> Result<Request, String> {
     })
 }
 
-fn execute(request: &Request, family: Option<Family>) -> Result<Outcome, RunError> {
+fn execute(
+    request: &Request,
+    family: Option<Family>,
+    inspection: Option<Inspection>,
+) -> Result<Outcome, RunError> {
     let (scenario, settings) = (&request.scenario, &request.settings);
     check_capacity(scenario, settings)?;
     actors::check_recipe(request).map_err(|error| error.to_string())?;
+    let stop = Arc::new(Stop::new(request, inspection));
     if scenario.world == SystemKind::STANDALONE {
         let machines = Machines::of(scenario);
-        let director = async move |world, request: &Request, programs| {
-            Ok(standalone::run(world, request, machines, programs).await?)
+        let director = async move |world, request: &Request, stop: &Stop, programs| {
+            Ok(standalone::run(world, (request, stop), machines, programs).await?)
         };
-        return simulate(request, family, director, |_, run, _| run);
+        return simulate(request, family, stop, director, |_, run, _| run);
     }
     let topology = Arc::new(Topology::of(scenario, settings));
     let external = ExternalSystems::new(scenario, settings, request.goal);
     let images = programs::pods::find(scenario).map_err(RunError::CannotRun)?;
     let system = (topology, external.clone());
-    let director = async move |world, request: &Request, programs| {
-        kubernetes::run(world, request, system, images, programs).await
+    let director = async move |world, request: &Request, stop: &Stop, programs| {
+        kubernetes::run(world, (request, stop), system, images, programs).await
     };
-    simulate(request, family, director, move |request, state, events| {
+    simulate(request, family, stop, director, move |request, state, events| {
         kubernetes::finish(&request.scenario, state, events, &external)
     })
 }
@@ -82,22 +97,31 @@ fn execute(request: &Request, family: Option<Family>) -> Result<Outcome, RunErro
 fn simulate<T>(
     request: &Request,
     family: Option<Family>,
-    director: impl AsyncFnOnce(World, &Request, Option<Programs>) -> Result<T, RunError>
+    stop: Arc<Stop>,
+    director: impl AsyncFnOnce(World, &Request, &Stop, Option<Programs>) -> Result<T, RunError>
     + Send
     + 'static,
     finish: impl FnOnce(&Request, T, &[Event]) -> SimulatedRun + Send + 'static,
 ) -> Result<Outcome, RunError> {
-    let (own, last) = (request.clone(), request.clone());
+    let (own, last, ended) = (request.clone(), request.clone(), stop.clone());
     let director = move |world| async move {
         family::adopt(family);
         telemetry::begin(world, own.scenario.calendar.zero());
         // Real members of a cluster with Kubernetes get addresses, and resolve no names.
         let has_names = own.scenario.world == SystemKind::STANDALONE;
         let names = if has_names { actors::machines(&own) } else { Vec::new() };
-        programs::around(world, &own, &names, async |it| director(world, &own, it).await).await
+        let direct = async |programs| director(world, &own, &stop, programs).await;
+        let at_end = |all: &Programs| stop.inspection.iter().for_each(|it| it.finish(&own, all));
+        let result = programs::around(world, &own, &names, direct, at_end).await;
+        if let Ok((_, Some(record))) = &result {
+            stop.details.lock().splice(..0, record.details.clone());
+        }
+        result
     };
     harness_sim::run_then(config(request), director, move |report| {
-        family::conclude(&last, |request| build_outcome(request, report, finish))
+        family::conclude(&last, |request| {
+            Ok(ended.complete(request, build_outcome(request, report, finish)?))
+        })
     })
 }
 

@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use super::director::{end_scenario, run_acts};
 use super::outcome::SimulatedRun;
+use super::stop::Stop;
 use crate::base::retry::OPERATOR_PATIENCE;
 use crate::base::standalone::{self, Machines};
 use crate::base::topology::port;
@@ -32,8 +33,11 @@ use crate::steps::MachineStaff;
 use crate::steps::etcd_staff::{EtcdStaff, StaffContext, final_checks};
 use crate::steps::faults::FaultInjector;
 use crate::steps::runner::StepRunner;
+use harness_scenario::internal::ViolationDetail;
 use harness_scenario::outcome::ActSpan;
-use harness_scenario::{Action, ClientKind, EntryPoint, EtcdctlAction, FaultAction, Request};
+use harness_scenario::{
+    Action, ClientKind, EntryPoint, EtcdctlAction, FaultAction, Request, Scenario,
+};
 
 /// How long etcd runs before the first act. The strict reconfiguration check wants all members
 /// connected for 5 s.
@@ -48,14 +52,14 @@ const CHAOS_SPARE_HOSTS: usize = 8;
 /// Runs the scenario of a request.
 pub(crate) async fn run(
     world: World,
-    request: &Request,
+    (request, stop): (&Request, &Stop),
     machines: Machines,
     programs: Option<Programs>,
 ) -> Result<SimulatedRun, String> {
     let (scenario, settings) = (&request.scenario, &request.settings);
     let stop_condition = request.goal.map(|severity| StopCondition::new(scenario, severity));
     let (history, observers) = (ClientHistory::new(stop_condition), MemberObservers::default());
-    let start = || start_etcd(world, request, &machines, &observers, programs.as_ref());
+    let start = || start_etcd(world, request, &machines, (&observers, &history), programs.as_ref());
     let etcd = scenario.has_etcd().then(start).transpose()?;
     let others = scenario.commands.machines.iter().zip(&machines.named).map(|(machine, host)| {
         let command = programs.as_ref().zip(machine.command.as_ref());
@@ -78,33 +82,40 @@ pub(crate) async fn run(
         changing: Arc::default(),
         acting: Arc::default(),
     });
-    let (stop, stop_signal) = watch::channel(false);
+    let (stop_clients, stop_signal) = watch::channel(false);
     context.as_ref().inspect(|context| context.start_clients(request, &stop_signal));
-    sleep(SETTLE_TIME).await;
+    stop.limit(world, sleep(SETTLE_TIME)).await;
     let printed = Printed::new(history.clone());
-    let clients =
-        programs.iter().flat_map(|it| commands::start_clients(world, it, scenario, &printed));
+    let clients = programs
+        .iter()
+        .filter(|_| !stop.is_reached())
+        .flat_map(|it| commands::start_clients(world, it, scenario, &printed));
     let clients: Vec<Unit> = clients.collect();
 
     let watch = |it: &StaffContext| Downtimes::watch(world, it.etcd.clone(), leaders.clone(), None);
     let (downtimes, samples) = (context.as_ref().map(watch).unwrap_or_default(), &history.samples);
-    let state = if let Some(context) = context.clone() {
+    let mut state = if let Some(context) = context.clone() {
         let staff = move |env, _: &str| EtcdStaff { env, context: context.clone() };
-        run_acts(request, &runner, (&faults, None), samples, staff).await
+        run_acts((request, stop), &runner, (&faults, None), samples, staff).await
     } else {
         let own = faults.clone();
-        run_acts(request, &runner, (&faults, None), samples, move |_, _| MachineStaff(own.clone()))
-            .await
+        run_acts((request, stop), &runner, (&faults, None), samples, move |_, _| {
+            MachineStaff(own.clone())
+        })
+        .await
     };
-    sleep(scenario.workload.patience).await;
-    let state = end_scenario(state, &runner, &downtimes, &faults);
+    state.complete &= stop.limit(world, sleep(scenario.workload.patience)).await.is_some();
+    let mut state = end_scenario(state, &runner, &downtimes, &faults);
     let (end, mut violations) = (history.moment(), Vec::new());
     let began = world.now().saturating_sub(end.at);
     let act = |(span, (_, end)): (&ActSpan, &(String, Duration))| {
         (end.saturating_sub(began).as_secs_f64() - (span.end - span.start), span.start)
     };
     printed.operations().acts = state.acts.iter().zip(&state.ends).map(act).collect();
-    if state.complete {
+    let checks = &scenario.commands.checks;
+    *stop.skipped_checks.lock() = final_check_names(scenario);
+    let note_check = || drop(stop.skipped_checks.lock().remove(0));
+    let recover_and_check = async {
         if let Some(context) = &context {
             // An action that waited for a quorum continues now, and can still change the members.
             drop(timeout(OPERATOR_PATIENCE, context.acting.write()).await);
@@ -114,16 +125,24 @@ pub(crate) async fn run(
         }
         let last_fault = programs.as_ref().and_then(Programs::last_fault);
         sleep(RECOVERY_TIME).await;
-        stop.send_replace(true);
+        stop_clients.send_replace(true);
         futures_util::future::join_all(clients.iter().map(Unit::stop)).await;
         let stopped = world.now().saturating_sub(began);
-        if let Some(context) = context {
+        if let Some(context) = context.clone() {
             let audit = |env| final_checks::run(env, context);
             world.start(&runner.machine, "auditor", audit).exited().await;
         }
+        let has_own_check = match &programs {
+            Some(it) => commands::run_checks(world, it, checks, &printed, note_check).await,
+            None => false,
+        };
+        (last_fault, stopped, has_own_check)
+    };
+    let checked = if state.complete { stop.limit(world, recover_and_check).await } else { None };
+    state.complete = checked.is_some();
+    stop.inspection.iter().for_each(|it| it.save_history(&printed, &scenario.calendar));
+    if let Some((last_fault, stopped, has_own_check)) = checked {
         if let Some(programs) = &programs {
-            let checks = &scenario.commands.checks;
-            let has_own_check = commands::run_checks(world, programs, checks, &printed).await;
             let mut checked = printed.check(&printed::Context {
                 calendar: &scenario.calendar,
                 end,
@@ -132,10 +151,18 @@ pub(crate) async fn run(
                 expects_operations: !clients.is_empty() && checks.is_empty(),
                 budget: linearizability::BUDGET,
             });
-            history.data().violations.append(&mut checked.violations);
+            history.data().violations.extend(checked.violations.iter().map(|it| it.0.clone()));
+            history.data().violation_times.append(&mut checked.violations);
             programs.update_record(|record| checked.record(record, has_own_check));
         }
         violations = run_checkers::violations(&history, &observers);
+        stop.details.lock().extend(violations.iter().map(|violation| {
+            let at = run_checkers::time_of(violation, &history.data()).unwrap_or(stopped);
+            ViolationDetail::at(printed.operations().offset(at.as_secs_f64()))
+        }));
+    }
+    if let Some((inspection, programs)) = stop.inspection.as_ref().zip(programs.as_ref()) {
+        inspection.inspect(request, programs).await;
     }
     if let Some(programs) = &programs {
         let operations = std::mem::take(&mut *printed.operations());
@@ -145,11 +172,19 @@ pub(crate) async fn run(
     Ok(SimulatedRun { state, samples, violations, irrelevant_factors: Vec::new() })
 }
 
+/// Names the final checks, in the order in which their results become known.
+fn final_check_names(scenario: &Scenario) -> Vec<String> {
+    let has_history = scenario.has_etcd() || !scenario.commands.clients.is_empty();
+    let built_in = [(scenario.has_etcd(), "the etcd audit"), (has_history, "the history checks")];
+    let built_in = built_in.into_iter().filter(|it| it.0).map(|it| it.1.to_owned());
+    scenario.commands.checks.iter().map(|it| it.name.clone()).chain(built_in).collect()
+}
+
 fn start_etcd(
     world: World,
     request: &Request,
     machines: &Machines,
-    observers: &MemberObservers,
+    (observers, history): (&MemberObservers, &ClientHistory),
     programs: Option<&Programs>,
 ) -> Result<Arc<Etcd>, String> {
     let (scenario, settings) = (&request.scenario, &request.settings);
@@ -157,11 +192,11 @@ fn start_etcd(
     let members = standalone::members(scenario, settings, request.seed);
     let programs = programs.and_then(|it| it.of_members(&observers.leaders));
     let (observers, count) = (observers.clone(), settings.number("snapshot-count") as u64);
-    let has_pre_vote = scenario.has_pre_vote(settings);
+    let (has_pre_vote, history) = (scenario.has_pre_vote(settings), history.clone());
     #[cfg(feature = "defects")]
     let defects = harness_scenario::defect_factor::defects(settings);
     let configure = Arc::new(move |config: &mut server::Config| {
-        config.observer = Some(observers.on(&config.name));
+        config.observer = Some(observers.timed(&config.name, history.clone()));
         config.snapshot_count = count;
         config.pre_vote = has_pre_vote;
         // Small portions, so that even these small snapshots are written in several.

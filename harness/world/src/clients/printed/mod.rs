@@ -70,7 +70,8 @@ pub(crate) struct Context<'r> {
 /// The result of the checks.
 #[derive(Default)]
 pub(crate) struct Checked {
-    pub violations: Vec<Violation>,
+    /// Each with the call of the operation that first shows it, on the clock of the history.
+    pub violations: Vec<(Violation, Duration)>,
     gaps: Vec<Gap>,
     /// What was checked.
     notes: Vec<String>,

@@ -110,7 +110,9 @@ pub(super) fn check(
         text += &format!("\n{start} to {end} {who}: {what}{extra}");
     }
     let checker = linearizability::NAME.to_owned();
-    checked.violations.push(Violation { checker, text, data_loss: false });
+    checked
+        .violations
+        .push((Violation { checker, text, data_loss: false }, found.operation.called.at));
 }
 
 /// Returns an operation's start, its end, its client, its request and result, and the user's extra keys.

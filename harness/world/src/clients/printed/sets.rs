@@ -98,7 +98,7 @@ fn check_set(
         report.lost.clear();
         report.vanished.clear();
     }
-    record(name, &report, checked);
+    record(all, name, &report, checked);
     let has_loss = !report.lost.is_empty() || !report.vanished.is_empty();
     if has_loss || (is_final && !has_other_reads) { Ok(report.acknowledged) } else { Err(obstacle) }
 }
@@ -109,20 +109,27 @@ fn has_new_list(call: &str, result: &str) -> bool {
     members(&result).values().any(|it| it.starts_with('[') && *it != "[]" && !call.contains(it))
 }
 
-fn record(name: &str, report: &Report<Cow<str>>, checked: &mut Checked) {
+fn record(all: &History, name: &str, report: &Report<Cow<str>>, checked: &mut Checked) {
     checked.stale_reads += report.stale_reads;
-    let mut add = |found: &[Anomaly<Cow<str>>], what: String, data_loss| {
+    let mut add = |found: &[Anomaly<Cow<str>>], what: String, data_loss, read| {
         if !found.is_empty() {
             let text = format!("{name} {what}: {}", first_few(found.iter().map(|it| &it.0)));
-            checked.violations.push(Violation { checker: set::NAME.to_owned(), text, data_loss });
+            let violation = Violation { checker: set::NAME.to_owned(), text, data_loss };
+            let read = &all.operations[all.position(read).expect("the read is in the history")];
+            checked.violations.push((violation, Duration::from_nanos(read.called.nanos)));
             checked.culprits.extend(found.iter().flat_map(|it| &it.1));
         }
     };
-    let Report { acknowledged, lost, vanished, unexpected, .. } = report;
-    add(lost, format!("has lost {} of {acknowledged} acknowledged elements", lost.len()), true);
+    let Report { acknowledged, lost, vanished, unexpected, first_reads, .. } = report;
+    add(
+        lost,
+        format!("has lost {} of {acknowledged} acknowledged elements", lost.len()),
+        true,
+        first_reads[0],
+    );
     // `data_loss` is reserved for acknowledged writes.
     let what = "has lost unacknowledged elements that an earlier read returned";
-    add(vanished, format!("{what}, {} in all", vanished.len()), false);
+    add(vanished, format!("{what}, {} in all", vanished.len()), false, first_reads[1]);
     let what = "returned elements whose `add` had failed or had not begun";
-    add(unexpected, format!("{what}, {} in all", unexpected.len()), false);
+    add(unexpected, format!("{what}, {} in all", unexpected.len()), false, first_reads[2]);
 }

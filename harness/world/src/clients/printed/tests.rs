@@ -66,7 +66,7 @@ fn check_within<L: AsRef<[u8]>>(lines: &[L], budget: u64) -> Result<Found, Strin
         all.write_json(&mut json).expect("memory");
         let culprits = (0..).zip(&all.operations).filter(|(_, it)| it.is_culprit);
         Ok(Found {
-            violations: checked.violations.into_iter().map(|it| it.text).collect(),
+            violations: checked.violations.into_iter().map(|it| it.0.text).collect(),
             culprits: culprits.map(|(index, _)| index).collect(),
             notes: checked.notes.join("\n"),
             gaps: checked.gaps.into_iter().map(|it| it.text).collect(),

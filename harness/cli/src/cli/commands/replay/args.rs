@@ -1,5 +1,7 @@
 //! The arguments of `anatomy replay`.
 
+use std::path::PathBuf;
+
 use clap::Args;
 
 use crate::cli::args::{JsonArgs, RunOptions};
@@ -18,6 +20,19 @@ pub struct ReplayArgs {
     pub digest: String,
     #[command(flatten)]
     pub options: RunOptions,
+    /// Save the logs, the history, the timeline and the disks in this directory. It must be new,
+    /// empty, or from an earlier --artifacts
+    #[arg(long, value_name = "DIR")]
+    pub artifacts: Option<PathBuf>,
+    /// Print only whether the run is the same, without its summary
+    #[arg(long, short)]
+    pub quiet: bool,
+    /// Print the long page of `run --verbose`, even if the run differs
+    #[arg(long, short, conflicts_with = "quiet")]
+    pub verbose: bool,
+    /// Print the long page without folding similar timeline entries
+    #[arg(long, conflicts_with = "quiet")]
+    pub full_timeline: bool,
     #[command(flatten)]
     pub json: JsonArgs,
 }

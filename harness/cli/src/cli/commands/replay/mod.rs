@@ -5,10 +5,10 @@ pub mod args;
 use crate::cli::digest_store::Header;
 use crate::cli::engine::Runner;
 use crate::cli::error::CliError;
-use crate::cli::live::LiveView;
-use crate::cli::{digest_store, request};
+use crate::cli::{digest_store, inspection, request};
 use args::ReplayArgs;
 use harness_explore::sweep::RunKey;
+use harness_report::terminal;
 use harness_scenario::Calendar;
 use harness_scenario::outcome::Event;
 use harness_scenario::outcome::digest_trace::TraceFile;
@@ -22,16 +22,32 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     args.json.check_summary()?;
     let stored = digest_store::find(&digest_store::folder(), &args.digest);
     request.against = stored.iter().flatten().next().map(|file| file.trace.as_slice().into());
-    let view = LiveView::start(&mut request);
-    let outcome = runner.execute(request.clone());
-    drop(view);
-    let outcome = outcome?;
-    let is_same = outcome.digest.starts_with(&args.digest);
+    let options =
+        inspection::Options { artifacts: args.artifacts.as_deref(), ..Default::default() };
+    let outcome = options.execute(request.clone(), runner)?;
+    let has_digest = outcome.digest.starts_with(&args.digest);
+    // A run that stops at a time can still be compared with the beginning of the stored trace.
+    let is_prefix =
+        request.against.as_ref().is_some_and(|it| it.starts_with(&outcome.digest_trace));
+    let stop = request.stop_time().and(outcome.describe_stop(&scenario)).filter(|_| is_prefix);
+    let is_same = has_digest || stop.is_some();
     let print = |text: String| {
         let Outcome { digest, violations, .. } = &outcome;
         let summary = serde_json::json!({ "same": is_same, "digest": digest, "violations": violations, "text": text });
-        args.json.print_summary(&summary, || text)
+        args.json.print_summary(&summary, || {
+            let render = match args {
+                ReplayArgs { full_timeline: true, .. } => terminal::render_run_in_full,
+                ReplayArgs { verbose: true, .. } => terminal::render_run,
+                ReplayArgs { quiet: false, .. } if is_same => terminal::replay_screen,
+                _ => return text,
+            };
+            text + "\n" + &render(&scenario, &outcome)
+        })
     };
+    if let Some(stop) = stop.filter(|_| !has_digest) {
+        print(format!("the same run so far: {}\n", escape::terminal(&stop)))?;
+        return Ok(u8::from(!outcome.has_passed()));
+    }
     if is_same {
         print(format!("the same run: digest {}\n", outcome.digest))?;
         return Ok(u8::from(!outcome.has_passed()));

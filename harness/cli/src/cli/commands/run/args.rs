@@ -5,15 +5,16 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::cli::args::{RunOptions, WorkerArgs};
-use crate::cli::value_parsers;
+use crate::cli::{inspection, value_parsers};
 use harness_report::export::Period;
 
 const NOTES: &str = "\
-The output ends with a verdict, which grades the run with a severity: ok, degraded, partial, \
+Prints a one-screen summary with the severity: ok, degraded, partial, \
 total or data-loss. The exit status is 0 however severe the outage is, and 1 if the run violates \
 an invariant or is inconclusive.
 
-See docs/outages/verdict.md for the output, and docs/outages/what-if.md for --then and the searches.";
+See docs/outages/verdict.md for the output, docs/outages/what-if.md for --then and the searches, \
+and docs/real-programs/debugging.md for --artifacts, --exec and --attach.";
 
 #[derive(Args)]
 #[command(after_help = NOTES)]
@@ -35,13 +36,31 @@ pub struct RunArgs {
     /// Write the operations that the clients print to this file, as JSON for elle-cli
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
+    /// Save the logs, the history, the timeline and the disks in this directory. It must be new,
+    /// empty, or from an earlier --artifacts
+    #[arg(long, value_name = "DIR")]
+    pub artifacts: Option<PathBuf>,
+    /// When the run stops, run a shell command on a machine or in a pod, and print its output
+    /// instead of the verdict. Needs real programs. Can be repeated
+    #[arg(long, value_name = "MACHINE=COMMAND", value_parser = inspection::parse_exec,
+          conflicts_with_all = ["json", "history", "open", "success_ratio"])]
+    pub exec: Vec<(String, String)>,
+    /// When the run stops, print the stacks of a machine's or pod's processes with gdb, instead of
+    /// the verdict. A COMMAND replaces gdb, and runs on the host with each process in `$PID`. Can
+    /// be repeated
+    #[arg(long, value_name = "MACHINE[=COMMAND]", value_parser = inspection::parse_attach,
+          conflicts_with_all = ["json", "history", "open", "success_ratio"])]
+    pub attach: Vec<(String, String)>,
     /// Write a report to a temporary file and open it in the browser
     #[arg(long)]
     pub open: bool,
     /// Print only the verdict: the severity, the outages and their possible causes
     #[arg(long, short)]
     pub quiet: bool,
-    /// Print every entry of the timeline; by default, similar ones are folded into one line
+    /// Print the long page, with the timeline, the service metrics and the full verdict
+    #[arg(long, short, conflicts_with = "quiet")]
+    pub verbose: bool,
+    /// Print the long page without folding similar timeline entries
     #[arg(long, conflicts_with = "quiet")]
     pub full_timeline: bool,
     /// Print only the success ratio of a journey (a kind of user request). PERIOD is `worst` (its
@@ -60,7 +79,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
           default_missing_value = "1000", value_parser = value_parsers::tries, group = "search")]
     pub search_seed: Option<usize>,
-    /// The folder that stores the tries of a search [default: .anatomy]
+    /// The directory that stores the tries of a search [default: .anatomy]
     #[arg(long, value_name = "DIR", requires = "search")]
     pub cache: Option<PathBuf>,
     #[command(flatten, next_help_heading = "Workers of a search")]

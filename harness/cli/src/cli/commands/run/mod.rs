@@ -1,4 +1,4 @@
-//! `anatomy run`: runs a scenario and prints its timeline and verdict.
+//! `anatomy run`: runs a scenario and prints what happened.
 
 pub mod args;
 mod event_file;
@@ -10,9 +10,8 @@ use super::report;
 use crate::cli::args::WorkerArgs;
 use crate::cli::engine::{Engine, Runner};
 use crate::cli::error::CliError;
-use crate::cli::live::LiveView;
 use crate::cli::recorded_run::{EventLog, RecordedRun, check_writable};
-use crate::cli::{digest_store, output, request};
+use crate::cli::{digest_store, inspection, output, request};
 use args::RunArgs;
 use event_file::EventFile;
 use harness_env::real::Replacement;
@@ -70,13 +69,16 @@ pub fn run(
     if let Some(Err(error)) = events.as_ref().map(EventFile::save_on_signal) {
         return Err(CliError::Failed(format!("--events: cannot handle signals: {error}")));
     }
-    let view = LiveView::start(&mut request);
-    let result = runner.execute(request.clone());
-    drop(view);
+    let artifacts = args.artifacts.as_deref();
+    let options = inspection::Options { artifacts, exec: &args.exec, attach: &args.attach };
+    let result = options.execute(request.clone(), runner);
     // The events of a run that fails show why.
     let written = events.map(EventFile::finish).transpose();
     let mut outcome = result?;
     written?;
+    if options.has_commands() {
+        return Ok(0);
+    }
     if args.history.is_some() {
         // The export is for a checker that knows these operations.
         outcome.judge_gaps(|kind| kind == GapKind::Unsupported);
@@ -106,8 +108,10 @@ pub fn run(
         output::print_result(&terminal::render_verdict(&scenario, &outcome));
     } else if args.full_timeline && !to_stdout {
         output::print_result(&terminal::render_run_in_full(&scenario, &outcome));
-    } else if !to_stdout {
+    } else if args.verbose && !to_stdout {
         output::print_result(&terminal::render_run(&scenario, &outcome));
+    } else if !to_stdout {
+        output::print_result(&terminal::run_screen(&scenario, &outcome));
     }
     let key = RunKey::of(&request, &request::program_hash());
     if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {

@@ -1,0 +1,156 @@
+//! Looks inside the real programs of a run that has stopped: copies their disks, and runs the user's commands.
+
+use std::future::pending;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use harness_containers::{Container, Runtime};
+use harness_scenario::suggest;
+use harness_vtime::{Child, Event, Exit, Host, Rest, export_files};
+use mini_apiserver::kubelet::engine::{Instance, Output};
+use mini_apiserver::rest_client::accessors;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::command::COMMAND_TIME;
+use super::machine::power_loss_seed;
+use super::{Programs, Role};
+
+/// Receives a command's output.
+pub(crate) type Print = Arc<dyn Fn(&[u8]) + Send + Sync>;
+
+/// A machine or a container.
+pub(crate) enum Place {
+    Machine(String),
+    Container(Arc<Container>),
+}
+
+impl Place {
+    pub fn hostname(&self) -> String {
+        match self {
+            Place::Machine(name) => name.clone(),
+            Place::Container(container) => container.hostname().to_owned(),
+        }
+    }
+}
+
+impl Programs {
+    /// Makes the pods available for inspection.
+    pub fn set_runtime(&self, runtime: Runtime) {
+        self.0.state.lock().runtime = Some(runtime);
+    }
+
+    /// Copies the disks to `directory/disks`, and the pods' volumes to `directory/volumes`.
+    pub fn export_disks(&self, directory: &Path) -> io::Result<()> {
+        let (world, state) = (self.0.world, self.0.state.lock());
+        for (name, machine) in &state.machines {
+            if machine.has_lost_power(world, name) {
+                // Show the disk as the next boot would find it.
+                let boot = world.boot(name) + u64::from(!world.has_power(name));
+                machine.disk.lose_power(power_loss_seed(world, name, boot))?;
+            }
+            export_files(&machine.disk.path(), &directory.join("disks").join(name))?;
+        }
+        let mut volumes = state.runtime.iter().flat_map(Runtime::volumes);
+        volumes
+            .try_for_each(|(name, path)| export_files(&path, &directory.join("volumes").join(name)))
+    }
+
+    /// Finds one of `machines`, a running pod, or `POD/CONTAINER`.
+    pub fn find_place(&self, name: &str, machines: &[String]) -> Result<Place, String> {
+        if machines.iter().any(|it| it == name) {
+            return match self.0.world.has_power(name) {
+                true => Ok(Place::Machine(name.to_owned())),
+                false => Err(format!("{name} is powered off at that time")),
+            };
+        }
+        let runtime = self.0.state.lock().runtime.clone();
+        let containers = runtime.map(|it| it.all_running()).unwrap_or_default();
+        let is_meant = |it: &&Arc<Container>| {
+            it.label == name || it.name == name || accessors::name(&it.pod()) == name
+        };
+        containers.iter().find(is_meant).cloned().map(Place::Container).ok_or_else(|| {
+            let known = containers.iter().map(|it| &it.label).chain(machines).map(String::as_str);
+            format!("no such machine or running pod; {}", suggest::allowed(name, known))
+        })
+    }
+
+    /// Runs a command, while the simulation continues.
+    ///
+    /// # Errors
+    /// Why the command did not succeed.
+    pub async fn exec(&self, place: Place, command: &str, print: Print) -> Result<(), String> {
+        let run = async {
+            match place {
+                Place::Machine(name) => self.exec_on_machine(&name, command, print).await,
+                Place::Container(container) => exec_in_container(&container, command, print).await,
+            }
+        };
+        let late =
+            format!("the command timed out after {} virtual seconds", COMMAND_TIME.as_secs());
+        match timeout(COMMAND_TIME, run).await.map_err(|_| late)?? {
+            // As for a step, a command may stop the program in whose container it runs.
+            None | Some(Exit::Status(0)) => Ok(()),
+            Some(exit) => Err(format!("the command ended with {exit}")),
+        }
+    }
+
+    async fn exec_on_machine(
+        &self,
+        machine: &str,
+        command: &str,
+        print: Print,
+    ) -> Result<Option<Exit>, String> {
+        let spec = self.command_spec(machine, "exec", command).with_role(Role::Exec);
+        let (programs, world, (sender, result)) = (self.clone(), self.0.world, oneshot::channel());
+        world.start(machine, "exec", move |env| async move {
+            let (mut child, container) = programs.spawn(&env, &spec).await;
+            let mut terminal = Terminal(print);
+            let exit = tokio::select! {
+                biased;
+                () = super::command::end_of(container) => Ok(None),
+                exit = child.drive(world, &env, &mut terminal) => exit.map(Some),
+            };
+            let _ = sender.send(exit.map_err(|error| error.to_string()));
+            Ok(())
+        });
+        result.await.map_err(|_| "the machine lost power".to_owned())?
+    }
+}
+
+async fn exec_in_container(
+    container: &Container,
+    command: &str,
+    print: Print,
+) -> Result<Option<Exit>, String> {
+    let words = ["/bin/sh", "-c", command].map(str::to_owned).into();
+    let mut execution = container.exec(words, false).await?;
+    drop(execution.input);
+    while let Some(output) = execution.output.recv().await {
+        match output {
+            Output::Standard(bytes) | Output::Error(bytes) => print(&bytes),
+            Output::Exit(_) if !container.process().is_alive() => break,
+            Output::Exit(code) => return Ok(Some(Exit::Status(code as i32))),
+        }
+    }
+    Ok(None)
+}
+
+/// Passes a command's output on unchanged.
+struct Terminal(Print);
+
+impl Host for Terminal {
+    async fn take(&mut self, _: Event) {}
+
+    fn doubt(&mut self, _: &str) {}
+
+    async fn inspect(&mut self, _: &mut Child, rest: &Rest) -> bool {
+        (self.0)(&rest.output);
+        false
+    }
+
+    async fn give(&mut self, _: &mut Child) {
+        pending().await
+    }
+}
