@@ -158,7 +158,10 @@ command = '''{REPORT}; while sleep 5; do [ ! -e poison ] || report always clean 
     {
         assert!(page.contains(part), "{part} is not in {output:?}");
     }
-    assert!(page.ends_with("sometimes `never`, at a.go:7") && !page.contains("`always`"), "{page}");
+    assert!(
+        page.contains("sometimes `never`, at a.go:7 ── Faults tried") && !page.contains("`always`"),
+        "{page}"
+    );
 }
 
 #[test]
@@ -252,7 +255,7 @@ step = [
 
 #[test]
 #[ignore = "slow"]
-fn story_names_a_damaged_file_or_a_command_and_no_later_fault_of_another_machine() {
+fn damaged_file_or_command_is_untested_and_no_other_fault_is_blamed() {
     if !can_run() || !test_support::requires("python3") {
         return;
     }
@@ -264,16 +267,17 @@ fn story_names_a_damaged_file_or_a_command_and_no_later_fault_of_another_machine
         ("action = 'command', command = 'echo >> data'", "store runs `echo >> data`"),
     ] {
         std::fs::write(&file, PLANTED.replace("HARM", harm)).expect("a file");
-        let chain = format!("not tested At 12:00:20 {text}");
-        let page = super::shop::prints(&["run", &file], &[&chain, "ends after store runs `printf"]);
-        let story = page.split("12:00:10").next().expect("a story");
+        let chain = format!("; at 12:00:20 {text}");
+        let page =
+            super::shop::prints(&["run", &file], &[&chain, "; at 12:01:40 store runs `printf"]);
+        let story = super::stories::linked(&page);
         assert!(!story.contains("other"), "{page}");
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn story_names_a_trap_and_no_fault_of_a_machine_without_contact() {
+fn trap_or_kill_is_untested_and_no_other_fault_is_blamed() {
     if !can_run() || !test_support::requires("etcd") {
         return;
     }
@@ -292,9 +296,8 @@ fn story_names_a_trap_and_no_fault_of_a_machine_without_contact() {
         let flip = r#""flip-bit", on = "other", file = "data""#;
         let text = text.replace(flip, &format!("{harmless}, on = 'other'"));
         std::fs::write(&file, text.replace("HARM", &format!("action = {harm}"))).expect("a file");
-        let page =
-            super::shop::prints(&["run", &file], &[&format!("observed At 12:00:20 {cause}")]);
-        let story = page.split("12:00:10").next().expect("a story");
+        let page = super::shop::prints(&["run", &file], &[&format!("; at 12:00:20 {cause}")]);
+        let story = super::stories::linked(&page);
         assert!(["other", "printf", "12:00:55"].iter().all(|it| !story.contains(it)), "{page}");
     }
 }
@@ -305,7 +308,7 @@ fn explanation_keeps_neither_a_harmless_fault_nor_its_end() {
     if !can_run() || !test_support::requires("python3") {
         return;
     }
-    // The other machine has a tie to the store, so one run cannot tell which of the two faults matters.
+    // One run cannot tell which of the two faults matters.
     let text = r#"title = "Two faults"
 world = "machines"
 time-zero = 2026-01-01T12:00:00Z
@@ -324,8 +327,11 @@ step = [
     let path = Folder::new("faults-tied");
     let (file, cache) = (path.path("tied.toml"), path.path("cache"));
     std::fs::write(&file, text).expect("a file");
-    super::shop::prints(&["run", &file], &["not tested At 12:00:10 sleep on other is paused"]);
+    super::shop::prints(
+        &["run", &file],
+        &["to the failures: at 12:00:10 sleep on other is paused"],
+    );
     let told = "tested At 12:00:20 python3 on store is killed.";
     let page = super::shop::prints(&["explain", &file, "--cache", &cache], &[told]);
-    assert!(!page.contains("pause is over"), "{page}");
+    assert!(!page.contains("pause fault ends"), "{page}");
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use harness_env::Rng;
 use harness_scenario::internal::FaultEffect;
 use harness_scenario::internal::commands::DeclaredFault;
-use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, Settings};
+use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, Settings, Target};
 
 use super::generators::{self, Generator, Steps};
 use super::profile::{Profile, Targets};
@@ -121,6 +121,7 @@ impl Draw<'_> {
         let (aims, is_burst) = (self.aims(kind), self.rng.chance(kind.profile().burst));
         let count =
             if is_burst { count_max } else { 1 + (count_max / 5) + self.rng.below(3) as usize };
+        let count = if kind.profile().is_single { 1 } else { count };
         // The longest rest between two faults of a burst.
         let pace = [0.5, 1.5, 3.0][self.rng.below(3) as usize];
         // A killed program starts again after a second, and a trap first waits for its point.
@@ -209,45 +210,74 @@ impl Draw<'_> {
 
     /// Draws the machine and the duration of a declared fault.
     fn declared(&mut self, fault: &FaultAction) -> Option<Steps> {
-        let (mut action, scenario) = (Action::Fault(fault.clone()), self.scenario);
-        let on = action.targets_mut().pop()?;
-        let all =
-            on.select_among(self.settings, &scenario.cluster.zones, &scenario.commands.names());
-        let mut candidates = self.machines(all);
+        let mut action = Action::Fault(fault.clone());
+        let mut candidates = machines(self.scenario, self.settings, action.targets_mut().pop()?);
         let is_damage = fault.effect() == FaultEffect::Damage;
         if is_damage {
             candidates.retain(|it| self.damaged.as_ref().is_none_or(|damaged| damaged == it));
         }
-        let target = self.rng.pick(&candidates)?.clone();
-        *on = target.clone().into();
-        if let Action::Fault(FaultAction::Command(_, _, Some(_), duration)) = &mut action {
-            *duration = Some(Duration::from_secs(generators::seconds(self.rng)));
+        let target = self.rng.pick(&candidates)?;
+        if is_damage {
+            self.damaged = Some(target.clone());
         }
-        if !is_damage {
-            return Some(generators::once(action));
-        }
-        // A program reads most of its files only when it starts.
-        let kill = Action::Fault(FaultAction::Kill(self.damaged.insert(target).clone().into()));
-        Some(vec![(0.0, action), (TICK, kill)])
+        Some(declared_steps(fault, target, || generators::seconds(self.rng)))
     }
+}
 
-    /// Returns the single machines of a target. A role or a zone stays whole.
-    fn machines(&self, target: ResolvedTarget) -> Vec<ResolvedTarget> {
-        let scenario = self.scenario;
-        let of_table = |name: &str| {
-            let own = scenario.commands.machines.iter().filter(|it| it.group == name);
-            Vec::from_iter(own.map(|it| ResolvedTarget::Named(it.name.clone())))
-        };
-        match target {
-            ResolvedTarget::All => tables(scenario).concat(),
-            ResolvedTarget::AllMembers => {
-                (1..=scenario.cluster.etcd_members).map(ResolvedTarget::Member).collect()
-            }
-            ResolvedTarget::Named(name) if !of_table(&name).is_empty() => of_table(&name),
-            ResolvedTarget::Several(parts) => {
-                parts.into_iter().flat_map(|it| self.machines(it)).collect()
-            }
-            other => vec![other],
+/// Returns the steps of a declared fault on a target. One that can be undone lasts `seconds`.
+pub(super) fn declared_steps(
+    fault: &FaultAction,
+    target: &ResolvedTarget,
+    seconds: impl FnOnce() -> u64,
+) -> Steps {
+    let mut action = Action::Fault(fault.clone());
+    action.targets_mut().into_iter().for_each(|on| *on = target.clone().into());
+    if let Action::Fault(FaultAction::Command(_, _, Some(_), duration)) = &mut action {
+        *duration = Some(Duration::from_secs(seconds()));
+    }
+    let mut steps = generators::once(action);
+    if fault.effect() == FaultEffect::Damage {
+        // A program reads most of its files only when it starts.
+        steps.push((TICK, Action::Fault(FaultAction::Kill(target.clone().into()))));
+    }
+    steps
+}
+
+/// Returns whether only the run decides which machine a target is.
+pub(super) fn is_role(scenario: &Scenario, target: &ResolvedTarget) -> bool {
+    match target {
+        ResolvedTarget::Named(name) => scenario.commands.roles.iter().any(|it| it.name == *name),
+        other => matches!(other, ResolvedTarget::Leader | ResolvedTarget::Follower),
+    }
+}
+
+/// Returns the single machines of a target. A role or a zone stays whole.
+pub(super) fn machines(
+    scenario: &Scenario,
+    settings: &Settings,
+    target: &Target,
+) -> Vec<ResolvedTarget> {
+    expand(
+        scenario,
+        target.select_among(settings, &scenario.cluster.zones, &scenario.commands.names()),
+    )
+}
+
+fn expand(scenario: &Scenario, target: ResolvedTarget) -> Vec<ResolvedTarget> {
+    let of_table = |name: &str| {
+        let own = scenario.commands.machines.iter().filter(|it| it.group == name);
+        Vec::from_iter(own.map(|it| ResolvedTarget::Named(it.name.clone())))
+    };
+    match target {
+        ResolvedTarget::All => tables(scenario).concat(),
+        ResolvedTarget::AllMembers => {
+            (1..=scenario.cluster.etcd_members).map(ResolvedTarget::Member).collect()
         }
+        ResolvedTarget::Machine("etcd", number) => vec![ResolvedTarget::Member(number)],
+        ResolvedTarget::Named(name) if !of_table(&name).is_empty() => of_table(&name),
+        ResolvedTarget::Several(parts) => {
+            parts.into_iter().flat_map(|it| expand(scenario, it)).collect()
+        }
+        other => vec![other],
     }
 }

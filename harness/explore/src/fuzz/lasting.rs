@@ -104,7 +104,10 @@ impl<'p> LastingSearch<'p> {
             first.get_or_init(|| Arc::clone(&row));
             Ok(self.failure(&row))
         })?;
-        let search = search.with_gaps(first.into_inner().as_deref());
+        let first = first.into_inner().expect("the whole schedule has run");
+        let attempts =
+            super::attempts::of(self.plan, &Schedule { injections: drawn.clone() }, &first)?;
+        let search = Search { attempts, ..search }.with_gaps(Some(&first));
         let mut search = super::search::with_whole_run(self.plan, search, open)?;
         if let Some(found) = &mut search.found {
             found.injections = join(&found.injections);

@@ -6,10 +6,12 @@
 //! failing schedule is shrunk by runs with fewer injections
 //! ([`shrink`](mod@harness_analysis::shrink)) and saved as a scenario file. Every schedule is a
 //! scenario text with its own run cache ([`runs`](mod@super::runs)), so an interrupted search
-//! continues without repeating runs.
+//! continues without repeating runs. With real programs, the `simple` schedules come first.
 
+mod attempts;
 mod campaign;
 mod client_generators;
+mod feasible;
 pub mod generators;
 mod lasting;
 mod manifest_generators;
@@ -19,6 +21,7 @@ mod profile;
 mod real_programs;
 pub mod schedule;
 pub mod search;
+mod simple;
 mod triggers;
 
 #[cfg(test)]
@@ -28,3 +31,9 @@ pub use lasting::LastingSearch;
 pub(crate) use real_programs::draw as draw_for_real_programs;
 pub use schedule::{Injection, Schedule};
 pub use search::{Failure, Finding, Open, Plan, SavedFinding, Search, check_baseline, fuzz_seed};
+#[doc(hidden)]
+pub use {
+    attempts::Attempt,
+    search::{fuzz_seed_after, fuzz_simple},
+    simple::{SimpleSchedule, simple_schedules},
+};

@@ -12,6 +12,8 @@ pub(super) struct Profile {
     pub needs_peer: bool,
     /// Whether it takes effect only when the program reaches a point in its code.
     pub waits: bool,
+    /// Whether a schedule has it only once, because it is long and a second one would leave no majority.
+    pub is_single: bool,
 }
 
 /// The machines that a search chooses for an injection.
@@ -26,8 +28,14 @@ pub(super) enum Targets {
 }
 
 impl Profile {
-    pub const PLAIN: Self =
-        Profile { weight: 1, burst: 0.2, targets: Targets::One, needs_peer: false, waits: false };
+    pub const PLAIN: Self = Profile {
+        weight: 1,
+        burst: 0.2,
+        targets: Targets::One,
+        needs_peer: false,
+        waits: false,
+        is_single: false,
+    };
     /// A fault between machines.
     pub const NETWORK: Self = Profile { needs_peer: true, ..Self::PLAIN };
     /// A fault that ends programs at any point.

@@ -5,19 +5,22 @@
 //! targets and their rhythm.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Rng;
 use harness_env::rng::derive;
 use harness_scenario::outcome::Goal;
-use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, Settings};
+use harness_scenario::{
+    Action, FaultAction, ResolvedTarget, Scenario, Settings, SystemKind, Target,
+};
 
-use super::campaign;
 use super::generators::{self, Generator, SECONDS_MAX, fault, member};
 use super::profile::{Profile, Targets};
 use super::schedule::{INJECTION_PART, Schedule};
-use super::search::{Finding, Open, Plan, Search, execute, failure, search_schedule};
+use super::search::{Finding, Open, Plan, Search, execute, failure, search_schedule, signature};
+use super::{attempts, campaign, feasible};
 use crate::runs::RunSummary;
 
 /// The most kinds of injections in a schedule.
@@ -68,6 +71,27 @@ const SPLIT: Generator = Generator {
     },
 };
 
+const FREEZE: Generator = Generator {
+    name: "freeze",
+    profile: Profile { weight: 5, burst: 0.0, is_single: true, ..Profile::NETWORK },
+    draw: |rng, scenario| {
+        let [time, lag] = [SECONDS_MAX * 5 / 6, SECONDS_MAX / 6].map(Duration::from_secs);
+        Some(
+            freeze(member(rng, scenario).into(), time, lag)
+                .map(|it| (0.0, Action::Fault(it)))
+                .into(),
+        )
+    },
+};
+
+/// A suspended virtual machine, whose network returns `lag` after its programs. During a plain pause the kernel still
+/// responds, so peers can wait on their connections and never fail over.
+pub(super) fn freeze(on: Target, time: Duration, lag: Duration) -> [FaultAction; 2] {
+    let cut =
+        FaultAction::Partition(on.clone(), ResolvedTarget::All.into(), false, Some(time + lag));
+    [cut, FaultAction::Pause(on, time)]
+}
+
 const TRAP_ON_MEMBER: Generator = Generator {
     name: "trap",
     profile: Profile::TRAP,
@@ -95,50 +119,98 @@ fn with_points(scenario: &Scenario) -> Vec<&str> {
     commands.filter(|it| !it.points.patterns.is_empty()).map(|it| it.machine.as_str()).collect()
 }
 
-/// Draws the schedule of a seed.
-pub(crate) fn draw(scenario: &Scenario, settings: &Settings, seed: u64) -> Schedule {
-    let mut rng = Rng::from_key(derive(seed, "hunt of real programs"));
-    let (mut all, commands) = (generators::of(scenario), &scenario.commands);
-    // Bursts found none of the known bugs of etcd sooner, and each of their runs costs more.
-    let is_campaign =
-        !scenario.has_etcd() || !commands.roles.is_empty() || !commands.faults.is_empty();
-    all.extend(OF_DISKS.iter().chain(is_campaign.then_some(&SPLIT)));
-    if scenario.cluster.etcd_members as usize + scenario.commands.machines.len() == 1 {
+/// Bursts found none of the known bugs of etcd sooner, and each of their runs costs more.
+fn is_campaign(scenario: &Scenario) -> bool {
+    let commands = &scenario.commands;
+    !scenario.has_etcd() || !commands.roles.is_empty() || !commands.faults.is_empty()
+}
+
+/// Returns the kinds of faults that can affect a scenario, apart from those that it declares.
+pub(super) fn kinds(scenario: &Scenario, settings: &Settings) -> Vec<&'static Generator> {
+    let mut all = generators::of(scenario);
+    all.extend(OF_DISKS);
+    if is_campaign(scenario) {
+        all.extend([&SPLIT, &FREEZE]);
+    }
+    let machines = scenario.cluster.etcd_members as usize + scenario.commands.machines.len();
+    if machines == 1 && scenario.world == SystemKind::STANDALONE {
         all.retain(|it| !it.profile.needs_peer);
     }
     let traps = [
         (scenario.has_real_etcd(settings), &TRAP_ON_MEMBER),
         (!with_points(scenario).is_empty(), &TRAP_ON_MACHINE),
     ];
-    let traps = traps.into_iter().filter(|(is_possible, _)| *is_possible).map(|(_, it)| it);
-    let mut schedule = if is_campaign {
-        all.extend(traps);
+    all.extend(traps.into_iter().filter(|(is_possible, _)| *is_possible).map(|(_, it)| it));
+    all
+}
+
+/// Draws the schedule of a seed.
+pub(crate) fn draw(scenario: &Scenario, settings: &Settings, seed: u64) -> Schedule {
+    draw_without(scenario, settings, seed, &BTreeSet::new())
+}
+
+/// As [`draw`], without the general kinds in `idle`.
+fn draw_without(
+    scenario: &Scenario,
+    settings: &Settings,
+    seed: u64,
+    idle: &BTreeSet<&str>,
+) -> Schedule {
+    let mut rng = Rng::from_key(derive(seed, "hunt of real programs"));
+    let mut all = kinds(scenario, settings);
+    if all.iter().any(|it| !idle.contains(it.name)) {
+        all.retain(|it| !idle.contains(it.name));
+    }
+    let mut schedule = if is_campaign(scenario) {
         campaign::draw(&all, (scenario, settings), seed, &mut rng)
     } else {
         // Most traps meet harmless code, so they are drawn more often.
-        all.extend(traps.flat_map(|it| [it; 4]));
+        all =
+            all.into_iter().flat_map(|it| vec![it; if it.profile.waits { 4 } else { 1 }]).collect();
         rng.shuffle(&mut all);
         all.truncate(1 + rng.below(KINDS_MAX) as usize);
         Schedule::draw_from(&all, scenario, &mut rng)
     };
+    schedule.injections.iter_mut().for_each(|it| fit_into_act(&mut it.steps, scenario));
+    feasible::repair(schedule, (scenario, settings), &mut rng)
+}
 
+/// Shortens the faults of an injection in proportion to the main act.
+pub(super) fn fit_into_act(steps: &mut generators::Steps, scenario: &Scenario) {
     let rest = scenario.main_act().lasts_at_most().as_secs_f64() * (1.0 - INJECTION_PART);
     let shorten = |seconds: f64| match seconds {
         ..=2.0 => seconds,
         _ => (seconds * (rest / SECONDS_MAX as f64).min(1.0)).ceil(),
     };
-    for (delay, action) in schedule.injections.iter_mut().flat_map(|it| &mut it.steps) {
+    for (delay, action) in steps {
         *delay = shorten(*delay);
         let Action::Fault(fault) = action else { continue };
         for (_, time) in fault.durations_mut().into_iter().filter(|(key, _)| *key == "duration") {
             *time = Duration::from_secs_f64(shorten(time.as_secs_f64()));
         }
     }
-    schedule
 }
 
-/// As [`fuzz_seed`](super::fuzz_seed). The traps of a finding name their functions, and it is run twice.
-pub(super) fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Search, String> {
+/// As [`fuzz_seed_after`](super::fuzz_seed_after).
+pub(super) fn fuzz_seed(
+    plan: &Plan,
+    seed: u64,
+    simple: &[Search],
+    open: Open<'_, '_>,
+) -> Result<Search, String> {
+    let schedule =
+        draw_without(&plan.scenario, &plan.settings, seed, &attempts::idle_kinds(simple));
+    search(plan, (seed, schedule), simple, open)
+}
+
+/// Runs a schedule, and shrinks it unless one of its kinds alone fails in the same way in `simple`. The traps of a
+/// finding name their functions, and it is run twice.
+pub(super) fn search(
+    plan: &Plan,
+    (seed, mut schedule): (u64, Schedule),
+    simple: &[Search],
+    open: Open<'_, '_>,
+) -> Result<Search, String> {
     let goals = RefCell::new(Vec::new());
     let run = |changed: &Arc<Scenario>, cache: u64| {
         let row = execute(plan, &open(changed, cache)?, seed)?;
@@ -148,9 +220,16 @@ pub(super) fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Se
     let row_of = |schedule: &Schedule, cache| {
         run(&Arc::new(schedule.apply_to(&plan.source, &plan.scenario)?.1), cache)
     };
-    let mut schedule = draw(&plan.scenario, &plan.settings, seed);
     let first = row_of(&schedule, seed)?;
-    if let Some(wanted) = failure(&first, plan.target) {
+    let attempts = attempts::of(plan, &schedule, &first)?;
+    let is_known = simple.iter().any(|known| {
+        let has_kind = |kind: &str| schedule.injections.iter().any(|it| it.kind == kind);
+        !known.signature.is_empty()
+            && known.signature == signature(&first)
+            && known.simple.as_ref().is_some_and(|it| has_kind(&it.kind))
+    });
+    let plan = &Plan { budget: if is_known { 0 } else { plan.budget }, ..plan.clone() };
+    if let Some(wanted) = failure(&first, plan.target).filter(|_| !is_known) {
         let named = with_functions(&schedule, &first);
         if failure(&*row_of(&named, seed)?, plan.target) == Some(wanted) {
             schedule = named;
@@ -159,7 +238,9 @@ pub(super) fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Se
     let mut search = search_schedule(plan, seed, &schedule, |changed| {
         Ok(failure(&*run(changed, seed)?, plan.target))
     })?;
-    if let Some(Finding { failure: found, injections, repeats, .. }) = &mut search.found {
+    if let Some(Finding { failure: found, injections, repeats, .. }) = &mut search.found
+        && !is_known
+    {
         // Another cache has no answer, so the run is executed again.
         let least = Schedule { injections: injections.clone() };
         let row = row_of(&least, seed)?;
@@ -168,7 +249,7 @@ pub(super) fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Se
         *found = failure(&row, plan.target).unwrap_or(found.clone());
         search.runs += 1;
     }
-    Ok(Search { goals: goals.take(), ..search }.with_gaps(Some(&first)))
+    Ok(Search { goals: goals.take(), attempts, ..search }.with_gaps(Some(&first)))
 }
 
 /// Replaces the number of each trap that has sprung by its function. It then stays there when the faults before it
@@ -194,10 +275,8 @@ fn with_functions(schedule: &Schedule, row: &RunSummary) -> Schedule {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
+    use harness_scenario::Source;
     use harness_scenario::internal::{ActionClass, ActionKind as Kind};
-    use harness_scenario::{Source, SystemKind};
 
     use super::*;
 
@@ -249,6 +328,66 @@ mod tests {
         let expected = drawn.chain([Kind::PowerOn, Kind::Trap]).map(|it| it.keyword().to_owned());
         assert_eq!(values(&steps, &[""], "action"), BTreeSet::from_iter(expected));
         assert_eq!(Vec::from_iter(values(&steps, &["trap"], "on")), ["go"]);
+    }
+
+    /// Returns the names of the simple schedules, each of which is a valid scenario.
+    fn simple(source: &Source, set: &[&str]) -> Vec<String> {
+        let scenario = source.parse().expect("a valid scenario");
+        let mut settings = scenario.defaults();
+        set.iter().for_each(|it| settings.set(&scenario, it).expect("a valid setting"));
+        let name = |it: crate::fuzz::SimpleSchedule| {
+            let name = format!("{} on {}", it.injection.kind, it.target.unwrap_or_default());
+            Schedule { injections: vec![it.injection] }.apply_to(source, &scenario).expect(&name);
+            name
+        };
+        crate::fuzz::simple_schedules(&scenario, &settings).into_iter().map(name).collect()
+    }
+
+    #[test]
+    fn simple_schedules_try_each_kind_once_on_each_role_and_on_all_machines() {
+        let source = harness_scenario::source("quiet-etcd").expect("it exists");
+        let all = simple(&Source { text: format!("{TEXT}{DECLARED}"), ..source }, &[]);
+        assert_eq!(all[..3], ["pause on leader", "pause on plain-1", "pause on go"]);
+        assert_eq!(BTreeSet::from_iter(&all).len(), all.len());
+        let has = |name: &str| all.iter().any(|it| it == name);
+        for name in
+            ["kill on all", "rot on leader", "leave on plain-1, plain-2, plain-3", "trap on "]
+        {
+            assert!(has(name), "{name} is not in {all:?}");
+        }
+        assert!(!has("rot on all") && !has("leave on go"), "{all:?}");
+    }
+
+    #[test]
+    fn built_in_scenarios_have_simple_schedules_only_with_a_real_program() {
+        let real = format!("{}etcd=/bin/sh", harness_scenario::internal::given_programs::PREFIX);
+        for name in ["quiet-etcd", "ordinary-day"] {
+            let source = harness_scenario::source(name).expect("it exists");
+            assert!(simple(&source, &[]).is_empty());
+            assert!(simple(&source, &[&real]).contains(&"pause on the leader".to_owned()));
+        }
+    }
+
+    #[test]
+    fn no_fault_cuts_a_machine_from_itself_or_kills_one_without_power() {
+        let scenario =
+            Scenario::parse("a", "a.toml", &format!("{TEXT}{DECLARED}")).expect("a scenario");
+        for seed in 0..500 {
+            let (schedule, mut off) = (draw(&scenario, &scenario.defaults(), seed), Vec::new());
+            let mut steps = Vec::from_iter(schedule.timed_steps(&scenario));
+            steps.sort_by(|a, b| a.1.total_cmp(&b.1));
+            for (.., action) in steps {
+                match action {
+                    Action::Fault(FaultAction::Partition(from, to, ..)) => assert_ne!(from, to),
+                    Action::Fault(FaultAction::PowerOff(on)) if on.text() != "leader" => {
+                        off.push(on)
+                    }
+                    Action::Fault(FaultAction::PowerOn(on)) => off.retain(|it| *it != on),
+                    Action::Fault(FaultAction::Kill(on)) => assert!(!off.contains(&on), "{seed}"),
+                    _ => {}
+                }
+            }
+        }
     }
 
     #[test]

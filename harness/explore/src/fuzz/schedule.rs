@@ -9,7 +9,7 @@ use toml::Value;
 
 use super::generators::{self, Generator, Steps};
 use crate::edit_scenario::with_steps;
-use harness_scenario::{Scenario, Source};
+use harness_scenario::{Action, Scenario, Source};
 
 /// The number of injections.
 const COUNT: std::ops::RangeInclusive<u64> = 4..=12;
@@ -80,18 +80,25 @@ impl Schedule {
         source: &Source,
         scenario: &Scenario,
     ) -> Result<(Source, Scenario), String> {
-        let mut steps = Vec::new();
-        for injection in &self.injections {
-            for (delay, action) in &injection.steps {
-                let mut step = action.to_table();
-                step.insert("actor".to_owned(), Value::from("chance"));
-                step.insert("doc".to_owned(), Value::from(format!("drawn: {}", injection.kind)));
-                // A short act ends before some faults would.
-                let end = scenario.main_act().lasts_at_most().as_secs() as f64;
-                steps.push(((injection.at + delay).min(end), step));
-            }
-        }
-        with_steps(source, scenario, steps)
+        let steps = self.timed_steps(scenario).map(|(index, at, action)| {
+            let (mut step, kind) = (action.to_table(), &self.injections[index].kind);
+            step.insert("actor".to_owned(), Value::from("chance"));
+            step.insert("doc".to_owned(), Value::from(format!("drawn: {kind}")));
+            (at, step)
+        });
+        with_steps(source, scenario, steps.collect())
+    }
+
+    /// Returns each action with the index of its injection and its time in the main act.
+    pub(super) fn timed_steps(
+        &self,
+        scenario: &Scenario,
+    ) -> impl Iterator<Item = (usize, f64, &Action)> {
+        // A short act ends before some faults would.
+        let end = scenario.main_act().lasts_at_most().as_secs() as f64;
+        self.injections.iter().enumerate().flat_map(move |(index, it)| {
+            it.steps.iter().map(move |(delay, action)| (index, (it.at + delay).min(end), action))
+        })
     }
 }
 

@@ -1,12 +1,15 @@
 //! The search with one seed: draws a schedule, runs it, and shrinks it if it fails.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::Serialize;
 
+use super::attempts::{self, Attempt};
 use super::schedule::{Injection, Schedule};
+use super::simple::SimpleSchedule;
 use crate::runs::{Extent, RunQuery, RunSummary, Runs};
 use harness_analysis::cutsets::StopReason;
 use harness_analysis::shrink::{Faults, shrink};
@@ -66,9 +69,45 @@ pub struct Search {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub inconclusive: Vec<String>,
+    /// Its single fault, if the schedule is a simple one and was not drawn from the seed.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub simple: Option<SingleFault>,
+    /// What became of the injections of the whole schedule.
+    #[doc(hidden)]
+    #[serde(rename = "tried")]
+    pub attempts: Vec<Attempt>,
+    /// The checker and the identity of each violation of the finding. Equal failures have equal signatures.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub signature: BTreeSet<(String, String)>,
+    /// The time of the finding's first violation, in seconds from the scenario's zero.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub violated_at: Option<f64>,
+}
+
+/// The fault of a simple schedule.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct SingleFault {
+    /// The kind of injection.
+    pub kind: String,
+    /// Its role or machines; `None` if they are random.
+    pub target: Option<String>,
 }
 
 impl Search {
+    /// Names the schedule: `seed 3` or `pause on leader`.
+    #[doc(hidden)]
+    pub fn name(&self) -> String {
+        match &self.simple {
+            Some(SingleFault { kind, target: Some(target) }) => format!("{kind} on {target}"),
+            Some(SingleFault { kind, target: None }) => kind.clone(),
+            None => format!("seed {}", self.seed),
+        }
+    }
+
     /// Adds what the run of the whole schedule left unchecked, unless it failed anyway.
     pub(super) fn with_gaps(mut self, run: Option<&RunSummary>) -> Self {
         if let (Some(run), None) = (run, &self.found) {
@@ -135,6 +174,12 @@ pub(super) fn failure(row: &RunSummary, target: Severity) -> Option<Failure> {
     row.reaches(target).then_some(Failure::Severity(target))
 }
 
+pub(super) fn signature(row: &RunSummary) -> BTreeSet<(String, String)> {
+    let identity = |n: usize| row.violation_details.get(n).map(|it| it.identity.clone());
+    let violations = row.violations.iter().enumerate();
+    violations.map(|(n, it)| (it.checker.clone(), identity(n).unwrap_or_default())).collect()
+}
+
 /// Whether two failures have a checker in common, or the same severity.
 fn is_same_failure(found: &Failure, wanted: &Failure) -> bool {
     match (found, wanted) {
@@ -161,13 +206,47 @@ pub(super) fn execute(plan: &Plan, runs: &Runs, seed: u64) -> Result<Arc<RunSumm
 /// # Errors
 /// As [`Runs::execute`], or the scenario with the schedule is invalid.
 pub fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Search, String> {
-    let search = match plan.scenario.has_real_programs(&plan.settings) {
-        true => super::real_programs::fuzz_seed(plan, seed, open)?,
-        false => search_schedule(plan, seed, &Schedule::draw(&plan.scenario, seed), |changed| {
-            let row = execute(plan, &open(changed, seed)?, seed)?;
-            Ok(failure(&row, plan.target))
-        })?,
-    };
+    fuzz_seed_after(plan, seed, &[], open)
+}
+
+/// As [`fuzz_seed`], with the results of the simple schedules: kinds that had no effect there are not drawn, and
+/// failures that are known from there are not shrunk.
+#[doc(hidden)]
+pub fn fuzz_seed_after(
+    plan: &Plan,
+    seed: u64,
+    simple: &[Search],
+    open: Open<'_, '_>,
+) -> Result<Search, String> {
+    if plan.scenario.has_real_programs(&plan.settings) {
+        let search = super::real_programs::fuzz_seed(plan, seed, simple, open)?;
+        return with_whole_run(plan, search, open);
+    }
+    let (schedule, first) = (Schedule::draw(&plan.scenario, seed), OnceCell::new());
+    let search = search_schedule(plan, seed, &schedule, |changed| {
+        let row = execute(plan, &open(changed, seed)?, seed)?;
+        first.get_or_init(|| Arc::clone(&row));
+        Ok(failure(&row, plan.target))
+    })?;
+    let attempts = attempts::of(plan, &schedule, first.get().expect("the whole schedule has run"))?;
+    with_whole_run(plan, Search { attempts, ..search }, open)
+}
+
+/// Runs a simple schedule. `seed` must have passed [`check_baseline`], which shows that a finding is minimal.
+#[doc(hidden)]
+pub fn fuzz_simple(
+    plan: &Plan,
+    seed: u64,
+    simple: &SimpleSchedule,
+    open: Open<'_, '_>,
+) -> Result<Search, String> {
+    let target = if simple.is_total { Severity::DataLoss } else { plan.target };
+    let plan = &Plan { budget: 0, target, ..plan.clone() };
+    let schedule = Schedule { injections: vec![simple.injection.clone()] };
+    let mut search = super::real_programs::search(plan, (seed, schedule), &[], open)?;
+    search.found.iter_mut().for_each(|found| found.minimal = true);
+    search.simple =
+        Some(SingleFault { kind: simple.injection.kind.clone(), target: simple.target.clone() });
     with_whole_run(plan, search, open)
 }
 
@@ -189,6 +268,8 @@ pub(super) fn with_whole_run(
         let violations = Some(Vec::from_iter(violations).join("\n")).filter(|it| !it.is_empty());
         found.loss = violations.or_else(|| crate::story::largest_loss(&changed, &row));
         found.severity = row.severity;
+        search.signature = signature(&row);
+        search.violated_at = row.violation_details.iter().map(|it| it.at).reduce(f64::min);
         if plan.settings.non_defaults(&plan.scenario).next().is_some() {
             found.text = crate::edit_scenario::with_defaults(&source, &plan.settings)?;
         }
@@ -259,6 +340,10 @@ pub(super) fn search_schedule(
         goals: Vec::new(),
         unchecked: None,
         inconclusive: Vec::new(),
+        simple: None,
+        attempts: Vec::new(),
+        signature: BTreeSet::new(),
+        violated_at: None,
     })
 }
 

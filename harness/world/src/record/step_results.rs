@@ -9,6 +9,8 @@ use harness_sim::Event;
 
 /// The kind of the event with the machines that have a role.
 pub(crate) const ROLE_FOUND: &str = "role.found";
+/// The kind of the event of a step that waits for its role.
+pub(crate) const ROLE_VACANT: &str = "role.vacant";
 
 /// What the events and the faults of one step show.
 #[derive(Default)]
@@ -40,7 +42,8 @@ pub(crate) fn assign(
             let new = Vec::from_iter(holders.filter(|it| !known.contains(it)));
             known.extend(new);
         }
-        if event.kind == STEP_NO_EFFECT {
+        let is_fault = || matches!(steps[*n].action_in(scenario), Some(Action::Fault(_)));
+        if event.kind == STEP_NO_EFFECT || (event.kind == ROLE_VACANT && is_fault()) {
             traces[*n].no_effect = event.fields.get("why").map(String::as_str);
         }
     }

@@ -13,6 +13,7 @@ mod leases;
 mod obstacles;
 mod programs;
 mod record;
+mod roles;
 mod state;
 mod targets;
 mod text;

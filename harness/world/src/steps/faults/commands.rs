@@ -1,69 +1,15 @@
-//! The faults and targets that only real programs have: commands, damaged files and roles.
-
-use std::collections::BTreeMap;
+//! The faults that only real programs have: commands and damaged files.
 
 use futures_util::future::join_all;
-use harness_scenario::{Action, FaultAction, FaultDuration, ResolvedTarget, Target};
+use harness_scenario::{FaultDuration, Target};
 use tokio::time::Instant;
 
 use super::FaultInjector;
 use super::record::Injection;
 use crate::base::wording::{join_names, log_no_effect};
 use crate::programs::{Damage, quote};
-use crate::record::step_results::ROLE_FOUND;
 
 impl FaultInjector {
-    /// Asks the machines for the roles in the targets of an action, and returns a clone that selects by the answers.
-    /// Logs why the action has no effect, and returns `None`, if a target is left without a machine.
-    pub(crate) async fn with_holders(&self, action: &Action) -> Option<Self> {
-        let (mut injector, keyword) = (self.clone(), action.keyword());
-        // `power-on` selects the machines that the role had at `power-off`.
-        let needs_roles =
-            !self.roles.is_empty() && !matches!(action, Action::Fault(FaultAction::PowerOn(_)));
-        let Some(programs) = self.programs.as_ref().filter(|_| needs_roles) else {
-            return Some(injector);
-        };
-        let targets = Vec::from_iter(action.clone().targets_mut().into_iter().map(|it| it.clone()));
-        let names = |target: &Target, role: &str| {
-            self.parts(target).contains(&ResolvedTarget::Named(role.to_owned()))
-        };
-        let mut failures = BTreeMap::new();
-        for role in self.roles.iter().filter(|role| targets.iter().any(|it| names(it, &role.name)))
-        {
-            let (plan, name) = (self.plan(), &role.name);
-            let mut machines = self.with_power(&role.on);
-            // A paused program would only let the fault wait.
-            machines.retain(|it| !self.processes(it).iter().any(|it| self.world.is_paused(it)));
-            let answers = machines.iter().map(|it| programs.has_role(it, name, &role.command));
-            let answers = join_all(answers).await;
-            failures.extend(answers.iter().find_map(|it| Some((name, it.clone().err()?))));
-            let mut answers = answers.into_iter();
-            machines.retain(|_| answers.next() == Some(Ok(true)));
-            if !plan.holds_until(Instant::now()).await {
-                log_no_effect(
-                    keyword,
-                    &format!("all faults ended before it had found the role {name}"),
-                );
-                return None;
-            }
-            let (list, count) = (machines.join(" "), machines.len());
-            tracing::info!(
-                kind = ROLE_FOUND,
-                machines = list,
-                "machines with the role {name}: {count}"
-            );
-            injector.holders.insert(name.clone(), machines);
-        }
-        for target in targets.iter().filter(|it| injector.machines(it).is_empty()) {
-            if let Some(role) = self.roles.iter().find(|role| names(target, &role.name)) {
-                let why = failures.get(&role.name).map_or(String::new(), |it| format!("; {it}"));
-                log_no_effect(keyword, &format!("no machine has the role {}{why}", role.name));
-                return None;
-            }
-        }
-        Some(injector)
-    }
-
     /// Runs a command on all machines at once. If it fails on one, it is undone without waiting.
     pub(super) async fn run_command(
         &self,

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_scenario::{Action, FaultAction, FaultDuration, ResolvedTarget};
+use harness_scenario::{Action, FaultAction, FaultDuration, ResolvedTarget, Target};
 use harness_sim::{FaultId, Process};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use super::FaultInjector;
@@ -42,6 +42,8 @@ pub(super) struct Record {
     next: u64,
     /// The machines without power, with the target that selected each.
     pub cut: Vec<(ResolvedTarget, String)>,
+    /// How long each `power-off` has waited for its role, until its `power-on` asks.
+    pub delays: Vec<(Target, oneshot::Receiver<Duration>)>,
     /// Each [`Plan`] has a receiver, and `heal` sends.
     plans: watch::Sender<()>,
 }

@@ -14,11 +14,14 @@ pub struct FuzzArgs {
     /// The name of a built-in scenario, or the path of a file; it must be healthy without faults
     #[arg(default_value = "ordinary-day")]
     pub scenario: String,
-    /// The first N seeds, or those from A up to, but not including, B. Each seed generates one
-    /// schedule of faults, and is also the seed of that schedule's runs
-    #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B", default_value = "0..50",
+    /// Run one random schedule for each of the first N seeds, or for the seeds from A up to but not
+    /// including B [default: 0..50; with real programs, each fault is first tried alone]
+    #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B",
           value_parser = value_parsers::count_or_range)]
-    pub seeds: Range<u64>,
+    pub seeds: Option<Range<u64>>,
+    /// Stop at the first failing or inconclusive schedule, and exit with status 1
+    #[arg(long, conflicts_with = "odds")]
+    pub fail_fast: bool,
     /// The severity that counts as a failure: degraded, partial, total or data-loss. A violated
     /// invariant counts too
     #[arg(long, value_name = "SEVERITY", default_value = "partial",
@@ -44,4 +47,11 @@ pub struct FuzzArgs {
     pub lasting: Option<Option<Duration>>,
     #[command(flatten)]
     pub analysis: AnalysisArgs,
+}
+
+impl FuzzArgs {
+    /// Returns the seeds of the random schedules.
+    pub fn seeds(&self) -> Range<u64> {
+        self.seeds.clone().unwrap_or(0..50)
+    }
 }

@@ -3,14 +3,21 @@
 pub mod args;
 pub mod odds;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use indicatif::ProgressBar;
 
 use crate::cli::error::CliError;
 use crate::cli::{analysis, output, request};
 use args::FuzzArgs;
 use harness_explore::formats;
-use harness_explore::fuzz::{LastingSearch, Plan, SavedFinding, Search, check_baseline, fuzz_seed};
+use harness_explore::fuzz::{
+    LastingSearch, Plan, SavedFinding, Search, check_baseline, fuzz_seed_after, fuzz_simple,
+    simple_schedules,
+};
 use harness_explore::runs::{Execute, RunCache, RunCounter, Runs};
 use harness_report::terminal;
 use harness_scenario as scenario;
@@ -54,40 +61,36 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let cache = RunCache::open(&kept, &scenario, &build)
         .map_err(|error| CliError::Usage(error.to_string()))?;
     let itself = Runs::new(cache, execute, 1, &counter);
-    check_baseline(&plan, args.seeds.start, &itself).map_err(|why| {
+    let seeds = args.seeds();
+    check_baseline(&plan, seeds.start, &itself).map_err(|why| {
         CliError::Failed(format!(
             "cannot fuzz `{}`: it fails without injected faults: {why}",
             scenario.name
         ))
     })?;
     if let Some(lasting) = lasting {
-        lasting.check_quiet_time(args.seeds.start, &itself).map_err(wrong)?;
+        lasting.check_quiet_time(seeds.start, &itself).map_err(wrong)?;
     }
 
-    let bar = output::bar(args.seeds.clone().count(), "fuzzing");
-    let (mut searches, mut failed) = (Vec::new(), None);
-    harness_env::run_parallel(
-        args.analysis.workers.jobs(),
-        args.seeds.clone(),
-        |seed| match lasting {
+    let simple = match (&args.seeds, lasting) {
+        (None, None) => simple_schedules(&scenario, &plan.settings),
+        _ => Vec::new(),
+    };
+    let bar = output::uneven_bar(simple.len() + seeds.clone().count(), "fuzzing");
+    let progress = Progress { args, plan: &plan, folder: &folder, bar };
+    let mut searches =
+        progress.search(simple.iter(), |it| fuzz_simple(&plan, seeds.start, it, &open))?;
+    if !progress.must_stop(&searches) {
+        let random = progress.search(seeds, |seed| match lasting {
             Some(lasting) => lasting.fuzz_seed(seed, &open),
-            None => fuzz_seed(&plan, seed, &open),
-        },
-        |searched| {
-            output::advance(&bar);
-            match searched {
-                Ok(search) => searches.push(search),
-                Err(why) => failed = failed.take().or(Some(why)),
-            }
-        },
-    );
-    bar.finish_and_clear();
-    if let Some(why) = failed {
-        return Err(CliError::Failed(why));
+            None => fuzz_seed_after(&plan, seed, &searches, &open),
+        })?;
+        searches.extend(random);
     }
-    let seeds = format!("{} seeds", searches.len());
-    output::print_message(&analysis::rate(&seeds, counter.executed(), clock.seconds()));
-    searches.sort_by_key(|search: &Search| search.seed);
+    progress.bar.finish_and_clear();
+    let count =
+        format!("{} schedule{}", searches.len(), if searches.len() == 1 { "" } else { "s" });
+    output::print_message(&analysis::rate(&count, counter.executed(), clock.seconds()));
     let findings: Vec<SavedFinding> =
         searches.iter().map(|search| written(&plan, &folder, search)).collect::<Result<_, _>>()?;
     let stamped: Vec<_> = findings.iter().map(|one| formats::FUZZ_RESULT.stamp(one)).collect();
@@ -97,10 +100,67 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         Some(lasting) => terminal::lasting_results(&scenario, &findings, lasting.quiet()),
         None => terminal::fuzz_results(&scenario, &findings),
     })?;
-    Ok(0)
+    Ok(u8::from(progress.must_stop(&searches)))
 }
 
-/// Saves the failure of a seed as a scenario file.
+/// Runs schedules in parallel, and saves each finding at once, so that an interrupted search keeps it.
+struct Progress<'a> {
+    args: &'a FuzzArgs,
+    plan: &'a Plan,
+    folder: &'a Path,
+    bar: ProgressBar,
+}
+
+impl Progress<'_> {
+    fn must_stop(&self, searches: &[Search]) -> bool {
+        let has_failed = |it: &Search| it.found.is_some() || !it.inconclusive.is_empty();
+        self.args.fail_fast && searches.iter().any(has_failed)
+    }
+
+    /// Returns the results in order, up to the first that stops the search, whatever the number of jobs.
+    fn search<T: Send>(
+        &self,
+        schedules: impl Iterator<Item = T> + Send,
+        run: impl Fn(T) -> Result<Search, String> + Sync,
+    ) -> Result<Vec<Search>, CliError> {
+        let (last, mut results) = (AtomicUsize::new(usize::MAX), BTreeMap::new());
+        harness_env::run_parallel(
+            self.args.analysis.workers.jobs(),
+            schedules.enumerate().take_while(|(index, _)| *index <= last.load(Ordering::Relaxed)),
+            |(index, schedule)| {
+                let result = run(schedule);
+                if result.as_ref().is_ok_and(|it| self.must_stop(std::slice::from_ref(it))) {
+                    last.fetch_min(index, Ordering::Relaxed);
+                }
+                (index, result)
+            },
+            |(index, result)| {
+                output::advance(&self.bar);
+                results.insert(
+                    index,
+                    result.map_err(CliError::Failed).and_then(|it| self.announce(it)),
+                );
+            },
+        );
+        results.into_values().take(last.into_inner().saturating_add(1)).collect()
+    }
+
+    fn announce(&self, search: Search) -> Result<Search, CliError> {
+        if let Some(replay) = written(self.plan, self.folder, &search)?.replay {
+            let line = escape::terminal(&format!("{} fails: {replay}", search.name()));
+            self.bar.suspend(|| output::print_message(&format!("{line}\n")));
+        }
+        Ok(search)
+    }
+}
+
+impl Drop for Progress<'_> {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}
+
+/// Saves a failing schedule as a scenario file.
 fn written<'s>(
     plan: &Plan,
     folder: &Path,
@@ -109,7 +169,12 @@ fn written<'s>(
     let Some(found) = &search.found else {
         return Ok(SavedFinding { search, file: None, replay: None });
     };
-    let file = folder.join(format!("{}-{}.toml", plan.scenario.name, search.seed));
+    let name = match search.simple {
+        Some(_) => search.name().replace(|it: char| !it.is_ascii_alphanumeric(), "-"),
+        None => search.seed.to_string(),
+    };
+    // A target can list dozens of machines.
+    let file = folder.join(format!("{}-{name:.120}.toml", plan.scenario.name));
     if let Ok(text) = scenario::read_text(&file) {
         let newer = |error| CliError::Usage(format!("--cache {}: {error}", file.display()));
         scenario::Format::SCENARIO.of_toml(&text).map_err(newer)?;

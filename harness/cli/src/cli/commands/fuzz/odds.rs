@@ -17,7 +17,7 @@ pub fn run(args: &FuzzArgs, engine: &Engine) -> Result<u8, CliError> {
             "--odds: the copies need settings without a recipe".to_owned(),
         ));
     }
-    if args.seeds.end - args.seeds.start < SEEDS_MIN {
+    if args.seeds().end - args.seeds().start < SEEDS_MIN {
         let why =
             format!("--seeds: --odds needs at least {SEEDS_MIN} for its {POPULATIONS} populations");
         return Err(CliError::Usage(why));
@@ -27,7 +27,7 @@ pub fn run(args: &FuzzArgs, engine: &Engine) -> Result<u8, CliError> {
         &args.analysis,
         engine,
         ("odds.json", formats::ODDS),
-        |runs, _| odds::estimate(runs, &settings, args.target, args.seeds.clone()),
+        |runs, _| odds::estimate(runs, &settings, args.target, args.seeds()),
         terminal::odds,
     )
 }
