@@ -55,8 +55,8 @@ fn every_toml_block_of_the_guide_is_valid() {
 fn first_run_of_the_tutorial_has_the_verdict_that_it_shows() {
     let scenario = Scenario::parse("mine", "mine.toml", blocks()[0]).expect("a valid file");
     let outcome = run(scenario.clone(), &[], scenario.seed);
-    let end = &story(&scenario, &summarize(&scenario, &outcome), None)[2].text;
-    assert!(end.contains("has a ready pod"), "{end}");
+    let story = story(&scenario, &summarize(&scenario, &outcome), None);
+    assert!(story.iter().any(|it| it.text.contains("has a ready pod")), "{story:?}");
     let page = terminal::render_verdict(&scenario, &outcome);
     let page = anstream::adapter::strip_str(&page).to_string();
     let shown = guide().find(|block| block.language == "text");

@@ -2,7 +2,7 @@
 
 use super::shop::{Shop, prints, step};
 use super::small::Folder;
-use super::stories::{CALLS, patch, story_of};
+use super::stories::{CALLS, linked, patch, story_of};
 
 #[test]
 fn small_packet_loss_on_the_path_gives_way_to_a_worse_fault() {
@@ -27,8 +27,8 @@ fn etcd_story(name: &str, seed: u64, steps: &[(&str, &str)]) -> String {
          act = [{{ name = 'day', starts = '12:00', ends = '+130s' }}]\n{steps}"
     );
     std::fs::write(folder.path("three.toml"), text).expect("a file");
-    let page = prints(&["run", &folder.path("three.toml")], &["No run has tested"]);
-    page.split("No run has tested").next().expect("a story").to_owned()
+    let page = prints(&["run", &folder.path("three.toml")], &[]);
+    page.split_inclusive("No run has tested").next().expect("a story").to_owned()
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn small_fault_beside_random_ones_is_not_the_cause() {
     ] {
         let steps = [("+5s", &*small), ("+20s", "action = 'chaos'\nwithin = '70s'")];
         let story = etcd_story("chaos", seed, &steps);
-        assert!(story.contains("random faults") && !story.contains(told), "{story}");
+        assert!(story.contains("random faults") && !linked(&story).contains(told), "{story}");
     }
 }
 
@@ -50,7 +50,10 @@ fn heavy_delay_is_named_beside_a_harmless_stop_or_maintenance() {
     for other in ["action = 'power-off'\non = 'etcd-1'", "action = 'etcd-rolling-restart'"] {
         let story = etcd_story("heavy", 1, &[("+19s", other), ("+20s", slow)]);
         let (_, chain) = story.split_once("not tested").expect(&story);
-        assert!(chain.contains("each disk access"), "{story}");
+        assert!(
+            chain.contains("each disk access") && !linked(&story).contains("12:00:19"),
+            "{story}"
+        );
     }
 }
 
@@ -63,9 +66,9 @@ fn fault_of_the_path_is_not_the_reason_of_a_request_that_never_took_it_or_has_ar
     let selector = patch("service/cart", "spec: {selector: {app: none}}");
     let busy = "action = 'configure'\nservice = 'cart'\nset = { cpu-per-request = '4s' }";
     for (harmless, culprit, told) in [
-        (loss.clone(), selector.clone(), "selects no ready pod"),
+        (loss.clone(), selector.clone(), "the cart Service has no endpoints"),
         (loss, "action = 'delete'\nobject = 'service/cart'".to_owned(), "cart has no Service"),
-        (slow("800ms"), selector, "selects no ready pod"),
+        (slow("800ms"), selector, "the cart Service has no endpoints"),
         (slow("50ms"), busy.to_owned(), "lacks CPU"),
     ] {
         let story = story_of("arrived", &[("+5s", harmless), ("+20s", culprit)], &[]);
@@ -88,7 +91,10 @@ fn request_that_a_pod_has_got_did_not_go_to_its_predecessor() {
          act = [{{ name = 'day', starts = '12:00', ends = '+130s' }}]\n{deploy}{busy}"
     );
     std::fs::write(folder.path("mesh.toml"), text).expect("a file");
-    let page = prints(&["run", &folder.path("mesh.toml")], &["At 12:00:50 team rolls out"]);
+    let page = prints(
+        &["run", &folder.path("mesh.toml")],
+        &["api is overloaded", "at 12:00:50 team rolls out"],
+    );
     assert!(!page.contains("that have stopped"), "{page}");
 }
 
@@ -98,7 +104,7 @@ fn short_loss_of_the_quorum_before_an_outage_is_not_its_cause() {
         ("+39s", "action = 'pause'\non = 'etcd-1, etcd-2'\nduration = '4s'"),
         ("+50s", "action = 'partition'\nfrom = 'all'\nto = 'all'\nduration = '60s'"),
     ];
-    let story = etcd_story("blip", 1, &steps);
+    let story = linked(&etcd_story("blip", 1, &steps));
     assert!(story.contains("At 12:00:50 a partition"), "{story}");
 }
 
@@ -109,7 +115,7 @@ fn small_delay_that_ends_while_the_clients_return_is_not_the_end() {
         ("+10s", "action = 'power-off'\non = 'all'"),
         ("+80s", "action = 'power-on'\non = 'all'"),
     ];
-    let story = etcd_story("return", 1, &steps);
+    let story = linked(&etcd_story("return", 1, &steps));
     assert!(story.contains("without power") && !story.contains("disk"), "{story}");
 }
 
@@ -122,8 +128,12 @@ fn dead_connections_are_not_blamed_on_an_earlier_small_fault() {
         ("action = 'pause'\non = 'service cart'\nduration = '1s'".to_owned(), "paused"),
         (format!("action = 'packet-loss'\n{path}\namount = '4%'"), "are lost"),
     ] {
-        let story = story_of("dead", &[("+5s", small), ("+12s", drop.clone())], &[]);
-        assert!(story.contains("lose all packets") && !story.contains(told), "{story}");
+        let story = story_of(
+            "dead",
+            &[("+5s", small), ("+12s", drop.clone())],
+            &["; at 12:00:12 the connections between"],
+        );
+        assert!(!story.contains(told), "{story}");
     }
 }
 
@@ -139,7 +149,12 @@ fn harmless_peak_before_a_change_does_not_begin_its_chain() {
         )
     };
     let steps = [services, &surge("+2s", 4, "2s"), &surge("+15s", 12, "70s")].concat();
-    let page = Shop::with("peak", &steps).prints("run", &[], &["not tested At 12:00:15"]);
+    let page = Shop::with("peak", &steps).prints(
+        "run",
+        &[],
+        &["cart is overloaded", "; at 12:00:15 a surge"],
+    );
+    assert!(!linked(&page).contains("surge"), "{page}");
     assert!(page.contains("signs 12:00:05: a pod of cart lacks CPU"), "{page}");
 }
 
@@ -159,7 +174,10 @@ fn upgrade_of_the_masters_is_named_beside_a_fault_or_other_maintenance() {
             &text.replace("entry = \"app\", path = [\"web\"], rate = 2", journey),
         );
         let page = shop.prints("run", &[], &["12:00:20 team begins to upgrade the masters"]);
-        assert!(!page.contains("observed The outage ends after the restart"), "{page}");
+        assert!(
+            linked(&page).contains("upgrade the masters") && !page.contains("ends after"),
+            "{page}"
+        );
     }
 }
 
@@ -178,7 +196,7 @@ fn scale_down_deletes_the_pod_of_a_node_without_power_too() {
         ("+22s", "action = 'scale'\nservice = 'cart'\nreplicas = 0".to_owned()),
     ];
     let story = story_of("scale-lost", &steps, &[]);
-    assert!(story.contains("team scales cart to 0; then cart has no pod"), "{story}");
+    assert!(story.contains("team scales cart to 0; then cart has no ready pod"), "{story}");
 }
 
 #[test]
@@ -197,9 +215,12 @@ fn tested_end_keeps_the_fault_for_which_the_repair_has_waited() {
     let text = std::fs::read_to_string(&shop.file).expect("the scenario");
     shop.write("shop.toml", &text.replace("+90s", "+150s"));
     let cache = shop.folder.join("cache").to_string_lossy().into_owned();
-    let end =
-        "ends after team scales cart to 1 at 12:00:20, and the pull error is over at 12:00:52";
-    shop.prints("explain", &["--cache", &cache], &[end]);
+    let told = [
+        "ends after team scales cart to 1 at 12:00:20",
+        "cart pods cannot pull their image",
+        "observed At 12:00:02 node-1, node-2 cannot pull any image for 50 s",
+    ];
+    shop.prints("explain", &["--cache", &cache], &told);
 }
 
 #[test]
@@ -215,6 +236,12 @@ fn change_just_after_the_repair_is_not_the_observed_end() {
         ("+60s", policy("allow", "[{}]")),
         ("+62s", "action = 'delete'\nobject = 'networkpolicy/deny'".to_owned()),
     ];
-    let story = story_of("rivals", &steps, &["not tested The outage ends"]);
-    assert!(story.contains("team applies networkpolicy/allow at 12:01:00, and"), "{story}");
+    let story = story_of(
+        "rivals",
+        &steps,
+        &[
+            "to the failures: at 12:01:00 team applies networkpolicy/allow; at 12:01:02 team deletes",
+        ],
+    );
+    assert!(story.contains("the last dropped request") && !story.contains("deletes"), "{story}");
 }

@@ -26,10 +26,11 @@ fn each_outage_has_its_own_candidate_end_and_node() {
     let file = scenario("later-outage");
     let expected = [
         "of pay failed, a partial outage;",
-        "observed At 12:00:10 ops scales bank to 0; then bank has no pod.",
+        "observed At 12:00:10 ops scales bank to 0; then bank has no ready pod.",
         "after 2 s. observed At 12:02:00 the pods of find are paused for 90 s.",
-        "The earlier outage ends after ops scales bank to 1 at 12:01:20, and bank has a ready pod",
-        "the later outage ends after the pause is over at 12:03:30",
+        "observed At 12:01:20 ops scales bank to 1;",
+        "bank has a ready pod",
+        "At 12:03:30 the pause fault ends",
         "candidates 12:00:10: ops scales bank to 0 12:02:00: the pods of find are paused",
         "later steps 12:01:20: ops scales bank to 1",
     ];
@@ -37,10 +38,14 @@ fn each_outage_has_its_own_candidate_end_and_node() {
 
     let page = report(&file, &Folder::new("later-outage").path("report.html"), &[]);
     let expected = [
-        "1. 12:00 ops scales bank to 0",
-        "2. 12:02 the pods of find are paused for 90 s",
-        "3. 12:00–12:01 Outage of 1 min 10 s for pay ← 1",
-        "4. 12:02–12:03 Outage of 1 min 30 s for find ← 2",
+        "1. 12:00:10 ops scales bank to 0",
+        "2. 12:00:10 bank has no ready pod ← 1",
+        "3. 12:00:10 requests find no route to bank ← 2",
+        "4. 12:02:00 the pods of find are paused for 90 s",
+        "5. 12:02:00 requests to find time out ← 4",
+        "6. 12:03:20, untested the pods of idle are paused for 11 s",
+        "7. 12:00:10–12:01:20 Outage of 1 min 10 s for pay ← 3",
+        "8. 12:02:00–12:03:30 Outage of 1 min 30 s for find ← 5, 6",
     ];
     assert_eq!(graph(&page), expected);
     for text in [
@@ -68,8 +73,9 @@ fn rule_that_prolongs_an_outage_is_in_the_story_and_follows_its_trigger() {
     let expected = [
         ", but in the first 10 s,",
         "timed out at cart, after 3 s.",
-        "tested At 12:00:10 the pods of cart are paused for 25 s. tested At 12:00:",
-        "the assumed rule bot patches service/cart to set spec.selector.app = none; then the Service of cart",
+        "tested At 12:00:10 the pods of cart are paused for 25 s; at 12:00:",
+        "rule bot triggers (journeys.visits.success < 0.2 for 8 s)",
+        "the assumed rule bot patches service/cart to set spec.selector.app = none; then the cart Service",
         "without the rule bot (step.2=off)",
         "Makes it longer or worse: step.2",
         "12:00:10 team: pause does not run",
@@ -93,13 +99,12 @@ fn fault_that_recurs_is_not_named_as_the_end_of_its_failures() {
                 action = 'delete'\nobject = 'pods'\nselector = 'app=cart'\n";
     let services =
         "service = [{ name = 'web', calls = ['cart'] }, { name = 'cart', start-time = '4s' }]\n";
-    let expected =
-        ["the first of 3 actions until 12:00:40", "ends after the new pod of cart serves"];
+    let expected = ["the first of 3 actions until 12:00:40", "cart has finished starting"];
     Shop::with("recurs", &format!("{services}{rule}")).prints("run", &[], &expected);
 }
 
 #[test]
-fn outage_that_outlasts_a_pull_error_by_the_back_off_ends_after_it() {
+fn outage_that_outlasts_a_pull_error_by_the_back_off_ends_with_a_ready_pod() {
     let fault = step("+5s", "action = 'pull-error'\nduration = '80s'");
     let patch = "spec: {strategy: {type: Recreate, rollingUpdate: null}, \
                  template: {spec: {containers: [{name: cart, image: \"cart:2\"}]}}}";
@@ -111,8 +116,9 @@ fn outage_that_outlasts_a_pull_error_by_the_back_off_ends_after_it() {
     shop.write("shop.toml", &text.replace("+90s", "+200s"));
     let expected = [
         "to 12:02:40",
-        "At 12:00:05 node-1, node-2 cannot pull any image",
-        "The outage ends after the pull error is over at 12:01:25, and cart has a ready pod",
+        "observed At 12:00:05 node-1, node-2 cannot pull any image",
+        "cart pods cannot pull their image",
+        "cart has a ready pod",
     ];
     shop.prints("run", &[], &expected);
 }
@@ -129,7 +135,7 @@ fn short_fault_before_a_mistake_is_no_cause_of_its_outage() {
     let page = shop.prints(
         "explain",
         &["--cache", &cache],
-        &["team scales cart to 0; then cart has no pod"],
+        &["team scales cart to 0; then cart has no ready pod"],
     );
     assert!(!page.contains("does not happen without the step pause"), "{page}");
 }
@@ -141,8 +147,10 @@ fn network_policy_and_local_traffic_drop_calls() {
     let deny = step("+10s", &format!("action = 'apply'\nmanifest = '{policy}'"));
     let allow = step("+40s", "action = 'delete'\nobject = 'networkpolicy/deny'");
     let expected = [
-        "then a NetworkPolicy drops the packets to cart",
-        "team deletes networkpolicy/deny at 12:00:40",
+        "observed At 12:00:10 team applies networkpolicy/deny;",
+        "a NetworkPolicy drops the packets to cart",
+        "the last dropped request to cart times out",
+        "to the failures: at 12:00:40 team deletes networkpolicy/deny",
     ];
     Shop::with("policy", &format!("{CALLS}{deny}{allow}")).prints("run", &[], &expected);
 
@@ -212,18 +220,18 @@ fn new_follows_the_kustomization_keeps_braces_and_gives_workers_storage() {
 }
 
 #[test]
-fn tiny_delay_on_the_path_is_a_candidate_but_not_in_the_story() {
+fn tiny_delay_on_the_path_is_a_candidate_but_not_linked() {
     let path = "from = 'service web'\nto = 'service cart'";
     let slow =
         step("+5s", &format!("action = 'slow-link'\n{path}\namount = '2ms'\nduration = '40s'"));
     let drop = step("+10s", &format!("action = 'drop-connections'\n{path}"));
     let expected = [
-        "At 12:00:10 the connections between",
-        "ends after the last request on a dead connection times out",
+        "to the failures: at 12:00:05 there is 2 ms",
+        "; at 12:00:10 the connections between",
         "candidates 12:00:05: 2 ms more latency between the pods of web and the pods of cart for 40 s",
     ];
     let page = Shop::with("delay", &[CALLS, &slow, &drop].concat()).prints("run", &[], &expected);
-    assert!(!page.contains("there is 2 ms"), "{page}");
+    assert!(!linked(&page).contains("2 ms"), "{page}");
 }
 
 #[test]
@@ -240,7 +248,7 @@ fn selector_that_runs_ahead_of_its_pods_ends_with_the_first_of_them() {
     let services =
         "service = [{ name = 'web', calls = ['cart'] }, { name = 'cart', start-time = '30s' }]\n";
     let shop = Shop::with("selector", &format!("{services}{}", steps.concat()));
-    shop.prints("run", &[], &["the Service of cart selects a ready pod"]);
+    shop.prints("run", &[], &["the cart Service has endpoints again"]);
 }
 
 #[test]
@@ -255,7 +263,7 @@ fn new_pod_of_a_stateful_set_is_no_restart() {
 }
 
 #[test]
-fn report_of_a_failing_dns_has_its_row_and_the_arrow_to_its_kills() {
+fn report_of_a_failing_dns_has_its_row_and_its_kills() {
     let services = "service = [{ name = 'web', calls = ['cart'] }, \
                     { name = 'dns', role = 'dns', memory = '10Mi', memory-per-request = '100Mi' }]\n";
     let patch = "spec: {template: {spec: {containers: [{name: dns, resources: {limits: {memory: 50Mi}}}]}}}";
@@ -269,10 +277,7 @@ fn report_of_a_failing_dns_has_its_row_and_the_arrow_to_its_kills() {
     let path = |name: &str| shop.folder.join(name).to_string_lossy().into_owned();
     let page = report(&shop.file, &path("report.html"), &["--markdown", &path("report.md")]);
     let nodes = graph(&page);
-    assert!(
-        nodes.iter().any(|it| it.contains("killed for memory") && it.ends_with("← 1")),
-        "{nodes:?}"
-    );
+    assert!(nodes.iter().any(|it| it.contains("dns pods are killed for memory")), "{nodes:?}");
     assert!(page.contains("<strong>dns</strong> <small>service</small>"), "{page}");
     assert!(!page.contains(">mesh</text>"), "{page}");
     let markdown = std::fs::read_to_string(path("report.md")).expect("a post-mortem");
@@ -291,11 +296,10 @@ fn failing_probe_is_blamed_on_a_slow_callee_only_if_the_program_has_started() {
         assert!(!page.contains("that have stopped"), "{page}");
         page
     };
-    assert!(
-        story("4s", "delay = 2s to cart; at").contains("pods of web fail their liveness probe")
-    );
-    let page = story("20s", "web needs longer to start than its probe allows");
-    assert!(!page.contains("delay = 2s to cart; at"), "{page}");
+    let slow_callee = "the kubelet kills web (its liveness probe fails: no answer";
+    story("4s", slow_callee);
+    let page = linked(&story("20s", "the kubelet kills web (its liveness probe fails"));
+    assert!(!page.contains(slow_callee) && !page.contains("delay = 2s"), "{page}");
 }
 
 #[test]
@@ -311,14 +315,23 @@ fn chain_has_the_state_of_most_failures_and_not_the_gap_of_its_rollout() {
         step("+2s", &format!("action = 'patch'\nobject = 'deployment/cart'\npatch = '{patch}'"));
     let errors = step("+10s", "action = 'configure'\nservice = 'cart'\nset = { errors = '90%' }");
     let shop = Shop::with("usual", &[CALLS, &recreate, &errors].concat());
-    shop.prints("run", &[], &["then cart answers with errors"]);
+    shop.prints(
+        "run",
+        &[],
+        &["got an error at cart", "observed At 12:00:10 team rolls out errors = 90% to cart."],
+    );
 }
 
-/// Returns the story of the shop with these steps, after checking that the output has some texts.
+/// Returns the [`linked`] story of the shop with these steps, after checking that the output has some texts.
 pub fn story_of(name: &str, steps: &[(&str, String)], expected: &[&str]) -> String {
     let steps = String::from_iter(steps.iter().map(|(at, action)| step(at, action)));
     let page = Shop::with(name, &format!("{CALLS}{steps}")).prints("run", &[], expected);
-    page.split("No run has tested").next().expect("a story").to_owned()
+    linked(&page)
+}
+
+/// Returns the story on a page, without the untested steps.
+pub fn linked(page: &str) -> String {
+    page.split_once("not tested No r").expect(page).0.to_owned()
 }
 
 pub fn patch(object: &str, patch: &str) -> String {
@@ -343,7 +356,7 @@ fn policy_of_another_service_is_neither_the_cause_nor_the_end() {
         ];
         let texts = [
             "observed At 12:00:05 team applies networkpolicy/typo",
-            "team deletes networkpolicy/typo at",
+            "the last dropped request to cart times out",
         ];
         let story = story_of("policies", &steps, &texts);
         assert!(!story.contains("networkpolicy/good"), "{story}");
@@ -360,22 +373,27 @@ fn pod_that_waits_is_helped_by_what_it_lacks_and_not_by_more_replicas() {
         patch("deployment/cart", &spec)
     };
     let map = "action = 'apply'\nmanifest = '{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}'";
-    for (spec, repair, end) in [
+    for (spec, repair, lack) in [
         (
             "{nodeSelector: {disk: ssd}}",
             patch("node/node-2", "metadata: {labels: {disk: ssd}}"),
-            "team patches node/node-2",
+            "new cart pods fit on no node",
         ),
         (
             "{containers: [{name: cart, envFrom: [{configMapRef: {name: settings}}]}]}",
             map.to_owned(),
-            "team applies configmap/settings",
+            "cart containers cannot start (configmap \"settings\" not found)",
         ),
     ] {
         let scale = "action = 'scale'\nservice = 'cart'\nreplicas = 2".to_owned();
         let story =
             story_of("lacks", &[("+5s", broken(spec)), ("+20s", scale), ("+55s", repair)], &[]);
-        assert!(story.contains(end) && !story.contains("scales"), "{story}");
+        assert!(
+            story.contains(lack)
+                && story.contains("cart has a ready pod")
+                && !story.contains("scales"),
+            "{story}"
+        );
     }
 }
 
@@ -388,15 +406,15 @@ fn container_that_restarts_in_its_pod_is_no_new_pod() {
     let kill = step("+10s", "action = 'kill'\non = 'service cart'");
     let rollout = step("+10s", &patch("deployment/cart", "spec: {replicas: 0}"))
         + &step("+15s", &patch("deployment/cart", "spec: {replicas: 1}"));
-    for (steps, told) in [
-        (&kill, "restarting containers of cart cannot pull"),
-        (&reboot, "restarting containers of cart cannot pull"),
-        (&rollout, "new pods of cart cannot pull"),
-    ] {
+    for (steps, told) in
+        [(&kill, "are killed;"), (&reboot, "are without power"), (&rollout, "spec.replicas = 0;")]
+    {
         let shop = Shop::with("pulls-again", &format!("{CALLS}{refuse}{steps}"));
         let always = r#""cart:1", imagePullPolicy: Always"#;
         shop.write("shop.yaml", &MANIFEST.replace(r#""cart:1""#, always));
-        shop.prints("run", &[], &[told]);
+        let story = linked(&shop.prints("run", &[], &["cart pods cannot pull their image"]));
+        assert!(story.contains(told) && story.contains("cannot pull cart:*"), "{story}");
+        assert!(!story.contains("new cart pods"), "{story}");
     }
 }
 

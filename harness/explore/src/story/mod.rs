@@ -1,14 +1,15 @@
-//! Tells a run in four to six sentences: what users lost, through which chain, what ended it, and what
-//! would have prevented it.
+//! Tells a run as lines or as sentences: what users lost, the recorded links, and the untested steps.
 //!
-//! Each sentence says what it rests on. The chain and the end come from the states that the run has recorded, and
-//! the runs of an explanation confirm or remove their steps. Where neither has a link, the story has no sentence.
+//! Each statement has its evidence. Links come only from the run's accounts, and a step is called a
+//! cause or a repair only after the runs of an explanation. Nothing is inferred here.
 
 mod chain;
 mod end;
 mod line;
 mod part;
 mod prevention;
+mod recorded;
+mod setting;
 mod violation;
 mod words;
 
@@ -17,7 +18,7 @@ use crate::runs::RunSummary;
 use crate::sweep::RunKey;
 use crate::wording::sentence;
 use harness_scenario::internal::Calls;
-use harness_scenario::outcome::{Link, OutagePeriod};
+use harness_scenario::outcome::{Link, OutagePeriod, StateClass, StateKind};
 use harness_scenario::{Outcome, Request, Scenario};
 use part::Part;
 
@@ -25,11 +26,9 @@ use part::Part;
 pub use crate::wording::phrase;
 pub use crate::wording::{Basis, Sentence};
 #[doc(hidden)]
-pub use chain::{concerns, trace_back};
-#[doc(hidden)]
 pub use line::{Line, LineKind};
 #[doc(hidden)]
-pub use words::{clause, fault_duration, latency, short_clause, thousands};
+pub use words::{clause, fault_duration, latency, thousands};
 
 /// Returns the summary of an outcome that belongs to no cache.
 #[doc(hidden)]
@@ -41,15 +40,36 @@ pub fn summarize(scenario: &Scenario, outcome: &Outcome) -> RunSummary {
 /// Returns the story of a run; none if every journey met its objective and no check failed. `found` must
 /// explain this run.
 pub fn story(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>) -> Vec<Sentence> {
-    let outages = of_outages(scenario, run, found);
-    [violation::tell(scenario, run, found, outages.is_empty()), outages].concat()
+    let calls = Calls::of(scenario, &run.key.settings);
+    let mut story = violation::tell(scenario, run, found);
+    let parts = parts(scenario, &calls, run, found);
+    if story.is_empty() || found.is_some() {
+        story.extend(of_outages(scenario, run, &parts));
+    } else {
+        story.splice(1..1, (0..parts.len()).map(|n| loss(&parts, n)));
+    }
+    story
 }
 
 /// Returns what a run recorded about its failure, one link per line.
 #[doc(hidden)]
 pub fn lines(scenario: &Scenario, run: &RunSummary) -> Vec<Line> {
-    let line = |it: Sentence| Line::new(LineKind::Note, None, 0, it.text, it.basis);
-    story(scenario, run, None).into_iter().map(line).collect()
+    let Some((_, text)) = violation::worst(run) else {
+        return recorded::lines(&parts(
+            scenario,
+            &Calls::of(scenario, &run.key.settings),
+            run,
+            None,
+        ));
+    };
+    let steps = chain::steps_before(run, f64::MAX).into_iter().filter_map(|n| {
+        let line = step_line(scenario, run, run.timeline[n].step?, Basis::Untested)?;
+        Some(Line { kind: LineKind::InForce, ..line })
+    });
+    [Line::new(LineKind::Violation, None, 0, text, Basis::Observed)]
+        .into_iter()
+        .chain(steps)
+        .collect()
 }
 
 /// Returns the line for the step with index `n`, or `None` if the step did not act.
@@ -70,7 +90,7 @@ pub fn describe_change(
     words::change(scenario, run, change)
 }
 
-/// Returns the steps that may have ended an outage, as indexes of those of the run.
+/// Returns the indexes of the steps that undid a state behind an outage.
 #[doc(hidden)]
 pub fn ending_steps(run: &RunSummary) -> Vec<usize> {
     let accounts = run.outages.iter().chain(&run.degradation).filter_map(|it| it.account.as_ref());
@@ -79,23 +99,6 @@ pub fn ending_steps(run: &RunSummary) -> Vec<usize> {
         .filter(|link| link.is_action())
         .filter_map(|link| link.step)
         .collect()
-}
-
-/// Returns the entries of the timeline in the chain of an outage. If its states lead to no step, these are the earlier
-/// steps that concern it.
-#[doc(hidden)]
-pub fn likely_chain(
-    scenario: &Scenario,
-    calls: &Calls,
-    run: &RunSummary,
-    outage: &OutagePeriod,
-) -> Vec<usize> {
-    let part = Part::of(scenario, calls, run, None, outage);
-    let links = Vec::from_iter(part.chains(&[]).into_iter().flat_map(|it| it.1));
-    let earlier = chain::steps_before(scenario, run, outage).into_iter();
-    let earlier =
-        earlier.filter(|n| !links.iter().any(Link::is_action) && part.concerns(&run.timeline[*n]));
-    links.iter().filter_map(|link| link.entry).chain(earlier).collect()
 }
 
 /// Returns the causes without which, according to the story, `outage` does not happen.
@@ -115,92 +118,80 @@ pub(crate) fn largest_loss(scenario: &Scenario, run: &RunSummary) -> Option<Stri
     let (outage, calls) =
         (run.outages.first().or(run.degradation.as_ref())?, Calls::of(scenario, &run.key.settings));
     let part = Part::of(scenario, &calls, run, None, outage);
-    let account = part.account();
-    let single = account
-        .and_then(|it| it.single_pod.as_ref())
-        .map(|it| format!(" The scenario gives {it} only one pod."));
-    let waits = account.is_some_and(|it| it.end.last().is_some_and(|link| link.kind == "ready"));
-    let waits = if waits {
-        " It lasts until a pod is ready, so its start and its readiness probe decide how long."
-    } else {
-        ""
-    };
-    Some(format!("{}{}.{}{waits}", part.loss(), part.how(), single.unwrap_or_default()))
+    let single = part.account().and_then(|it| it.single_pod.as_ref());
+    let single = single.map(|it| format!(" The scenario gives {it} only one pod."));
+    Some(format!("{}{}.{}", part.loss(), part.how(), single.unwrap_or_default()))
 }
 
-fn of_outages(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>) -> Vec<Sentence> {
-    let calls = Calls::of(scenario, &run.key.settings);
+/// Returns the two largest outages in order of time, or else the degradation.
+fn parts<'a>(
+    scenario: &'a Scenario,
+    calls: &'a Calls,
+    run: &'a RunSummary,
+    found: Option<&'a Explanation>,
+) -> Vec<Part<'a>> {
     let told = run.outages.iter().take(2).chain(&run.degradation);
-    let mut parts: Vec<Part> =
-        told.map(|outage| Part::of(scenario, &calls, run, found, outage)).collect();
+    let mut parts = Vec::from_iter(told.map(|it| Part::of(scenario, calls, run, found, it)));
     parts.sort_by_key(|part| part.outage.start);
     if let [earlier, later] = &mut parts[..] {
         (earlier.subject, later.subject) =
             ("the earlier outage".to_owned(), "the later outage".to_owned());
     }
+    parts
+}
+
+fn loss(parts: &[Part], n: usize) -> Sentence {
+    let (part, too, later) = (&parts[n], if n > 0 { " too" } else { "" }, parts.get(n + 1));
+    let more = match part.run.outages.len().saturating_sub(parts.len()) {
+        1 if later.is_none() => " (a third, smaller outage is left out here)".to_owned(),
+        count @ 2.. if later.is_none() => format!(" ({count} smaller outages are left out here)"),
+        _ => String::new(),
+    };
+    sentence(
+        Basis::Observed,
+        format!("{}{too}{}{}{more}", part.loss(), part.severity(later), part.how()),
+    )
+}
+
+fn of_outages(scenario: &Scenario, run: &RunSummary, parts: &[Part]) -> Vec<Sentence> {
+    let Some(first) = parts.first() else { return Vec::new() };
+    let tell = |basis, lead: &str, links: &[Link]| {
+        (!links.is_empty())
+            .then(|| sentence(basis, lead.to_owned() + &words::tell(scenario, run, links)))
+    };
+    let mut told: Vec<Link> = Vec::new();
+    let mut tell_once = |links: &[Link]| {
+        // The loss already says how requests fail.
+        let is_symptom = |it: &Link| {
+            StateKind::named(&it.kind).map(StateKind::class) == Some(StateClass::Symptom)
+        };
+        let is_new = |it: &&Link| !is_symptom(it) && !told.iter().any(|known| known.is_like(it));
+        let new = Vec::from_iter(links.iter().filter(is_new).cloned());
+        told.extend_from_slice(&new);
+        tell(Basis::Observed, "", &new)
+    };
     let mut story = Vec::new();
     for (n, part) in parts.iter().enumerate() {
-        let (too, later) = (if n > 0 { " too" } else { "" }, parts.get(n + 1));
-        story.push(sentence(
-            Basis::Observed,
-            format!("{}{too}{}{}", part.loss(), part.severity(later), part.how()),
-        ));
-        let told_later = later.map(|it| it.chains(&[])).unwrap_or_default();
-        let mut chains = part.chains(&told_later);
-        let earlier = parts[..n].iter().flat_map(|it| {
-            it.chains(&[]).into_iter().take(1).map(|chain| (it.outage.start, chain.1))
-        });
-        for (start, told) in earlier {
-            // What has led to the earlier outage is told once.
-            let is_told =
-                |link: &Link| link.at < start as f64 && told.iter().any(|it| it.is_like(link));
-            let has_more = |links: &[Link]| links.iter().any(|it| it.is_action() && !is_told(it));
-            chains
-                .iter_mut()
-                .filter(|it| has_more(&it.1))
-                .for_each(|(_, links)| links.retain(|it| !is_told(it)));
+        story.push(loss(parts, n));
+        story.extend(part.chains().filter_map(|it| tell_once(&it.links)));
+        story.extend(tell(Basis::Tested, "", &part.tested_steps()));
+        if chain::steps_before(run, part.outage.decided_at(scenario)).is_empty() {
+            story.push(sentence(Basis::Observed, "no step with an effect precedes it".to_owned()));
         }
-        let chains = chains.into_iter();
-        story.extend(
-            chains.map(|(basis, links)| sentence(basis, words::tell(scenario, run, &links, false))),
-        );
-        story.extend(part.without_step());
     }
-    if let [only] = &parts[..] {
-        story.extend(only.meanwhile());
+    if let [only] = parts {
+        story.extend(tell(Basis::Observed, "meanwhile, ", &only.other_states()));
     }
-    story.extend(ends(&parts));
-    let more = match run.outages.len().saturating_sub(parts.len()) {
-        0 => String::new(),
-        1 => " (a third, smaller outage is left out here)".to_owned(),
-        count => format!(" ({count} smaller outages are left out here)"),
-    };
-    if let Some(last) = story.last_mut() {
-        last.text.insert_str(last.text.len() - 1, &more);
-        story.push(prevention::tell(&parts));
+    for part in parts {
+        story.extend(tell_once(part.recorded_ends()).into_iter().chain(part.end()));
     }
+    if first.found.is_none() {
+        story.extend(tell(
+            Basis::Untested,
+            "no record links these steps to the failures: ",
+            &recorded::untested(parts),
+        ));
+    }
+    story.push(prevention::tell(parts));
     story
-}
-
-/// Joins the clauses about several outages. The sentence is tested only if each of them is.
-fn join(clauses: Vec<(Basis, String)>) -> Sentence {
-    let has = |basis| clauses.iter().any(|(own, _)| *own == basis);
-    let basis = [Basis::Untested, Basis::Tested].into_iter().find(|basis| has(*basis));
-    let texts: Vec<String> = clauses.into_iter().map(|(_, text)| text).collect();
-    sentence(basis.unwrap_or(Basis::Observed), texts.join("; "))
-}
-
-fn ends(parts: &[Part]) -> Option<Sentence> {
-    let ends = Vec::from_iter(parts.iter().filter_map(|part| Some((part.end()?, &part.subject))));
-    if let [(one, _), (other, _)] = &ends[..]
-        && one.1.first() == other.1.first()
-    {
-        let basis = if one.0 == other.0 { one.0 } else { Basis::Untested };
-        return Some(sentence(basis, format!("each outage {}", other.1.join(", and "))));
-    }
-    let clauses = Vec::from_iter(
-        ends.into_iter()
-            .map(|((basis, end), subject)| (basis, format!("{subject} {}", end.join(", and ")))),
-    );
-    (!clauses.is_empty()).then(|| join(clauses))
 }

@@ -1,23 +1,17 @@
-//! One outage in a story: its losses, its chains of causes, and concurrent events.
+//! One outage in a story: its losses and its tested causes.
 
-use super::chain::{self, concerns};
+use super::chain;
 use super::words::{self, latency, thousands};
 use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Cause, Explanation, OutageCauses, Role};
 use crate::runs::RunSummary;
-use crate::wording::{Basis, Sentence, sentence};
 use harness_scenario::internal::Calls;
 use harness_scenario::outcome::buckets::WIDTH;
-use harness_scenario::outcome::event_kind::{self as kinds, Tone};
 use harness_scenario::outcome::{
-    Account, EventKind, FailureCount, FailureReason, Link, OutagePeriod, Severity, StepOutcome,
-    TimelineEntry,
+    Account, FailureCount, FailureReason, Link, OutagePeriod, Severity, StepOutcome,
 };
 use harness_scenario::{Scenario, describe_duration};
-
-/// The number of events during an outage that a story names.
-const EVENTS_MAX: usize = 4;
 
 /// One outage of a story.
 pub(super) struct Part<'a> {
@@ -77,10 +71,6 @@ impl<'a> Part<'a> {
 
     pub fn time(&self, at: f64) -> String {
         self.scenario.calendar.time_and_day(at)
-    }
-
-    pub fn concerns(&self, entry: &TimelineEntry) -> bool {
-        concerns(self.scenario, self.calls, &self.run.steps, entry, self.outage)
     }
 
     /// Says how most requests failed, and how they did at first if that was different.
@@ -168,113 +158,23 @@ impl<'a> Part<'a> {
         planned.is_some_and(|step| names.any(|name| step.is_switched_by(name)))
     }
 
-    /// Returns its chains, without a second one that is among `told`.
-    pub fn chains(&self, told: &[(Basis, Vec<Link>)]) -> Vec<(Basis, Vec<Link>)> {
-        let mut all: Vec<(Basis, Vec<Link>)> = Vec::new();
-        for chain in self.account().into_iter().flat_map(|it| &it.chains) {
-            let is_in = |others: &[(Basis, Vec<Link>)], link: &Link| {
-                others.iter().flat_map(|it| &it.1).any(|it| it.is_like(link))
-            };
-            let is_told = !all.is_empty()
-                && chain
-                    .links
-                    .iter()
-                    .filter(|it| it.is_action())
-                    .all(|it| is_in(told, it) || is_in(&all, it));
-            let links = Vec::from_iter(chain.links.iter().filter(|it| !is_in(&all, it)).cloned());
-            if !is_told || told.is_empty() && links.iter().any(|it| !it.is_action()) {
-                all.push((
-                    if chain.is_inferred { Basis::Untested } else { Basis::Observed },
-                    links,
-                ));
-            }
-        }
-        let Some(causes) = &self.causes else { return all };
-        let (run, names) = (self.run, || causes.iter().flat_map(|cause| &cause.conditions));
-        let is_cause = |n: usize| self.is_named(&run.steps[n], names());
-        let worsens =
-            |n: usize| self.is_named(&run.steps[n], self.worsened_by.iter().map(|it| &it.factor));
-        let matters = |n: usize| is_cause(n) || worsens(n);
-        // A step that runs have not confirmed stays only if a state proves its part.
-        for (_, links) in all.iter_mut().filter(|it| it.0 == Basis::Untested && !causes.is_empty())
-        {
-            links.retain(|link| link.step.is_none_or(matters));
-        }
-        let earlier = chain::steps_before(self.scenario, run, self.outage).into_iter();
-        let earlier = earlier.filter(|n| run.timeline[*n].step.is_some_and(is_cause));
-        let worse = (0..run.steps.len())
-            .filter(|n| worsens(*n) && run.steps[*n].decided_at() < self.outage.end as f64);
-        let mut missing = Vec::from_iter(
-            earlier
-                .chain(worse.filter_map(|n| chain::announcement(run, n)))
-                .map(|n| chain::link_of(run, n)),
-        );
-        missing.retain(|link| all.iter().flat_map(|it| &it.1).all(|known| known.step != link.step));
-        match all.first_mut() {
-            Some((_, links)) => links.append(&mut missing),
-            None => all.push((Basis::Untested, missing)),
-        }
-        all.retain(|(_, links)| !links.is_empty());
-        for (basis, links) in &mut all {
-            links.sort_by(|one, other| one.at.total_cmp(&other.at));
-            let mut steps = links.iter().filter_map(|link| link.step).peekable();
-            if steps.peek().is_some() && steps.all(matters) {
-                *basis = Basis::Tested;
-            }
-        }
-        all
+    /// Returns the steps without which it does not happen, or is smaller.
+    pub fn tested_steps(&self) -> Vec<Link> {
+        let causes = || self.causes.iter().flatten().flat_map(|cause| &cause.conditions);
+        self.named_steps(|| causes().chain(self.worsened_by.iter().map(|it| &it.factor)))
     }
 
-    /// Says that no step can have caused it, if that is so.
-    pub fn without_step(&self) -> Option<Sentence> {
-        let has_none = chain::steps_before(self.scenario, self.run, self.outage).is_empty()
-            && self.chains(&[]).iter().flat_map(|it| &it.1).all(|link| link.step.is_none());
-        has_none.then(|| sentence(Basis::Observed, "no step with an effect precedes it".to_owned()))
-    }
-
-    /// Tells what else happens to its services while it lasts, without a claim about causes.
-    pub fn meanwhile(&self) -> Option<Sentence> {
-        let (run, chains) = (self.run, self.chains(&[]));
-        let links = chains
-            .iter()
-            .flat_map(|it| &it.1)
-            .chain(self.account().into_iter().flat_map(|it| &it.end));
-        let links = Vec::from_iter(links.filter_map(|link| link.entry));
-        let (start, end) = (self.outage.start as f64, self.outage.end as f64);
-        let is_told = |n: &usize| {
-            let entry = &run.timeline[*n];
-            let is_wanted = match entry.step {
-                // A step that matters is in a chain.
-                Some(_) => entry.kind == kinds::DRAIN_BLOCKED,
-                None => {
-                    EventKind::find(&entry.kind)
-                        .is_some_and(|it| it.is_link && it.tone == Tone::Bad)
-                        || entry.kind == kinds::POD_AUTOSCALED
-                        || chain::is_relevant_write(self.scenario, self.calls, entry, self.outage)
-                }
-            };
-            is_wanted && !links.contains(n) && self.concerns(entry)
-        };
-        let during =
-            (0..run.timeline.len()).filter(|n| (start..end).contains(&run.timeline[*n].at));
-        let mut told: Vec<usize> = Vec::new();
-        for n in during.filter(is_told) {
-            let entry = &run.timeline[n];
-            let is_same = |it: &&mut usize| {
-                (&run.timeline[**it].kind, run.timeline[**it].step) == (&entry.kind, entry.step)
-            };
-            match told.iter_mut().find(is_same) {
-                // The last change shows how far the autoscaler went.
-                Some(known) if entry.kind == kinds::POD_AUTOSCALED => *known = n,
-                Some(_) => {}
-                None => told.push(n),
-            }
-        }
-        told.sort_unstable();
-        let more = if told.len() > EVENTS_MAX { "; the timeline has more" } else { "" };
-        told.truncate(EVENTS_MAX);
-        let text = words::sequence(self.scenario, run, &told, true);
-        (!told.is_empty()).then(|| sentence(Basis::Observed, format!("meanwhile, {text}{more}")))
+    /// Returns the steps up to its end that are switched by one of `names`.
+    pub fn named_steps<'n, I: Iterator<Item = &'n String>>(
+        &self,
+        names: impl Fn() -> I,
+    ) -> Vec<Link> {
+        let until =
+            (self.outage.end + WIDTH) as f64 + self.scenario.workload.patience.as_secs_f64();
+        let all =
+            chain::steps_before(self.run, until).into_iter().map(|n| chain::link_of(self.run, n));
+        all.filter(|it| it.step.is_some_and(|n| self.is_named(&self.run.steps[n], names())))
+            .collect()
     }
 }
 

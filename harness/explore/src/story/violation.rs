@@ -7,29 +7,29 @@ use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
 use crate::wording::{Basis, Sentence, sentence};
 use harness_scenario::Scenario;
+use harness_scenario::outcome::Violation;
 
 /// The number of steps that the story lists without a test.
 const STEPS_MAX: usize = 4;
 
-/// Returns the sentences about it. Beside the story of an outage, there are fewer.
-pub(super) fn tell(
-    scenario: &Scenario,
-    run: &RunSummary,
-    found: Option<&Explanation>,
-    is_alone: bool,
-) -> Vec<Sentence> {
-    let Some(worst) = run.violations.iter().min_by_key(|it| !it.data_loss) else {
-        return Vec::new();
-    };
+/// Returns the worst violation with its description.
+pub(super) fn worst(run: &RunSummary) -> Option<(&Violation, String)> {
+    let worst = run.violations.iter().min_by_key(|it| !it.data_loss)?;
     let what = if worst.data_loss { "finds that data is lost" } else { "fails" };
     let text = worst.text.lines().next().unwrap_or_default().trim_end_matches(['.', ':']);
     let more = match run.violations.len() {
         1 => String::new(),
         count => format!(" (one of {count} violations)"),
     };
-    let seen =
-        sentence(Basis::Observed, format!("the check “{}” {what}: {text}{more}", worst.checker));
+    Some((worst, format!("the check “{}” {what}: {text}{more}", worst.checker)))
+}
 
+pub(super) fn tell(
+    scenario: &Scenario,
+    run: &RunSummary,
+    found: Option<&Explanation>,
+) -> Vec<Sentence> {
+    let Some((worst, text)) = worst(run) else { return Vec::new() };
     let causes: Option<Vec<&Cause>> = found.map(|found| {
         let own = found.violations.iter().find(|one| one.first.checker == worst.checker);
         let of_target = if worst.data_loss { &found.causes[..] } else { &[] };
@@ -47,11 +47,7 @@ pub(super) fn tell(
             sentence(Basis::Untested, "no run has tested what would have prevented it".to_owned())
         }
     };
-    match (is_alone, found) {
-        (true, _) => vec![seen, steps(scenario, run, causes.as_deref()), prevention],
-        (false, Some(_)) => vec![seen, prevention],
-        (false, None) => vec![seen],
-    }
+    vec![sentence(Basis::Observed, text), steps(scenario, run, causes.as_deref()), prevention]
 }
 
 /// Tells the steps that are causes, or else the first that may have mattered.
@@ -72,7 +68,8 @@ fn steps(scenario: &Scenario, run: &RunSummary, causes: Option<&[&Cause]>) -> Se
         count => format!("; {count} more steps follow"),
     };
     entries.truncate(STEPS_MAX);
-    let text = words::sequence(scenario, run, &entries, false) + &more;
+    let links = Vec::from_iter(entries.iter().map(|n| chain::link_of(run, *n)));
+    let text = words::tell(scenario, run, &links) + &more;
     match (entries.is_empty(), is_tested) {
         (true, _) => sentence(Basis::Observed, "no step with an effect precedes it".to_owned()),
         (false, true) => sentence(Basis::Tested, text),

@@ -5,7 +5,7 @@ use crate::counterfactual::removal::planned;
 use crate::runs::RunSummary;
 use crate::wording::phrase;
 use harness_scenario::outcome::event_kind as kinds;
-use harness_scenario::outcome::{Link, StepOutcome, TimelineEntry, meta};
+use harness_scenario::outcome::{Link, StepOutcome, TimelineEntry};
 use harness_scenario::{Action, FaultAction, Scenario, describe_duration, known_names};
 
 /// Describes an entry as a clause: with its actor, unless its text is a whole sentence.
@@ -22,13 +22,6 @@ pub fn clause(entry: &TimelineEntry) -> String {
         _ if entry.step.is_some() => entry.text.clone(),
         _ => phrase(entry),
     }
-}
-
-/// As [`clause`], without the detail.
-pub fn short_clause(entry: &TimelineEntry) -> String {
-    let mut short = TimelineEntry { text: entry.summary().to_owned(), ..entry.clone() };
-    short.fields.remove(meta::DETAIL);
-    clause(&short)
 }
 
 /// As [`clause`], and says if a rule acts.
@@ -57,7 +50,8 @@ pub(super) fn link(scenario: &Scenario, run: &RunSummary, link: &Link) -> String
     if entry.kind == "step.slow-link" {
         text.insert_str(0, "there is ");
     }
-    text + &fault_duration(scenario, &run.steps, entry)
+    text += &fault_duration(scenario, &run.steps, entry);
+    text + &link.entry.and_then(|n| repetitions(scenario, run, n)).unwrap_or_default()
 }
 
 /// Returns ` for 30 s` if an entry announces a fault with a duration that its text lacks, and otherwise nothing.
@@ -72,68 +66,27 @@ pub fn fault_duration(scenario: &Scenario, steps: &[StepOutcome], entry: &Timeli
     String::new()
 }
 
-/// Says how often the entry `n` recurs: as the action of a rule, or as the first of a series.
+/// Says how often a rule acts, if the entry `n` is the first of several actions.
 fn repetitions(scenario: &Scenario, run: &RunSummary, n: usize) -> Option<String> {
-    let entry = &run.timeline[n];
-    let Some(step) = entry.step else {
-        let (count, end) = (entry.field(meta::SERIES_COUNT)?, entry.field(meta::SERIES_END)?);
-        return Some(format!(", with {count} such reports until {end}"));
-    };
-    let all = Vec::from_iter(super::chain::announcements(run, step));
+    let all = Vec::from_iter(super::chain::announcements(run, run.timeline[n].step?));
     let [first, .., last] = all[..] else { return None };
-    let until = scenario.calendar.time(run.timeline[last].at);
-    (first == n).then(|| format!(", the first of {} actions until {until}", all.len()))
-}
-
-/// Returns the most pods that the autoscaler of an entry allows, unless a step can have changed that.
-fn autoscaler_limit(scenario: &Scenario, entry: &TimelineEntry) -> Option<String> {
-    if entry.kind != kinds::POD_AUTOSCALED
-        || scenario.steps().any(|it| matches!(it.action, Action::Object(_)))
-    {
-        return None;
-    }
-    let (service, mut objects) = (entry.service()?, scenario.manifests.objects.iter());
-    let own = objects.find(|it| it["spec"]["scaleTargetRef"]["name"] == service)?;
-    Some(format!(", of at most {}", own["spec"]["maxReplicas"].as_u64()?))
+    let [from, until] = [first, last].map(|it| scenario.calendar.time(run.timeline[it].at));
+    (first == n).then(|| match from == until {
+        true => format!(", and {} more like it", all.len() - 1),
+        false => format!(", the first of {} actions until {until}", all.len()),
+    })
 }
 
 fn is_rule(scenario: &Scenario, step: &StepOutcome) -> bool {
     planned(scenario, step).is_some_and(|step| step.rule.is_some())
 }
 
-/// Tells entries of the timeline in their order, each with its time unless the one before has it. Only with
-/// `counts_events` does it say how often an event recurs.
-pub(super) fn sequence(
-    scenario: &Scenario,
-    run: &RunSummary,
-    entries: &[usize],
-    counts_events: bool,
-) -> String {
-    tell(
-        scenario,
-        run,
-        &Vec::from_iter(entries.iter().map(|n| super::chain::link_of(run, *n))),
-        counts_events,
-    )
-}
-
-/// As [`sequence`], for links.
-pub(super) fn tell(
-    scenario: &Scenario,
-    run: &RunSummary,
-    links: &[Link],
-    counts_events: bool,
-) -> String {
+/// Tells links in their order, each with its time unless the one before has it.
+pub(super) fn tell(scenario: &Scenario, run: &RunSummary, links: &[Link]) -> String {
     let (mut clauses, mut before) = (Vec::new(), String::new());
     let (calendar, mut day) = (&scenario.calendar, scenario.calendar.day(0.0));
     for one in links {
-        let mut what = link(scenario, run, one);
-        if let Some(n) = one.entry.filter(|n| one.text.is_empty() && *n < run.timeline.len()) {
-            what.extend(
-                repetitions(scenario, run, n).filter(|_| counts_events || one.step.is_some()),
-            );
-            what.extend(autoscaler_limit(scenario, &run.timeline[n]));
-        }
+        let what = link(scenario, run, one);
         let is_early = run.acts.first().is_some_and(|act| one.at < act.start);
         let time = match is_early {
             true => "in the warm-up".to_owned(),
@@ -186,45 +139,13 @@ pub(super) fn change(scenario: &Scenario, run: &RunSummary, change: &ButFor) -> 
             step.keyword()
         );
     }
-    match key_of(scenario, factor, to) {
+    match super::setting::describe(&scenario.source, factor, to) {
         Some(key) => format!("with {key} ({factor}={to})"),
         None if known_names::components(scenario.world).any(|name| name == factor) => {
             format!("with {factor} {to}")
         }
         None => format!("with {factor}={to}"),
     }
-}
-
-/// Describes the first key that has a factor in braces, at a level: `api-grace = none for dns`.
-fn key_of(scenario: &Scenario, factor: &str, level: &str) -> Option<String> {
-    fn find(table: &toml::Table, braces: &str, owner: &str) -> Option<(String, String, String)> {
-        let named = ["service", "name"].iter().find_map(|key| table.get(*key)?.as_str());
-        let is_control_plane =
-            table.get("action").and_then(toml::Value::as_str) == Some("configure-control-plane");
-        let owner = named.unwrap_or(if is_control_plane { "the control plane" } else { owner });
-        table.iter().filter(|(key, _)| !["doc", "summary"].contains(&key.as_str())).find_map(
-            |(key, value)| {
-                let inner = match key.as_str() {
-                    "control-plane" => "the control plane",
-                    "nodes" => "the workers",
-                    _ => owner,
-                };
-                match value {
-                    toml::Value::String(text) if text.contains(braces) => {
-                        Some((key.clone(), text.clone(), owner.to_owned()))
-                    }
-                    toml::Value::Table(table) => find(table, braces, inner),
-                    toml::Value::Array(all) => {
-                        all.iter().find_map(|one| find(one.as_table()?, braces, inner))
-                    }
-                    _ => None,
-                }
-            },
-        )
-    }
-    let braces = format!("{{{factor}}}");
-    let (key, text, owner) = find(&scenario.source.parse().ok()?, &braces, "a step")?;
-    Some(format!("{key} = {} for {owner}", text.replace(&braces, level)))
 }
 
 /// Joins alternatives: `a, b, or c`.

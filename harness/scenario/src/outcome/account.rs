@@ -16,7 +16,7 @@ pub struct Account {
     pub is_from_warm_up: bool,
     /// The ways in which many of its requests failed, the earliest first.
     pub chains: Vec<Chain>,
-    /// What ended the state behind the last failures; empty if the run does not show it.
+    /// The ends of the linked states that held until the outage ended.
     pub end: Vec<Link>,
     /// The service that failed because a fault hit its only pod.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,7 +33,7 @@ pub struct Chain {
     pub arrows: Vec<(usize, usize)>,
     /// The share of the failed requests that it explains, estimated from a sample.
     pub share: f64,
-    /// Whether one of its steps is only the last change of something that several steps can affect, such as a load.
+    /// Whether a link is a guess. Only releases up to 0.3.0 stored such chains.
     pub is_inferred: bool,
 }
 
@@ -54,6 +54,9 @@ pub struct Link {
     /// The step that acts or ends: an index of the steps of the outcome.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub step: Option<usize>,
+    /// The state that begins or ends: an index into the outcome's states.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state: Option<usize>,
 }
 
 impl Chain {
@@ -81,10 +84,6 @@ impl Chain {
 }
 
 impl Link {
-    /// The kind of the end of an outage in which calls go to other pods. It is concluded, and no state shows it.
-    #[doc(hidden)]
-    pub const AVOIDED: &str = "avoided";
-
     /// Whether it is the action of a step.
     pub fn is_action(&self) -> bool {
         self.step.is_some() && self.entry.is_some()
@@ -93,6 +92,7 @@ impl Link {
     /// Whether both say the same, at any time.
     pub fn is_like(&self, other: &Link) -> bool {
         (&self.kind, &self.text, self.step) == (&other.kind, &other.text, other.step)
-            && (self.step.is_some() || self.entry == other.entry)
+            && self.state == other.state
+            && (self.step.is_some() || self.state.is_some() || self.entry == other.entry)
     }
 }

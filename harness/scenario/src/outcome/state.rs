@@ -5,6 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The characters of a detail that are kept.
+const DETAIL_MAX: usize = 120;
+
 /// Something that held for one subject during one period.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -64,6 +67,14 @@ macro_rules! state_kinds {
         }
 
         impl StateKind {
+            /// Returns the kind with a name.
+            pub fn named(name: &str) -> Option<Self> {
+                match name {
+                    $($name => Some(Self::$kind),)*
+                    _ => None,
+                }
+            }
+
             fn row(self) -> (&'static str, StateClass, &'static str) {
                 match self {
                     $(Self::$kind => ($name, StateClass::$class, $text),)*
@@ -75,33 +86,66 @@ macro_rules! state_kinds {
 }
 
 state_kinds! {
+    InForce             "in-force"             Change   "a {} step is in force";
     PoweredOff          "powered-off"          Change   "{} has no power";
     Paused              "paused"               Change   "{} is paused";
     Killed              "killed"               Change   "{} is killed";
+    Stopped             "stopped"              Change   "{} is stopped";
     Cordoned            "cordoned"             Change   "{} is cordoned";
     PodsDeleted         "pods-deleted"         Change   "{} pods are deleted";
-    RuleTriggered       "rule-triggered"       Harm     "the condition of rule {} holds";
+    ScaledToZero        "scaled-to-zero"       Change   "{} is deleted or scaled to zero";
+    ProgramWrite        "program.wrote"        Change   "{} writes to the API";
+    RuleTriggered       "rule-triggered"       Harm     "rule {} triggers";
     NoReadyPod          "no-pod"               Harm     "{} has no ready pod";
-    CreationRejected    "creation-rejected"    Harm     "the apiserver rejects new {} pods";
+    CreationRejected    "pod.rejected"         Harm     "the apiserver rejects new {} pods";
     Unscheduled         "unscheduled"          Harm     "new {} pods wait for the scheduler";
     Unschedulable       "pod.pending"          Harm     "new {} pods fit on no node";
+    Preempted           "pod.preempted"        Harm     "{} pods are preempted";
     PullFailing         "pod.pull-failed"      Harm     "{} pods cannot pull their image";
+    MountFailing        "pod.mount-failed"     Harm     "new {} pods cannot mount their volumes";
+    CannotStart         "waiting"              Harm     "{} containers cannot start";
+    Starting            "starting"             Harm     "new {} pods are not ready yet";
+    NotServing          "not-serving"          Harm     "{} pods get requests before they serve";
     NotReady            "not-ready"            Harm     "{} pods are not ready";
-    Crashing            "crash"                Harm     "{} containers exit";
-    ProbeKills          "pod.unhealthy"        Harm     "the kubelet kills {} containers";
-    OutOfMemory         "pod.out-of-memory"    Harm     "{} pods run out of memory";
+    Crashing            "crash"                Harm     "{} crashes";
+    BackOff             "back-off"             Harm     "{} pods are in CrashLoopBackOff";
+    ProbeKills          "pod.unhealthy"        Harm     "the kubelet kills {}";
+    OutOfMemory         "pod.out-of-memory"    Harm     "{} pods are killed for memory";
     Overloaded          "pod.overloaded"       Harm     "{} is overloaded";
     Retrying            "service.retries"      Harm     "{} retries its calls";
-    ApiserverOverloaded "apiserver.overloaded" Harm     "the apiserver on {} is overloaded";
-    WebhookFailing      "apiserver.webhook-failing" Harm "calls to webhook {} fail";
+    ApiLost             "service.api-lost"     Harm     "{} stops serving";
+    NoService           "no-service"           Harm     "{} has no Service";
     NoEndpoints         "no-endpoints"         Harm     "the {} Service has no endpoints";
+    ClosedPort          "closed-port"          Harm     "the {} Service leads to a closed port";
+    PolicyDrops         "network-policy"       Harm     "a NetworkPolicy drops the packets to {}";
+    StaleEndpoints      "stale-endpoints"      Harm     "the {} Endpoints still list deleted pods";
+    StaleRoutes         "stale-routes"         Harm     "requests still go to {} pods that have stopped";
+    NullEndpoints       "null"                 Harm     "the empty {} Endpoints are served as null";
     ProxyWithoutRoutes  "mesh.namer.failed"    Harm     "new {} proxies have no routes";
+    ProxyFrozen         "mesh.namer.frozen"    Harm     "{} proxies stop updating their routes";
+    RoutesFrozen        "routes.frozen"        Harm     "{} keeps its last routes without updates";
+    RoutesDropped       "routes.dropped"       Harm     "{} drops its routes";
+    RoutesMissing       "routes.missing"       Harm     "{} waits for its first routes";
+    KubeletThrottled    "kubelet.throttled"    Harm     "the kubelet on {} is at its API rate limit";
+    NodeRecreated       "node.recreated"       Harm     "the cloud recreates {}";
+    NoQuorum            "no-quorum"            Harm     "{} has no quorum";
+    NoApiserver         "no-apiserver"         Harm     "no {} runs";
+    ApiUnreachable      "api-unreachable"      Harm     "the API load balancer reaches no {}";
+    NoWrites            "no-writes"            Harm     "no {} write reaches etcd";
+    ApiserverOverloaded "apiserver.overloaded" Harm     "the apiserver on {} is overloaded";
+    WebhookFailing      "apiserver.webhook-failing" Harm     "calls to webhook {} fail";
+    StreamLimit         "stream-limit"         Change   "{} sends its clients a stream limit";
+    ClientHung          "etcd-client.quota.lost" Harm     "an apiserver's etcd client for {} hangs";
+    ClientGaveUp        "etcd-client.endpoints.exhausted" Harm     "the etcd client for {} has no member left";
+    NodeAdded           "node.added"           Recovery "the autoscaler adds {}";
+    LeaderElected       "leader-elected"       Recovery "{} gets a new leader";
     NodeLost            "node.lost"            Recovery "{} is marked lost";
     Evicted             "evicted"              Recovery "{} pods are evicted";
     EndpointsRemoved    "endpoints-removed"    Recovery "{} pods are removed from their Service";
     Replaced            "replaced"             Recovery "new {} pods become ready";
     Restarted           "restarted"            Recovery "{} containers restart";
     Autoscaled          "pod.autoscaled"       Recovery "the autoscaler scales {}";
+    StartTimedOut       "start-timed-out"      Symptom  "{} takes too long";
     RequestsLate        "requests-late"        Symptom  "requests to {} are too slow";
     RequestsTimedOut    "requests-timed-out"   Symptom  "requests to {} time out";
     RequestsRefused     "requests-refused"     Symptom  "requests to {} are refused";
@@ -149,9 +193,78 @@ impl State {
         (self.end.unwrap_or(to).min(to) - self.start.max(from)).max(0.0)
     }
 
+    /// Sets the detail to the beginning of a message.
+    pub fn set_detail(&mut self, message: &str) {
+        let line = message.lines().next().unwrap_or_default().trim_end_matches('.');
+        self.detail = match line.char_indices().nth(DETAIL_MAX) {
+            Some((end, _)) => format!("{}…", &line[..end]),
+            None => line.to_owned(),
+        };
+    }
+
     /// Returns a clause with the detail in parentheses.
     pub fn describe(&self) -> String {
+        self.describe_with(&[])
+    }
+
+    /// As [`State::describe`], for a state that other subjects are in too.
+    pub fn describe_with(&self, others: &[&str]) -> String {
+        let also = match others {
+            [] => String::new(),
+            [other] => format!("also {other}"),
+            _ => format!("also {} others", others.len()),
+        };
         let text = self.kind.describe(&self.subject);
-        if self.detail.is_empty() { text } else { format!("{text} ({})", self.detail) }
+        match (&*self.detail, &*also) {
+            ("", "") => text,
+            (remark, "") | ("", remark) => format!("{text} ({remark})"),
+            (detail, also) => format!("{text} ({detail}; {also})"),
+        }
+    }
+
+    /// Returns a clause for its end, if that is worth telling.
+    pub fn describe_end(&self) -> Option<String> {
+        let text = match self.kind {
+            StateKind::InForce if self.subject == "surge" => "the surge ends",
+            StateKind::InForce => "the {} fault ends",
+            StateKind::NoReadyPod => "{} has a ready pod",
+            StateKind::NotServing => "{} has finished starting",
+            StateKind::NoEndpoints => "the {} Service has endpoints again",
+            StateKind::StaleEndpoints => "the {} Endpoints are updated",
+            StateKind::StaleRoutes => "the last request to a stopped {} pod fails",
+            StateKind::PolicyDrops => "the last dropped request to {} times out",
+            StateKind::ProxyWithoutRoutes => "no {} proxy is without routes any more",
+            StateKind::Overloaded | StateKind::ApiserverOverloaded => "the overload of {} ends",
+            StateKind::NoQuorum => "{} has a quorum again",
+            StateKind::NoApiserver => "an {} runs again",
+            StateKind::NoWrites => "{} writes reach etcd again",
+            StateKind::NodeLost => "{} is no longer marked lost",
+            _ => return None,
+        };
+        Some(text.replace("{}", &self.subject))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn state_survives_json_and_a_later_kind_still_opens() {
+        let mut state = State::new(StateKind::NoReadyPod, "web", 1.0, None);
+        state.references = vec![Reference::Step(1), Reference::State(2)];
+        let text = serde_json::to_string(&state).expect("JSON");
+        let read = |text: &str| serde_json::from_str::<State>(text).expect("a state");
+        assert_eq!(read(&text), state);
+        assert_eq!(read(&text.replace("no-pod", "later")).kind, StateKind::Unknown);
+    }
+
+    #[test]
+    fn detail_is_one_short_line() {
+        let mut state = State::new(StateKind::Crashing, "web", 1.0, None);
+        state.set_detail("a panic.\nits trace");
+        assert_eq!(state.describe_with(&["db"]), "web crashes (a panic; also db)");
+        state.set_detail(&"é".repeat(500));
+        assert_eq!(state.detail.chars().count(), DETAIL_MAX + 1);
     }
 }

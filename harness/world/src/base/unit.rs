@@ -123,6 +123,10 @@ impl Unit {
         &self.name
     }
 
+    pub(crate) fn machine(&self) -> &str {
+        &self.machine
+    }
+
     /// Starts the program, and restarts it whenever it ends.
     pub fn start(&self) {
         let generation = {

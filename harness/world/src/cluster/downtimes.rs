@@ -9,6 +9,7 @@ use std::time::Duration;
 use harness_env::Lock;
 use harness_scenario::outcome::{
     ActSpan, ComponentState, ControlPlanePart, Downtime, DowntimeKind, DowntimeReason, StateChange,
+    StateKind,
 };
 use harness_sim::{Process, World};
 use tokio::time::sleep;
@@ -18,9 +19,12 @@ use super::control_plane::APISERVER;
 use super::etcd::Etcd;
 use crate::base::unit::Unit;
 use crate::record::leaders::Leaders;
+use crate::record::telemetry;
 
 /// The time between two looks.
 const POLL: Duration = Duration::from_secs(1);
+/// From this wait for a core, a machine counts as saturated.
+const CORE_WAIT: Duration = Duration::from_millis(20);
 /// Shorter periods are left out: an election or a restart takes a few seconds.
 const SHORTEST: Duration = Duration::from_secs(10);
 /// A shorter recovery does not end a period.
@@ -105,6 +109,7 @@ impl Downtimes {
                 let silence = leaders.last_write().map_or(Duration::ZERO, |at| at.elapsed());
                 let silence = silence.min(now - quorum_since);
                 let Some(apiservers) = &apiservers else { continue };
+                apiservers.note_overloads(world);
                 if let Some(why) = apiservers.problem(world) {
                     found.note(ControlPlanePart::Apiservers, why, Duration::ZERO, now);
                     in_reach = in_reach.min(silence);
@@ -217,6 +222,22 @@ fn time_without_quorum(world: World, etcd: &Etcd, leaders: &Leaders) -> Option<D
 }
 
 impl Apiservers {
+    /// Records the apiservers whose machines have no free core.
+    fn note_overloads(&self, world: World) {
+        for unit in self.units.iter().filter(|it| is_running(world, it.process())) {
+            let (master, wait) = (unit.machine(), world.cpu_wait(unit.machine()));
+            if wait >= CORE_WAIT {
+                let detail = format!("it lacks CPU: work waits {} ms for a core", wait.as_millis());
+                telemetry::note(
+                    StateKind::ApiserverOverloaded,
+                    master,
+                    [master, APISERVER],
+                    detail,
+                );
+            }
+        }
+    }
+
     /// Returns why no request can reach an apiserver.
     fn problem(&self, world: World) -> Option<DowntimeReason> {
         let all = self.units.iter().enumerate();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::IpAddr;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,7 +18,6 @@ use harness_vtime::{
 };
 
 use super::{Role, Spec};
-use crate::record::telemetry;
 
 /// The folder with a link for each `--program`. It comes first on the `PATH`.
 const GIVEN: &str = "/programs";
@@ -50,14 +49,6 @@ impl Directory for Addresses {
             |(_, ip)| if let IpAddr::V4(ip) = ip { Some(Record::Address(*ip)) } else { None },
         )
         .collect()
-    }
-
-    fn route(&self, from: Ipv4Addr, to: SocketAddr) -> Option<SocketAddr> {
-        let name = |ip: IpAddr| Some(self.0.iter().find(|it| it.1 == ip)?.0.clone());
-        if let [Some(from), Some(to)] = [from.into(), to.ip()].map(name) {
-            telemetry::contacts([from, to]);
-        }
-        Some(to)
     }
 }
 

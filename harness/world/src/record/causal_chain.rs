@@ -93,6 +93,16 @@ pub fn causal_chain(
     chain
 }
 
+/// Adds the first failure of each kind among timeline entries that have no event.
+pub(crate) fn add_signs(chain: &mut Vec<TimelineEntry>, entries: Vec<TimelineEntry>) {
+    for entry in entries.into_iter().filter(|it| it.kind != kinds::NODE_READY) {
+        if chain.iter().all(|it| it.kind != entry.kind) {
+            let n = chain.partition_point(|it| it.at <= entry.at);
+            chain.insert(n, TimelineEntry { tested: Some(false), ..entry });
+        }
+    }
+}
+
 /// Returns the last writes of real programs that delete something or change a service, before the failures began.
 fn program_writes<'o>(
     outcome: &'o Outcome,

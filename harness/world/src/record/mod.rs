@@ -4,6 +4,7 @@ pub mod causal_chain;
 pub mod injected_faults;
 pub mod leaders;
 pub mod quota_pools;
+mod restarts;
 pub mod samples;
 pub mod states;
 pub mod step_results;

@@ -6,11 +6,13 @@
 //!
 //! * `trace`: the way of one request, from which follow the reason and the place of its failure
 //! * `figures`: the requests of services and journeys, live and for the outcome
+//! * `notes`: overloads, retries and other sampled states
 //! * `paused`: requests that wait at a paused pod
 //! * `programs`: the pods with real programs, and their connections
 //! * `rollouts`: when the pods of a service had a change
 
 mod figures;
+mod notes;
 mod paused;
 mod programs;
 mod rollouts;
@@ -29,10 +31,11 @@ use tokio::time::Instant;
 pub use figures::{Live, journey, service};
 pub(crate) use figures::{Load, Miss, PodRecord, Visit, containers, request_ended, unanswered};
 pub(super) use figures::{bucket, is_during};
+pub(crate) use notes::{Note, SAMPLE_GAP, note};
 pub(crate) use paused::{paused, visit_paused};
-pub(crate) use programs::{Connection, Fate, RealServices, connects, contacts};
+pub(crate) use programs::{Connection, Fate, RealServices, connects};
 pub(crate) use rollouts::{rollout_began, scaling_began};
-pub(crate) use trace::{DATABASE, FailureKind, Located, POD_START, Trace};
+pub(crate) use trace::{DATABASE, FailureKind, Hop, Located, POD_START, Trace};
 
 /// The record of a run.
 pub(crate) struct Record {
@@ -45,14 +48,15 @@ pub(crate) struct Record {
     paused: Vec<paused::Paused>,
     rollouts: Vec<rollouts::Rollout>,
     /// The last call of the request whose trace has just ended with a failure.
-    last_hop: Option<trace::Hop>,
+    last_hop: Option<Hop>,
     /// The kind of that failure.
     last_kind: FailureKind,
     /// One item for each downtime of the run.
     pub downtimes: Vec<DowntimeKind>,
-    /// The entries of etcd's log that have changed pods, workloads or Services, with their times.
+    /// The entries of etcd's log that have changed the recorded objects, with their times.
     pub entries: Vec<(f64, Bytes)>,
     pub writes: Vec<Write>,
+    pub notes: Vec<Note>,
     pub real: RealServices,
 }
 
@@ -86,6 +90,7 @@ pub(crate) fn begin(world: World, zero: WallTime) {
         downtimes: Vec::new(),
         entries: Vec::new(),
         writes: Vec::new(),
+        notes: Vec::new(),
         real: RealServices::default(),
     }));
 }

@@ -86,15 +86,18 @@ pub(super) fn build_outcome<T>(
             stopped: state.stopped,
         },
     );
+    let mut unreported = Vec::new();
     if let Some(record) = telemetry::finish() {
         downtimes::align(&mut outcome.downtimes, &record.downtimes, &outcome.state_changes);
         outcome.classification.get_or_insert_default().downtimes.clone_from(&record.downtimes);
-        crate::record::states::complete(&mut outcome, record, events, &request.scenario);
+        unreported =
+            crate::record::states::complete(&mut outcome, record, events, &request.scenario);
     }
     outcome.real_programs = real_programs;
     outcome.judge_gaps(|_| request.scenario.commands.allows_inconclusive);
     outcome.reasons.extend(causal_chain::failure_before_the_acts(events, &request.scenario));
     outcome.causal_chain = causal_chain::causal_chain(events, &faults, &outcome, &request.scenario);
+    causal_chain::add_signs(&mut outcome.causal_chain, unreported);
     Ok(outcome)
 }
 

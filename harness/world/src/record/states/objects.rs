@@ -1,23 +1,31 @@
 //! The history of the objects of a run, as Kubernetes has stored them in etcd.
 //!
-//! A run only keeps the entries of the log. They are decoded when it has ended, and only if it has failures.
+//! A run keeps only the log entries, which are decoded when it has ended.
 
 use std::collections::BTreeMap;
 
 use anatomy_proto::etcdserverpb::InternalRaftRequest;
 use anatomy_proto::etcdserverpb::request_op::Request;
-use harness_scenario::Scenario;
+use harness_scenario::{Scenario, Settings, SystemKind};
 use mini_apiserver::Version;
 use mini_apiserver::objects::{Kind, codec};
 use mini_apiserver::rest_client::accessors::{self, items, text};
 use prost::Message;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::facts::{OPEN, Period, spans};
+
+/// The service of the mesh's proxies.
+pub const MESH: &str = "linkerd";
+/// The reason with which a controller reports a rejected pod.
+const FAILED_CREATE: &str = "FailedCreate";
 const PREFIX: &[u8] = b"/registry/";
 /// The first key of an entry lies within so many bytes.
 const KEY_WITHIN: usize = 160;
 /// The folders of etcd that are recorded, each with its resource.
-const FOLDERS: [(&str, &str); 7] = [
+const FOLDERS: [(&str, &str); 9] = [
+    ("minions/", "nodes"),
+    ("events/", "events"),
     ("pods/", "pods"),
     ("deployments/", "deployments"),
     ("daemonsets/", "daemonsets"),
@@ -36,8 +44,10 @@ fn locate(bytes: &[u8]) -> Option<(&'static str, &[u8])> {
 
 /// Whether an entry of etcd's log belongs to the history. The locks of leader elections do not.
 pub fn is_recorded(entry: &[u8]) -> bool {
-    locate(entry).is_some_and(|(resource, key)| {
-        resource != "endpoints" || !key.starts_with(b"kube-system/kube-")
+    locate(entry).is_some_and(|(resource, key)| match resource {
+        "endpoints" => !key.starts_with(b"kube-system/kube-"),
+        "events" => key.windows(FAILED_CREATE.len()).any(|it| it == FAILED_CREATE.as_bytes()),
+        _ => true,
     })
 }
 
@@ -52,6 +62,11 @@ pub struct Pod {
     /// `NAMESPACE/NAME`.
     pub key: String,
     pub service: String,
+    /// Its labels and its node selector when it was created.
+    pub labels: Value,
+    pub node_selector: Value,
+    /// The deleted pod of the same controller whose place it takes.
+    pub replaces: Option<usize>,
     /// The first one is that of its creation.
     pub states: Vec<PodState>,
 }
@@ -65,6 +80,11 @@ pub struct PodState {
     pub is_ready: bool,
     /// Whether it is terminating or gone.
     pub is_deleted: bool,
+    pub is_finished: bool,
+    /// The reason of its `DisruptionTarget` condition.
+    pub disruption: String,
+    /// The image of the container that waits.
+    pub image: String,
     /// Why it has no node, or why a container does not run.
     pub reason: String,
     pub message: String,
@@ -80,14 +100,13 @@ impl PodState {
                 .iter()
                 .chain(items(pod, "/status/containerStatuses"))
         };
-        let mut conditions = items(pod, "/status/conditions").iter();
-        let unplaced =
-            conditions.find(|it| it["type"] == "PodScheduled" && it["status"] == "False");
-        let idle =
-            all().filter_map(|it| it["state"].get("waiting").or(it["state"].get("terminated")));
-        let mut idle =
-            idle.filter(|it| !["PodInitializing", "Completed"].contains(&text(it, "/reason")));
-        let why = unplaced.or(idle.next()).unwrap_or(&Value::Null);
+        let waits =
+            |it: &&Value| !["", "PodInitializing"].contains(&text(it, "/state/waiting/reason"));
+        let waiting = all().find(waits).unwrap_or(&Value::Null);
+        let why = match condition(pod, "PodScheduled", "False") {
+            Value::Null => &waiting["state"]["waiting"],
+            unplaced => unplaced,
+        };
         let ended = all().find_map(|it| {
             it["state"]
                 .get("terminated")
@@ -100,6 +119,9 @@ impl PodState {
             ip: text(pod, "/status/podIP").to_owned(),
             is_ready: accessors::is_ready(pod),
             is_deleted: accessors::is_terminating(pod),
+            is_finished: accessors::is_finished(pod),
+            disruption: text(condition(pod, "DisruptionTarget", "True"), "/reason").to_owned(),
+            image: text(waiting, "/image").to_owned(),
             reason: text(why, "/reason").to_owned(),
             message: text(why, "/message").to_owned(),
             exit: ended.map_or(String::new(), |it| format!("exit code {}", it["exitCode"])),
@@ -127,91 +149,211 @@ impl Pod {
         self.states.iter().rfind(|state| state.at <= time)
     }
 
-    /// Returns when it first had a property after a time.
-    pub fn first(&self, after: f64, has: impl Fn(&PodState) -> bool) -> Option<f64> {
-        self.states.iter().find(|state| state.at > after && has(state)).map(|state| state.at)
+    /// Returns when it first had a property, or [`OPEN`].
+    pub fn first(&self, has: impl Fn(&PodState) -> bool) -> f64 {
+        self.states.iter().find(|it| has(it)).map_or(OPEN, |it| it.at)
     }
 
-    /// Returns when it last ceased to be an endpoint before a time.
-    pub fn left(&self, time: f64) -> Option<&PodState> {
-        let leaves =
-            |two: &&[PodState]| two[1].at <= time && two[0].is_endpoint() && !two[1].is_endpoint();
-        self.states.windows(2).rfind(leaves).map(|two| &two[1])
+    pub fn deleted(&self) -> f64 {
+        self.first(|it| it.is_deleted)
+    }
+
+    pub fn node(&self) -> &str {
+        self.states.last().map_or("", |it| &it.node)
+    }
+
+    pub fn ready_periods(&self) -> impl Iterator<Item = Period> {
+        spans(self.states.iter().map(|it| (it.at, it.is_endpoint().then_some(()))))
+            .into_iter()
+            .map(|it| it.1)
+    }
+
+    /// Returns when it last became ready before a time, or else its creation.
+    pub fn ready_since(&self, time: f64) -> f64 {
+        self.ready_periods().map(|it| it.0).filter(|at| *at < time).fold(self.created(), f64::max)
+    }
+
+    /// Returns whether an address of Endpoints refers to this pod.
+    pub fn is_behind(&self, address: &Value) -> bool {
+        address["targetRef"]["name"] == self.name()
+            && self.states.iter().any(|it| address["ip"] == it.ip)
     }
 }
 
-/// The pods, and the changes of other objects by resource and key. A change of a status is none.
+/// Returns the ready addresses of Endpoints.
+pub fn addresses(endpoints: &Value) -> impl Iterator<Item = &Value> {
+    items(endpoints, "/subsets").iter().flat_map(|it| items(it, "/addresses"))
+}
+
+/// Returns an object's condition if it has this status, and otherwise null.
+fn condition<'v>(object: &'v Value, kind: &str, status: &str) -> &'v Value {
+    let mut all = items(object, "/status/conditions").iter();
+    all.find(|it| it["type"] == kind && it["status"] == status).unwrap_or(&Value::Null)
+}
+
+/// A resource, and `NAMESPACE/NAME` or `NAME`.
+type Key = (&'static str, String);
+
+/// The pods, and the versions of other objects without their status.
 #[derive(Default)]
 pub struct Objects {
     pub pods: Vec<Pod>,
-    pub changes: BTreeMap<(&'static str, String), Vec<Revision>>,
+    pub by_service: BTreeMap<String, Vec<usize>>,
+    /// For each workload, the error with which its pods are rejected from a time on.
+    pub rejections: BTreeMap<Key, Vec<(f64, Option<String>)>>,
+    changes: BTreeMap<Key, Vec<Revision>>,
+    by_name: BTreeMap<String, Vec<usize>>,
+    /// The pods that exist, by key.
+    living: BTreeMap<String, usize>,
+    /// The pods that no other pod has replaced, by the UID of their controller.
+    unreplaced: BTreeMap<String, Vec<usize>>,
 }
 
 impl Objects {
     /// Decodes the entries that have changed the store.
-    pub fn decode(entries: &[(f64, bytes::Bytes)], scenario: &Scenario) -> Self {
-        let (mut objects, mut living) = (Objects::default(), BTreeMap::new());
+    pub fn decode(
+        entries: &[(f64, bytes::Bytes)],
+        scenario: &Scenario,
+        settings: &Settings,
+    ) -> Self {
+        let mut objects = Objects::default();
         for (at, entry) in entries {
             let txn = InternalRaftRequest::decode(&entry[..]).ok().and_then(|it| it.txn);
             for operation in txn.into_iter().flat_map(|txn| txn.success) {
-                match operation.request {
-                    Some(Request::RequestPut(put)) => {
-                        objects.add(*at, &put.key, &put.value, (scenario, &mut living))
-                    }
-                    Some(Request::RequestDeleteRange(it)) => {
-                        objects.add(*at, &it.key, &[], (scenario, &mut living))
-                    }
-                    _ => {}
+                let (key, value) = match &operation.request {
+                    Some(Request::RequestPut(it)) => (&it.key[..], &it.value[..]),
+                    Some(Request::RequestDeleteRange(it)) => (&it.key[..], &[][..]),
+                    _ => continue,
+                };
+                let Some((resource, key)) =
+                    locate(key).filter(|_| scenario.world == SystemKind::KUBERNETES)
+                else {
+                    continue;
+                };
+                let legacy = || {
+                    let version =
+                        scenario.version(settings, "kubernetes").parse::<Version>().ok()?;
+                    let kind = Kind::of_resource(resource).filter(|_| version < Version::V1_35)?;
+                    Some(
+                        codec::read(kind, value)
+                            .ok()?
+                            .to_value(kind.storage_version(), Version::V1_7),
+                    )
+                };
+                let object = match value {
+                    [] => Some(Value::Null),
+                    [b'{', ..] => serde_json::from_slice(value).ok(),
+                    _ => legacy().or_else(|| apimachinery::protobuf::to_json(value).ok()),
+                };
+                if let Some(object) = object {
+                    objects.add(
+                        *at,
+                        (resource, String::from_utf8_lossy(key).into_owned()),
+                        object,
+                        scenario,
+                    );
                 }
             }
         }
         objects
     }
 
-    /// `living` has the place in `pods` of each pod that exists.
-    fn add(
-        &mut self,
-        at: f64,
-        key: &[u8],
-        value: &[u8],
-        (scenario, living): (&Scenario, &mut BTreeMap<String, usize>),
-    ) {
-        let Some((resource, key)) = locate(key) else { return };
-        let key = String::from_utf8_lossy(key).into_owned();
-        let legacy = || {
-            let kind = Kind::of_resource(resource)?;
-            Some(codec::read(kind, value).ok()?.to_value(kind.storage_version(), Version::V1_7))
+    /// Adds a version of an object, which is null for a deletion.
+    pub fn add(&mut self, at: f64, key: Key, mut object: Value, scenario: &Scenario) {
+        let error = |report: &Value| {
+            (report["reason"] == FAILED_CREATE).then(|| text(report, "/message").to_owned())
         };
-        let mut object = match value {
-            [] => Value::Null,
-            _ => match serde_json::from_slice(value).ok().or_else(legacy) {
-                Some(object) => object,
-                None => return,
-            },
-        };
-        if resource != "pods" {
-            if let Some(fields) = object.as_object_mut() {
-                fields.retain(|name, _| name == "spec" || name == "subsets");
+        match key.0 {
+            "pods" => return self.add_pod(at, key.1, &object, scenario),
+            "events" => {
+                let about = &object["involvedObject"];
+                let resource = match text(about, "/kind") {
+                    "StatefulSet" => "statefulsets",
+                    "DaemonSet" => "daemonsets",
+                    _ => return,
+                };
+                let key =
+                    (resource, accessors::join(text(about, "/namespace"), text(about, "/name")));
+                return self.rejections.entry(key).or_default().push((at, error(&object)));
             }
-            let all = self.changes.entry((resource, key)).or_default();
-            if all.last().is_none_or(|last| last.object != object) {
-                all.push(Revision { at, object });
+            "deployments" => {
+                let error = error(condition(&object, "ReplicaFailure", "True"));
+                self.rejections.entry(key.clone()).or_default().push((at, error));
             }
-        } else if object.is_null() {
-            let Some(pod) = living.remove(&key).map(|n| &mut self.pods[n]) else { return };
-            let last = pod.states.last().cloned().unwrap_or_default();
-            pod.states.push(PodState { at, is_deleted: true, is_ready: false, ..last });
-        } else {
-            let n = *living.entry(key.clone()).or_insert(self.pods.len());
-            if n == self.pods.len() {
-                self.pods.push(Pod {
-                    key,
-                    service: service_of(&object, scenario),
-                    states: Vec::new(),
+            "nodes" if !object.is_null() => {
+                object = json!({
+                    "spec": { "unschedulable": object["spec"]["unschedulable"] == true },
+                    "labels": object["metadata"]["labels"],
+                    "lost": !condition(&object, "Ready", "Unknown").is_null(),
                 });
             }
-            self.pods[n].states.push(PodState::of(at, &object));
+            _ => {}
         }
+        if let Some(fields) = object.as_object_mut() {
+            fields.retain(|name, _| name != "metadata" && name != "status");
+        }
+        let all = self.changes.entry(key).or_default();
+        if all.last().is_none_or(|last| last.object != object) {
+            all.push(Revision { at, object });
+        }
+    }
+
+    fn add_pod(&mut self, at: f64, key: String, object: &Value, scenario: &Scenario) {
+        if object.is_null() {
+            let Some(pod) = self.living.remove(&key).map(|n| &mut self.pods[n]) else { return };
+            let last = pod.states.last().cloned().unwrap_or_default();
+            return pod.states.push(PodState { at, is_deleted: true, is_ready: false, ..last });
+        }
+        let n = *self.living.entry(key.clone()).or_insert(self.pods.len());
+        if n == self.pods.len() {
+            let service = service_of(object, scenario);
+            let owner = format!("{service} {}", accessors::controller_uid(object));
+            let siblings = self.unreplaced.entry(owner).or_default();
+            let gone = (0..siblings.len()).map(|k| (k, self.pods[siblings[k]].deleted()));
+            let last = gone.filter(|it| it.1 <= at).max_by(|one, other| one.1.total_cmp(&other.1));
+            let replaces = last.map(|it| siblings.remove(it.0));
+            siblings.push(n);
+            self.by_service.entry(service.clone()).or_default().push(n);
+            self.by_name.entry(accessors::split(&key).1.to_owned()).or_default().push(n);
+            let labels = object["metadata"]["labels"].clone();
+            let node_selector = object["spec"]["nodeSelector"].clone();
+            self.pods.push(Pod {
+                key,
+                service,
+                labels,
+                node_selector,
+                replaces,
+                states: Vec::new(),
+            });
+        }
+        self.pods[n].states.push(PodState::of(at, object));
+    }
+
+    /// Returns the pod of a process named `POD`, `POD/CONTAINER` or `NAMESPACE/POD/CONTAINER`.
+    pub fn pod_of_process(&self, process: &str, time: f64) -> Option<usize> {
+        // Probes and hooks have a suffix after a space.
+        let mut parts = process.split('/').take(2).filter(|_| !process.contains(' '));
+        let named = parts.find_map(|name| self.by_name.get(name))?;
+        named.iter().copied().rfind(|n| self.pods[*n].created() <= time)
+    }
+
+    pub fn keys(&self, resource: &'static str) -> impl Iterator<Item = &str> {
+        let from = self.changes.range((resource, String::new())..).map(|it| it.0);
+        from.take_while(move |it| it.0 == resource).map(|it| &*it.1)
+    }
+
+    /// Returns the periods in which an object has a property.
+    pub fn periods(
+        &self,
+        resource: &'static str,
+        key: &str,
+        has: impl Fn(&Value) -> bool,
+    ) -> Vec<Period> {
+        let versions = self.history(resource, key).iter();
+        spans(versions.map(|it| (it.at, has(&it.object).then_some(()))))
+            .into_iter()
+            .map(|it| it.1)
+            .collect()
     }
 
     /// Returns the versions of an object.
@@ -232,5 +374,9 @@ fn service_of(pod: &Value, scenario: &Scenario) -> String {
     let mut known = scenario.manifests.workloads.iter();
     let known = known.find(|it| it.name == name && it.namespace == accessors::namespace(pod));
     let label = pod["metadata"]["labels"]["app"].as_str().filter(|_| !scenario.manifests.is_given);
-    known.map(|it| &*it.service).or(label).unwrap_or(name).to_owned()
+    let service = known.map(|it| &*it.service).or(label).unwrap_or(name);
+    // An API journey numbers the workloads of its requests.
+    let mut journeys = scenario.workload.journeys.iter().filter(|it| it.entry.is_api());
+    let own = journeys.find(|it| service.starts_with(&format!("journey-{}-", it.name)));
+    own.map_or(service.to_owned(), |it| format!("journey-{}", it.name))
 }

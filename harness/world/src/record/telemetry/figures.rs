@@ -357,10 +357,6 @@ fn by_bucket<'e>(requests: &'e [Ended], acts: &[ActSpan]) -> BTreeMap<i64, Vec<&
 }
 
 impl Figures {
-    pub fn has_restarts(&self) -> bool {
-        self.containers.iter().any(|life| life.is_restart)
-    }
-
     /// Takes the first container of a new pod for no restart, although an earlier pod had its name. `created` returns
     /// when the pod that has a name at a time was created.
     pub fn correct_restarts(&mut self, created: impl Fn(&str, f64) -> Option<f64>) {

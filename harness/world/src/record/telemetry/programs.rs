@@ -10,25 +10,6 @@ pub(crate) struct RealServices {
     pub names: BTreeSet<String>,
     /// In the order of their times.
     pub connections: Vec<Connection>,
-    /// The pairs of machines between which a program has sent a packet.
-    contacts: BTreeSet<[String; 2]>,
-}
-
-impl RealServices {
-    /// Returns these machines with all that are in contact with them, also through others.
-    pub fn tied_to(&self, mut machines: BTreeSet<String>) -> BTreeSet<String> {
-        while let Some(pair) =
-            self.contacts.iter().find(|[a, b]| machines.contains(a) != machines.contains(b))
-        {
-            machines.extend(pair.clone());
-        }
-        machines
-    }
-}
-
-/// Records that a program of one machine sends to another.
-pub(crate) fn contacts(machines: [String; 2]) {
-    with(|record| record.real.contacts.insert(machines));
 }
 
 /// An attempt of a real program to connect to a pod.
@@ -57,13 +38,4 @@ pub(crate) fn connects(connection: Connection) {
         let at = record.now();
         record.real.connections.push(Connection { at, ..connection });
     });
-}
-
-#[test]
-fn machines_are_tied_through_others_and_in_both_directions() {
-    let pairs = [["db", "web"], ["client", "web"], ["replica", "db"], ["spare-1", "spare-2"]];
-    let contacts = pairs.map(|it| it.map(str::to_owned)).into();
-    let tied =
-        RealServices { contacts, ..Default::default() }.tied_to(["client".to_owned()].into());
-    assert_eq!(Vec::from_iter(tied), ["client", "db", "replica", "web"]);
 }

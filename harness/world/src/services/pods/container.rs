@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use harness_env::tasks::Executor;
 use harness_env::{Env, Listener, Lock, Rng, Tasks};
+use harness_scenario::outcome::StateKind;
 use harness_scenario::outcome::event_kind::{API_FORGOTTEN, POD_OUT_OF_MEMORY, POD_OVERLOADED};
 use harness_scenario::platform::Profile;
 use hyper::rt::Executor as _;
@@ -19,8 +20,9 @@ use super::modelled::Sidecars;
 use crate::base::http::{Answer, IncomingRequest, serve_with_backlog};
 use crate::base::retry::wait;
 use crate::base::wording::info_with_detail;
-use crate::record::telemetry::{Load, PodRecord, Visit};
+use crate::record::telemetry::{self, Load, PodRecord, Visit};
 use crate::services::network::routes::{Routes, ServicePort, Unrouted};
+use crate::services::network::streams::Subscription;
 
 /// `cpu.cfs_period_us`: a container can use the quota of one period at once.
 const QUOTA_PERIOD: Duration = Duration::from_millis(100);
@@ -75,6 +77,8 @@ pub struct Container {
     pub profile: Profile,
     pub dns: Option<String>,
     pub routes: Option<Routes>,
+    /// Its own routes, if it has `routes-from`.
+    pub subscription: Option<Arc<Subscription>>,
     pub sidecars: Sidecars,
     pub pod_ip: IpAddr,
     /// Chooses among the pods of a service.
@@ -149,6 +153,7 @@ where
         choices: Lock::new(env.rng("routes")),
         cpu_time: Lock::default(),
         routes,
+        subscription: profile.route_stream().map(Subscription::new),
         sidecars,
         pod_ip: pod_ip.unwrap_or(env.ip()),
         env,
@@ -163,6 +168,10 @@ where
     record.set_address(container.routes.as_ref().map(|_| container.pod_ip));
     let running = async {
         wait(container.profile.start_time).await;
+        if let (Some(subscription), Some(routes)) = (&container.subscription, &container.routes) {
+            let service = Some(container.service.clone());
+            container.spawn(subscription.clone().follow(env.clone(), routes.clone(), service));
+        }
         program(container.clone()).await
     };
     tokio::select! {
@@ -189,6 +198,7 @@ impl Container {
 
     /// Logs what happens to this pod, at most once a minute for each kind.
     pub fn report(&self, kind: &str, what: impl std::fmt::Display) {
+        self.note(kind, "");
         if self.throttle.admit(kind).is_some() {
             let service = self.service.as_str();
             tracing::info!(kind, service, "a pod of {service} {what}");
@@ -197,9 +207,21 @@ impl Container {
 
     /// As [`Container::report`], with a reason.
     pub fn report_why(&self, kind: &str, what: &str, why: impl std::fmt::Display) {
+        match kind {
+            POD_OVERLOADED => self.note(kind, format_args!("it {what}: {why}")),
+            _ => self.note(kind, &why),
+        }
         if self.throttle.admit(kind).is_some() {
             let service = self.service.as_str();
             info_with_detail!(format!("a pod of {service} {what}"), why, kind, service);
+        }
+    }
+
+    /// Records the state that a kind of event reports, if there is one.
+    fn note(&self, kind: &str, detail: impl ToString) {
+        if let Some(kind) = StateKind::named(kind) {
+            let own = self.env.identity();
+            telemetry::note(kind, &self.service, [&own.machine, &own.process], detail);
         }
     }
 
@@ -224,7 +246,8 @@ impl Container {
         proxy: SocketAddr,
     ) -> Result<SocketAddr, Unrouted> {
         self.routes.as_ref().map_or(Ok(proxy), |it| {
-            it.pick(service, port, Some(self.pod_ip), &mut self.choices.lock())
+            let own = self.subscription.as_deref();
+            it.pick_with(own, service, port, Some(self.pod_ip), &mut self.choices.lock())
         })
     }
 
@@ -320,7 +343,8 @@ impl Container {
         }
     }
 
-    fn check_api(&self) -> Result<(), &'static str> {
+    /// Fails once `api-grace` has expired.
+    pub fn check_api(&self) -> Result<(), &'static str> {
         let answered = *self.api_answer.lock();
         if self
             .profile

@@ -54,6 +54,7 @@ impl ClusterStaff {
         for path in nodes.iter().map(|node| format!("/api/v1/nodes/{node}")) {
             let node = retry(RETRY_LIMIT, || self.api.get(&path)).await?;
             has_changed |= (node["spec"]["unschedulable"] == true) != is_on;
+            self.note_write(&path, false);
             retry(RETRY_LIMIT, || self.api.patch_merge(&path, &patch)).await?;
         }
         Ok(has_changed)

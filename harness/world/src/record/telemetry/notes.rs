@@ -1,0 +1,56 @@
+//! Samples of the states that the log reports only once a minute, or not at all.
+
+use harness_scenario::outcome::StateKind;
+
+use super::with;
+
+/// Samples that are at most this many seconds apart belong to one period.
+pub(crate) const SAMPLE_GAP: f64 = 10.0;
+
+/// A period in which one process was in a state.
+pub(crate) struct Note {
+    pub kind: StateKind,
+    pub subject: String,
+    pub machine: String,
+    pub process: String,
+    pub detail: String,
+    pub start: f64,
+    pub end: f64,
+    pub count: u64,
+}
+
+/// Records that a process is in a state now. A period keeps the detail of its first sample.
+pub(crate) fn note(
+    kind: StateKind,
+    subject: &str,
+    [machine, process]: [&str; 2],
+    detail: impl ToString,
+) {
+    with(|record| {
+        let at = record.now();
+        let gap = match kind {
+            StateKind::OutOfMemory => 0.0,
+            // It is sampled every second.
+            StateKind::ApiserverOverloaded => 1.5,
+            _ => SAMPLE_GAP,
+        };
+        let is_own =
+            |it: &&mut Note| (it.kind, &*it.process, &*it.machine) == (kind, process, machine);
+        if let Some(last) = record.notes.iter_mut().rfind(is_own).filter(|it| at - it.end <= gap) {
+            (last.end, last.count) = (at, last.count + 1);
+        } else {
+            let [subject, machine, process] = [subject, machine, process].map(str::to_owned);
+            let detail = detail.to_string();
+            record.notes.push(Note {
+                kind,
+                subject,
+                machine,
+                process,
+                detail,
+                start: at,
+                end: at,
+                count: 1,
+            });
+        }
+    });
+}
