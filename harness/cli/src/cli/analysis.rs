@@ -143,6 +143,13 @@ pub fn rate(requested: &str, new_runs: u64, seconds: f64) -> String {
 #[derive(Default)]
 pub struct Bar(Lock<State>);
 
+impl Bar {
+    /// Returns the number of runs that were executed so far.
+    pub fn new_runs(&self) -> u64 {
+        self.0.lock().new_runs as u64
+    }
+}
+
 #[derive(Default)]
 struct State {
     bar: Option<ProgressBar>,

@@ -14,7 +14,7 @@ pub const GROUPS: [(&str, &[&str]); 5] = [
     ("Test an operator", &["test"]),
     (
         "Test a real system, such as etcd, Redis or PostgreSQL, or a simulated one",
-        &["fuzz", "sweep", "cover", "replay"],
+        &["fuzz", "interactions", "sweep", "cover", "replay"],
     ),
     ("Write a scenario", &["list", "new", "check", "schema"]),
     ("Other commands", &["completions", "answer", "merge", "verify"]),

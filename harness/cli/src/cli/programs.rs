@@ -52,6 +52,7 @@ fn settings(command: &mut Command) -> Option<&mut Vec<String>> {
         Command::Cutsets(args) => &mut args.set,
         Command::Compare(args) => &mut args.set,
         Command::Fuzz(args) => &mut args.set,
+        Command::Interactions(args) => &mut args.set,
         _ => return None,
     })
 }

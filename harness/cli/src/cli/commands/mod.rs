@@ -12,6 +12,7 @@ pub mod cutsets;
 pub mod explain;
 pub mod export;
 pub mod fuzz;
+pub mod interactions;
 pub mod list;
 pub mod merge;
 pub mod new;
@@ -33,6 +34,7 @@ use cutsets::args::CutsetsArgs;
 use explain::args::ExplainArgs;
 use export::args::ExportCommand;
 use fuzz::args::FuzzArgs;
+use interactions::args::InteractionsArgs;
 use list::args::ListArgs;
 use merge::args::MergeArgs;
 use new::args::NewArgs;
@@ -92,6 +94,8 @@ pub enum Command {
     /// Inject random faults into a healthy scenario, and shrink each failure to the faults it needs
     #[command(alias = "hunt", mut_arg("cache", |arg| arg.alias("out")))]
     Fuzz(FuzzArgs),
+    /// Find pairs of faults and routine operations that do little harm alone and much harm together
+    Interactions(InteractionsArgs),
     /// Run a scenario and write a report as one self-contained HTML file
     Report(ReportArgs),
     /// Run a scenario and write the run in the format of another tool

@@ -1,0 +1,67 @@
+//! The arguments of `anatomy interactions`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::cli::args::AnalysisArgs;
+use crate::cli::value_parsers;
+
+#[derive(Args)]
+pub struct InteractionsArgs {
+    /// A built-in scenario or a scenario file. It must meet its objectives without injected faults
+    pub scenario: String,
+    /// Print the candidates, which are the faults and routine operations to try, and run nothing
+    #[arg(long, conflicts_with = "html")]
+    pub list: bool,
+    /// Try only the candidates that match a kind (`drain`), a target (`node-1`) or both
+    /// (`drain:node-1`). Takes a comma-separated list, and can be repeated
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    pub only: Vec<String>,
+    /// Leave out the candidates that match; the patterns are the same as for --only
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    pub skip: Vec<String>,
+    /// The maximum number of targets for each kind of candidate
+    #[arg(long, value_name = "N", default_value_t = 6, value_parser = value_parsers::tries)]
+    pub targets: usize,
+    /// The maximum number of pairs to run, counting each order [default: every pair of kinds, plus
+    /// 100]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub budget: Option<u32>,
+    /// The time between the starts of the two candidates in a pair
+    #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = seconds::<0>)]
+    pub gap: u64,
+    /// How long a run continues after the second candidate starts
+    #[arg(long, value_name = "DURATION", default_value = "80s", value_parser = seconds::<10>)]
+    pub window: u64,
+    /// The smallest excess loss (the lost time with both, minus each alone) that counts as an
+    /// interaction
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = value_parsers::timeout)]
+    pub min_excess: Duration,
+    /// The number of top pairs to confirm and explain
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = value_parsers::tries)]
+    pub top: usize,
+    /// The number of fresh seeds for each top pair. More than half of them must show the interaction
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parsers::tries)]
+    pub confirm: usize,
+    /// The seed of the search. The fresh seeds follow it [default: the scenario's seed]
+    #[arg(long, env = "ANATOMY_SEED", value_name = "N", value_parser = value_parsers::seed)]
+    pub seed: Option<u64>,
+    /// Set the level of a factor or the value of a number; `anatomy list SCENARIO` shows both. Can
+    /// be repeated
+    #[arg(long = "set", value_name = "FACTOR=LEVEL")]
+    pub set: Vec<String>,
+    /// Write the HTML report with the heat map to this file [default: report.html beside the saved
+    /// pairs]
+    #[arg(long, value_name = "FILE")]
+    pub html: Option<PathBuf>,
+    #[command(flatten)]
+    pub analysis: AnalysisArgs,
+}
+
+fn seconds<const MIN: u64>(text: &str) -> Result<u64, String> {
+    let time = harness_scenario::parse_duration(text).filter(|it| it.subsec_nanos() == 0);
+    let seconds = time.map(|it| it.as_secs()).filter(|it| (MIN..=3600).contains(it));
+    seconds.ok_or_else(|| format!("expected whole seconds from {MIN}s to 1h, for example 90s"))
+}

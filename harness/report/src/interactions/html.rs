@@ -1,0 +1,85 @@
+//! Renders a self-contained HTML report. Its heat map has one square for each ordered pair of kinds.
+
+use harness_explore::interactions::{Cell, Interactions, Single};
+use harness_scenario::internal::lists::distinct;
+use minijinja::{Environment, UndefinedBehavior};
+use serde_json::{Value, json};
+
+use super::wording;
+
+/// The number of colors for pairs that interact.
+const LEVELS: f64 = 4.0;
+
+/// Renders the report.
+pub fn html(found: &Interactions) -> String {
+    let paired = found.candidates.iter().filter(|it| !it.is_outage);
+    let kinds = distinct(paired.map(|it| it.candidate.kind.as_str()));
+    let largest = found.cells.iter().map(|it| it.trial.excess).fold(found.min_excess, f64::max);
+    let rows = kinds.iter().map(|first| {
+        let squares = kinds.iter().map(|second| square(found, [first, second], largest));
+        json!({ "kind": first, "squares": Vec::from_iter(squares) })
+    });
+    let findings = found.findings.iter().map(|it| {
+        let (pair, lines) = (wording::pair(&it.cell), wording::details(found, it));
+        json!({ "pair": pair, "lines": lines, "replay": it.replay })
+    });
+    let cell = |it: &Cell| [wording::pair(it), wording::losses(it), it.file.display().to_string()];
+    let single = |it: &Single| {
+        let (candidate, severity) = (&it.candidate, it.severity.name().to_owned());
+        [candidate.name(), wording::seconds(it.loss), severity, candidate.describe()]
+    };
+    let legend = [1.0, 2.0, 3.0, LEVELS].map(|level| wording::seconds(largest * level / LEVELS));
+    let context = json!({
+        "colors": include_str!("../incident_report/colors.css"),
+        "headline": wording::headline(found),
+        "method": wording::method(found),
+        "rows": Vec::from_iter(rows),
+        "legend": legend,
+        "findings": Vec::from_iter(findings),
+        "gaps": wording::gaps(found),
+        "cells": Vec::from_iter(found.cells.iter().filter(|it| it.trial.interacts).map(cell)),
+        "singles": Vec::from_iter(found.candidates.iter().map(single)),
+    });
+    let mut environment = Environment::new();
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    let page = environment.render_named_str(
+        "page.html",
+        include_str!("page.html"),
+        minijinja::value::Serde(&context),
+    );
+    page.expect("the template fits its context")
+}
+
+/// Returns the square of two kinds, which shows their worst pair.
+fn square(found: &Interactions, kinds: [&str; 2], largest: f64) -> Value {
+    let is_here =
+        |it: &Cell| it.candidates.map(|n| found.candidates[n].candidate.kind.as_str()) == kinds;
+    let cells = Vec::from_iter(found.cells.iter().filter(|it| is_here(it)));
+    let (class, text) = match cells.iter().map(|it| &it.trial).find(|it| it.interacts) {
+        None if cells.is_empty() => ("untried".to_owned(), String::new()),
+        None => ("level0".to_owned(), String::new()),
+        Some(worst) if !worst.violations.is_empty() => (format!("level{LEVELS}"), "!".to_owned()),
+        Some(worst) => {
+            let level = (worst.excess / largest * LEVELS).ceil();
+            (format!("level{level}"), worst.excess.round().to_string())
+        }
+    };
+    let lines = cells.iter().map(|it| format!("{}\n  {}", wording::pair(it), wording::losses(it)));
+    let title =
+        if cells.is_empty() { "not tried".to_owned() } else { Vec::from_iter(lines).join("\n") };
+    let rank = found.findings.iter().position(|it| is_here(&it.cell)).map_or(0, |n| n + 1);
+    json!({ "class": class, "text": text, "title": title, "rank": rank })
+}
+
+#[test]
+fn heat_map_tells_harmful_harmless_and_untried_pairs_apart() {
+    use harness_explore::fixtures::interactions::{loss, search};
+
+    let mut found = search(loss, |_| {}).expect("a result");
+    let class = |kinds| square(&found, kinds, 140.0)["class"].clone();
+    let kinds = [["scale-down", "surge"], ["surge", "scale-down"], ["surge", "surge"]];
+    assert_eq!(kinds.map(class), ["level2", "level0", "untried"]);
+    found.scenario = "<script>".to_owned();
+    let page = html(&found);
+    assert!(page.contains(r##"<a href="#pair-1">70</a>"##) && !page.contains("<script>"), "{page}");
+}

@@ -1,0 +1,113 @@
+//! The text that the terminal page and the HTML report share.
+
+use harness_explore::interactions::{Cell, Finding, Interactions};
+use harness_scenario::internal::lists::shorten;
+
+/// The items of a list that are named before the rest is counted.
+const NAMED_MAX: usize = 5;
+
+pub fn count(n: usize, noun: &str) -> String {
+    format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
+}
+
+pub fn seconds(loss: f64) -> String {
+    format!("{} s", loss.round() as i64)
+}
+
+pub fn list(items: impl IntoIterator<Item = String>) -> String {
+    let mut items = Vec::from_iter(items);
+    shorten(&mut items, NAMED_MAX, |count| format!("and {count} more"));
+    items.join(", ")
+}
+
+pub fn headline(found: &Interactions) -> String {
+    let result = match found.findings.len() {
+        0 if found.cells.is_empty() => "no pair could be tried".to_owned(),
+        0 => "no interaction confirmed".to_owned(),
+        n => format!("{} confirmed", count(n, "interaction")),
+    };
+    format!("{}: {result}", found.scenario)
+}
+
+pub fn method(found: &Interactions) -> String {
+    format!(
+        "Ran {} alone and {} with seed {}. The second of a pair starts {} s after the first, and the \
+         run ends {} s later. Losses are lost time, summed over the journeys.",
+        count(found.candidates.len(), "candidate"),
+        count(found.cells.len(), "pair"),
+        found.seed,
+        found.timing.gap,
+        found.timing.window
+    )
+}
+
+pub fn pair(cell: &Cell) -> String {
+    format!("{}, then {}", cell.first, cell.second)
+}
+
+pub fn losses(cell: &Cell) -> String {
+    let trial = &cell.trial;
+    let [excess, both, first, second] =
+        [trial.excess, trial.loss_both, trial.loss_first, trial.loss_second].map(seconds);
+    let severity = trial.severity.name();
+    format!("excess loss {excess}: {both} together ({severity}), {first} and {second} alone")
+}
+
+fn seeds(finding: &Finding) -> String {
+    format!("{} of {}", finding.confirmed_seeds(), count(finding.confirmations.len(), "fresh seed"))
+}
+
+/// Returns the losses of a finding, its evidence and its mechanism.
+pub fn details(found: &Interactions, finding: &Finding) -> Vec<String> {
+    let (cell, [a, b]) = (&finding.cell, finding.cell.candidates);
+    let reverse = match found.cells.iter().find(|it| it.candidates == [b, a]) {
+        Some(it) => format!("the excess in reverse order is {}", seconds(it.trial.excess)),
+        None => "the reverse order was not tried".to_owned(),
+    };
+    let mut lines = vec![losses(cell), format!("repeats with {}; {reverse}", seeds(finding))];
+    lines.extend(cell.trial.violations.iter().map(|it| format!("violated only with both: {it}")));
+    match &finding.mechanism {
+        Some(mechanism) => lines.extend(mechanism.describe([&cell.first, &cell.second])),
+        None => lines.push("mechanism unknown: the runs recorded no states".to_owned()),
+    }
+    lines
+}
+
+/// Returns what is unconfirmed, unchecked or untried, each with a label.
+pub fn gaps(found: &Interactions) -> Vec<(&'static str, String)> {
+    let mut gaps = Vec::new();
+    let mut add = |label, n: usize, noun: &str, rest: &str| {
+        gaps.extend((n > 0).then(|| (label, count(n, noun) + rest)));
+    };
+    let short = |cell: &Cell| format!("{} then {}", cell.first, cell.second);
+    let refuted =
+        list(found.unconfirmed.iter().map(|it| format!("{} ({})", short(&it.cell), seeds(it))));
+    add("unconfirmed", found.unconfirmed.len(), "pair", &format!(": {refuted}"));
+    let harmful = found.cells.iter().filter(|it| it.trial.interacts).count();
+    let more = harmful - found.findings.len() - found.unconfirmed.len();
+    add("not repeated", more, "more pair", " interacted with this seed (--top, --json)");
+    let open = Vec::from_iter(
+        found.cells.iter().filter(|it| !it.trial.inconclusive.is_empty()).map(short),
+    );
+    add("inconclusive", open.len(), "pair", &format!(" could not be checked: {}", list(open)));
+    let singles = || found.candidates.iter();
+    let outages = Vec::from_iter(singles().filter(|it| it.is_outage).map(|it| it.candidate.name()));
+    add(
+        "not paired",
+        outages.len(),
+        "candidate",
+        &format!(" caused an outage or a violation alone: {}", list(outages)),
+    );
+    let idle = Vec::from_iter(singles().filter(|it| !it.has_effect).map(|it| it.candidate.name()));
+    add("no effect", idle.len(), "candidate", &format!(" changed nothing alone: {}", list(idle)));
+    let left = &found.not_tried;
+    let kinds = match left.kind_pairs.len() {
+        0 => "every pair of kinds was tried with some targets".to_owned(),
+        n => format!("this leaves out {} of kinds", count(n, "pair")),
+    };
+    add("not tried", left.pairs.len(), "pair", &format!(" beyond --budget; {kinds}"));
+    let over = format!(" beyond --targets: {}", list(left.over_limit.clone()));
+    add("not tried", left.over_limit.len(), "candidate", &over);
+    add("not tried", left.excluded.len(), "candidate", " excluded by --only or --skip");
+    gaps
+}
