@@ -62,7 +62,8 @@ fn any_two_of_three_faults_give_three_sets_of_redundant_causes() {
     assert_eq!(established(&found), ["step.1 step.2", "step.1 step.3", "step.2 step.3"]);
     let evidence = found.causes[0].describe_evidence(found.target);
     assert!(
-        evidence.contains("if nothing else changes, total remains as long as one of these 2"),
+        evidence
+            .contains("if nothing else changes, a total outage remains as long as one of these 2"),
         "{evidence}"
     );
     let prevention = &found.story.last().expect("a sentence").text;

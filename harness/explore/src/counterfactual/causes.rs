@@ -91,7 +91,7 @@ impl Cause {
 
     /// Describes what the runs show, in one sentence without a full stop.
     pub fn describe_evidence(&self, target: Severity) -> String {
-        self.describe_evidence_for(target.name())
+        self.describe_evidence_for(target.noun())
     }
 
     /// As [`Cause::describe_evidence`], for a target with another name: `this outage`.
@@ -99,8 +99,9 @@ impl Cause {
         let Some(severity) = self.severity.map(Severity::name) else {
             return "untested: a constraint forbids the run without it".to_owned();
         };
+        let is_severity = Severity::ALL.iter().any(|it| [it.name(), it.noun()].contains(&target));
         let mut text = match self.conditions.len() {
-            1 if Severity::ALL.iter().all(|one| one.name() != target) => match self.remaining {
+            1 if !is_severity => match self.remaining {
                 Some(count) => format!(
                     "without it {count} requests still fail in that time, and the run is {severity}"
                 ),

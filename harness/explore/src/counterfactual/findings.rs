@@ -91,7 +91,7 @@ impl Explanation {
 
     /// Returns the sentences that limit the list of causes, or explain why it is empty.
     pub fn describe_limits(&self) -> Vec<String> {
-        let target = self.target.name();
+        let target = self.target.noun();
         if !self.reaches {
             return vec![format!(
                 "The run does not reach {target}. The comparison is of the journeys and the checkers alone; \
@@ -109,7 +109,7 @@ impl Explanation {
 
     /// Describes the role of a change.
     pub fn describe_role(&self, change: &ButFor) -> String {
-        let (target, is_off) = (self.target.name(), change.to == "off");
+        let (target, is_off) = (self.target.noun(), change.to == "off");
         let numbers = (1..).zip(&self.outages).filter(|(_, one)| one.has_cause(&change.factor));
         let numbers: Vec<String> = numbers.map(|(n, _): (usize, _)| n.to_string()).collect();
         if let Some(checker) =
@@ -121,12 +121,12 @@ impl Explanation {
             role if !role.is_cause() && !numbers.is_empty() => {
                 format!("cause of outage {}", numbers.join(" and "))
             }
-            Role::Cause => format!("cause: the change prevents {target}"),
+            Role::Cause => format!("cause of {target}"),
             Role::RedundantCause => "redundant cause".to_owned(),
             Role::Undecided => format!("undecided: prevents {target}, perhaps by chance"),
             Role::Barrier => format!("the change prevents {target}"),
             Role::Worsens if change.reaches && !self.reaches => {
-                format!("leads to {}", change.severity.name())
+                format!("leads to {}", change.severity.noun())
             }
             Role::Worsens if change.never_ends && is_off => {
                 "ends the outage, which otherwise outlasts the run".to_owned()

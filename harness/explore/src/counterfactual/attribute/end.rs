@@ -16,9 +16,9 @@ use crate::counterfactual::outages::is_prolonged;
 use crate::runs::RunSummary;
 use crate::wording::Basis;
 use harness_scenario::internal::lists;
-use harness_scenario::outcome::StateClass;
 use harness_scenario::outcome::buckets::WIDTH;
-use harness_scenario::{Action, ChangeAction, FaultAction, describe_duration};
+use harness_scenario::outcome::{Reference, StateClass, StateKind};
+use harness_scenario::{Action, ChangeAction, describe_duration};
 
 /// An outage outlasts its trigger if it continues for this many seconds. Less is ordinary recovery.
 const TAIL_MIN: f64 = 30.0;
@@ -43,33 +43,24 @@ fn expiry(on: &Experiments, step: &TestedStep) -> Option<f64> {
     Some(step.at + (repeats + lasts).as_secs_f64())
 }
 
-/// Returns when a later step has undone a fault or a rollout.
-fn undone(on: &Experiments, step: &TestedStep) -> Option<f64> {
-    let action = &on.planned(step.index).filter(|it| it.rule.is_none())?.action;
-    let mut off = on.base.steps[step.index].machines.clone();
-    for (n, later) in on.base.steps.iter().enumerate().skip(step.index + 1) {
-        if !later.taken || later.error.is_some() {
-            continue;
-        }
-        let is_rollout = |it: &Action| {
-            matches!(it, Action::Deploy { .. } | Action::Change(ChangeAction::Configure(..)))
-        };
-        match (action, &on.planned(n)?.action) {
-            (Action::Fault(_), Action::Fault(FaultAction::Heal)) => return later.ended,
-            (Action::Fault(FaultAction::PowerOff(_)), Action::Fault(FaultAction::PowerOn(_))) => {
-                off.retain(|machine| !later.machines.contains(machine));
-                if off.is_empty() {
-                    return later.ended;
-                }
-            }
-            (_, next) if !is_rollout(action) || next.service() != action.service() => {}
-            (_, Action::Rollback { .. }) => return later.ended,
-            // A rollback would now return to the harmful version.
-            (_, next) if is_rollout(next) => return None,
-            _ => {}
-        }
-    }
-    None
+/// Returns when the run recorded the end of a fault, which a repair or a rule may have lifted.
+fn lifted(on: &Experiments, step: &TestedStep) -> Option<f64> {
+    let mut in_force = on.states().iter().filter(|it| it.kind == StateKind::InForce);
+    in_force.rfind(|it| it.references.contains(&Reference::Step(step.index)))?.end
+}
+
+/// Returns when a rollout was rolled back, unless another rollout came in between.
+fn rolled_back(on: &Experiments, step: &TestedStep) -> Option<f64> {
+    let is_rollout = |it: &Action| {
+        matches!(it, Action::Deploy { .. } | Action::Change(ChangeAction::Configure(..)))
+    };
+    let service = on.planned(step.index).filter(|it| is_rollout(&it.action))?.action.service();
+    let later = on.base.steps[step.index + 1..].iter().filter(|it| it.taken);
+    let (next, action) = later
+        .filter_map(|it| Some((it, it.action_in(&on.scenario)?)))
+        .filter(|(_, action)| action.service() == service)
+        .find(|(_, action)| is_rollout(action) || matches!(action, Action::Rollback { .. }))?;
+    next.ended.filter(|_| !is_rollout(action) && next.error.is_none())
 }
 
 /// Returns the part of an outage in which none of the faults and surges that caused it is active.
@@ -77,8 +68,11 @@ pub(super) fn tail<'a>(on: &Experiments, failure: &'a Failure<'a>) -> Option<Tai
     let mut ends = Vec::new();
     for step in &failure.steps {
         let is_fault = matches!(on.planned(step.index)?.action, Action::Fault(_));
-        // A rollback that ends the outage says nothing about a surge that ended before it.
-        let undone = undone(on, step).filter(|at| is_fault || at + TAIL_MIN <= failure.window.end);
+        let undone = match is_fault {
+            true => lifted(on, step),
+            // A rollback that ends the outage says nothing about a surge that ended before it.
+            false => rolled_back(on, step).filter(|at| at + TAIL_MIN <= failure.window.end),
+        };
         match expiry(on, step).into_iter().chain(undone).reduce(f64::min) {
             Some(end) => ends.push((step, end)),
             None if is_fault => return None,
@@ -88,10 +82,10 @@ pub(super) fn tail<'a>(on: &Experiments, failure: &'a Failure<'a>) -> Option<Tai
     let (trigger, start) = ends.into_iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
     let (window, length) = (start..failure.window.end, failure.window.end - start);
     let failing = failure.failed_buckets(on.base, &window).into_iter().map(|it| it.0);
-    let is_tail = length >= TAIL_MIN
-        && start >= failure.window.start - TAIL_MIN
-        && (2 * WIDTH) as f64 * BTreeSet::from_iter(failing).len() as f64 > length
-        && failure.halves_in(on, &trigger.without, &window);
+    // A few stray failures are no continuation.
+    let seconds = WIDTH as f64 * BTreeSet::from_iter(failing).len() as f64;
+    let is_tail =
+        length >= TAIL_MIN && start >= failure.window.start - TAIL_MIN && 3.0 * seconds > length;
     is_tail.then_some(Tail { trigger, window })
 }
 
@@ -110,7 +104,7 @@ impl Tail<'_> {
             state.kind.class() == StateClass::Harm
                 && state.overlaps(self.window.start, self.window.end)
                 && 2.0 * Amount::of(state, states, &self.window).seconds >= length
-                && self.trigger.owns(on, state, &self.window)
+                && failure.steps.iter().any(|step| step.owns(on, state, &self.window))
         };
         let persisting = Vec::from_iter((0..states.len()).filter(persists));
         let why = match describe_states(persisting.iter().map(|n| &states[*n])) {
@@ -120,7 +114,16 @@ impl Tail<'_> {
         };
         let bound = if failure.outage.is_some_and(|it| it.has_ended) { "" } else { "at least " };
         let (name, trigger, length) = (failure.name, &self.trigger.name, describe_duration(length));
-        tree.add_note(format!("in this run, {name} outlasts {trigger} by {bound}{length}{why}"));
+        let resumed = failure.outage.and_then(|it| it.resumed);
+        let has_break = resumed.is_some_and(|at| at as f64 > self.window.start);
+        let pause = if has_break { ", with a break" } else { "" };
+        let but = match failure.halves_in(on, &self.trigger.without, &self.window) {
+            true => "",
+            false => " (requests fail in that time without that step too)",
+        };
+        tree.add_note(format!(
+            "in this run, {name} outlasts {trigger} by {bound}{length}{pause}{why}{but}"
+        ));
         let kinds = lists::group_by(persisting, |a, b| states[*a].kind == states[*b].kind);
         kinds.iter().take(2).map(|same| same[0]).collect()
     }
@@ -151,9 +154,9 @@ pub(super) fn add(
 ) -> Result<(), String> {
     let expires = |step: &TestedStep| expiry(on, step).filter(|at| *at > step.at);
     if let Some(Tail { trigger, window }) = tail
-        && expires(trigger) == Some(window.start)
+        && expires(trigger).is_some_and(|at| at < window.start + 1.0)
     {
-        let text = format!("{} is over, but {} continues", trigger.name, failure.name);
+        let text = format!("{} is over, but {} is not", trigger.name, failure.name);
         tree.add_end(window.start, Some(trigger.index), text, Basis::Observed);
     }
     if !failure.outage.is_some_and(|it| it.has_ended) {
@@ -187,7 +190,9 @@ pub(super) fn add(
             is_explained = true;
         }
     }
-    if !is_explained {
+    // If it lasts into a gap between acts, the time of its end is unknown.
+    let is_seen = on.base.acts.iter().any(|act| (act.start..act.end).contains(&end));
+    if is_seen && !is_explained {
         tree.add_end(end, None, format!("{name} ends"), Basis::Observed);
     }
     Ok(())

@@ -104,7 +104,7 @@ fn attribution(on: &Experiments) -> Result<Attribution, String> {
         }
         tree.add_states(on, failure, &needed);
         if let Some(feedback) = &feedback {
-            tree.add_loop(&feedback.edges);
+            tree.add_loop(on, failure, &feedback.edges);
             tree.add_note(feedback.describe(on));
         }
         end::add(on, failure, tail.as_ref(), &mut tree)?;

@@ -191,3 +191,10 @@ fn claim_that_fails_for_some_seeds_says_so_in_the_same_sentence() {
     let row = &found.attribution().expect("an attribution").changes[0];
     assert_eq!(row.result(), "prevents it, but with only 12 of 16 other seeds");
 }
+
+#[test]
+fn later_failures_that_need_no_trigger_are_marked() {
+    let found = explained(|it| run(it, if conditions(it)[1] { 30..300 } else { 150..300 }, &[]));
+    let [note] = tested(&found, LineKind::Note)[..] else { panic!("{:?}", lines(&found)) };
+    assert!(note.ends_with("(requests fail in that time without that step too)"), "{note}");
+}

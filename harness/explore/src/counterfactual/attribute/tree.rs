@@ -10,7 +10,7 @@ use crate::story::{Line, LineKind};
 use crate::wording::Basis;
 use harness_scenario::internal::Calls;
 use harness_scenario::outcome::buckets::WIDTH;
-use harness_scenario::outcome::{State, StateClass};
+use harness_scenario::outcome::{State, StateClass, StateKind};
 
 /// The number of unlinked states that are added for one failure.
 const ADDED_MAX: usize = 3;
@@ -39,6 +39,17 @@ impl Tree {
 
     fn line_of_state(&self, state: usize) -> Option<usize> {
         self.lines.iter().position(|it| it.kind == LineKind::State && it.state == Some(state))
+    }
+
+    /// Returns a period of the same state that already has a line within `failure`, or else `state`.
+    fn told_period(&self, on: &Experiments, failure: &Failure, state: usize) -> usize {
+        let is_same = |n: &usize| {
+            let told = &on.states()[*n];
+            told.key() == on.states()[state].key()
+                && told.overlaps(failure.window.start, failure.window.end)
+        };
+        let told = self.lines.iter().filter(|it| it.kind == LineKind::State);
+        told.filter_map(|it| it.state).find(is_same).unwrap_or(state)
     }
 
     /// Whether a chain of links leads from one line to another.
@@ -111,6 +122,7 @@ impl Tree {
             failure.outage.is_none_or(|it| it.journeys.iter().any(|it| reaches(&it.name)))
         };
         let during = |state: &State| state.overlaps(failure.window.start, failure.window.end);
+        let mut attached = Vec::new();
         for (index, state) in on.states().iter().enumerate() {
             if state.start > failure.window.end {
                 break;
@@ -126,11 +138,15 @@ impl Tree {
                 && !owners.is_empty()
                 && state.kind.class() == StateClass::Harm
                 && Amount::of(state, std::slice::from_ref(state), &failure.window).is_notable()
+                // These only restate that pods are down.
+                && !matches!(state.kind, StateKind::NotReady | StateKind::Starting)
                 && concerns(state)
                 && !told.any(|it| it.kind == state.kind && during(it));
+            let is_needed =
+                needed.contains(&index) && self.told_period(on, failure, index) == index;
             let n = match self.line_of_state(index) {
                 Some(n) => n,
-                None if is_news || needed.contains(&index) => {
+                None if is_news || is_needed => {
                     added += 1;
                     let (at, text) = (Some(state.start), state.describe());
                     let line = Line::new(LineKind::State, at, 0, text, Basis::Observed);
@@ -138,29 +154,39 @@ impl Tree {
                 }
                 None => continue,
             };
-            self.attribute(n, &owners);
+            let owners = Vec::from_iter(owners.iter().filter_map(|it| self.line_of_step(it.index)));
+            self.attach(n, &owners);
+            attached.push((n, owners));
+        }
+        for (n, owners) in attached {
+            let mut above = std::iter::successors(self.parents[n], |it| self.parents[*it]);
+            let step = above.find(|it| self.lines[*it].kind == LineKind::Step);
+            if step.is_some_and(|step| owners.contains(&step)) {
+                self.lines[n].basis = Basis::Tested;
+            }
         }
     }
 
-    /// Links line `n` to the steps that its state belongs to.
-    fn attribute(&mut self, n: usize, owners: &[&TestedStep]) {
-        let owners = Vec::from_iter(owners.iter().filter_map(|it| self.line_of_step(it.index)));
-        for owner in owners.iter().rev() {
-            if self.link(*owner, n) {
-                self.parents[n].get_or_insert(*owner);
+    /// Links line `n` to the lines of the steps that its state belongs to.
+    fn attach(&mut self, n: usize, owners: &[usize]) {
+        for &owner in owners.iter().rev() {
+            let at = self.lines[owner].at;
+            // Under an earlier step, the state would be printed before one of its causes.
+            let is_later = self.parents[n].map(|it| &self.lines[it]).is_none_or(|parent| {
+                let start = self.lines[n].at.map(|start| start + 1.0);
+                parent.kind == LineKind::Step && parent.at < at && at <= start
+            });
+            if self.link(owner, n) && is_later {
+                self.parents[n] = Some(owner);
             }
-        }
-        let mut above = std::iter::successors(self.parents[n], |it| self.parents[*it]);
-        let step = above.find(|it| self.lines[*it].kind == LineKind::Step);
-        if step.is_some_and(|step| owners.contains(&step)) {
-            self.lines[n].basis = Basis::Tested;
         }
     }
 
     /// Adds the edges of a feedback loop, given as indexes of states that have lines.
-    pub fn add_loop(&mut self, edges: &[(usize, usize)]) {
+    pub fn add_loop(&mut self, on: &Experiments, failure: &Failure, edges: &[(usize, usize)]) {
         for (from, to) in edges {
-            if let Some((from, to)) = self.line_of_state(*from).zip(self.line_of_state(*to)) {
+            let line = |state| self.line_of_state(self.told_period(on, failure, state));
+            if let Some((from, to)) = line(*from).zip(line(*to)) {
                 let line = &mut self.lines[to];
                 line.in_loop = true;
                 line.causes.retain(|it| *it != from);
