@@ -82,6 +82,7 @@ pub use program::{ProgramTest, Programs, Servers, programs};
 #[cfg(feature = "scenarios")]
 pub use scenario::{ScenarioOutcome, ScenarioTest, Severity, scenario};
 pub use search::{
-    Coverage, Failure, Findings, Outcome, Passed, Plan, Remedy, Subject, Summary, Test,
+    ChangeCoverage, Coverage, Failure, FieldResult, Findings, Outcome, Passed, Plan, Remedy,
+    ServiceGap, Subject, Summary, Test,
 };
 pub use service::{ClientSettings, HttpService};

@@ -17,6 +17,9 @@ use crate::search::GATEWAY;
 /// The port of the gateway that pods take for the apiserver.
 pub(crate) const APISERVER_PORT: u16 = 6443;
 
+/// The process that routes Services for the containers. It shares their runtime.
+pub(crate) const PROXY: &str = "kube-proxy";
+
 /// What runs for the images of a cluster.
 pub(crate) type Images = Vec<(Selector, Arc<Image>)>;
 
@@ -34,7 +37,7 @@ impl Pods {
         let (apiserver, services) = (cluster.address, runtime.clone());
         runtime.open_at(Duration::MAX);
         runtime.redirect(apiserver, SocketAddr::new(world.ip(GATEWAY), APISERVER_PORT));
-        world.start(CONTROL_PLANE, "kube-proxy", move |env| async move {
+        world.start(CONTROL_PLANE, PROXY, move |env| async move {
             services.follow_services(env, apiserver).await;
             Ok(())
         });

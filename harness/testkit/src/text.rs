@@ -34,6 +34,12 @@ pub(crate) fn abridge(text: &str, length: usize) -> String {
     }
 }
 
+/// Returns a time in seconds, with decimals only if it is short.
+pub(crate) fn seconds(time: std::time::Duration) -> String {
+    let decimals = if time.as_secs() == 0 && !time.is_zero() { 3 } else { 0 };
+    format!("{:.decimals$} s", time.as_secs_f64())
+}
+
 /// Returns a number with its noun: `1 run`, `2 runs`.
 pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })

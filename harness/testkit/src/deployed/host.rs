@@ -8,6 +8,7 @@ use harness_containers::{Notice, Selector};
 use harness_env::Lock;
 use harness_sim::{Process, World};
 use harness_vtime::{Exit, Isolation};
+use serde_json::Value;
 
 use super::image::{self, Image};
 use crate::StandIn;
@@ -37,8 +38,58 @@ impl Deployed {
         }
     }
 
+    /// Returns the programs of the old version in an upgrade, each with its whole reference in the old manifests.
+    fn old_images<'a>(
+        &self,
+        case: &'a Operator,
+    ) -> Result<Vec<(&'a str, &'a harness_containers::Image)>, String> {
+        let Some(old) = case.old_hosting::<Deployed>() else { return Ok(Vec::new()) };
+        let (old, new) = (old.images.as_ref()?, self.images.as_ref()?);
+        let installed = workloads::images(case.first_manifests());
+        // If all new images have names, one of them is the operator's.
+        let others = new.iter().filter(|_| new.iter().any(|it| it.0.is_none()));
+        let named = Vec::from_iter(old.iter().chain(others).filter_map(|it| it.0.as_ref()));
+        let mut found = Vec::new();
+        for (name, image) in old {
+            let selector =
+                name.clone().map_or_else(|| image::select_only(&installed, &named), Ok)?;
+            let count = found.len();
+            found.extend(installed.iter().filter(|it| selector.matches(it)).map(|it| (*it, image)));
+            if found.len() == count {
+                let known = image::list(installed.iter().copied());
+                return Err(format!(
+                    "the old manifests have no image `{selector}`; their images are {known}"
+                ));
+            }
+        }
+        Ok(found)
+    }
+
     fn port_of(&self, outside: &str) -> u16 {
         self.stand_ins.iter().find(|it| it.name == outside).map_or(HTTP_PORT, |it| it.port)
+    }
+}
+
+/// Returns the reference under which an old image runs. If the new manifests have the same one, as with
+/// `controller:latest`, only another tag makes the upgrade replace the pods.
+fn old_reference(case: &Operator, reference: &str) -> String {
+    match workloads::images(&case.installed.objects).contains(reference) {
+        true => format!("{}:anatomy-old", mini_apiserver::kubelet::repository(reference)),
+        false => reference.to_owned(),
+    }
+}
+
+/// Replaces an image in containers, and in variables such as `OPERATOR_IMAGE`.
+fn replace(value: &mut Value, from: &str, to: &str) {
+    let is_variable = value["name"].as_str().is_some_and(|it| it.contains("IMAGE"));
+    let key = if is_variable { "value" } else { "image" };
+    if value[key] == from {
+        value[key] = to.into();
+    }
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|it| replace(it, from, to)),
+        Value::Object(fields) => fields.values_mut().for_each(|it| replace(it, from, to)),
+        _ => {}
     }
 }
 
@@ -86,7 +137,19 @@ impl Hosting for Deployed {
             });
             Ok((selector, Arc::new(image)))
         };
-        images.iter().map(complete).collect::<Result<_, _>>().map(Some)
+        // The first selector that matches wins.
+        let old = self.old_images(case)?.into_iter();
+        let old = Vec::from_iter(
+            old.map(|(it, image)| (Some(Selector(old_reference(case, it))), image.clone())),
+        );
+        old.iter().chain(images).map(complete).collect::<Result<_, _>>().map(Some)
+    }
+
+    fn mark_old(&self, case: &Operator, objects: &mut [Value]) {
+        for (reference, _) in self.old_images(case).expect("the run has its images") {
+            let marked = old_reference(case, reference);
+            objects.iter_mut().for_each(|it| replace(it, reference, &marked));
+        }
     }
 
     fn begin(&self, cluster: &Cluster, case: &Operator) -> Result<Arc<dyn Host>, String> {

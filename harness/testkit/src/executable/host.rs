@@ -56,7 +56,9 @@ impl Children {
 }
 
 impl Hosting for Children {
-    fn begin(&self, cluster: &Cluster, _: &Operator) -> Result<Arc<dyn Host>, String> {
+    fn begin(&self, cluster: &Cluster, case: &Operator) -> Result<Arc<dyn Host>, String> {
+        let old = case.old_hosting::<Children>();
+        old.map(|it| it.isolation.clone()).transpose()?;
         let isolation = self.isolation.clone()?;
         let turn = (isolation != Isolation::Namespaces).then(|| {
             let _ = self.turns.1.lock().recv();
@@ -67,6 +69,7 @@ impl Hosting for Children {
         Ok(Arc::new(Run {
             world: cluster.world(),
             executable: self.executable.clone(),
+            old: old.map(|it| it.executable.clone()),
             isolation,
             shared: Arc::new(Shared { log, sent, doubt, assertions, failures }),
             failures: receiver.into(),
@@ -80,6 +83,8 @@ struct Run {
     world: World,
     executable: Arc<Executable>,
     isolation: Isolation,
+    /// The version before an upgrade.
+    old: Option<Arc<Executable>>,
     shared: Arc<Shared>,
     failures: tokio::sync::Mutex<UnboundedReceiver<String>>,
     /// Those of the latest process on each replica.
@@ -163,9 +168,10 @@ struct ChildLauncher {
 
 impl Launcher for ChildLauncher {
     fn start(&self, replica: usize, machine: &str, incarnation: u64) -> Process {
-        let (program, launch) = (&*self.run.executable, &self.launches[replica]);
+        let launch = &self.launches[replica];
+        let program = &**launch.version(&self.run.old, &self.run.executable);
         let served = launch.webhooks.as_ref().map(|it| (it.port, program.webhook_port));
-        let furnish = |it: &mut _| surroundings::furnish_operator(it, program, launch);
+        let furnish = |it: &mut _| surroundings::furnish_operator(it, &self.run.executable, launch);
         let (process, inbox) =
             self.run.spawn((program, incarnation), (machine, machine), served, furnish);
         self.run.inboxes.lock().insert(replica, inbox);

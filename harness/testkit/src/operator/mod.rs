@@ -3,12 +3,14 @@
 //! Each directory imports only from those below it in this list.
 //!
 //! * `run`: the builder, the baseline runs, and the course of one run
+//! * `change`: spec changes, and the comparison with a fresh installation
 //! * `checks`: the general checks
 //! * `compare`: end state comparison, and the differences that it tolerates
 //! * `inject`: Kubernetes-specific faults
 //! * `setup`: the test's definition, the operator's host, and the installation of manifests
 //! * `state`: the cluster's objects and their changes
 
+mod change;
 mod checks;
 mod compare;
 mod inject;

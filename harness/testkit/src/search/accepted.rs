@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use super::accepted_file::{self, Accepted};
 use super::findings::summarize;
 use super::{
-    Failure, Fault, Findings, Injection, RunResult, Schedule, Settings, Violation, one_word,
+    Failure, Fault, Findings, Injection, RunResult, Schedule, Settings, Violation, causes, one_word,
 };
 use crate::text::{counted, matches, without_random};
 
@@ -85,15 +85,17 @@ fn fault_of_entry(schedule: &Schedule, good: &RunResult) -> String {
     }
 }
 
-fn schedules(failure: &Failure) -> impl Iterator<Item = &Schedule> {
-    failure.0.similar.iter().chain([&failure.0.schedule])
+/// Counts the findings of entries that are in the order of their file.
+fn count_findings<'a>(entries: impl IntoIterator<Item = &'a Accepted>) -> usize {
+    Vec::from_iter(entries).chunk_by(|one, two| two.is_variant_of(one)).count()
 }
 
 impl Accepted {
     /// Returns whether it names a schedule of the failure, with or without the numbers of its moments.
     fn has_fault_of(&self, failure: &Failure) -> bool {
         let bare = |it: &Injection| Injection { fault: it.fault, moment: it.moment.bare() };
-        let forms = schedules(failure)
+        let forms = failure
+            .schedules()
             .flat_map(|it| [it.clone(), Schedule(it.0.iter().map(bare).collect())]);
         let mut texts = forms.flat_map(|it| [pattern(&it.0), it.to_string()]);
         failure.can_be_accepted()
@@ -108,19 +110,22 @@ impl Accepted {
         all
     }
 
-    /// Returns whether it has the differences that 0.2.0 has reported for a failure.
+    /// Returns whether it has the differences that 0.3.0 or 0.2.0 reported for a failure.
     fn has_former_wording(&self, failure: &Failure) -> bool {
-        let Violation { symptoms, recent, excused, object_symptoms, .. } = &failure.0.violation;
+        let Violation { symptoms, recent, newest, excused, object_symptoms, .. } =
+            &failure.0.violation;
         let names = |text: &String| self.differences.iter().any(|it| matches(it, &literal(text)));
         // With many fields, it has named only their object.
         let names_object = |text: &str| {
             object_symptoms.get(text).is_some_and(|it| names(it) && excused.contains(it))
         };
-        let known = Vec::from_iter(symptoms.difference(recent));
-        let all = Vec::from_iter(known.iter().copied().chain(excused).map(|it| literal(it)));
-        !known.is_empty()
-            && known.iter().all(|it| names(it) || names_object(it))
-            && self.differences.iter().all(|it| all.iter().any(|text| matches(it, text)))
+        [newest, &(newest | recent)].into_iter().any(|unknown| {
+            let known = Vec::from_iter(symptoms.difference(unknown));
+            let all = Vec::from_iter(known.iter().copied().chain(excused).map(|it| literal(it)));
+            !known.is_empty()
+                && known.iter().all(|it| names(it) || names_object(it))
+                && self.differences.iter().all(|it| all.iter().any(|text| matches(it, text)))
+        })
     }
 
     fn overlap(&self, failure: &Failure) -> Overlap {
@@ -138,6 +143,14 @@ impl Accepted {
     /// Returns whether it accepts a failure.
     pub(super) fn accepts(&self, failure: &Failure) -> bool {
         self.has_fault_of(failure) && self.overlap(failure) == Overlap::Same
+    }
+
+    /// Returns whether it is about a spec change or an upgrade.
+    pub(super) fn names_change(&self) -> bool {
+        let mut names = self.faults.iter().filter_map(|it| it.split_once('@'));
+        names.any(|(name, _)| {
+            name != "*" && Fault::KNOWN.iter().any(|it| it.is_change() && matches(name, it.name()))
+        })
     }
 
     /// Returns the schedule that has shown it.
@@ -172,8 +185,9 @@ fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
     let read = || {
         let text = apimachinery::manifest::decode(content.to_vec())?;
         let entries = accepted_file::parse(&text)?;
-        for (number, entry) in (1..).zip(&entries) {
-            let located = |error: String| format!("finding {number}: {error}");
+        for (index, entry) in entries.iter().enumerate() {
+            let located =
+                |error: String| format!("finding {}: {error}", count_findings(&entries[..=index]));
             for fault in entry.faults.iter().flat_map(|it| it.split(", ")).filter(|it| *it != "*") {
                 let wrong = || located(format!("expected FAULT@MOMENT, found {fault:?}"));
                 let (name, _) = fault.split_once('@').ok_or_else(wrong)?;
@@ -203,9 +217,9 @@ impl AcceptedFindings {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
         };
-        let count = entries.len();
+        let count = count_findings(&entries);
         entries.retain(|entry| entry.test.as_ref().is_none_or(|it| *it == test));
-        Ok(AcceptedFindings { path, test, others: count - entries.len(), entries })
+        Ok(AcceptedFindings { path, test, others: count - count_findings(&entries), entries })
     }
 
     /// Returns the index of the entry that accepts a failure.
@@ -239,8 +253,8 @@ impl AcceptedFindings {
         findings.gone = with(&[State::Gone]).into_iter().map(Accepted::summarize).collect();
         let Findings { new, accepted, notes, .. } = &mut findings;
         if !self.entries.is_empty() {
-            let entries = counted(self.entries.len(), "finding");
-            let occurred = with(&[State::Occurred, State::Grown, State::Changed]).len();
+            let entries = counted(count_findings(&self.entries), "finding");
+            let occurred = count_findings(with(&[State::Occurred, State::Grown, State::Changed]));
             notes.push(format!("{path} accepts {entries}, of which {occurred} occurred"));
         } else if self.others > 0 && !new.is_empty() && !accepts {
             // A change of the workload changes the default name.
@@ -250,7 +264,10 @@ impl AcceptedFindings {
         for failure in accepted.iter() {
             let entry = self.find(failure).map(|it| &self.entries[it]);
             let mut further = entry.map(|it| it.unnamed(failure)).unwrap_or_default();
-            further.retain(|text| failure.0.violation.recent.contains(text));
+            further.retain(|text| {
+                failure.0.violation.recent.contains(text)
+                    || failure.0.violation.newest.contains(text)
+            });
             notes.extend((!further.is_empty()).then(|| {
                 format!(
                     "an accepted finding also has a difference of a newer check: {}",
@@ -275,17 +292,25 @@ impl AcceptedFindings {
                 failure.0.reason = Some(old.map(|it| it.reason.clone()).unwrap_or_default());
             }
             let removed = with(&[State::Gone, State::Changed]);
+            let groups = causes::partition(added);
+            let entries = Vec::from_iter(groups.iter().flat_map(|all| {
+                accepted_file::join(all.iter().map(|it| self.entry(it, good)).collect())
+            }));
+            let mut added = causes::group(groups.into_iter().flatten().collect());
             if (!added.is_empty() || !removed.is_empty())
-                && let Err(why) = self.update(added.iter().map(|it| self.entry(it, good)), &removed)
+                && let Err(why) = self.update(entries.into_iter(), &removed)
             {
                 added.iter_mut().for_each(|it| it.0.reason = None);
                 new.extend(added.into_iter().chain([Failure::of_host(why)]));
                 return findings;
             }
             let count = counted(added.len(), "finding");
-            notes.push(format!("{count} added to {path}, and {} removed", removed.len()));
+            notes.push(format!("{count} added to {path}, and {} removed", count_findings(removed)));
             notes.extend(added.iter().map(|it| format!("  {}", it.headline())));
             accepted.append(&mut added);
+        }
+        for list in [new, accepted] {
+            *list = causes::group(std::mem::take(list));
         }
         findings
     }
@@ -317,8 +342,9 @@ impl AcceptedFindings {
             test: Some(self.test.clone()),
             reason: failure.0.reason.clone().unwrap_or_default(),
             differences: failure.differences().iter().map(|it| literal(it)).collect(),
-            faults: schedules(failure).map(|it| fault_of_entry(it, good)).collect(),
+            faults: failure.schedules().map(|it| fault_of_entry(it, good)).collect(),
             replay: Some(failure.schedule()),
+            finding: None,
         }
     }
 
@@ -437,6 +463,16 @@ mod tests {
         assert!(file.find(&found).is_some());
         found.0.violation.symptoms.insert("d is missing".to_owned());
         assert!(file.find(&found).is_none());
+    }
+
+    #[test]
+    fn entry_of_the_third_release_may_lack_only_the_newest_checks() {
+        let file = file("[[finding]]\ndifferences = ['assignments: a']\nfaults = ['kill@PUT a']");
+        let mut found = failure("kill@PUT a", &["assignments: a", "availability: b"]);
+        found.0.violation.recent.insert("assignments: a".to_owned());
+        assert!(file.find(&found).is_none());
+        found.0.violation.newest.insert("availability: b".to_owned());
+        assert!(file.find(&found).is_some());
     }
 
     #[test]

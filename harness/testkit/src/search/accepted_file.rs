@@ -11,19 +11,55 @@ const HEAD: &str = "\
 # Write the reason, or delete an entry that is a bug. In differences and faults, `*` stands for any text.
 ";
 
-/// An accepted finding.
-#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
-#[serde(deny_unknown_fields)]
+/// An accepted finding, or one of its variants.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Accepted {
     /// The name of its test. Without one, it holds for all tests.
     pub test: Option<String>,
-    #[serde(default)]
     pub reason: String,
     pub differences: BTreeSet<String>,
     /// Patterns of schedules.
     pub faults: BTreeSet<String>,
     /// A schedule that has shown it.
     pub replay: Option<String>,
+    /// What the variants of a finding share. See [`join`].
+    pub finding: Option<String>,
+}
+
+impl Accepted {
+    pub fn is_variant_of(&self, other: &Accepted) -> bool {
+        self.finding.is_some()
+            && (&self.finding, &self.test, &self.reason)
+                == (&other.finding, &other.test, &other.reason)
+    }
+}
+
+/// Makes these entries the variants of one finding, which has one table and one reason in the file.
+pub fn join(mut entries: Vec<Accepted>) -> Vec<Accepted> {
+    let finding = (entries.len() > 1).then(|| format!("{:?}", entries[0]));
+    entries.iter_mut().for_each(|it| it.finding.clone_from(&finding));
+    entries
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Finding {
+    test: Option<String>,
+    #[serde(default)]
+    reason: String,
+    differences: BTreeSet<String>,
+    faults: BTreeSet<String>,
+    replay: Option<String>,
+    #[serde(default)]
+    variant: Vec<Variant>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Variant {
+    differences: BTreeSet<String>,
+    faults: BTreeSet<String>,
+    replay: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -32,7 +68,7 @@ struct File {
     #[serde(rename = "format")]
     _format: Option<i64>,
     #[serde(default)]
-    finding: Vec<Accepted>,
+    finding: Vec<Finding>,
 }
 
 /// Returns the entries of a file.
@@ -62,17 +98,26 @@ pub fn parse(text: &str) -> Result<Vec<Accepted>, String> {
         }
         Some(other) => return Err(format!("`format` is {other}; expected a whole number from 1")),
     }
-    let mut entries = toml::from_str::<File>(text).map_err(located)?.finding;
     let tidy = |text: &String| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    for (number, entry) in (1..).zip(&mut entries) {
-        entry.test = entry.test.as_ref().map(tidy);
-        for (key, list) in [("differences", &mut entry.differences), ("faults", &mut entry.faults)]
-        {
-            *list = list.iter().map(tidy).filter(|it| !it.is_empty()).collect();
-            if list.is_empty() {
-                return Err(format!("finding {number} has no `{key}`"));
-            }
-        }
+    let mut entries = Vec::new();
+    for (number, finding) in (1..).zip(toml::from_str::<File>(text).map_err(located)?.finding) {
+        let Finding { test, reason, differences, faults, replay, variant } = finding;
+        let list = |key: &str, list: BTreeSet<String>| {
+            let list = BTreeSet::from_iter(list.iter().map(tidy).filter(|it| !it.is_empty()));
+            if list.is_empty() { Err(format!("finding {number} has no `{key}`")) } else { Ok(list) }
+        };
+        let entry = |it: Variant| {
+            Ok(Accepted {
+                test: test.as_ref().map(tidy),
+                reason: reason.clone(),
+                differences: list("differences", it.differences)?,
+                faults: list("faults", it.faults)?,
+                replay: it.replay,
+                finding: None,
+            })
+        };
+        let variants = [Variant { differences, faults, replay }].into_iter().chain(variant);
+        entries.extend(join(variants.map(entry).collect::<Result<_, String>>()?));
     }
     Ok(entries)
 }
@@ -81,10 +126,15 @@ pub fn parse(text: &str) -> Result<Vec<Accepted>, String> {
 pub fn write(entries: &[Accepted]) -> String {
     let quoted = |text: &String| toml::Value::from(text.as_str()).to_string();
     let mut text = format!("{HEAD}format = {FORMAT}\n");
-    for Accepted { test, reason, differences, faults, replay } in entries {
-        text += "\n[[finding]]\n";
-        text.extend(test.iter().map(|test| format!("test = {}\n", quoted(test))));
-        let _ = writeln!(text, "reason = {}", quoted(reason));
+    for (index, entry) in entries.iter().enumerate() {
+        let Accepted { test, reason, differences, faults, replay, .. } = entry;
+        if index > 0 && entry.is_variant_of(&entries[index - 1]) {
+            text += "[[finding.variant]]\n";
+        } else {
+            text += "\n[[finding]]\n";
+            text.extend(test.iter().map(|test| format!("test = {}\n", quoted(test))));
+            let _ = writeln!(text, "reason = {}", quoted(reason));
+        }
         for (key, list) in [("differences", differences), ("faults", faults)] {
             let lines: String = list.iter().map(|it| format!("    {},\n", quoted(it))).collect();
             let _ = writeln!(text, "{key} = [\n{lines}]");
@@ -106,6 +156,17 @@ mod tests {
         let entries = parse(FIRST_FORMAT).expect("valid");
         assert_eq!(entries[0].differences, ["a is missing".to_owned()].into());
         assert_eq!(entries[0].reason, "it's \"so\"\n");
+        assert_eq!(parse(&write(&entries)), Ok(entries));
+    }
+
+    #[test]
+    fn variants_share_a_reason_that_outlives_the_first_one() {
+        let text = format!(
+            "{FIRST_FORMAT}\n[[finding.variant]]\ndifferences = ['b']\nfaults = ['kill@*']"
+        );
+        let entries = parse(&text).expect("valid");
+        assert_eq!(write(&entries).matches("reason =").count(), 1);
+        assert_eq!(parse(&write(&entries[1..])).expect("valid")[0].reason, entries[0].reason);
         assert_eq!(parse(&write(&entries)), Ok(entries));
     }
 

@@ -8,7 +8,10 @@ use super::accepted::AcceptedFindings;
 use super::accepted_file::Accepted;
 use super::cache::{self, Cache};
 use super::plan::no_effect;
-use super::{Failure, Findings, HOST, Injection, RunResult, Schedule, Settings, Subject, timeline};
+use super::{
+    Failure, Findings, HOST, Injection, RunResult, Schedule, Settings, Subject, service_gaps,
+    timeline,
+};
 
 /// A reason why two runs of a program differ.
 pub(super) const FILES: &str = "a file that one run leaves outside of TMPDIR can change the next";
@@ -125,6 +128,7 @@ pub(super) fn replay<C: Subject>(
     }
     warnings.extend(flaws.iter().map(|it| it.title().to_owned()));
     let mut run = case.run(settings, schedule, &expected);
+    notes.extend(service_gaps::describe(&run.gaps, true));
     let is_empty = settings.replay_needs_fault && run.missed.len() == schedule.0.len();
     let mut failure = if run.violation.is_some() {
         if schedule.0.is_empty() {
@@ -152,8 +156,12 @@ pub(super) fn replay<C: Subject>(
         let missed = run.missed.iter().map(|it| format!("warning: {}\n", not_injected(it)));
         let tolerated = run.tolerated.iter().map(|it| format!("tolerated: {it}\n"));
         let replay_warnings: String = missed.chain([run.tally.describe()]).collect();
-        let timeline =
-            Some(timeline::describe(&run) + &tolerated.collect::<String>() + &replay_warnings);
+        let timeline = Some(
+            timeline::describe(&run)
+                + &run.changes.describe(true)
+                + &tolerated.collect::<String>()
+                + &replay_warnings,
+        );
         return Ok(Findings {
             timeline,
             state: run.state,
@@ -164,6 +172,11 @@ pub(super) fn replay<C: Subject>(
         });
     };
     failure.0.doubts = warnings;
+    let violation = &mut failure.0.violation;
+    violation
+        .details
+        .extend((!violation.omitted.is_empty()).then(|| "the remaining differences:".to_owned()));
+    violation.details.extend(violation.omitted.drain(..).map(|it| format!("  {it}")));
     Ok(Findings { notes, ..failure.into() })
 }
 
@@ -177,7 +190,10 @@ pub(super) fn confirm<C: Subject>(
     mut failure: Failure,
 ) -> Failure {
     let schedule = &failure.0.schedule;
-    let settings = Settings { is_patient: !schedule.0.is_empty(), ..settings.clone() };
+    // After a slow but correct failover, the cluster never returns to the baseline, so waiting for that is wasted.
+    let violation = &failure.0.violation;
+    let is_final = violation.object_symptoms.is_empty() && violation.symptoms == violation.newest;
+    let settings = Settings { is_patient: !schedule.0.is_empty() && !is_final, ..settings.clone() };
     let mut again = Failure::new(
         &case.run(&settings, schedule, expected),
         schedule,
@@ -185,8 +201,9 @@ pub(super) fn confirm<C: Subject>(
         Some(good),
     );
     let is_repeatable = case.has_exact_digest() || again.0.steps == failure.0.steps;
-    if settings.is_patient && again.differences() == failure.differences() {
+    if !schedule.0.is_empty() && again.differences() == failure.differences() {
         again.0.similar = std::mem::take(&mut failure.0.similar);
+        again.0.further = std::mem::take(&mut failure.0.further);
         failure = again;
     }
     failure.0.is_repeatable = is_repeatable;
@@ -195,5 +212,8 @@ pub(super) fn confirm<C: Subject>(
 
 /// Describes a fault that a run has missed.
 fn not_injected(injection: &Injection) -> String {
-    format!("the moment of `{injection}` did not occur")
+    match injection.fault.is_change() {
+        true => format!("the test has no change `{injection}`"),
+        false => format!("the moment of `{injection}` did not occur"),
+    }
 }

@@ -162,7 +162,7 @@ impl<C: Subject> Test<C> {
         names: impl IntoIterator<Item = &'a str>,
     ) -> Result<Vec<Fault>, String> {
         let parse = |name: &str| match name.trim().parse()? {
-            fault if self.case.allows(fault) => Ok(fault),
+            fault if self.case.allows(fault) && !Fault::is_change(fault) => Ok(fault),
             fault if Fault::ETCD.contains(&fault) => Err(format!(
                 "this test cannot inject {:?}: call `programs().etcd(…)` first, with two or more zones for a zone loss",
                 fault.name()

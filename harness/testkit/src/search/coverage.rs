@@ -7,12 +7,13 @@ use std::time::Duration;
 use harness_sim::Digest;
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::service_gaps::{self, ServiceGap, ServiceGaps};
 use super::tally::Tally;
-use super::{RunResult, Schedule};
+use super::{ChangeCoverage, RunResult, Schedule};
 use crate::text::{abridge, counted};
 
 /// The number of warnings, and of tolerated differences, that a short summary lists.
-const LISTED_MAX: usize = 3;
+pub(super) const LISTED_MAX: usize = 3;
 /// The number of characters of a value that it shows.
 const VALUE_MAX: usize = 60;
 
@@ -71,6 +72,11 @@ pub struct Coverage {
     pub failed: usize,
     /// The reasons why other end states were no violation, each with its number of runs.
     pub tolerated: BTreeMap<String, usize>,
+    /// The longest time without a ready endpoint, for each Service that has had one.
+    pub availability: BTreeMap<String, ServiceGap>,
+    /// The results of spec changes and of an upgrade.
+    #[serde(skip_serializing_if = "ChangeCoverage::is_empty")]
+    pub changes: ChangeCoverage,
     /// The warnings that come before all other output.
     #[serde(skip)]
     pub(crate) doubts: Vec<String>,
@@ -100,9 +106,13 @@ pub struct Passed {
     #[serde(default)]
     tolerated: Option<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    gaps: ServiceGaps,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     goals: BTreeMap<String, (String, bool)>,
     #[serde(default)]
     pub(super) new_requests: Vec<NewRequest>,
+    #[serde(default, skip_serializing_if = "ChangeCoverage::is_empty")]
+    changes: ChangeCoverage,
     #[serde(default, skip_serializing_if = "Tally::is_empty")]
     tally: Tally,
 }
@@ -122,8 +132,10 @@ impl Passed {
             permissions: run.used_permissions.clone(),
             warnings: run.warnings.clone(),
             tolerated: run.tolerated.clone(),
+            gaps: run.gaps.clone(),
             goals: run.goals.clone(),
             tally: run.tally.clone(),
+            changes: run.changes.clone(),
             new_requests: Vec::new(),
             simulated: run.simulated,
         }
@@ -142,9 +154,11 @@ impl Coverage {
             warnings: BTreeSet::new(),
             failed: 0,
             tolerated: BTreeMap::new(),
+            availability: BTreeMap::new(),
             doubts: Vec::new(),
             goals: BTreeMap::new(),
             tally: Tally::default(),
+            changes: ChangeCoverage::default(),
         }
     }
 
@@ -157,10 +171,13 @@ impl Coverage {
         for (request, is_reached) in run.requests {
             *summary.requests.entry(request).or_default() |= is_reached;
         }
-        self.without_effect += usize::from(run.effects.len() + run.missed < run.scheduled);
+        self.without_effect +=
+            usize::from(run.effects.len() + run.missed + run.changes.executed < run.scheduled);
+        self.changes.merge(run.changes);
         run.effects.into_iter().for_each(|fault| *self.faults.entry(fault).or_default() += 1);
         self.unused_permissions.retain(|permission| !run.permissions.contains(permission));
         self.warnings.extend(run.warnings);
+        service_gaps::merge(&mut self.availability, run.gaps);
         self.tally.merge(run.tally);
         for (name, (place, is_met)) in run.goals {
             let text = format!("no run has met the assertion {name}, at {place}");
@@ -173,10 +190,16 @@ impl Coverage {
         run.tolerated.into_iter().for_each(|why| *self.tolerated.entry(why).or_default() += 1);
     }
 
+    /// Returns `false` for a test that has only changed specs or upgraded.
+    fn has_faults(&self) -> bool {
+        self.changes.executed == 0 || self.changes.executed < self.summary.single
+    }
+
     /// Returns the lists of a summary with their headings.
     fn lists(&self) -> [(String, Vec<&String>); 3] {
         let requests = &self.summary.requests;
-        let unreached: Vec<_> = requests.iter().filter(|it| !*it.1).map(|it| it.0).collect();
+        let unreached: Vec<_> =
+            requests.iter().filter(|it| !*it.1 && self.has_faults()).map(|it| it.0).collect();
         let hidden: Vec<_> = self.summary.random.iter().chain(&self.varying).collect();
         let unused: Vec<_> = self.unused_permissions.iter().collect();
         let places = counted(hidden.len(), "place");
@@ -199,7 +222,9 @@ impl Coverage {
 
     /// Returns whether the short summary only counts something.
     pub(crate) fn has_lists(&self) -> bool {
-        self.lists().iter().any(|(_, items)| !items.is_empty())
+        self.availability.len() > LISTED_MAX
+            || self.lists().iter().any(|(_, items)| !items.is_empty())
+            || self.changes.has_lists()
             || self.other_warnings().len().max(self.tolerated.len()).max(self.values.len())
                 > LISTED_MAX
     }
@@ -214,14 +239,28 @@ impl Coverage {
             failed => format!("a violation in {failed} of"),
         };
         let two = if *pairs > 0 { format!(", {pairs} with two") } else { String::new() };
+        let changes = &self.changes;
+        let (faults, possible) = (single - changes.executed, possible - changes.possible);
+        let kinds = [
+            (changes.executed > 0).then(|| format!(", {} with a change", changes.executed)),
+            self.has_faults().then(|| format!(", {faults} with one fault{two}")),
+        ];
+        let kinds: String = kinds.into_iter().flatten().collect();
         let mut text = format!(
-            "{result} {}: 1 without faults, {single} with one fault{two}\n\
+            "{result} {}: 1 without faults{kinds}\n\
              {hours:.1} simulated hours{took}\n",
             counted(single + pairs + 1, "run"),
         );
+        text += &changes.describe(is_verbose);
         let mut line = |line: String| _ = writeln!(text, "{line}");
-        if single < possible {
-            line(format!("{single} of {possible} possible runs with one fault were executed"));
+        if changes.executed < changes.possible {
+            line(format!(
+                "{} of {} possible changes were executed",
+                changes.executed, changes.possible
+            ));
+        }
+        if faults < possible {
+            line(format!("{faults} of {possible} possible runs with one fault were executed"));
         }
         if single + pairs == 0 {
             line("warning: no schedule was executed".to_owned());
@@ -233,7 +272,10 @@ impl Coverage {
             effects
                 .extend((runs > 0).then(|| format!("; in {}, one {what}", counted(runs, "run"))));
         }
-        line(effects);
+        if self.has_faults() {
+            line(effects);
+        }
+        service_gaps::describe(&self.availability, is_verbose).into_iter().for_each(&mut line);
         let tolerated = self.tolerated.iter();
         let tolerated =
             tolerated.map(|(why, runs)| format!("tolerated in {}: {why}", counted(*runs, "run")));

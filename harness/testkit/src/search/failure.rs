@@ -23,8 +23,11 @@ pub struct Failure(pub(crate) Box<FailedRun>);
 pub(crate) struct FailedRun {
     pub violation: Violation,
     pub schedule: Schedule,
-    /// The other schedules with the same differences.
+    /// The other schedules with the same likely cause.
     pub similar: Vec<Schedule>,
+    /// The differences that only those schedules have.
+    #[serde(default)]
+    pub further: BTreeSet<String>,
     /// The number of runs up to this one. Those without faults count as two.
     pub runs: usize,
     /// See [`RunResult::steps`].
@@ -103,7 +106,7 @@ impl Failure {
         self.0.violation.is_mistake
     }
 
-    /// Returns what went wrong, without values and times. Runs for which this is equal are one finding.
+    /// Returns what went wrong, without values and times.
     pub fn differences(&self) -> Vec<String> {
         let words = self.0.violation.symptoms.iter().map(|it| it.split_whitespace());
         let mut all = Vec::from_iter(words.map(|words| words.collect::<Vec<_>>().join(" ")));
@@ -118,9 +121,14 @@ impl Failure {
         self.0.schedule.to_string()
     }
 
-    /// Returns the other schedules that have led to the same differences.
+    /// Returns the other schedules that probably show the same bug.
     pub fn other_schedules(&self) -> Vec<String> {
         self.0.similar.iter().map(ToString::to_string).collect()
+    }
+
+    /// Returns the differences that only the other schedules have, such as the same damage to other objects.
+    pub fn other_differences(&self) -> Vec<String> {
+        self.0.further.iter().cloned().collect()
     }
 
     /// Returns the names of these faults, for example `kill`.
@@ -151,7 +159,10 @@ impl Failure {
         let Violation { basis, controls, .. } = self.0.violation;
         let runs = (controls > 0)
             .then(|| format!("; {} did not excuse it", counted(controls, "control run")));
-        format!("this rests on {}{}", basis.describe(), runs.unwrap_or_default())
+        let is_change = basis == super::Basis::Value && self.0.schedule.change().is_some();
+        let basis =
+            if is_change { "a difference from a fresh installation" } else { basis.describe() };
+        format!("this rests on {basis}{}", runs.unwrap_or_default())
     }
 
     /// Returns the settings that together accept this run. There are none for the test's own checks.
@@ -231,7 +242,12 @@ impl Failure {
         } else if schedule.0.is_empty() {
             let _ = writeln!(text, "\nno fault was injected");
         } else {
-            let _ = writeln!(text, "\nfaults (fewest: {}, found in run {runs})", schedule.0.len());
+            let _ = match schedule.change() {
+                Some(_) => writeln!(text, "\nchange (found in run {runs})"),
+                None => {
+                    writeln!(text, "\nfaults (fewest: {}, found in run {runs})", schedule.0.len())
+                }
+            };
             for line in self.sentences().into_iter().chain(self.describe_similar()) {
                 let _ = writeln!(text, "  {line}");
             }
@@ -276,7 +292,10 @@ impl Failure {
         let part = if similar.len() > SIMILAR_MAX { ", such as" } else { "" };
         let heading = format!("the same in {}{part}", counted(similar.len(), "other schedule"));
         let lines = new.into_iter().chain(known).take(SIMILAR_MAX).map(|it| format!("  {it}"));
-        (!similar.is_empty()).then_some(heading).into_iter().chain(lines).collect()
+        let further = &self.0.further;
+        let further = (!further.is_empty())
+            .then(|| format!("those also show: {}", super::findings::summarize(further.iter())));
+        (!similar.is_empty()).then_some(heading).into_iter().chain(lines).chain(further).collect()
     }
 
     /// Returns the report for `cargo test`.

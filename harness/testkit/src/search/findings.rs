@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{Coverage, Failure};
+use super::{Coverage, Failure, service_gaps};
 use crate::text::counted;
 
 /// The result of [`Test::findings`](super::Test::findings). It prints as the text of [`Test::test`](super::Test::test).
@@ -79,6 +79,11 @@ impl Findings {
             text += "no violation\n";
         }
         if self.has_stopped {
+            let gaps = self
+                .coverage
+                .iter()
+                .flat_map(|it| service_gaps::describe(&it.availability, is_verbose));
+            text.extend(gaps.map(|it| it + "\n"));
             let option = option("keep-going");
             let _ = writeln!(text, "the test has stopped at this finding; {option} looks for all");
         } else if let Some(coverage) = &self.coverage {
@@ -127,9 +132,13 @@ impl Failure {
     /// Returns the finding in one line.
     #[doc(hidden)]
     pub fn headline(&self) -> String {
+        let (mut differences, violation) = (self.differences(), &self.0.violation);
+        let lead = violation.lead.as_ref();
+        let leads = [lead, lead.and_then(|it| violation.object_symptoms.get(it))];
+        differences.sort_by_key(|it| !leads.contains(&Some(it)));
         match self.schedule() {
             schedule if schedule.is_empty() => self.title().to_owned(),
-            schedule => format!("{}, after {schedule}", summarize(self.differences().iter())),
+            schedule => format!("{}, after {schedule}", summarize(differences.iter())),
         }
     }
 }

@@ -33,7 +33,8 @@ impl<C: Subject> Plan<'_, C> {
         let start = |_| Server::start(|stream| self.serve(stream)).ok();
         let idle = Lock::new(Vec::from_iter((0..jobs).map_while(start)));
         move |task, time_left| {
-            let server = idle.lock().pop();
+            // A change has runs of its own, whose results the test has to keep.
+            let server = idle.lock().pop_if(|_| task.schedule.change().is_none());
             let time = time_left.filter(|it| !it.is_zero());
             let question = (task, time.map(|it| it.saturating_add(self.start.elapsed())));
             let ask = |server: Server| {

@@ -14,6 +14,9 @@ use crate::text::without_random;
 /// The header that identifies the [`Sender`] of a request.
 const SENDER: HeaderName = HeaderName::from_static("anatomy-sender");
 
+/// The verb of the entry that marks the start of an upgrade.
+const UPGRADE: &str = "USER-UPGRADE";
+
 /// The process that sent a request, and when it did. A request can reach the gateway much later, when the
 /// process no longer exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -119,6 +122,8 @@ pub(crate) struct ApiRequest {
     pub warnings: Vec<String>,
     /// The message of an answer that denies a permission.
     pub denial: Option<String>,
+    /// The message of a response with status 422.
+    pub rejection: Option<String>,
 }
 
 impl Moment {
@@ -187,6 +192,10 @@ impl Entry {
         without_random(&self.name())
     }
 
+    pub(crate) fn is_upgrade(&self) -> bool {
+        self.moment.verb == UPGRADE
+    }
+
     pub(crate) fn is_lease(&self) -> bool {
         self.is_lock || self.moment.object.starts_with("leases/")
     }
@@ -218,6 +227,8 @@ pub(crate) struct History {
     pub entries: Vec<Entry>,
     /// The indices of the requests that lacked a permission.
     pub denied: Vec<usize>,
+    /// The processes from before an upgrade. The new roles need not allow their last requests.
+    outdated: BTreeSet<(usize, u64)>,
     /// The number of writes that other servers than the apiserver have answered.
     pub outside_writes: usize,
     /// The number of moments so far, by program, verb and object.
@@ -296,6 +307,12 @@ impl History {
         (self.entries.len() - 1, fault)
     }
 
+    /// Marks the start of an upgrade.
+    pub fn add_upgrade(&mut self, at: Duration) {
+        self.outdated = self.entries.iter().map(|it| it.sender.process()).collect();
+        self.add(at, self.leader(), UPGRADE, "operator", Kind::User);
+    }
+
     /// Returns the process that does the operator's work: the latest one that has written, or else read.
     pub fn leader(&self) -> Sender {
         let requests = || self.entries.iter().rev().filter(|it| it.request().is_some());
@@ -316,10 +333,12 @@ impl History {
 
     /// Adds the answer of a request. `read` adds more than its status.
     pub fn set_answer(&mut self, index: usize, status: u16, read: impl FnOnce(&mut Request)) {
+        let is_outdated = self.outdated.contains(&self.entries[index].sender.process());
         let Kind::Request(request) = &mut self.entries[index].kind else { return };
         request.status = Some(status);
         read(request);
         match &request.api {
+            Some(_) if is_outdated => {}
             Some(api) => self.denied.extend(api.denial.as_ref().map(|_| index)),
             None => self.outside_writes += usize::from(request.is_write),
         }

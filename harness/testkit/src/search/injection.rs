@@ -95,7 +95,7 @@ macro_rules! faults {
         }
 
         impl Fault {
-            /// [`Fault::ALL`], followed by [`Fault::ETCD`].
+            /// [`Fault::ALL`], followed by [`Fault::ETCD`] and the changes.
             pub const KNOWN: &[Fault] = &[$(Fault::$fault,)*];
 
             /// Returns the name for schedules.
@@ -214,13 +214,37 @@ faults! {
     LostEtcdLeader "lost-etcd-leader" "the etcd leader loses power for 1 min before {}",
     /// The etcd members in one zone lose power for 1 min before a request. It is the zone of the program's member.
     LostEtcdZone "lost-etcd-zone" "the etcd zone that {program} uses loses power for 1 min before {}",
+    // These are changes that the user makes. As schedules, they share the budget, the cache and the accepted findings
+    // with faults. Their moment is a custom resource and one of its fields.
+    /// The user sets a field that was absent.
+    SetField "set-field" "the user sets {}",
+    /// The user gives a field another value.
+    ChangeField "change-field" "the user changes {}",
+    /// The user removes a field.
+    RemoveField "remove-field" "the user removes {}",
+    /// The user creates a resource with a broken value, and corrects it.
+    RepairField "repair-field" "the user starts with a broken value in {}, and corrects it",
+    /// The user gives a working resource a broken value, and reverts that.
+    RevertField "revert-field" "the user sets a broken value in {}, and reverts it",
+    /// The user upgrades the operator.
+    Upgrade "upgrade" "the user upgrades the operator {}",
 }
 
 impl Fault {
     /// The faults that need [`ProgramTest::etcd`](crate::ProgramTest::etcd).
     pub const ETCD: [Fault; 2] = [Fault::LostEtcdLeader, Fault::LostEtcdZone];
     /// All faults of operator tests.
-    pub const ALL: &[Fault] = Self::KNOWN.split_at(Self::KNOWN.len() - Self::ETCD.len()).0;
+    pub const ALL: &[Fault] = Self::KNOWN.split_at(Self::ETCD[0] as usize).0;
+
+    /// Whether it is a spec change or an upgrade, whose result is compared with a fresh installation.
+    pub fn is_change(self) -> bool {
+        self >= Fault::SetField
+    }
+
+    /// Whether it is a change from a broken value to a working one.
+    pub fn is_repair(self) -> bool {
+        matches!(self, Fault::RepairField | Fault::RevertField)
+    }
 
     /// Returns the status with which the server refuses the request.
     pub fn refusal(self) -> Option<u16> {
@@ -269,7 +293,8 @@ impl FromStr for Fault {
 
     fn from_str(name: &str) -> Result<Self, String> {
         Fault::KNOWN.iter().copied().find(|fault| fault.names().contains(&name)).ok_or_else(|| {
-            let names: Vec<_> = Fault::KNOWN.iter().map(|fault| fault.name()).collect();
+            let names: Vec<_> =
+                Fault::KNOWN.iter().filter(|it| !it.is_change()).map(|it| it.name()).collect();
             format!("{name:?} is no fault; the faults are {}", names.join(", "))
         })
     }
@@ -343,6 +368,13 @@ const FORMAT: u32 = 1;
 /// Faults of one run, in any order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schedule(pub Vec<Injection>);
+
+impl Schedule {
+    /// Returns the spec change or the upgrade that it names in place of faults.
+    pub fn change(&self) -> Option<&Injection> {
+        self.0.iter().find(|it| it.fault.is_change())
+    }
+}
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -421,7 +453,8 @@ mod tests {
 
     #[test]
     fn etcd_faults_are_not_operator_faults() {
-        assert_eq!([Fault::ALL, &Fault::ETCD].concat(), Fault::KNOWN);
+        let faults = Fault::KNOWN.iter().copied().filter(|it| !it.is_change());
+        assert_eq!([Fault::ALL, &Fault::ETCD].concat(), Vec::from_iter(faults));
     }
 
     #[test]

@@ -42,6 +42,16 @@ pub(crate) const DOWNTIME: Duration = Duration::from_secs(300);
 const NODE_LOSS: Duration = Duration::from_secs(420);
 
 impl Fault {
+    /// Returns how long a fault can keep a correct operator from acting.
+    pub(crate) fn impairment(self) -> Duration {
+        use Fault::*;
+        match self {
+            LaggingWatch => WATCH_LAG,
+            StaleCache | ExpiredLease | ResourceOutage | GroupOutage | WebhookOutage => MINUTE,
+            _ => self.duration().unwrap_or_default(),
+        }
+    }
+
     /// Returns how long a fault lasts in a test of programs. `None` if it is instantaneous.
     pub(crate) fn duration(self) -> Option<Duration> {
         match self {
@@ -222,6 +232,9 @@ impl Injector {
             | ErrorAfterWrite | TimeoutAfterWrite | ResourceOutage | GroupOutage | BrokenGroup
             | DeletedChild | ChangedChild | ReplacedChild | EvictedPod | CrashedPod | LostNode
             | WebhookOutage | LaggingWatch | LostEtcdLeader | LostEtcdZone => return false,
+            SetField | ChangeField | RemoveField | RepairField | RevertField | Upgrade => {
+                return false;
+            }
         }
         true
     }

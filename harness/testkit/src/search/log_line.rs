@@ -58,8 +58,15 @@ fn level(word: &str) -> Option<Level> {
 fn guess(line: &str) -> Level {
     // Go prints a frame as a call, and then its place with an indentation.
     let is_call = line.ends_with(')') && !line.split('(').next().unwrap_or_default().contains(' ');
+    // zap and pkg/errors print only the function's name, with the path of its package.
+    let is_function = !line.contains([' ', ':'])
+        && (line.contains(".(")
+            || (line.contains('/') && line.contains('.'))
+            || ["main.", "runtime."].iter().any(|it| line.starts_with(it)));
+    let is_frame =
+        is_function || line.starts_with("created by ") || (is_call && !line.starts_with('('));
     let lower = line.to_lowercase();
-    if line.is_empty() || line.starts_with(' ') || (is_call && !line.starts_with('(')) {
+    if line.is_empty() || line.starts_with([' ', '\t']) || is_frame {
         Level::Detail
     } else if ["error", "exception", "panic", "failed", "fatal"].iter().any(|it| lower.contains(it))
     {
@@ -193,6 +200,20 @@ fn structured_line_keeps_its_message_and_its_error() {
         let read = LogLine::parse(line);
         assert_eq!((read.level, read.text), (level, text.to_owned()), "{line}");
     }
+}
+
+#[test]
+fn frames_of_go_are_not_errors() {
+    for frame in [
+        "example.com/operator/log.(*Wrapper).ErrorEvent",
+        "k8s.io/apimachinery/pkg/util/runtime.HandleError",
+        "runtime.gopanic",
+        "created by main.retryOnError in goroutine 1",
+        "\t/src/errors.go:62 +0x1d",
+    ] {
+        assert_eq!(LogLine::parse(frame).level, Level::Detail, "{frame}");
+    }
+    assert_eq!(LogLine::parse("java.lang.NullPointerException").level, Level::Error);
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Runs without faults give the end state that every other run has to reach, and the moments at which a fault can
 //! be injected. Then every fault is injected at every moment where it fits, one in each run and in the [`order`] of
 //! their promise, and after that random pairs. [`rounds`] adds faults on the error paths that these runs show, and
-//! groups the failing runs into findings.
+//! [`causes`] groups the failing runs into findings.
 
 mod accepted;
 mod accepted_file;
@@ -11,6 +11,8 @@ mod any_http;
 mod baseline;
 mod builder;
 mod cache;
+mod causes;
+mod change_coverage;
 mod comparison;
 mod confirmation;
 mod coverage;
@@ -30,6 +32,7 @@ mod plan;
 mod protocol;
 mod replicas;
 mod rounds;
+mod service_gaps;
 mod tally;
 mod timeline;
 mod trace;
@@ -50,6 +53,7 @@ use crate::ClusterConfig;
 pub(crate) use any_http::Http;
 pub(crate) use builder::test;
 pub use builder::{Outcome, Test};
+pub use change_coverage::{ChangeCoverage, FieldResult};
 pub use confirmation::{Confirmation, ConfirmationResult};
 pub use coverage::{Coverage, Passed, Summary};
 pub(crate) use deadline::Deadline;
@@ -70,10 +74,12 @@ pub(crate) use plan::{DETERMINISM, EFFECTS};
 pub(crate) use protocol::{Body, Described, Exchange, Message, Part, Protocol, full};
 pub(crate) use replicas::{Launcher, Replicas, Signal};
 pub use rounds::{Rounds, Task, Tried};
+pub use service_gaps::ServiceGap;
+pub(crate) use service_gaps::ServiceGaps;
 pub(crate) use trace::{Line, Role, Trace};
 pub(crate) use user::run_to_end;
 pub use violation::Remedy;
-pub(crate) use violation::{Basis, HOST, Violation};
+pub(crate) use violation::{Basis, Damage, HOST, Violation};
 
 /// A kind of test. It executes the runs of a search. Only this crate implements it: use it as a bound.
 pub trait Subject: Sync {
@@ -117,6 +123,12 @@ pub trait Subject: Sync {
     #[doc(hidden)]
     fn faults(&self, _: &Settings, history: &[Entry]) -> Vec<Vec<Fault>> {
         history.iter().map(Entry::faults).collect()
+    }
+
+    /// Returns the spec changes and the upgrade that run before any fault, and their coverage so far.
+    #[doc(hidden)]
+    fn changes(&self, _: &Self::Expected) -> Result<(Vec<Injection>, ChangeCoverage), String> {
+        Ok(Default::default())
     }
 
     /// Adds what is not compared, and what else the runs without faults have shown.
@@ -256,7 +268,9 @@ pub struct RunResult {
     pub(crate) state: Option<BTreeMap<String, serde_json::Value>>,
     /// The timeline, in a test of programs.
     pub(crate) trace: Option<Trace>,
+    pub(crate) gaps: ServiceGaps,
     pub(crate) tally: tally::Tally,
+    pub(crate) changes: ChangeCoverage,
     pub(crate) digest: Digest,
     pub(crate) simulated: Duration,
 }

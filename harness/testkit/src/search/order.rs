@@ -30,6 +30,8 @@ fn interval(fault: Fault) -> usize {
         Pause | Conflict | SlowClock | DeletedChild | ReplacedChild | ChangedChild => 4,
         DroppedConnections | GroupOutage | BrokenGroup | ErrorAfterWrite | Terminate => 6,
         LostEtcdLeader | LostEtcdZone => 3,
+        // These precede all faults, and take no turns.
+        SetField | ChangeField | RemoveField | RepairField | RevertField | Upgrade => 1,
         ApiserverRestart | ClosedWatch | TooManyRequests | Unavailable | Timeout | Unauthorized
         | Forbidden | TimeoutAfterWrite | EvictedPod | CrashedPod | LostNode | WebhookOutage => 16,
     }

@@ -97,17 +97,18 @@ impl<'a, C: Subject> Plan<'a, C> {
         if settings.favours_late_watches {
             all = order::alternate_with_late_watches(all);
         }
+        let (changes, change_coverage) = case.changes(&expected).map_err(Failure::of_host)?;
         let mut schedules: Vec<_> =
-            all.iter().take(budget).map(|it| Schedule(vec![it.clone()])).collect();
+            changes.iter().chain(&all).take(budget).map(|it| Schedule(vec![it.clone()])).collect();
         let rest = budget - schedules.len();
         schedules.extend(order::pairs(&all, &mut Rng::from_key(settings.seed), rest));
-        if budget > 0 && all.is_empty() && case.needs_effect() {
+        if budget > 0 && all.is_empty() && changes.is_empty() && case.needs_effect() {
             good.violation = Some(no_effect("none of the faults fits a request of the program"));
             return Err(Failure::without_faults(&good, 2));
         }
         let mut base = Coverage::new(Summary {
             single: 0,
-            possible: all.len(),
+            possible: changes.len() + all.len(),
             pairs: 0,
             moments: good.history.len(),
             missed: 0,
@@ -117,7 +118,8 @@ impl<'a, C: Subject> Plan<'a, C> {
             simulated: Duration::ZERO,
             digest: good.digest,
         });
-        let doubts = case.doubts(&expected);
+        let doubts = [case.doubts(&expected), change_coverage.warnings.clone()].concat();
+        base.changes = change_coverage;
         base.warnings.extend(warnings.into_iter().chain(doubts.clone()));
         base.doubts.clone_from(&doubts);
         case.describe(&expected, &mut base);
@@ -189,7 +191,8 @@ impl<'a, C: Subject> Plan<'a, C> {
     /// Returns the first fault of a task if the run without faults lacks its moment.
     #[doc(hidden)]
     pub fn find_unknown(&self, task: &Task) -> Option<String> {
-        let first = task.schedule.0.first().filter(|_| !task.is_minimal)?;
+        let first =
+            task.schedule.0.first().filter(|it| !task.is_minimal && !it.fault.is_change())?;
         self.good.history.iter().all(|it| !it.is_at(&first.moment)).then(|| first.to_string())
     }
 
@@ -226,7 +229,7 @@ impl<'a, C: Subject> Plan<'a, C> {
             failure = failure.map(|pair| self.shrink(pair, alone));
         }
         let mut run = Passed::new(&outcome, injections.len());
-        if injections.len() == 1 {
+        if injections.len() == 1 && task.schedule.change().is_none() {
             run.new_requests = self.new_requests(&outcome.history);
         }
         let is_last = failure.as_ref().is_some_and(|failure| {
@@ -272,7 +275,10 @@ impl<'a, C: Subject> Plan<'a, C> {
     }
 
     pub(super) fn injects(&self, fault: Fault) -> bool {
-        self.settings.faults.contains(&fault) && self.case.allows(fault)
+        let Coverage { changes, summary, .. } = &self.base;
+        let has_faults = changes.possible == 0 || changes.possible < summary.possible;
+        self.case.allows(fault)
+            && (fault.is_change() || (has_faults && self.settings.faults.contains(&fault)))
     }
 
     /// See [`baseline::confirm`].
@@ -322,11 +328,20 @@ impl<'a, C: Subject> Plan<'a, C> {
 
     pub(super) fn find_no_effect(&self, coverage: &Coverage, number: usize) -> Option<Failure> {
         let runs = coverage.summary.single + coverage.summary.pairs;
-        if runs == 0 || !coverage.faults.is_empty() || !self.case.needs_effect() {
+        let has_only_changes = runs == coverage.changes.executed;
+        // A shard may get only the fields that have no effect.
+        let has_changed = has_only_changes && (self.is_shard || coverage.changes.has_effect());
+        let noun = if has_only_changes { "spec change" } else { "fault" };
+        if runs == 0 || !coverage.faults.is_empty() || has_changed || !self.case.needs_effect() {
             return None;
         }
         let mut failure = Failure::without_faults(&self.good, number);
-        failure.0.violation = no_effect(&format!("no fault had an effect in {runs} runs"));
+        failure.0.violation = no_effect(&format!("no {noun} had an effect in {runs} runs"));
+        failure
+            .0
+            .violation
+            .details
+            .extend(coverage.changes.describe(true).lines().map(str::to_owned));
         Some(failure)
     }
 

@@ -68,6 +68,8 @@ pub struct Rounds<'a, C: Subject> {
     executed: usize,
     /// Each finding with the index of the entry that accepts it.
     found: Vec<(Option<usize>, Failure)>,
+    /// The indices of the new findings that were the first of their cause.
+    causes: Vec<usize>,
     /// The schedules whose results are read.
     finished: BTreeSet<String>,
     /// The schedules whose verdict needs further runs, for which the time was over.
@@ -101,6 +103,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
             reused: 0,
             executed: 0,
             found: plan.flaws.iter().map(|it| (None, it.0.to_failure())).collect(),
+            causes: (0..plan.flaws.len()).collect(),
             finished: BTreeSet::new(),
             unjudged: Vec::new(),
             coverage,
@@ -115,12 +118,12 @@ impl<'a, C: Subject> Rounds<'a, C> {
         let (done, issued) = (self.finished.len() + self.results.len(), self.issued.len());
         let all = issued + self.planned.len() + self.follow_ups.len();
         let all = all.min(self.limit()).max(issued);
-        (done, all, self.found.iter().filter(|(entry, _)| entry.is_none()).count())
+        (done, all, self.causes.len())
     }
 
     /// Returns the new findings so far, in the order in which the search has met them.
     pub fn met(&self) -> impl Iterator<Item = &Failure> {
-        self.found.iter().filter(|(entry, _)| entry.is_none()).map(|(_, failure)| failure)
+        self.causes.iter().map(|index| &self.found[*index].1)
     }
 
     /// Returns the result of a test that ends now. No finding has run again, and no accepted one counts as gone.
@@ -131,11 +134,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
             let Some(run) = run else { continue };
             coverage.add(run.clone());
             coverage.failed += usize::from(failure.is_some());
-            let failure = failure.as_ref().map(|it| it.to_failure());
-            let is_new =
-                |new: &Failure| failures.iter().all(|it| it.differences() != new.differences());
-            let failure = failure.filter(is_new);
-            failures.extend(failure);
+            failures.extend(failure.as_ref().map(|it| it.to_failure()));
         }
         let mut findings = plan.accepted.review(failures, |_| false, &plan.good, false);
         findings.new.sort_by_key(|it| it.0.violation.basis);
@@ -269,9 +268,14 @@ impl<'a, C: Subject> Rounds<'a, C> {
     fn group(&mut self, mut failure: Failure) {
         let entry = self.plan.accepted.find(&failure);
         let is_same = |(index, other): &&mut (Option<usize>, Failure)| {
-            *index == entry && other.differences() == failure.differences()
+            *index == entry
+                && other.differences() == failure.differences()
+                && other.has_cause_of(&failure)
         };
         let Some((_, first)) = self.found.iter_mut().find(is_same) else {
+            let is_known =
+                self.found.iter().any(|(entry, it)| entry.is_none() && it.has_cause_of(&failure));
+            self.causes.extend((entry.is_none() && !is_known).then_some(self.found.len()));
             return self.found.push((entry, failure));
         };
         if failure.0.schedule.0.len() < first.0.schedule.0.len() {
@@ -323,6 +327,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
         let summary = &self.coverage.summary;
         match entry.schedule() {
             Some(schedule) => self.finished.contains(&schedule.to_string()),
+            None if entry.names_change() || !self.coverage.changes.is_empty() => false,
             None => summary.single >= summary.possible && !self.plan.settings.has_chosen_faults,
         }
     }

@@ -70,18 +70,36 @@ impl Basis {
     }
 }
 
+/// What has gone wrong at one place, for grouping.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub(crate) struct Damage {
+    /// The resource and the field, without the object's name.
+    pub kind: String,
+    /// The wrong value, without its numbers.
+    pub value: String,
+}
+
 /// The reason why a run fails.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
+#[serde(default)]
 pub(crate) struct Violation {
     /// The name of the check.
     pub check: String,
     pub title: String,
     pub details: Vec<String>,
+    /// The details that only a replay prints.
+    pub omitted: Vec<String>,
+    /// The most telling symptom, for the headline.
+    pub lead: Option<String>,
+    /// The damage by its place, without derived objects. See [`Violation::damage()`].
+    pub damage: BTreeMap<String, Damage>,
     /// What went wrong, without values and times. Files of accepted findings have these texts, so they do not change.
     pub symptoms: BTreeSet<String>,
     /// Those that 0.2.0 did not report, and those that it may have reported besides. Its entries still have to match.
     pub recent: BTreeSet<String>,
     pub excused: BTreeSet<String>,
+    /// Those that 0.3.0 did not report.
+    pub newest: BTreeSet<String>,
     /// For each symptom about a field, the symptom that names only its object.
     pub object_symptoms: BTreeMap<String, String>,
     pub basis: Basis,
@@ -123,10 +141,27 @@ impl Violation {
         Violation { recent: self.symptoms.clone(), ..self }
     }
 
+    /// Marks it as one of a check that 0.3.0 did not have.
+    pub fn newest(self) -> Self {
+        Violation { newest: self.symptoms.clone(), ..self }
+    }
+
+    /// Returns the damage. In a violation that names no object, each symptom is a kind of its own.
+    pub fn damage(&self) -> BTreeMap<String, Damage> {
+        let own = self
+            .symptoms
+            .iter()
+            .map(|it| (it.clone(), Damage { kind: it.clone(), value: String::new() }));
+        if self.damage.is_empty() { own.collect() } else { self.damage.clone() }
+    }
+
     /// Adds another violation of the same run. Only if both have a remedy, the run has one.
     pub fn and(mut self, other: Violation) -> Self {
         self.details.push(format!("also, {}", other.title));
         self.details.extend(other.details.iter().map(|detail| format!("  {detail}")));
+        self.damage = self.damage().into_iter().chain(other.damage()).collect();
+        self.omitted.extend(other.omitted);
+        self.newest.extend(other.newest);
         self.is_mistake |= other.is_mistake;
         self.basis = self.basis.min(other.basis);
         self.recent.extend(other.recent);

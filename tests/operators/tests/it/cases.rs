@@ -202,6 +202,34 @@ fn add_programs(table: &mut Table) {
     table.pair("crashing pod", crashes, "has ended with the exit status 1");
 }
 
+/// Failovers, history and free choices.
+fn add_judgements(table: &mut Table) {
+    let both = |file: &str, steps: &[&str]| {
+        [" --faulty", ""].map(|it| program(&format!("{file}{it}"), steps))
+    };
+    let (one, two) = (&["farm-1"][..], &["farm-1", "farm-2"][..]);
+    let slow = both("fails_over.py", one).map(|it| it.nodes(3).faults(["lost-node"]));
+    table.pair("slow failover", slow, "although a replica is ready");
+    let numbered = both("replaces_member.py", one).map(|it| it.nodes(3).faults(["evicted-pod"]));
+    table.pair("numbered failover", numbered, "db-3 should not exist");
+    table.pair("stale config", both("renders_config.py", two), "the baseline is stale");
+    table.add(
+        "kept revision",
+        program("keeps_revisions.py", two).faults(["downtime", "pause"]),
+        &[],
+    );
+    table.small(1, &["downtime"]);
+    let many = program("never_retries.py", one).faults(["server-error"]).keep_going();
+    table.add("one bug in four children", many, &["those also show: configmaps/default/copy-"]);
+    table.add(
+        "elected member",
+        program("reports_leader.py", one).faults(["kill", "downtime"]),
+        &[],
+    );
+    let services = program("first_come.py", &["services-1", "services-2"]);
+    table.add("first come", services.faults(["downtime"]), &[]);
+}
+
 /// Three weaknesses of the framework kopf itself.
 fn add_kopf(table: &mut Table) {
     let file = format!("{FOLDER}/kopf/finalized.py");
@@ -220,6 +248,7 @@ fn known_cases_have_no_missed_bug_and_no_false_alarm() {
     let probe = anatomy::deployed([Image::named("any", ["true"])]).check_images();
     if test_support::requires("python3") && test_support::is_available("containers", &probe) {
         add_programs(&mut table);
+        add_judgements(&mut table);
         if wanted.is_some() && test_support::requires("kopf") {
             add_kopf(&mut table);
         }

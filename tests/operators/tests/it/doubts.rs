@@ -48,6 +48,20 @@ fn warning_about_a_deleted_object_says_so_and_an_error_warns_once() {
 
 #[test]
 fn state_has_the_kind_of_a_custom_resource() {
-    let state = never_ready().0.show_state().findings().state.expect("the objects");
+    let state = never_ready()
+        .0
+        .skip_check("rejected-writes")
+        .show_state()
+        .findings()
+        .state
+        .expect("the objects");
     assert_eq!(state["a.io/ts/t"]["kind"], "T");
+}
+
+#[test]
+fn write_that_is_rejected_for_ever_fails_with_the_apiservers_message() {
+    let failure = never_ready().0.run().expect_err("the name is invalid");
+    assert_eq!(failure.check(), "rejected-writes");
+    assert!(failure.details()[0].contains("metadata.name: Invalid value"), "{failure}");
+    never_ready().0.skip_check("rejected-writes").test();
 }

@@ -40,19 +40,16 @@ pub fn careless() -> OperatorTest {
 
 #[test]
 #[ignore = "slow"]
-fn runs_with_the_same_differences_are_one_finding() {
+fn runs_with_the_same_cause_are_one_finding() {
     let findings = careless().keep_going().findings();
-    let found =
-        findings.new.iter().map(|it| (it.differences().len(), it.schedule(), it.other_schedules()));
+    let [only] = &findings.new[..] else { panic!("{findings}") };
     let post = |fault: &str, name: &str| format!("{fault}@POST configmaps/default/{name}");
-    let expected = [
-        (2, post("kill", "a"), vec![post("server-error", "b")]),
-        (1, post("kill", "b"), vec![post("server-error", "c")]),
-        (3, post("server-error", "a"), vec![]),
-    ];
-    assert_eq!(Vec::from_iter(found), expected);
-    let other = "the same in 1 other schedule\n    server-error@POST configmaps/default/b\n";
-    for part in ["a violation in 5 of 7 runs", other] {
+    assert_eq!((only.differences().len(), only.schedule()), (2, post("kill", "a")));
+    let others =
+        [("server-error", "b"), ("kill", "b"), ("server-error", "c"), ("server-error", "a")];
+    assert_eq!(only.other_schedules(), others.map(|(fault, name)| post(fault, name)));
+    let further = "those also show: configmaps/default/a is missing\n";
+    for part in ["a violation in 5 of 7 runs", "the same in 4 other schedules", further] {
         assert!(findings.to_string().contains(part), "{findings}");
     }
     let first = careless().findings();
@@ -72,16 +69,16 @@ fn tests_share_a_file_of_accepted_findings_and_remove_only_their_own() {
     };
     careless().accepted_file(&path).accept().test();
     paid(anatomy::operator(paid_twice::faulty)).accept().test();
-    assert_eq!(entries(), 4);
+    assert_eq!(entries(), 2);
     assert_eq!(careless().accepted_file(&path).coverage().expect("all are accepted").failed, 5);
     let renamed = careless().accepted_file(&path).name("renamed").findings();
     assert_eq!(renamed.new.len(), 1);
-    assert!(renamed.notes[0].ends_with(r#"has 4 findings, but none for the test "renamed""#));
+    assert!(renamed.notes[0].ends_with(r#"has 2 findings, but none for the test "renamed""#));
     let blocked = careless().cache(&path).run().expect_err("a file is no folder");
     assert_eq!(blocked.to_string().trim_end(), blocked.title());
     let fixed = paid(anatomy::operator(paid_twice::fixed)).accept().findings();
     assert_eq!(fixed.gone, ["configmaps/kube-public/addon-* should not exist"]);
-    assert_eq!(entries(), 3);
+    assert_eq!(entries(), 1);
 }
 
 /// After an error it creates a marker, and removes that when it has succeeded. A kill in between leaves the marker.
@@ -180,13 +177,12 @@ fn findings_are_reported_although_the_cache_fails() {
     cache.close().expect("the cache is removed");
     rounds.run(1, |_| {});
     let findings = rounds.finish(1);
-    assert_eq!(
-        Vec::from_iter(findings.new.iter().map(|it| it.check())),
-        ["end-state", "end-state", "host"]
-    );
-    for part in
-        ["finding 2 of 2", "is killed after POST configmaps/default/b", "the cache cannot use"]
-    {
+    assert_eq!(Vec::from_iter(findings.new.iter().map(|it| it.check())), ["end-state", "host"]);
+    for part in [
+        "is killed after POST configmaps/default/a",
+        "kill@POST configmaps/default/b",
+        "the cache cannot use",
+    ] {
         assert!(findings.to_string().contains(part), "{findings}");
     }
 }
@@ -448,14 +444,15 @@ fn numbers_its_child(first: u64) -> OperatorTest {
 #[ignore = "slow"]
 fn successor_of_a_child_may_have_the_next_running_number() {
     let coverage = numbers_its_child(1).coverage().expect("no violation");
-    let reason = "the successor of configmaps/default/users-r1 has the next running number";
-    assert_eq!(BTreeSet::from_iter(coverage.tolerated.keys().map(String::as_str)), [reason].into());
+    // A follow-up deletes the successor too.
+    let reasons = ["users-r2 has replaced users-r1", "users-r3 has replaced users-r1"];
+    assert_eq!(BTreeSet::from_iter(coverage.tolerated.keys().map(String::as_str)), reasons.into());
     // A replica keeps its number.
     assert_fails(numbers_its_child(0), &["users-r0 is missing"]);
 }
 
 /// Returns a step for each level of the ConfigMap `wish`.
-fn with_wishes(test: OperatorTest) -> OperatorTest {
+pub fn with_wishes(test: OperatorTest) -> OperatorTest {
     [1, 2].into_iter().fold(test.timeout(TIMEOUT), |test, level| {
         let text = format!(
             "{{apiVersion: v1, kind: ConfigMap, metadata: {{name: wish}}, data: {{level: '{level}'}}}}"

@@ -2,8 +2,10 @@
 
 mod accepted;
 mod accidents;
+mod availability;
 mod bare_cluster;
 mod cases;
+mod changes;
 mod credentials;
 mod deployments;
 mod doubts;
@@ -14,6 +16,7 @@ mod pages;
 mod public_bugs;
 mod public_reports;
 mod repeatability;
+mod reports;
 mod shards;
 mod snapshots;
 mod sound;

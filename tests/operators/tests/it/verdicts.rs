@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::findings::{TIMEOUT, create, named};
 use crate::{maps, pause};
 
-async fn set(client: &Client, name: &str, data: Value) -> kube::Result<ConfigMap> {
+pub async fn set(client: &Client, name: &str, data: Value) -> kube::Result<ConfigMap> {
     let map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": name }, "data": data });
     maps(client.clone()).patch(name, &PatchParams::apply("operator"), &Patch::Apply(map)).await
 }

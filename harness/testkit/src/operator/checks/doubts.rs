@@ -70,7 +70,7 @@ pub(super) fn idle_steps(
     (0..evidence.steps.len()).filter(move |step| {
         let time =
             evidence.steps[*step]..evidence.steps.get(step + 1).copied().unwrap_or(Duration::MAX);
-        !matches!(case.workload[*step], Step::Delete(_))
+        !matches!(case.workload[*step], Step::Delete(_) | Step::Upgrade)
             && !run.history.iter().any(|it| time.contains(&it.at) && is_work(it))
     })
 }

@@ -27,6 +27,8 @@ pub(crate) enum Timing {
     Restarted,
     /// Single requests or events are late.
     Delayed,
+    /// The operator and the workload both start this much later.
+    Shifted(Duration),
 }
 
 /// Why a run is executed.

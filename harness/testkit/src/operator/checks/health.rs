@@ -13,7 +13,7 @@ use crate::operator::setup::case::Operator;
 use crate::operator::setup::workloads::simulated;
 use crate::operator::state::conditions::{bad_condition, describe_condition};
 use crate::operator::state::mirror::Change;
-use crate::operator::state::objects::without_group;
+use crate::operator::state::objects::{Objects, without_group};
 use crate::search::{RunResult, Violation};
 
 pub(crate) const NAME: &str = "health";
@@ -47,7 +47,7 @@ fn is_real(pod: &Value, programs: &[Selector]) -> bool {
 }
 
 /// Says why a pod that should run does not.
-fn describe_pod(pod: &Value) -> Option<String> {
+fn describe_pod(pod: &Value, objects: &Objects) -> Option<String> {
     let is_task = items(&pod["metadata"]["ownerReferences"]).any(|it| it["kind"] == "Job");
     (!is_task && pod["status"]["phase"] != "Succeeded").then_some(())?;
     let mut statuses = items(&pod["status"]["initContainerStatuses"])
@@ -61,7 +61,15 @@ fn describe_pod(pod: &Value) -> Option<String> {
         (None, Some(reason)) => format!("does not start: {reason}"),
         (None, None) => "is not ready".to_owned(),
     };
-    Some(format!("the container `{}` {how}", text(status, "/name")))
+    let probes = objects.list("events").filter(|it| {
+        it["reason"] == "Unhealthy" && it["involvedObject"]["uid"] == pod["metadata"]["uid"]
+    });
+    let probe = probes.max_by_key(|it| text(it, "/lastTimestamp"));
+    let probe: String = probe
+        .iter()
+        .map(|it| format!("; {}", text(it, "/message").trim().replace('\n', " ")))
+        .collect();
+    Some(format!("the container `{}` {how}{probe}", text(status, "/name")))
 }
 
 fn describe_resource(object: &Value) -> Option<String> {
@@ -95,7 +103,7 @@ fn find_broken(run: &RunResult, evidence: &Evidence) -> Option<Violation> {
     let broken = end.written().filter_map(|(key, stored)| {
         let object = stored.value();
         let why = match key.starts_with("pods/") {
-            true => describe_pod(object).filter(|_| is_real(object, programs)),
+            true => describe_pod(object, &end.objects).filter(|_| is_real(object, programs)),
             false if key == without_group(key) => None,
             false => describe_resource(object).filter(|_| has_written(key, |_| true) && is_whole()),
         };
@@ -113,4 +121,21 @@ fn find_broken(run: &RunResult, evidence: &Evidence) -> Option<Violation> {
         .map(|line| line.text.to_lowercase())
         .any(|line| UNREACHABLE.iter().any(|it| line.contains(it)) && !line.contains(".svc"));
     (!is_waiting && !is_cut_off).then_some(found)
+}
+
+#[test]
+fn failed_probe_is_named_beside_the_exit_that_it_causes() {
+    use serde_json::json;
+    let exit = json!({ "terminated": { "exitCode": 0 } });
+    let statuses = json!([{ "name": "db", "ready": false, "lastState": exit }]);
+    let pod = json!({ "metadata": { "uid": "1" }, "status": { "containerStatuses": statuses } });
+    let events = ["1", "2"].map(|uid| {
+        let message = format!("Liveness probe failed: no script {uid}");
+        let event =
+            json!({ "reason": "Unhealthy", "involvedObject": { "uid": uid }, "message": message });
+        (format!("events/d/{uid}"), event)
+    });
+    let objects = crate::operator::compare::end_state::tests::state(events).objects;
+    let line = describe_pod(&pod, &objects).expect("it is not ready");
+    assert!(line.ends_with("status 0; Liveness probe failed: no script 1"), "{line}");
 }

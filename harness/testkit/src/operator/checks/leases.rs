@@ -10,7 +10,6 @@ use super::check::Check;
 use super::evidence::Finished;
 use crate::operator::state::fields::LEADER;
 use crate::operator::state::mirror::Change;
-use crate::operator::state::names::machine;
 use crate::search::{Entry, Fault, ProgramExit, RunResult, Violation};
 
 pub(crate) const NAME: &str = "leases";
@@ -28,7 +27,7 @@ pub(crate) struct Leases;
 
 impl Check for Leases {
     fn after_run(&self, run: &Finished<'_>) -> Option<Violation> {
-        find_former_holder(run.history, |write| {
+        find_former_holder(run.history, &run.result.machines, |write| {
             run.tolerance.ignores_object(&write.moment.object)
                 || is_harmless(write, run.result, run.changes)
         })
@@ -51,8 +50,9 @@ fn is_harmless(write: &Entry, run: &RunResult, changes: &[Change]) -> bool {
     let is_pause = |it: &Entry| {
         it.fault == Some(Fault::Pause) && it.sender.process() == write.sender.process()
     };
-    let own = Some(machine(write.sender.replica));
-    let is_end = |exit: &ProgramExit| exit.process == own && exit.at.abs_diff(write.at) <= NOTICE;
+    let own = run.machines.get(write.sender.replica);
+    let is_end =
+        |exit: &ProgramExit| exit.process.as_ref() == own && exit.at.abs_diff(write.at) <= NOTICE;
     let write_alone = std::slice::from_ref(write);
     write.api().is_some_and(|api| !api.is_release)
         && run.history.iter().any(is_pause)
@@ -62,7 +62,11 @@ fn is_harmless(write: &Entry, run: &RunResult, changes: &[Change]) -> bool {
 
 /// Returns the first write that a former holder of a lease sent after the next holder had taken over.
 /// A write that was sent earlier and arrives later is allowed, because no program can prevent it.
-fn find_former_holder(history: &[Entry], is_excused: impl Fn(&Entry) -> bool) -> Option<Violation> {
+fn find_former_holder(
+    history: &[Entry],
+    machines: &[String],
+    is_excused: impl Fn(&Entry) -> bool,
+) -> Option<Violation> {
     // The process that holds each lease.
     let mut holders = BTreeMap::new();
     // For each former holder, the lease and the end of its term.
@@ -89,7 +93,7 @@ fn find_former_holder(history: &[Entry], is_excused: impl Fn(&Entry) -> bool) ->
                         format!(
                             "{:.3} s: {} sends {}",
                             entry.sender.sent.as_secs_f64(),
-                            machine(entry.sender.replica),
+                            machines[entry.sender.replica],
                             entry.moment,
                         ),
                     ];
@@ -127,7 +131,7 @@ mod tests {
             let sender = Sender { replica: *replica, incarnation: 0, sent };
             history.add(at, sender, "PATCH", object, kind);
         }
-        find_former_holder(&history.entries, |_| false).is_none()
+        find_former_holder(&history.entries, &["a".into(), "b".into()], |_| false).is_none()
     }
 
     #[test]
@@ -158,6 +162,24 @@ mod tests {
         ] {
             assert!(is_accepted(history), "{history:?}");
         }
+    }
+
+    #[test]
+    fn paused_container_is_excused_only_by_its_own_exit() {
+        let machines = ["manager-x2x9q/manager", "manager-bb7zt/manager"];
+        let excused = machines.map(|name| {
+            let mut history = History::new(&"pause@PUT a".parse().expect("a schedule"));
+            let write = Kind::Request(Request { api: Some(Box::default()), ..Request::default() });
+            history.add(Duration::ZERO, Sender::default(), "PUT", "a", write);
+            let run = RunResult {
+                history: history.entries,
+                machines: machines.map(String::from).into(),
+                exits: vec![ProgramExit::ended(NOTICE, name, None)],
+                ..RunResult::default()
+            };
+            is_harmless(&run.history[0], &run, &[])
+        });
+        assert_eq!(excused, [true, false]);
     }
 
     #[test]

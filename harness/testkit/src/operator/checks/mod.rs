@@ -3,9 +3,11 @@
 //! Each check is a module with a `NAME`, a `RULE` for the manual and a type that implements [`Check`], and has a line
 //! in `register!` below. The other modules support them: [`evidence`] has their inputs, [`violations`] builds their
 //! results, [`evaluation`] combines those, and [`doubts`] finds the signs that only merit a warning.
+//! [`gaps`] measures how long Services have no ready endpoint.
 
 pub(crate) mod assertions;
 mod assignments;
+mod availability;
 mod check;
 mod commands;
 mod deletions;
@@ -15,12 +17,14 @@ mod effects;
 pub(crate) mod end_state;
 mod evaluation;
 pub(crate) mod evidence;
-mod exits;
+pub(crate) mod exits;
+mod gaps;
 mod health;
 pub(crate) mod leases;
 pub(crate) mod permissions;
 pub(crate) mod races;
 mod reaction;
+pub(crate) mod rejected_writes;
 pub(crate) mod relations;
 mod replacements;
 mod requests;
@@ -40,6 +44,7 @@ macro_rules! register {
 
         /// All general checks, with what they learned from the baseline.
         #[derive(Clone, Default, Deserialize, Serialize)]
+        #[serde(default)]
         pub(crate) struct Checks {
             $(pub $module: $module::$check,)*
         }
@@ -68,6 +73,8 @@ register! {
     replacements::Replacements,
     commands::Commands,
     leases::Leases,
+    availability::Availability,
+    rejected_writes::RejectedWrites,
     permissions::Permissions,
     exits::Exits,
     assertions::ProgramAssertions,

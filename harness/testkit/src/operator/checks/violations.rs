@@ -2,15 +2,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::operator::compare::renaming::shape;
 use crate::operator::state::objects::{OUTSIDE, without_group};
 use crate::operator::state::pattern::Pattern;
-use crate::search::{Basis, Remedy, Violation};
+use crate::search::{Basis, Damage, Remedy, Violation};
 use crate::text::without_random;
 
 /// The number of differences that a report lists.
 const DETAILS_MAX: usize = 8;
 /// The number of patterns of one object, or of one resource, that a remedy lists before it uses a wider one.
 const PATTERNS_MAX: usize = 4;
+
+pub(super) fn resource(key: &str) -> &str {
+    without_group(key).split('/').next().unwrap_or_default()
+}
+
+/// Describes damage without the name of its object. One function usually sets the metadata of all resources.
+pub(super) fn kind(how: &str, key: &str, place: Option<&str>) -> String {
+    let place = shape(key, place.unwrap_or_default()).1;
+    format!("{how} {}{place}", if place.starts_with("/metadata/") { "" } else { resource(key) })
+}
 
 /// Returns a violation about objects, or places of them. To ignore them is its remedy.
 pub(crate) fn about<'a>(
@@ -19,9 +30,10 @@ pub(crate) fn about<'a>(
     mut details: Vec<String>,
     places: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
 ) -> Violation {
+    let mut omitted = Vec::new();
     if details.len() > DETAILS_MAX {
-        let more = details.split_off(DETAILS_MAX - 1).len();
-        details.push(format!("… and {more} more"));
+        omitted = details.split_off(DETAILS_MAX - 1);
+        details.push(format!("… and {} more", omitted.len()));
     }
     let mut objects: BTreeMap<&str, BTreeSet<Option<&str>>> = BTreeMap::new();
     places.into_iter().for_each(|(key, place)| _ = objects.entry(key).or_default().insert(place));
@@ -40,7 +52,15 @@ pub(crate) fn about<'a>(
             false => patterns.extend(keys.iter().map(|key| Pattern::of(key, place))),
         }
     }
+    let damage = objects.iter().flat_map(|(key, places)| {
+        places.iter().map(move |place| {
+            let site = without_random(&format!("{check}: {}", Pattern::of(key, *place)));
+            (site, Damage { kind: kind(check, key, *place), value: String::new() })
+        })
+    });
     Violation {
+        omitted,
+        damage: damage.collect(),
         symptoms: patterns.iter().map(|it| without_random(&format!("{check}: {it}"))).collect(),
         subjects: objects
             .keys()

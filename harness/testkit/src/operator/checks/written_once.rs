@@ -3,7 +3,7 @@
 //! The end state cannot show two kinds of damage: a random value, such as a password, is generated again; or a
 //! value is wrong for some time and then repaired. A status may do the latter, because it reports failures.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -90,7 +90,7 @@ fn find(
     tolerance: &Tolerance,
     allowed: &Rewritten,
 ) -> Option<Violation> {
-    let mut found = BTreeMap::new();
+    let (mut found, mut damaging) = (BTreeMap::new(), Vec::new());
     let own =
         changes.iter().filter(|change| change.before.is_some() && change.is_by_program(history));
     each_rewrite(own, state, tolerance, |change, group, place, [old, new]| {
@@ -126,11 +126,29 @@ fn find(
                 describe(old),
                 describe(new)
             );
+            damaging.extend((!found.contains_key(&at)).then_some(change));
             found.entry(at).or_insert(line);
         }
     });
     let title = "the program overwrites a value that it writes only once without faults";
     let places = found.keys().map(|(group, place)| (group.as_str(), Some(place.as_str())));
-    let violation = violations::about(NAME, title, found.values().cloned().collect(), places);
+    // The baseline may rewrite the field that matters, such as a selector, and leave only an annotation to be noticed.
+    let mut others = BTreeSet::new();
+    each_rewrite(damaging.into_iter(), state, tolerance, |_, group, place, [old, new]| {
+        let is_found = found.contains_key(&(group.to_owned(), place.to_owned()));
+        if !is_found && !place.starts_with("/status") && !tolerance.ignores_place(group, place) {
+            others.insert(format!(
+                "{group}: the same write changes {} from {} to {}",
+                dotted(place),
+                describe(old),
+                describe(new)
+            ));
+        }
+    });
+    let details = found.values().chain(&others).cloned().collect();
+    let mut violation = violations::about(NAME, title, details, places);
+    if !others.is_empty() {
+        violation.remedies.clear();
+    }
     (!found.is_empty()).then_some(Violation { basis: Basis::Value, ..violation })
 }

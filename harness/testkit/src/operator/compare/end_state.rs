@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use apimachinery::items;
 use serde::{Deserialize, Serialize};
@@ -15,8 +16,9 @@ use serde_json::Value;
 use super::renaming::{self, Choices, Reading, Shape};
 use super::tolerance::Tolerance;
 use crate::operator::inject::interference::BROKEN_GROUP;
+use crate::operator::state::conditions::is_unhealthy;
 use crate::operator::state::fields::{Fields, are_equivalent, changed, dotted, flatten};
-use crate::operator::state::mirror::{Mirror, is_report};
+use crate::operator::state::mirror::{Change, Mirror, is_report};
 use crate::operator::state::names::{Names, addresses_of};
 use crate::operator::state::objects::{Objects, Stored};
 
@@ -101,6 +103,22 @@ impl Difference {
         }
     }
 
+    /// Returns the same field of all objects in its collection.
+    pub fn kin(&self) -> Option<Shape> {
+        Some(renaming::kin(&self.group, self.place()?))
+    }
+
+    /// Returns whether it is in a status or an annotation.
+    pub fn is_of_notes(&self) -> bool {
+        self.place()
+            .is_some_and(|it| it.starts_with("/status/") || it.contains("/metadata/annotations/"))
+    }
+
+    /// Returns whether the actual value is unhealthy.
+    pub fn is_unhealthy(&self) -> bool {
+        matches!(&self.kind, Kind::Field { place, actual, .. } if actual.iter().any(|it| is_unhealthy(place, it)))
+    }
+
     /// Names what differs.
     pub fn site(&self) -> String {
         match self.place() {
@@ -112,8 +130,7 @@ impl Difference {
 
 /// Returns whether a difference is one of an annotation or a status. The revision of a pod follows from annotations.
 pub(crate) fn is_remark(difference: &Difference) -> bool {
-    matches!(&difference.kind, Kind::Field { place, .. } if place.starts_with("/status/")
-        || place.contains("/metadata/annotations/")
+    matches!(&difference.kind, Kind::Field { place, .. } if difference.is_of_notes()
         || place == "/metadata/labels/controller-revision-hash")
 }
 
@@ -125,6 +142,38 @@ impl EndState {
             deleted: deleted.map(|change| (change.key.clone(), change.object().clone())).collect(),
             start: mirror.start.unwrap_or_default(),
         }
+    }
+
+    /// Returns the state at an earlier time of the run with these changes.
+    pub fn rewound(&self, changes: &[Change], time: Duration) -> Self {
+        let (earlier, later) = changes.split_at(changes.partition_point(|it| it.at < time));
+        let mut state = self.clone();
+        for change in later.iter().rev() {
+            match &change.before {
+                Some(before) => state.objects.stored.insert(change.key.clone(), before.clone()),
+                None => state.objects.stored.remove(&change.key),
+            };
+        }
+        state.deleted.truncate(earlier.iter().filter(|it| it.after.is_none()).count());
+        state
+    }
+
+    /// Returns the objects that the run has written, by group.
+    pub fn by_group(&self, tolerance: &Tolerance) -> BTreeMap<String, Vec<&Value>> {
+        let (names, mut groups) = (self.names(tolerance), BTreeMap::<_, Vec<_>>::new());
+        for (key, it) in self.written() {
+            groups
+                .entry(names.replace(&tolerance.stable_key(key, it.value())))
+                .or_default()
+                .push(it.value());
+        }
+        groups
+    }
+
+    /// Returns the relations between free values that `expected` has and this state lacks.
+    pub fn broken_relations(&self, expected: &EndState, tolerance: &Tolerance) -> Vec<Difference> {
+        let (actual, wanted) = (self.read(expected, tolerance), expected.read(self, tolerance));
+        renaming::broken_relations(&actual.1, &wanted.1, &tolerance.loose)
     }
 
     /// Returns whether an object exists and was not written after the start of the program.
@@ -218,6 +267,10 @@ impl EndState {
                 renaming::exchange_members(&members, &mut differences, [&actual, &wanted]);
             }
         }
+        if !tolerance.movable.is_empty() {
+            let moved = &renaming::moved(&differences) & &tolerance.movable;
+            differences.retain(|it| it.kin().is_none_or(|it| !moved.contains(&it)));
+        }
         match differences.is_empty() {
             true => renaming::broken_relations(&actual.1, &wanted.1, &tolerance.loose),
             false => differences,
@@ -292,6 +345,17 @@ pub(crate) fn describe(values: &[Value]) -> String {
     }
 }
 
+/// Describes the lines that only one of two files has. A report would cut off the whole files.
+fn differing_lines(actual: &[Value], expected: &[Value]) -> Option<[String; 2]> {
+    let ([Value::String(one)], [Value::String(two)]) = (actual, expected) else { return None };
+    let [one, two] = [one, two].map(|it| BTreeSet::from_iter(it.lines()));
+    let own = |lines: BTreeSet<&str>| match lines.is_empty() {
+        true => "[]".to_owned(),
+        false => describe(&Vec::from_iter(lines.into_iter().map(Value::from))),
+    };
+    (one != two && !one.is_disjoint(&two)).then(|| [&one - &two, &two - &one].map(own))
+}
+
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.group)?;
@@ -303,6 +367,9 @@ impl fmt::Display for Difference {
             Kind::Extra => f.write_str(" should not exist"),
             Kind::Relation { place, text, .. } => write!(f, ": {} is {text}", dotted(place)),
             Kind::Field { place, actual, expected } => {
+                if let Some([new, old]) = differing_lines(actual, expected) {
+                    return write!(f, ": {} has the lines {new}, expected {old}", dotted(place));
+                }
                 let actual =
                     if actual.is_empty() { "missing".to_owned() } else { describe(actual) };
                 // The state of an outside system can be a single value or a list.

@@ -14,7 +14,7 @@ use crate::operator::state::fields::{dotted, text};
 const ID_LENGTH_MIN: usize = 6;
 const NUMBER_LENGTH_MIN: usize = 12;
 /// The number of members of a series whose pairs are tried.
-const MEMBERS_MAX: usize = 9;
+pub(super) const MEMBERS_MAX: usize = 9;
 /// The place that stands for the chosen part of a name.
 pub(crate) const NAME: &str = "/metadata/name";
 
@@ -154,6 +154,20 @@ pub(crate) fn kin(group: &str, place: &str) -> Shape {
     let (parent, field) = place.rsplit_once('/').unwrap_or_default();
     let steps = parent.split('/').enumerate().map(|(depth, it)| if depth < 3 { it } else { "*" });
     (collection(group).to_owned(), Vec::from_iter(steps.chain([field])).join("/"))
+}
+
+/// Returns the kinds of fields whose values have only moved between objects or list items.
+pub(crate) fn moved(differences: &[Difference]) -> BTreeSet<Shape> {
+    let mut all = BTreeMap::<_, [Vec<String>; 2]>::new();
+    for Difference { group, kind, .. } in differences {
+        if let Kind::Field { place, actual, expected } = kind {
+            let [new, old] = all.entry(kin(group, place)).or_default();
+            new.extend(actual.iter().map(text));
+            old.extend(expected.iter().map(text));
+        }
+    }
+    all.values_mut().flatten().for_each(|it| it.sort());
+    all.into_iter().filter(|(_, [new, old])| new == old).map(|it| it.0).collect()
 }
 
 /// A value that the program has chosen freely.

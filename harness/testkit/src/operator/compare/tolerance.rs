@@ -6,8 +6,10 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::inputs::Inputs;
 use super::random_names::RandomNames;
 use super::renaming::{self, Choice, Choices, NAME, Shape, collection, is_id};
+use super::texts::{ANY, Template, plain};
 use crate::operator::state::conditions::is_unhealthy;
 use crate::operator::state::fields::{Fields, text};
 use crate::operator::state::given::Given;
@@ -56,6 +58,15 @@ pub(crate) struct Tolerance {
     /// The values that runs without faults have had at the places that depend on the timing, by pattern.
     pub values: BTreeMap<String, BTreeSet<String>>,
     pub given: Given,
+    /// `None` until control runs have shown what follows the input.
+    #[serde(default)]
+    pub inputs: Option<Inputs>,
+    /// The masked places of which some lines are still compared, by group.
+    #[serde(default)]
+    pub templates: BTreeMap<String, BTreeMap<String, Template>>,
+    /// The fields that can pass from one holder to another, such as a leader's flag or the last free address.
+    #[serde(default)]
+    pub movable: BTreeSet<Shape>,
     /// Whether the check `relations` is off.
     pub skips_relations: bool,
 }
@@ -117,6 +128,21 @@ impl Tolerance {
         self.masks.entry(group.to_owned()).or_default().entry(place.to_owned()).or_insert(mask);
     }
 
+    pub fn template(&self, group: &str, place: &str) -> Option<&Template> {
+        self.templates.get(group)?.get(place)
+    }
+
+    /// Masks the part of a place in which the values of two runs differ. A status has messages, not settings.
+    pub fn add_part(&mut self, group: &str, place: &str, mask: Mask, values: [&[Value]; 2]) {
+        self.add(group, place, mask);
+        if !place.starts_with("/status/") {
+            let templates = self.templates.entry(group.to_owned()).or_default();
+            let texts = values.map(|all| all.iter().map(|it| plain(group, place, it)).collect());
+            let template = Template::learn(templates.remove(place), texts);
+            templates.extend(template.map(|it| (place.to_owned(), it)));
+        }
+    }
+
     /// Removes from the fields of an object what is not compared.
     pub fn apply(&self, group: &str, fields: Fields) -> Fields {
         self.separate("", group, fields, &mut Choices::new())
@@ -167,7 +193,11 @@ impl Tolerance {
                 if is_fixed {
                     continue;
                 }
-                *value = if is_address && mask.is_none() { ADDRESS } else { "<any value>" }.into();
+                *value = match self.template(group, &place) {
+                    _ if mask.is_none() => ADDRESS.into(),
+                    Some(template) => template.hide(&plain(group, &place, value)).into(),
+                    None => ANY.into(),
+                };
                 // The entries of one object can be the holders, as in a table of ports.
                 let is_entry =
                     mask == Some(Mask::Assigned) && self.mask(collection(group), &place).is_none();

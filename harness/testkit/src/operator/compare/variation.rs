@@ -2,22 +2,20 @@
 //!
 //! A run with other timing can also show a bug, and to learn from it would hide that bug. So nothing is learned
 //! from a run that has a surplus object, loses something that the users still want, or disagrees about a value that
-//! the users have given, or about health.
+//! follows their [`inputs`](super::inputs), or about health.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde_json::Value;
 
 use super::end_state::{Difference, EndState, Kind, compare_groups, describe, is_remark};
+use super::inputs::{TELLING_MIN, follows_input};
 use super::random_names::RandomNames;
 use super::renaming::{self, collection, kin, shape};
 use super::tolerance::{Mask, Tolerance, parent};
 use crate::operator::state::conditions::is_unhealthy;
 use crate::operator::state::fields::{Fields, are_equivalent, integer, text};
 use crate::operator::state::pattern::Pattern;
-
-/// The smallest number that is not equal to one of the users by chance.
-const TELLING_MIN: i64 = 100;
 
 /// Adds the names and values that differ in a run with another seed.
 pub(crate) fn learn_random(tolerance: &mut Tolerance, expected: &EndState, other: &EndState) {
@@ -54,7 +52,7 @@ pub(crate) fn learn_random(tolerance: &mut Tolerance, expected: &EndState, other
                 && values.iter().chain(&two[place]).all(|it| !is_unhealthy(place, it))
                 && !roles.iter().any(|it| it.group == group && it.place() == Some(place))
             {
-                tolerance.add(&group, place, Mask::Random);
+                tolerance.add_part(&group, place, Mask::Random, [values, &two[place]]);
             }
         }
     }
@@ -84,26 +82,24 @@ pub(crate) fn learn_members(
 /// Adds the places among which words have only changed hands, and all others of their kin. Returns whether there are any.
 /// A value with a digit can be drawn from a pool, so another run may rightly have a new one.
 fn learn_shared(tolerance: &mut Tolerance, expected: &EndState, other: &EndState) -> bool {
-    let mut moved = BTreeMap::<_, [Vec<String>; 2]>::new();
-    for Difference { group, kind, .. } in other.differences(expected, tolerance) {
-        if let Kind::Field { place, actual, expected } = kind {
-            let [new, old] = moved.entry(kin(&group, &place)).or_default();
-            new.extend(actual.iter().map(text));
-            old.extend(expected.iter().map(text));
+    let differences = other.differences(expected, tolerance);
+    let mut moved = renaming::moved(&differences);
+    let is_role = |it: String| {
+        it.parse::<bool>().is_ok() || !(it.contains(char::is_numeric) || tolerance.given.has(&it))
+    };
+    for Difference { group, kind, .. } in &differences {
+        if let Kind::Field { place, actual, .. } = kind
+            && (actual.is_empty() || !actual.iter().map(text).all(is_role))
+        {
+            moved.remove(&kin(group, place));
         }
     }
-    moved.retain(|_, sides| {
-        sides.iter_mut().for_each(|it| it.sort());
-        let is_word = |it: &String| !it.contains(char::is_numeric) && !tolerance.given.has(it);
-        let is_flag = |it: &String| it.parse::<bool>().is_ok();
-        sides[0] == sides[1] && sides[0].iter().all(|it| is_word(it) || is_flag(it))
-    });
     if moved.is_empty() {
         return false;
     }
     for (group, objects) in expected.groups(other, tolerance) {
         let places = objects.iter().flat_map(|it| it.keys());
-        for place in places.filter(|place| moved.contains_key(&kin(&group, place))) {
+        for place in places.filter(|place| moved.contains(&kin(&group, place))) {
             tolerance.add(&group, place, Mask::Shared);
         }
     }
@@ -217,7 +213,20 @@ pub(crate) fn learn_timing(tolerance: &mut Tolerance, expected: &EndState, other
 
 /// Adds the values that differ in a control.
 pub(crate) fn learn_choices(tolerance: &mut Tolerance, expected: &EndState, other: &EndState) {
+    learn_movable(tolerance, &other.differences(expected, tolerance));
     learn(tolerance, expected, other, |_| false);
+}
+
+/// Adds a field that one holder has in place of another, and the fields that have moved with it. Only a control may
+/// show that: after most faults, a holder must not lose what it has.
+fn learn_movable(tolerance: &mut Tolerance, differences: &[Difference]) {
+    let shapes = renaming::moved(differences);
+    let mut moved = differences.iter().filter(|it| it.kin().is_some_and(|it| shapes.contains(&it)));
+    let is_absent =
+        |it: &Difference| matches!(&it.kind, Kind::Field { actual, .. } if actual.is_empty());
+    if moved.clone().any(is_absent) && !moved.any(|it| follows_input(it, tolerance)) {
+        tolerance.movable.extend(shapes);
+    }
 }
 
 fn learn(
@@ -271,7 +280,14 @@ fn learn(
                 }
                 match find_holders(difference, &differences) {
                     Some(holders) => learned.add(holders, place, Mask::Assigned),
-                    None => learned.add(group, place, Mask::Timing),
+                    None if !is_racy
+                        && !is_listed
+                        && !is_renamed
+                        && follows_input(difference, &learned) =>
+                    {
+                        return;
+                    }
+                    None => learned.add_part(group, place, Mask::Timing, [expected, actual]),
                 }
                 let seen = learned.values.entry(Pattern::of(group, Some(place)).to_string());
                 seen.or_default().extend([expected, actual].map(|it| describe(it)));
@@ -415,6 +431,23 @@ mod tests {
                 let found = lines(&cluster(wrong), &expected, &tolerance);
                 assert!(matches!(&found[..], [line] if line.contains(text)), "{found:?}");
             }
+        }
+    }
+
+    #[test]
+    fn field_that_only_one_holder_has_may_move_but_not_vanish_or_double() {
+        for value in [json!(true), json!("leader"), json!(8000), json!("192.0.2.1")] {
+            let with = |holders: &str| {
+                maps(
+                    ["a", "b", "c"]
+                        .map(|it| (it, json!({ "x": holders.contains(it).then_some(&value) }))),
+                )
+            };
+            let mut tolerance = Tolerance::default();
+            learn_choices(&mut tolerance, &with("a"), &with("b"));
+            let passes =
+                ["c", "", "bc"].map(|it| lines(&with(it), &with("a"), &tolerance).is_empty());
+            assert_eq!(passes, [true, false, false], "{value}");
         }
     }
 

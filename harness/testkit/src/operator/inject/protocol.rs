@@ -90,6 +90,9 @@ impl Protocol for Kubernetes {
     ) {
         let Some(api) = &mut request.api else { return };
         api.warnings = answer.headers.get_all(header::WARNING).iter().filter_map(warning).collect();
+        if answer.status == StatusCode::UNPROCESSABLE_ENTITY {
+            api.rejection = Some(text(&decode(body), "/message").to_owned());
+        }
         let is_denied = answer.status == StatusCode::FORBIDDEN;
         if !(is_denied || request.is_write && answer.status.is_success()) {
             return;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use harness_env::WallTime;
 use http::{Request, Response};
 use serde::Serialize;
+use serde_json::Value;
 
 use crate::StandIn;
 use crate::operator::checks::GENERAL;
@@ -26,6 +27,10 @@ pub type OperatorTest = Test<Operator>;
 
 fn object_check<R: Outcome>(check: impl Fn(&Objects) -> R + Send + Sync + 'static) -> ObjectCheck {
     Arc::new(move |objects| Ok(check(objects).into_result()?))
+}
+
+fn field_path(path: &str) -> String {
+    format!(".{}", path.trim().trim_start_matches('.'))
 }
 
 #[cfg(feature = "kube")]
@@ -85,6 +90,11 @@ impl OperatorTest {
     /// As [`OperatorTest::install`], for manifests that are read already.
     pub fn install_manifests(mut self, manifests: Manifests) -> Self {
         let is_deployed = self.case.hosting.is_deployed();
+        let runs_at_upgrade = |it: &&Value| {
+            apimachinery::manifest::hooks(it)
+                .is_some_and(|it| is_deployed && it.contains("-upgrade"))
+        };
+        self.case.upgrade_hooks.extend(manifests.objects.iter().filter(runs_at_upgrade).cloned());
         let objects = manifests
             .objects
             .into_iter()
@@ -151,7 +161,8 @@ impl OperatorTest {
         self
     }
 
-    /// As `workload`, for a function that builds its own clients. A later function replaces an earlier one.
+    /// As `workload`, for a function that builds its own clients. A later function replaces an earlier one,
+    /// unless an upgrade lies between them.
     pub fn workload_with<F>(
         mut self,
         run: impl Fn(Connections) -> F + Send + Sync + 'static,
@@ -159,7 +170,9 @@ impl OperatorTest {
     where
         F: Future<Output: Outcome> + Send + 'static,
     {
-        self.case.workload.retain(|step| !matches!(step, Step::Function(_)));
+        let upgrade = self.case.workload.iter().position(|it| matches!(it, Step::Upgrade));
+        let later = self.case.workload.split_off(upgrade.unwrap_or(0));
+        self.case.workload.extend(later.into_iter().filter(|it| !matches!(it, Step::Function(_))));
         self.case.workload.push(Step::Function(program(run)));
         self
     }
@@ -176,6 +189,82 @@ impl OperatorTest {
     /// this step and the following ones, so that the deletion hides no lost work.
     pub fn delete(mut self, manifests: Manifests) -> Self {
         self.case.workload.push(Step::Delete(manifests));
+        self
+    }
+
+    /// Tests spec changes instead of faults. It sets, changes, removes and repairs each field of the custom resources
+    /// from [`OperatorTest::apply`]. After each change, the cluster must equal a fresh installation with the final spec.
+    ///
+    /// ```no_run
+    /// anatomy::executable("./bin/manager")
+    ///     .install("config/crd")
+    ///     .apply(anatomy::Manifests::read("config/samples").unwrap())
+    ///     .mutate()
+    ///     .field_values(".spec.version", ["16.4", "17.2"])
+    ///     .exclude_field(".spec.bootstrap")
+    ///     .test();
+    /// ```
+    pub fn mutate(mut self) -> Self {
+        self.case.mutates = true;
+        self
+    }
+
+    /// Replaces the values that [`OperatorTest::mutate`] generates for a field, such as `.spec.pools[0].size`. In the
+    /// path, `*` matches any text. The test fails if no field matches.
+    pub fn field_values(
+        mut self,
+        path: &str,
+        values: impl IntoIterator<Item: Into<Value>>,
+    ) -> Self {
+        self.case
+            .fields
+            .values
+            .push((field_path(path), values.into_iter().map(Into::into).collect()));
+        self
+    }
+
+    /// Like [`OperatorTest::field_values`], for values that cannot work. The operator must recover once the user
+    /// corrects them.
+    pub fn broken_values(
+        mut self,
+        path: &str,
+        values: impl IntoIterator<Item: Into<Value>>,
+    ) -> Self {
+        self.case
+            .fields
+            .broken
+            .push((field_path(path), values.into_iter().map(Into::into).collect()));
+        self
+    }
+
+    /// Excludes a field, and the fields below it, from [`OperatorTest::mutate`].
+    pub fn exclude_field(mut self, path: &str) -> Self {
+        self.case.fields.excluded.push(field_path(path));
+        self
+    }
+
+    /// Adds an upgrade to the workload. The earlier steps run on the `old` version, and the later ones on this one.
+    /// The result must equal a fresh installation of this version, and faults are injected from the upgrade on.
+    ///
+    /// `old` contributes its operator, manifests, webhooks and workload steps, but no other settings. If it installs
+    /// nothing, both versions have the same manifests.
+    ///
+    /// ```no_run
+    /// anatomy::executable("./bin/manager")
+    ///     .install("deploy")
+    ///     .apply(anatomy::Manifests::read("config/samples").unwrap())
+    ///     .upgrade_from(anatomy::executable("./v1/manager").install("v1/deploy"))
+    ///     .test();
+    /// ```
+    pub fn upgrade_from(mut self, mut old: OperatorTest) -> Self {
+        self.settings.identity.append(&mut old.settings.identity);
+        self.settings.files.append(&mut old.settings.files);
+        Arc::make_mut(&mut self.case.installed)
+            .warnings
+            .extend(old.case.installed.warnings.clone());
+        self.case.workload.append(&mut old.case.workload);
+        self.case.workload.push(Step::Upgrade);
+        self.case.old = Some(Arc::new(old.case));
         self
     }
 
@@ -252,6 +341,12 @@ impl OperatorTest {
             || format!("{name:?} is no general check; the checks are {}", names.join(", "));
         self.case.skipped.push(check.ok_or_else(unknown)?);
         Ok(self)
+    }
+
+    /// Sets how long a Service may have no ready endpoint while a ready replica could take over. Default: 2 min.
+    pub fn max_unavailable(mut self, time: std::time::Duration) -> Self {
+        self.case.max_unavailable = time;
+        self
     }
 
     /// Makes containers fail in every run, by a rule such as `image=db:2 pull-error` or `pod=web-* oom times=2`

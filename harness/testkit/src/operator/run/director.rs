@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use super::expected::Expected;
 use super::stage::{Stage, WORKLOAD};
+use super::upgrade;
 use crate::operator::checks::evidence::{Observed, Purpose, Running, Settling, TimedOut, Timing};
 use crate::operator::checks::{Checks, end_state, rest};
 use crate::operator::compare::end_state::EndState;
@@ -23,11 +24,11 @@ use crate::search::{Basis, DOWNTIME, Fault, GATEWAY, HOST, Remedy, Settings, Vio
 /// The time that the program has to start before the workload begins.
 const HEAD_START: Duration = Duration::from_secs(1);
 /// The time for which a user waits for the installed workloads, as `helm install --wait` does.
-const ROLLOUT: Duration = Duration::from_secs(300);
+pub(super) const ROLLOUT: Duration = Duration::from_secs(300);
 /// The time in which a new process becomes the leader.
-const TAKEOVER: Duration = Duration::from_secs(90);
+pub(super) const TAKEOVER: Duration = Duration::from_secs(90);
 /// The interval at which the director looks at the run.
-const TICK: Duration = Duration::from_secs(1);
+pub(super) const TICK: Duration = Duration::from_secs(1);
 /// The delay between a slow program and the gateway.
 const SLOW_LINK: Duration = Duration::from_millis(150);
 /// The number of time limits after which the first run takes further changes for periodic ones.
@@ -69,7 +70,7 @@ impl Director<'_> {
     }
 
     /// Returns the time that the program has. A requeue after exactly the time limit is still in time.
-    fn limit(&self) -> Duration {
+    pub fn limit(&self) -> Duration {
         self.settings.timeout + 2 * self.settings.quiet_time
     }
 
@@ -85,6 +86,9 @@ impl Director<'_> {
         if variation.is_some_and(|it| it != Timing::Delayed) {
             self.stage.shift_versions().await;
         }
+        if let Timing::Shifted(time) = timing {
+            sleep(time).await;
+        }
         mirror.lock().begin();
         match pods {
             Some(pods) => self.start_pods(pods, timing).await,
@@ -92,33 +96,14 @@ impl Director<'_> {
         }
         sleep(HEAD_START).await;
         for (number, step) in case.workload.iter().enumerate() {
-            while number > 0 && !self.is_step_due(Some(step)) {
+            while (number > 0 || matches!(step, Step::Upgrade)) && !self.is_step_due(Some(step)) {
                 self.tick().await?;
             }
             let is_calm = self.now() >= self.calm_since() + self.settings.quiet_time;
             if case.last_deletion() == Some(number) && is_calm && self.rest.is_quiet(self.now()) {
                 self.before_deletion = Some(self.snapshot());
             }
-            self.steps.push(self.now());
-            let run = match step {
-                Step::Function(run) => run.clone(),
-                Step::Apply(manifests) | Step::Delete(manifests) => {
-                    let (objects, is_deletion) =
-                        (Arc::new(manifests.objects.clone()), matches!(step, Step::Delete(_)));
-                    program(move |connections| {
-                        let objects = objects.clone();
-                        async move {
-                            installer::change(&Api(connections.apiserver()), &objects, is_deletion)
-                                .await
-                        }
-                    })
-                }
-            };
-            let result = self.stage.run_as_user(WORKLOAD, &run, self.settings.timeout).await;
-            result.map_err(|error| {
-                Violation::new(WORKLOAD, format!("the workload failed: {error}"), Vec::new())
-            })?;
-            self.start = self.now();
+            self.take_step(step).await?;
         }
         self.start = self.now();
         if timing == Timing::Restarted {
@@ -127,6 +112,33 @@ impl Director<'_> {
             }
             self.restart();
         }
+        Ok(())
+    }
+
+    pub async fn take_step(&mut self, step: &Step) -> Result<(), Violation> {
+        self.steps.push(self.now());
+        let run = match step {
+            Step::Upgrade => {
+                return upgrade::execute(self.stage).await.map(|()| self.start = self.now());
+            }
+            Step::Function(run) => run.clone(),
+            Step::Apply(manifests) | Step::Delete(manifests) => {
+                let (objects, is_deletion) =
+                    (Arc::new(manifests.objects.clone()), matches!(step, Step::Delete(_)));
+                program(move |connections| {
+                    let objects = objects.clone();
+                    async move {
+                        installer::change(&Api(connections.apiserver()), &objects, is_deletion)
+                            .await
+                    }
+                })
+            }
+        };
+        let result = self.stage.run_as_user(WORKLOAD, &run, self.settings.timeout).await;
+        result.map_err(|error| {
+            Violation::new(WORKLOAD, format!("the workload failed: {error}"), Vec::new())
+        })?;
+        self.start = self.now();
         Ok(())
     }
 
@@ -143,7 +155,7 @@ impl Director<'_> {
         for replica in 0..case.replicas {
             let index = usize::from(replica);
             match timing {
-                Timing::Usual | Timing::Restarted | Timing::Delayed => {}
+                Timing::Usual | Timing::Restarted | Timing::Delayed | Timing::Shifted(_) => {}
                 Timing::Slow => world.set_link(
                     &replicas.machine(index),
                     GATEWAY,
@@ -187,6 +199,11 @@ impl Director<'_> {
     fn is_step_due(&self, step: Option<&Step>) -> bool {
         let waited = self.now() - self.start;
         let is_quiet = waited >= self.settings.quiet_time && self.rest.is_quiet(self.now());
+        // Even an old version that starts late has to do its work, or the run would be a fresh installation.
+        if matches!(step, Some(Step::Upgrade)) {
+            let calm = self.now().saturating_sub(self.calm_since());
+            return calm >= self.limit() || (is_quiet && calm >= self.settings.quiet_time);
+        }
         if self.now() < self.calm_since() + self.limit() && step.is_some_and(|it| self.is_early(it))
         {
             return false;
@@ -206,7 +223,7 @@ impl Director<'_> {
     }
 
     /// Lets time pass. Storms count only after the faults have ended.
-    async fn tick(&mut self) -> Result<(), Violation> {
+    pub async fn tick(&mut self) -> Result<(), Violation> {
         sleep(TICK).await;
         self.rest.update(&self.stage.mirror.lock().changes);
         let (since, now) = (self.calm_since(), self.now());

@@ -7,10 +7,13 @@ use std::time::Duration;
 use harness_env::Lock;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::course::Course;
+use super::trials;
 use crate::operator::checks::doubts::Doubt;
 use crate::operator::checks::permissions::Permission;
 use crate::operator::checks::{Checks, relations};
 use crate::operator::compare::end_state::{Difference, EndState};
+use crate::operator::compare::inputs::Inputs;
 use crate::operator::compare::tolerance::Tolerance;
 use crate::operator::setup::definitions::Definitions;
 use crate::operator::state::fields::Rewritten;
@@ -30,12 +33,17 @@ pub struct Expected {
     pub(crate) checks: Checks,
     /// The findings that need no fault, and after which a search can go on.
     pub(crate) flaws: Vec<FailedRun>,
-    /// See [`revised_later`](super::excuses::revised_later).
+    /// See [`revised_later`](super::controls::revised_later).
     pub(crate) revised: Rewritten,
     #[serde(skip)]
     pub(crate) witnesses: Witnesses,
     #[serde(skip)]
     pub(crate) definitions: Definitions,
+    #[serde(skip)]
+    pub(crate) trials: Arc<trials::Shared>,
+    /// What a run does in place of a comparison with `states`.
+    #[serde(skip)]
+    pub(crate) course: Option<Arc<Course>>,
     /// The signs that the program does not do its work.
     pub(crate) doubts: Vec<Doubt>,
     pub(crate) permissions: Vec<Permission>,
@@ -60,6 +68,7 @@ type Control = OnceLock<Option<EndState>>;
 pub(crate) struct Witnesses {
     pub merged: Arc<Lock<MergedRuns>>,
     pub restarted: Arc<OnceLock<Rewritten>>,
+    pub inputs: Arc<OnceLock<Option<Inputs>>>,
     /// The ends of the controls with other seeds.
     pub seeds: Arc<Lock<BTreeMap<u64, Arc<Control>>>>,
 }
@@ -79,6 +88,7 @@ impl Expected {
         let mut tolerance = self.tolerance.clone();
         if let Some(earlier) = self.before_deletion.as_ref().map(|it| it.tolerance_of_writes()) {
             tolerance.periodic.extend(earlier.periodic);
+            tolerance.templates.extend(earlier.templates);
             for (group, masks) in earlier.masks {
                 masks.into_iter().for_each(|(place, mask)| tolerance.add(&group, &place, mask));
             }

@@ -4,13 +4,19 @@
 //! [`stage`], on which the [`director`] plays the workload and waits for a steady state. If that state differs
 //! from the [`expected`] one, [`excuses`] and [`controls`] decide with further runs whether it is a violation.
 //! [`writes`] annotates the history for the report.
+//!
+//! [`changes`] judges spec changes and the [`upgrade`] step with [`trials`]: runs that follow a [`course`].
 
 pub(crate) mod builder;
+mod changes;
 mod controls;
+mod course;
 mod director;
 mod excuses;
 mod expected;
 mod single_run;
 mod stage;
 mod subject;
+mod trials;
+mod upgrade;
 mod writes;

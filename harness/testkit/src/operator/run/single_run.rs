@@ -5,17 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use apimachinery::Resource;
+use harness_sim::fork;
 
 use super::director::{Director, certain_violation, find_breakdown, guard};
 use super::expected::Expected;
 use super::stage::{self, INSTALL, Stage, WORKLOAD};
-use super::{excuses, writes};
-use crate::cluster::ClusterConfig;
+use super::{controls, excuses, writes};
+use crate::cluster::{CONTROL_PLANE, ClusterConfig};
 use crate::operator::checks::evidence::{Evidence, Finished, Purpose};
-use crate::operator::checks::{assertions, leases};
+use crate::operator::checks::{assertions, end_state, leases};
 use crate::operator::compare::steady_state::Rest;
 use crate::operator::setup::case::Operator;
-use crate::search::{Chooser, Entry, HOST, RunResult, Schedule, Settings, Violation};
+use crate::pods::PROXY;
+use crate::search::{
+    Chooser, Entry, Fault, HOST, RunResult, SECOND_CONTROL_PLANE, Schedule, Settings, Violation,
+};
 
 /// Executes a run.
 pub(crate) fn run(
@@ -46,7 +50,7 @@ pub(crate) fn play<R: Send>(
         Err(why) => return then(failure(Violation::new(HOST, why, Vec::new()))),
     };
     let config = stage::machines(case).fold(config, ClusterConfig::machine);
-    let stored = expected.definitions.get(&case.installed.objects, &settings.cluster);
+    let stored = expected.definitions.get(case, &settings.cluster);
     let own = (Arc::new(case.clone()), settings.clone(), expected.clone());
     let director = move |cluster| async move {
         let (case, settings, expected) = own;
@@ -76,9 +80,22 @@ pub(crate) fn judge(
         annotate(&mut run);
     }
     run.violation = verdict(case, settings, &run, &evidence, expected, purpose);
-    if run.violation.is_some() && !schedule.0.is_empty() {
-        excuses::apply(case, settings, expected, &mut run, &evidence);
+    if let Some(mut violation) = run.violation.take_if(|_| !schedule.0.is_empty()) {
+        let has_further_checks = !violation.newest.is_empty();
+        run.tolerated = excuses::find(case, settings, expected, (&run, &evidence), &mut violation);
+        run.violation = match run.tolerated {
+            // A failover can end correctly and still be too slow.
+            Some(_) if has_further_checks => {
+                verdict(case, settings, &run, &evidence, expected, purpose)
+            }
+            Some(_) => None,
+            None => Some(violation),
+        };
         annotate(&mut run);
+    }
+    if purpose == Purpose::Test {
+        run.gaps =
+            expected.checks.availability.summarize(case, &run, &evidence, &schedule.to_string());
     }
     run.state = settings.shows_state.then(|| writes::show(&evidence.last));
     (run, evidence)
@@ -112,6 +129,9 @@ async fn direct(
         director
             .begin(if let Purpose::Variation(timing) = purpose { Some(timing) } else { None })
             .await?;
+        if let Some(course) = &expected.course {
+            return course.follow(&mut director).await.map(|()| None);
+        }
         match purpose {
             Purpose::First => director.observe().await.map(Some),
             _ => director.compare(expected, purpose == Purpose::Test).await.map(|()| None),
@@ -194,6 +214,12 @@ async fn direct(
         observed,
         periodic: director.rest.tolerance.periodic,
     };
+    if fork::is_copy() {
+        // The control plane has most of the memory. Whatever owns real processes or files has to release them.
+        fork::skip_teardown(|machine, name| {
+            [CONTROL_PLANE, SECOND_CONTROL_PLANE].contains(&machine) && name != PROXY
+        });
+    }
     (run, evidence)
 }
 
@@ -240,19 +266,49 @@ fn verdict(
         history: &run.history,
         changes: &evidence.changes,
         comparable_end: if is_comparable { evidence.end.as_ref() } else { None },
-        values_of_process: &|| excuses::values_of_process(case, settings, expected),
+        values_of_process: &|| controls::values_of_process(case, settings, expected),
     };
     let mut violation = expected.checks.find(case, first, |it| it.after_run(&finished))?;
     expected.checks.explain(&finished, &mut violation);
     if violation.check == WORKLOAD && !faults.is_empty() {
-        violation.details.push(
-            "a fault can delay the operator by minutes: a step that needs the result of an earlier one has to wait for it".into(),
-        );
-    } else if let Some(fault) = disturbance {
+        explain_step(case, settings, expected, evidence, &mut violation);
+    } else if let Some(fault @ (Fault::DeletedChild | Fault::ReplacedChild | Fault::ChangedChild)) =
+        disturbance
+    {
         violation.details.push(format!(
             "if the program need not repair this, leave out the fault {}",
             fault.name()
         ));
     }
     Some(violation)
+}
+
+/// Shows what a step that failed after a fault has found, compared with what it finds in the baseline.
+fn explain_step(
+    case: &Operator,
+    settings: &Settings,
+    expected: &Expected,
+    evidence: &Evidence,
+    violation: &mut Violation,
+) {
+    let step = evidence.steps.len().saturating_sub(1);
+    let stages =
+        (step > 0).then(|| controls::stages(case, settings, expected, &case.workload[..step]));
+    let usual = stages.flatten().and_then(|mut it| it.pop());
+    let differences =
+        usual.map(|it| evidence.last.differences(&it, &expected.tolerance_of_writes()));
+    let Some(differences) = differences.filter(|it| !it.is_empty()) else {
+        return violation.details.push(
+            "a fault can delay the operator by minutes: a step that needs the result of an earlier one has to wait for it".into(),
+        );
+    };
+    let title = format!(
+        "step {} fails, and the operator has not reached the state that the baseline has before it",
+        step + 1
+    );
+    let Violation { title, details, subjects, damage, omitted, .. } =
+        end_state::violation(WORKLOAD, title, &differences);
+    let error = std::mem::replace(&mut violation.title, title);
+    violation.details.splice(0..0, details.into_iter().chain([error]));
+    (violation.subjects, violation.damage, violation.omitted) = (subjects, damage, omitted);
 }

@@ -2,8 +2,10 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use apimachinery::manifest::hooks;
 use harness_env::{Env, Lock};
 use harness_sim::{Process, World};
 use http::StatusCode;
@@ -56,10 +58,13 @@ pub(crate) struct Stage {
     pub pods: Option<Arc<Pods>>,
     /// The installed objects. Large definitions have only their names.
     pub installed: Vec<Value>,
+    /// The manifests that an upgrade applies.
+    pub upgrade: Vec<Value>,
+    pub is_upgraded: Arc<AtomicBool>,
     /// The processes that must not end: stand-ins and servers of webhooks, each with its description.
     pub helpers: Vec<(String, Process)>,
     /// The machine of the users.
-    env: Env,
+    pub env: Env,
 }
 
 /// Returns the machines of a run besides those of the cluster.
@@ -97,16 +102,24 @@ impl Stage {
         let pods = cluster.pods().map_err(failed(HOST))?;
         let namespace = &case.namespace().map_err(failed(INSTALL))?;
         let account = case.account().ok().flatten().filter(|_| pods.is_none());
-        let all = case.installed.objects.iter();
+        let all = case.first_manifests().iter();
         let (shared, own): (Vec<_>, Vec<_>) =
             all.partition(|it| !stored.is_empty() && definitions::is_shared(it));
         let (mut objects, mut warnings) =
             (Vec::from_iter(own.into_iter().cloned()), case.installed.warnings.clone());
         if !shared.is_empty() {
             let to = (&env, &cluster, &api(cluster.apiserver()));
-            definitions::restore(stored, &case.installed.objects, to)
+            definitions::restore(stored, case.first_manifests(), to)
                 .await
                 .map_err(failed(INSTALL))?;
+        }
+        if case.old.is_some() {
+            case.hosting.mark_old(&case, &mut objects);
+            // Both versions need the same certificate authority, so they are prepared as one list. Null separates them.
+            let new =
+                case.installed.objects.iter().filter(|it| pods.is_none() || hooks(it).is_none());
+            objects.push(Value::Null);
+            objects.extend(new.chain(&case.upgrade_hooks).cloned());
         }
         installer::set_namespace(&mut objects, namespace);
         let webhooks = match &pods {
@@ -115,8 +128,15 @@ impl Stage {
                 .map_err(failed(INSTALL))?,
             None => prepare_webhooks(&case, world, &mut objects, &mut warnings),
         };
-        let installed =
-            installer::install(&api(cluster.apiserver()), &objects, pods.is_some()).await;
+        let separator = objects.iter().position(Value::is_null).unwrap_or(objects.len());
+        let upgrade = objects.drain(separator..).skip(1).collect();
+        let installed = installer::install_with(
+            &api(cluster.apiserver()),
+            &objects,
+            pods.is_some(),
+            case.old.is_some(),
+        )
+        .await;
         warnings.extend(installed.map_err(failed(INSTALL))?);
         objects.extend(shared.into_iter().map(definitions::outline));
         let schedule = &choose();
@@ -155,6 +175,7 @@ impl Stage {
             let injector = injector.clone();
             world.start(GATEWAY, "relay", move |env| relay.run(world, env, injector));
         }
+        let is_upgraded = launches[0].is_upgraded.clone();
         let helpers = start_webhooks(&case, world, launches);
         let mut stage = Stage {
             case,
@@ -168,6 +189,8 @@ impl Stage {
             warnings: Lock::new(warnings),
             pods,
             installed: objects,
+            upgrade,
+            is_upgraded,
             helpers,
             env,
         };
@@ -251,7 +274,10 @@ fn prepare_webhooks(
 /// replica runs.
 fn start_webhooks(case: &Operator, world: World, launches: Vec<Launch>) -> Vec<(String, Process)> {
     let start = |launch: Launch| {
-        let (handler, webhooks) = (case.webhooks.clone()?, launch.webhooks.clone()?);
+        let (new, webhooks) = (case.webhooks.clone()?, launch.webhooks.clone()?);
+        let (old, own) = (case.old.as_ref().and_then(|it| it.webhooks.clone()), launch.clone());
+        let handler: webhooks::Handler =
+            Arc::new(move |to, request| own.version(&old, &new)(to, request));
         let machine = launch.machine.clone();
         // Without a header, the gateway takes its requests for those of the replica's latest process.
         let connections = move |env| Connections { stamp: None, ..launch.connections(world, env) };
@@ -271,6 +297,7 @@ fn routes(
     pods: Option<&Pods>,
 ) -> (Vec<Route>, Vec<Launch>) {
     let mut routes = Vec::new();
+    let is_upgraded = Arc::<AtomicBool>::default();
     let mut add = |replica, protocol| {
         let port = PROGRAM_PORT + routes.len() as u16;
         let client = if pods.is_some() { Client::Pod } else { Client::Replica(replica) };
@@ -295,6 +322,7 @@ fn routes(
             outside,
             webhooks,
             client: case.client.clone(),
+            is_upgraded: is_upgraded.clone(),
         }
     };
     let machines = if pods.is_some() { vec![String::new()] } else { replica_machines(case) };

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use super::changes;
 use super::expected::Expected;
-use super::{excuses, single_run};
+use super::{controls, single_run};
 use crate::operator::checks::doubts::{self, Doubt};
 use crate::operator::checks::evidence::{
     Baseline, BaselineRun, Evidence, Finished, Purpose, Timing,
@@ -17,8 +18,8 @@ use crate::operator::setup::definitions::Definitions;
 use crate::operator::setup::workloads;
 use crate::operator::state::fields::Rewritten;
 use crate::search::{
-    Chooser, Completion, Coverage, Entry, FailedRun, Failure, Fault, HOST, RunResult, Schedule,
-    Settings, Subject, Violation,
+    ChangeCoverage, Chooser, Completion, Coverage, Entry, FailedRun, Failure, Fault, HOST,
+    Injection, RunResult, Schedule, Settings, Subject, Violation,
 };
 
 impl Operator {
@@ -147,6 +148,9 @@ impl Operator {
                 expected.tolerance.racy.extend(racy);
             }
             if timing != Timing::Usual || !expected.tolerance.racy.is_empty() {
+                if differences.iter().any(|it| it.place().is_some()) {
+                    expected.tolerance.inputs = controls::inputs(self, settings, expected);
+                }
                 variation::learn_timing(&mut expected.tolerance, &nearest, end);
             }
             // A slow program is the one that acts on an old cache, so its deletions can be the bug.
@@ -199,7 +203,7 @@ impl Operator {
                 Settings { seed: settings.seed.wrapping_add(number), ..settings.clone() };
             runs.push(self.run_variation(&settings, &mut expected, timing));
         }
-        expected.revised = excuses::revised_later(&runs[0].result, &runs[0].evidence, &expected);
+        expected.revised = controls::revised_later(&runs[0].result, &runs[0].evidence, &expected);
         let baseline = Baseline { case: self, tolerance: &expected.tolerance, runs: &runs };
         expected.checks.learn(&baseline);
         if let Some((index, violation)) = expected.checks.find_in_baseline(&baseline) {
@@ -230,10 +234,14 @@ impl Subject for Operator {
     type Expected = Expected;
 
     fn learn(&self, settings: &Settings) -> Result<Expected, Box<RunResult>> {
+        self.check_upgrade().map_err(changes::error)?;
         self.learn_with(settings, Definitions::default())
     }
 
     fn run(&self, settings: &Settings, schedule: &Schedule, expected: &Arc<Expected>) -> RunResult {
+        if schedule.change().is_some() {
+            return changes::run(self, settings, schedule, expected);
+        }
         let judged = single_run::run(self, settings, schedule, expected, Purpose::Test);
         self.complete(settings, schedule, expected, judged)
     }
@@ -246,7 +254,8 @@ impl Subject for Operator {
         then: &(dyn Fn(Completion<'_>) + Sync),
     ) {
         // A copy would share the real programs of the cluster, or the descriptors of tokio's driver.
-        if settings.cluster.real.has_programs() || expected.waits_for_signals {
+        if settings.cluster.real.has_programs() || expected.waits_for_signals || !self.has_faults()
+        {
             return;
         }
         single_run::play(self, settings, choose, expected, Purpose::Test, |played| {
@@ -268,6 +277,8 @@ impl Subject for Operator {
             Fault::SecondReplica => self.replicas == 1,
             Fault::Terminate => self.hosting.is_real(),
             Fault::LostEtcdLeader | Fault::LostEtcdZone => false,
+            Fault::Upgrade => self.old.is_some(),
+            _ if fault.is_change() => self.mutates,
             _ => true,
         }
     }
@@ -275,7 +286,17 @@ impl Subject for Operator {
     fn faults(&self, settings: &Settings, history: &[Entry]) -> Vec<Vec<Fault>> {
         let (nodes, has_webhooks, is_chosen) =
             (self.nodes, self.has_webhooks(), settings.has_chosen_faults);
-        faults::offer(history, &faults::Setting { nodes, has_webhooks, is_chosen })
+        // The old version is not under test.
+        let start = history.iter().position(Entry::is_upgrade).map_or(0, |it| it + 1);
+        let start = if self.has_faults() { start } else { history.len() };
+        let mut offers =
+            faults::offer(history, &faults::Setting { nodes, has_webhooks, is_chosen });
+        offers[..start].iter_mut().for_each(Vec::clear);
+        offers
+    }
+
+    fn changes(&self, expected: &Expected) -> Result<(Vec<Injection>, ChangeCoverage), String> {
+        changes::list(self, expected)
     }
 
     fn describe(&self, expected: &Expected, coverage: &mut Coverage) {
@@ -297,6 +318,7 @@ impl Subject for Operator {
 
     fn identity(&self) -> String {
         let steps = self.workload.iter().map(|step| match step {
+            Step::Upgrade => ("upgrade", self.first_manifests()),
             Step::Function(_) => ("function", &[][..]),
             Step::Apply(manifests) => ("apply", &manifests.objects[..]),
             Step::Delete(manifests) => ("delete", &manifests.objects[..]),
@@ -307,11 +329,14 @@ impl Subject for Operator {
         let parts = (Vec::from_iter(steps), Vec::from_iter(names), &installed.objects);
         serde_json::json!([
             parts,
+            self.fields,
+            self.upgrade_hooks,
             replicas,
             nodes,
             account,
             ignored,
             skipped,
+            self.max_unavailable,
             format!("{client:?}")
         ])
         .to_string()

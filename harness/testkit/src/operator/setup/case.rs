@@ -1,7 +1,11 @@
 //! The definition of an operator test.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::Value;
 
 use super::connections::Program;
 use super::host::Hosting;
@@ -29,11 +33,20 @@ pub struct Operator {
     pub(crate) webhooks: Option<webhooks::Handler>,
     pub(crate) outside: Vec<Outside>,
     pub(crate) workload: Vec<Step>,
+    /// The version that runs until [`Step::Upgrade`].
+    pub(crate) old: Option<Arc<Operator>>,
+    /// The Helm hooks that run at an upgrade.
+    pub(crate) upgrade_hooks: Vec<Value>,
+    /// Whether the search changes the fields of the workload's custom resources.
+    pub(crate) mutates: bool,
+    pub(crate) fields: FieldRules,
     pub(crate) checks: Vec<(String, UserCheck)>,
     pub(crate) always: Vec<(String, ObjectCheck)>,
     pub(crate) ignored: Vec<Pattern>,
     /// The general checks that are switched off.
     pub(crate) skipped: Vec<&'static str>,
+    /// The limit of the check `availability`.
+    pub(crate) max_unavailable: Duration,
     /// Whether the workload lacks its last steps.
     pub(crate) is_shortened: bool,
     /// The requests and events that a control delays.
@@ -46,6 +59,21 @@ pub(crate) enum Step {
     Function(Program),
     Apply(Manifests),
     Delete(Manifests),
+    Upgrade,
+}
+
+/// The user's settings for spec changes. Each has the path of a field, in which `*` matches any text.
+#[derive(Clone, Default, Serialize)]
+pub(crate) struct FieldRules {
+    pub values: Vec<(String, Vec<Value>)>,
+    pub broken: Vec<(String, Vec<Value>)>,
+    pub excluded: Vec<String>,
+}
+
+impl FieldRules {
+    pub fn paths(&self) -> impl Iterator<Item = &String> {
+        self.values.iter().chain(&self.broken).map(|it| &it.0).chain(&self.excluded)
+    }
 }
 
 /// A user's check of the end state.
@@ -68,10 +96,15 @@ impl Operator {
             webhooks: None,
             outside: Vec::new(),
             workload: Vec::new(),
+            old: None,
+            upgrade_hooks: Vec::new(),
+            mutates: false,
+            fields: FieldRules::default(),
             checks: Vec::new(),
             always: Vec::new(),
             ignored: Vec::new(),
             skipped: Vec::new(),
+            max_unavailable: Duration::from_secs(120),
             is_shortened: false,
             delays: Vec::new(),
         }
@@ -89,6 +122,44 @@ impl Operator {
     pub(crate) fn before_deletion(&self) -> Option<Operator> {
         let workload = self.workload[..self.last_deletion()?].to_vec();
         Some(Operator { workload, checks: Vec::new(), is_shortened: true, ..self.clone() })
+    }
+
+    /// Returns whether the search injects faults. Spec changes replace them, except during an upgrade.
+    pub(crate) fn has_faults(&self) -> bool {
+        !self.mutates || self.old.is_some()
+    }
+
+    /// Returns the manifests with which a run begins.
+    pub(crate) fn first_manifests(&self) -> &[Value] {
+        let old = self.old.as_deref().filter(|it| !it.installed.objects.is_empty());
+        &old.unwrap_or(self).installed.objects
+    }
+
+    /// Returns the host of the old version, if it is of this type.
+    pub(crate) fn old_hosting<H: Hosting>(&self) -> Option<&H> {
+        (&*self.old.as_ref()?.hosting as &dyn Any).downcast_ref()
+    }
+
+    /// Fails if the new version cannot replace the old one.
+    pub(crate) fn check_upgrade(&self) -> Result<(), String> {
+        let Some(old) = self.old.as_deref() else { return Ok(()) };
+        let kind = |it: &Operator| (it.hosting.is_real(), it.hosting.is_deployed());
+        if kind(old) != kind(self) {
+            return Err("both versions of an upgrade must be functions, commands or images".into());
+        }
+        if self.workload.iter().filter(|it| matches!(it, Step::Upgrade)).count() > 1 {
+            return Err("a test can have only one upgrade".into());
+        }
+        let is_known =
+            |account| installer::find_accounts(self.first_manifests()).contains(&account);
+        if !self.hosting.is_deployed()
+            && self.account.is_none()
+            && !self.account()?.is_none_or(is_known)
+        {
+            return Err("the old manifests bind no role to the new version's service account; add their RBAC \
+                        manifests, or run both versions as images".into());
+        }
+        Ok(())
     }
 
     /// Returns whether a general check is on.

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::api::{Api, start_idle};
+use super::case::Operator;
 use super::{installer, webhooks};
 use crate::cluster::{CONTROL_PLANE, Cluster, ClusterConfig};
 use crate::operator::state::mirror::{PREFIX, PREFIX_END};
@@ -32,9 +33,9 @@ const ATTEMPTS: usize = 500;
 /// The keys and values in etcd. Without any, each run installs its definitions itself.
 pub(crate) type Stored = Vec<(Bytes, Bytes)>;
 
-/// The stored definitions of a test, after its first run.
+/// The stored definitions of a test, after its first run. The second are those of the old version in an upgrade.
 #[derive(Clone, Default)]
-pub(crate) struct Definitions(Arc<OnceLock<Arc<Stored>>>);
+pub(crate) struct Definitions(Arc<[OnceLock<Arc<Stored>>; 2]>);
 
 /// Returns whether an object is a definition that is the same in every run. A webhook has a certificate of its run.
 pub(crate) fn is_shared(object: &Value) -> bool {
@@ -49,8 +50,9 @@ pub(crate) fn outline(definition: &Value) -> Value {
 }
 
 impl Definitions {
-    /// Returns those of `objects`. The first call executes their run.
-    pub fn get(&self, objects: &[Value], cluster: &ClusterConfig) -> Arc<Stored> {
+    /// Returns those with which a run begins. The first call executes their run.
+    pub fn get(&self, case: &Operator, cluster: &ClusterConfig) -> Arc<Stored> {
+        let objects = case.first_manifests();
         let prepare = || {
             let shared = Vec::from_iter(objects.iter().filter(|it| is_shared(it)).cloned());
             // A real apiserver stores them elsewhere.
@@ -68,7 +70,7 @@ impl Definitions {
                     .unwrap_or_default(),
             )
         };
-        self.0.get_or_init(prepare).clone()
+        self.0[usize::from(case.old.is_some())].get_or_init(prepare).clone()
     }
 }
 

@@ -1,10 +1,13 @@
 //! How the tested operator runs. Faults, checks and reports are the same for every host.
 
+use std::any::Any;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::LocalBoxFuture;
 use harness_sim::{Process, World};
+use serde_json::Value;
 
 use super::case::Operator;
 use super::connections::{Connections, Program};
@@ -15,7 +18,7 @@ use crate::search::{Launcher, OutputLine, Replicas, Sender, Settings};
 use crate::service::{ClientSettings, Stamp};
 
 /// A way to run an operator.
-pub(crate) trait Hosting: Send + Sync {
+pub(crate) trait Hosting: Any + Send + Sync {
     /// Prepares a run, in the director's task and after the installation. An error fails the run.
     fn begin(&self, cluster: &Cluster, case: &Operator) -> Result<Arc<dyn Host>, String>;
 
@@ -28,6 +31,9 @@ pub(crate) trait Hosting: Send + Sync {
     fn images(&self, _: &Operator, _: &Settings) -> Result<Option<Images>, String> {
         Ok(None)
     }
+
+    /// Adapts the old manifests of an upgrade, so that their pods run the old version.
+    fn mark_old(&self, _: &Operator, _objects: &mut [Value]) {}
 
     /// Returns whether the operator is a real program. `SIGTERM` then reaches it, and it listens for the
     /// webhooks of its manifests itself. Two runs of a schedule can differ in their packets, so their requests are compared.
@@ -89,14 +95,16 @@ pub(crate) struct Launch {
     pub webhooks: Option<Webhooks>,
     /// The settings of clients that the test builds for the program.
     pub client: ClientSettings,
+    pub is_upgraded: Arc<AtomicBool>,
 }
 
 /// An operator that is an async function. It runs inside the simulator.
 pub(crate) struct Function(pub Program);
 
 impl Hosting for Function {
-    fn begin(&self, _: &Cluster, _: &Operator) -> Result<Arc<dyn Host>, String> {
-        Ok(Arc::new(Function(self.0.clone())))
+    fn begin(&self, _: &Cluster, case: &Operator) -> Result<Arc<dyn Host>, String> {
+        let old = case.old_hosting::<Function>().map(|it| it.0.clone());
+        Ok(Arc::new(Versions { old, new: self.0.clone() }))
     }
 
     fn is_real(&self) -> bool {
@@ -104,29 +112,42 @@ impl Hosting for Function {
     }
 }
 
-impl Host for Function {
+struct Versions {
+    old: Option<Program>,
+    new: Program,
+}
+
+impl Host for Versions {
     fn replicas(self: Arc<Self>, world: World, launches: Vec<Launch>) -> Replicas {
         let machines = launches.iter().map(|it| it.machine.clone()).collect();
-        let launcher = FunctionLauncher { world, program: self.0.clone(), launches };
+        let launcher = FunctionLauncher { world, versions: self, launches };
         Replicas::new(world, machines, false, launcher)
     }
 }
 
 struct FunctionLauncher {
     world: World,
-    program: Program,
+    versions: Arc<Versions>,
     launches: Vec<Launch>,
 }
 
 impl Launcher for FunctionLauncher {
     fn start(&self, replica: usize, machine: &str, incarnation: u64) -> Process {
-        let (world, program) = (self.world, self.program.clone());
+        let (world, program) = (
+            self.world,
+            self.launches[replica].version(&self.versions.old, &self.versions.new).clone(),
+        );
         let launch = Launch { incarnation, ..self.launches[replica].clone() };
         world.start(machine, "operator", move |env| program(launch.connections(world, env)))
     }
 }
 
 impl Launch {
+    /// Returns the version of the operator that starts now.
+    pub fn version<'a, T>(&self, old: &'a Option<T>, new: &'a T) -> &'a T {
+        old.as_ref().filter(|_| !self.is_upgraded.load(Ordering::Relaxed)).unwrap_or(new)
+    }
+
     /// Returns the servers for a function that runs as this process.
     pub fn connections(self, world: World, env: harness_env::Env) -> Connections {
         let Launch { replica, incarnation, apiserver, namespace, outside, client, .. } = self;

@@ -25,8 +25,17 @@ const STRICT: &str = "strict decoding error: ";
 pub(crate) type Account = (String, String);
 
 /// Returns the namespace of an object, if it is of a kind that has one.
-fn namespace(object: &Value) -> &str {
+pub(crate) fn namespace(object: &Value) -> &str {
     Some(text(object, "/metadata/namespace")).filter(|it| !it.is_empty()).unwrap_or("default")
+}
+
+/// Returns whether two manifests name one object, in any API version.
+pub(crate) fn is_same_object(one: &Value, two: &Value) -> bool {
+    let [own, other] = [one, two].map(|it| {
+        let group = text(it, "/apiVersion").split_once('/').map(|it| it.0);
+        (text(it, "/metadata/name"), namespace(it), text(it, "/kind"), group)
+    });
+    own == other && !own.0.is_empty()
 }
 
 fn describe(object: &Value) -> String {
@@ -136,6 +145,16 @@ pub(crate) async fn install(
     objects: &[Value],
     is_deployed: bool,
 ) -> Result<Vec<String>, String> {
+    install_with(api, objects, is_deployed, false).await
+}
+
+/// As [`install`]. With `applies`, it uses server-side apply, so that a later version can remove fields.
+pub(crate) async fn install_with(
+    api: &Api,
+    objects: &[Value],
+    is_deployed: bool,
+    applies: bool,
+) -> Result<Vec<String>, String> {
     let (mut warnings, mut definitions) = (Vec::new(), Vec::new());
     let mut namespaces = BTreeSet::from(["default"]);
     let mut objects = Vec::from_iter(objects.iter().filter(|it| is_deployed || !runs_operator(it)));
@@ -170,6 +189,11 @@ pub(crate) async fn install(
             }
         }
         let path = format!("{collection}/{}", text(object, "/metadata/name"));
+        definitions.extend((object["kind"] == DEFINITION).then(|| path.clone()));
+        if applies && object["metadata"]["name"].is_string() {
+            api.apply(&path, object).await.map_err(failed)?;
+            continue;
+        }
         // A create costs much less than an apply, and each run repeats it.
         let created =
             match api.create(&format!("{collection}?fieldValidation=Strict"), object).await {
@@ -188,7 +212,6 @@ pub(crate) async fn install(
             created => created,
         }
         .map_err(failed)?;
-        definitions.extend((object["kind"] == DEFINITION).then_some(path));
     }
     wait_until_served(api, definitions).await.map(|()| warnings)
 }
@@ -211,6 +234,18 @@ async fn wait_until_served(api: &Api, definitions: Vec<String>) -> Result<(), St
         }
     }
     Ok(())
+}
+
+/// Deletes an installed object and its dependents, if it exists.
+pub(crate) async fn remove(api: &Api, object: &Value) -> Result<(), String> {
+    let failed = |error: Refusal| format!("{} cannot be deleted: {error}", describe(object));
+    let found =
+        collection(api, object).await.map_err(failed)?.zip(object["metadata"]["name"].as_str());
+    let Some((collection, name)) = found else { return Ok(()) };
+    match api.delete(&format!("{collection}/{name}?propagationPolicy=Background")).await {
+        Ok(_) | Err(Refusal { status: Some(404), .. }) => Ok(()),
+        Err(error) => Err(failed(error)),
+    }
 }
 
 /// Applies or deletes objects as a user.

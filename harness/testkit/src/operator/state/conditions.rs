@@ -29,7 +29,7 @@ const UNHEALTHY: [&str; 13] = [
 ];
 
 /// Returns whether a condition with this status is bad.
-fn is_bad(kind: &str, status: &str) -> bool {
+pub(crate) fn is_bad(kind: &str, status: &str) -> bool {
     let has = |ends: &[&str]| !kind.contains("Not") && ends.iter().any(|it| kind.ends_with(it));
     (has(&GOOD) && status == "False") || (has(&BAD) && status == "True")
 }

@@ -155,7 +155,7 @@ impl Walk<'_> {
 }
 
 /// Returns the words of a name such as `lastSyncTime` or `example.com/retry-count`, in lower case.
-fn words(name: &str) -> Vec<String> {
+pub(crate) fn words(name: &str) -> Vec<String> {
     let name = name.rsplit(['/', '~']).next().unwrap_or(name);
     let mut words = vec![String::new()];
     let mut previous = ' ';
@@ -176,6 +176,11 @@ fn has(words: &[String], wanted: &[&str]) -> bool {
     words
         .iter()
         .any(|word| wanted.contains(&word.as_str()) || wanted.contains(&word.trim_end_matches('s')))
+}
+
+/// Returns whether a name, or the last step of a place, has one of these words.
+pub(crate) fn mentions(name: &str, wanted: &[&str]) -> bool {
+    has(&words(name), wanted)
 }
 
 fn is_counter(place: &str, words: &[String], kinds: &[&str]) -> bool {

@@ -41,6 +41,14 @@ impl Given {
         both.is_some_and(|(one, two)| one.intersection(two).any(|it| it.starts_with('[')))
     }
 
+    /// Returns whether a user has written both values to the same setting. Names of objects are not settings.
+    pub fn are_alternatives(&self, one: &str, two: &str) -> bool {
+        let both = self.0.get(one).zip(self.0.get(two)).filter(|_| !self.lists(one, two));
+        both.is_some_and(|(one, two)| {
+            one.intersection(two).any(|it| !["name", "namespace", "kind"].contains(&it.as_str()))
+        })
+    }
+
     /// Returns whether a user has written this value to a field whose name is a part of that of `place`.
     pub fn has_at(&self, place: &str, value: &str) -> bool {
         let own = place.rsplit(['/', '~']).next().unwrap_or(place).to_lowercase();

@@ -1,0 +1,384 @@
+//! Derives the spec changes of a test from the schemas of its samples.
+//!
+//! A change is named by its operation, its field and a number. The name does not depend on other fields, so a replay
+//! command survives additions to the CRD.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use apimachinery::items;
+use mini_apiserver::rest_client::accessors::text;
+use serde_json::Value;
+
+use super::input::Sample;
+use super::known;
+use super::values::{self, Field};
+use crate::operator::compare::end_state::describe;
+use crate::operator::setup::case::FieldRules;
+use crate::operator::setup::installer;
+use crate::search::{Fault, Injection, Moment, one_word};
+use crate::text::matches;
+
+/// The number of nested objects that a change adds to the sample. Deeper fields rarely work alone.
+const DEPTH_MAX: usize = 4;
+/// The top-level fields that are not input.
+const ENVELOPE: [&str; 4] = ["apiVersion", "kind", "metadata", "status"];
+
+/// A change of one field.
+pub(crate) struct Mutation {
+    pub name: Injection,
+    /// The index of its sample.
+    pub sample: usize,
+    /// The field's name in reports.
+    pub field: String,
+    pub pointer: String,
+    /// The custom resource as it is created, and after each update.
+    pub versions: Vec<Value>,
+    /// Its position among the changes of its field.
+    rank: usize,
+}
+
+impl Mutation {
+    /// Returns the field's successive values. `"…"` replaces the list items that all of them have.
+    pub fn describe_values(&self) -> String {
+        let values = Vec::from_iter(self.versions.iter().map(|it| it.pointer(&self.pointer)));
+        let is_common = |item: &Value| {
+            values.iter().all(|it| it.is_some_and(|it| items(it).any(|it| it == item)))
+        };
+        let shorten = |mut value: Value| {
+            if let Value::Array(all) = &mut value {
+                all.iter_mut()
+                    .filter(|it| it.is_object() && is_common(it))
+                    .for_each(|it| *it = "…".into());
+                all.dedup_by(|one, two| *one == "…" && *two == "…");
+            }
+            value
+        };
+        Vec::from_iter(values.iter().map(|it| describe(it.cloned().map(shorten).as_slice())))
+            .join(" → ")
+    }
+}
+
+/// All spec changes of a test.
+#[derive(Default)]
+pub(crate) struct Mutations {
+    pub all: Vec<Mutation>,
+    /// The fields without changes, each with the reason.
+    pub skipped: BTreeMap<String, String>,
+    pub warnings: Vec<String>,
+    /// The objects that the values refer to, for each sample.
+    pub fixtures: Vec<Vec<Value>>,
+}
+
+impl Mutations {
+    /// # Errors
+    /// A rule names no field.
+    pub fn derive(samples: &[Sample], rules: &FieldRules) -> Result<Self, String> {
+        let (mut found, mut paths) = (Mutations::default(), BTreeSet::new());
+        for (index, sample) in samples.iter().enumerate() {
+            let prefix =
+                if samples.len() > 1 { format!("{} ", sample.name) } else { String::new() };
+            let mut walk =
+                Walk { sample, index, prefix, rules, found: &mut found, paths: &mut paths };
+            walk.visit(&Place::default(), &sample.schema, &sample.object);
+            let own = found.all.iter().filter(|it| it.sample == index);
+            let values = own.flat_map(|it| {
+                it.versions.iter().filter_map(|version| version.pointer(&it.pointer))
+            });
+            let used: String = values.map(Value::to_string).collect();
+            let mut fixtures = known::fixtures(installer::namespace(&sample.object));
+            fixtures.retain(|it| used.contains(text(it, "/metadata/name")));
+            found.fixtures.push(fixtures);
+        }
+        if let Some(unknown) = rules.paths().find(|rule| !paths.iter().any(|it| matches(rule, it)))
+        {
+            return Err(format!(
+                "no custom resource of the workload has the field `{unknown}`; write a path such as `.spec.replicas` \
+                 or `.spec.pools[0].size`"
+            ));
+        }
+        // A small budget reaches every field before it tries further values.
+        found.all.sort_by_key(|it| it.rank / 2);
+        Ok(found)
+    }
+}
+
+#[derive(Clone, Default)]
+struct Place {
+    /// As users write it.
+    path: String,
+    pointer: String,
+    /// See [`Field::name`].
+    name: String,
+    is_required: bool,
+    is_excluded: bool,
+    /// Whether an enclosing field is changed as a whole. This one is then changed only if a rule names it.
+    is_covered: bool,
+    /// The number of enclosing objects that the sample lacks.
+    depth: usize,
+}
+
+struct Walk<'a> {
+    sample: &'a Sample,
+    index: usize,
+    prefix: String,
+    rules: &'a FieldRules,
+    found: &'a mut Mutations,
+    paths: &'a mut BTreeSet<String>,
+}
+
+/// Returns an object with another value at a pointer whose parent exists. Null removes the field.
+fn with(object: &Value, pointer: &str, value: &Value) -> Value {
+    let mut object = object.clone();
+    let (parent, name) = pointer.rsplit_once('/').unwrap_or_default();
+    let name = name.replace("~1", "/").replace("~0", "~");
+    match object.pointer_mut(parent) {
+        Some(Value::Object(fields)) if value.is_null() => _ = fields.remove(&name),
+        Some(Value::Object(fields)) => _ = fields.insert(name, value.clone()),
+        _ => object.pointer_mut(pointer).into_iter().for_each(|item| *item = value.clone()),
+    }
+    object
+}
+
+fn given(rules: &[(String, Vec<Value>)], path: &str) -> Vec<Value> {
+    rules.iter().filter(|it| matches(&it.0, path)).flat_map(|it| it.1.clone()).collect()
+}
+
+impl Walk<'_> {
+    /// `base` is the sample with the objects that enclose the field.
+    fn visit(&mut self, place: &Place, schema: &Value, base: &Value) {
+        let (sample, rules, path) = (self.sample, self.rules, &place.path);
+        let current = sample.object.pointer(&place.pointer).unwrap_or(&Value::Null);
+        let inferred =
+            (values::is_open(schema) && !current.is_null()).then(|| values::infer(current));
+        if inferred.is_some() && current.is_object() && !place.is_covered {
+            let part = if path.is_empty() { String::new() } else { format!(" for {path}") };
+            self.found.warnings.push(format!(
+                "the CRD of {} has no schema{part}, so only the sample's fields are changed",
+                sample.name
+            ));
+        }
+        let field =
+            Field { name: &place.name, schema: inferred.as_ref().unwrap_or(schema), current };
+        self.paths.insert(path.clone());
+        let mut inner = place.clone();
+        if !place.is_excluded && rules.excluded.iter().any(|it| matches(it, path)) {
+            self.skip(place, "excluded");
+            inner.is_excluded = true;
+        }
+        if !inner.is_excluded && !["", ".spec"].contains(&path.as_str()) {
+            inner.is_covered |= self.add_field(place, field, base);
+        }
+        let is_named = rules.paths().any(|it| it.starts_with(path) || it.contains('*'));
+        if is_named || !(inner.is_covered || inner.is_excluded) {
+            self.visit_children(&inner, field, base);
+        }
+    }
+
+    fn visit_children(&mut self, place: &Place, field: Field<'_>, base: &Value) {
+        let (Field { schema, current, .. }, Place { path, pointer, .. }) = (field, place);
+        for (index, _) in items(current).enumerate().filter(|it| it.1.is_object()) {
+            let (path, pointer) = (format!("{path}[{index}]"), format!("{pointer}/{index}"));
+            let (name, is_covered) = (String::new(), place.is_covered || index > 0);
+            let item =
+                Place { path, pointer, name, is_covered, is_required: true, ..place.clone() };
+            self.visit(&item, &schema["items"], base);
+        }
+        let keys = [&schema["properties"], current].into_iter().filter_map(Value::as_object);
+        let mut names = BTreeSet::from_iter(keys.flat_map(|it| it.keys()).map(String::as_str));
+        if schema["x-kubernetes-preserve-unknown-fields"] == true || schema.is_null() {
+            let below =
+                self.rules.paths().filter_map(|it| it.strip_prefix(path)?.strip_prefix('.'));
+            names.extend(
+                below.filter_map(|it| it.split(['.', '[']).next()).filter(|it| !it.contains('*')),
+            );
+        }
+        names.retain(|it| !path.is_empty() || !ENVELOPE.contains(it));
+        let added = (current.is_null() && !names.is_empty())
+            .then(|| with(base, pointer, &field.smallest()));
+        for name in names {
+            let child = Place {
+                path: format!("{path}.{name}"),
+                pointer: format!("{pointer}/{}", name.replace('~', "~0").replace('/', "~1")),
+                name: place.name.clone() + &name.to_lowercase(),
+                is_required: items(&schema["required"]).any(|it| it == name),
+                depth: place.depth + usize::from(added.is_some()),
+                ..*place
+            };
+            let schema = schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]);
+            self.visit(&child, schema, added.as_ref().unwrap_or(base));
+        }
+    }
+
+    fn skip(&mut self, place: &Place, why: &str) {
+        self.found.skipped.insert(format!("{}{}", self.prefix, place.path), why.to_owned());
+    }
+
+    /// Adds the changes of a field. Returns whether they also cover the fields below it.
+    fn add_field(&mut self, place: &Place, field: Field<'_>, base: &Value) -> bool {
+        let [mut values, mut broken] =
+            [&self.rules.values, &self.rules.broken].map(|it| given(it, &place.path));
+        let is_given = !values.is_empty();
+        if place.is_covered && !is_given && broken.is_empty() {
+            return true;
+        }
+        if !is_given {
+            values = field.known();
+        }
+        // The sample's own containers have fields that are worth changing one by one.
+        let is_whole = is_given || (!values.is_empty() && !place.name.ends_with("containers"));
+        let is_struct = field.schema["properties"].is_object();
+        if values.is_empty() && is_struct && place.depth >= DEPTH_MAX {
+            self.skip(place, "nested too deeply; add its parent to the sample");
+            return true;
+        }
+        if values.is_empty() && !is_struct && !known::needs_user(field.name) {
+            values = field.plain();
+        }
+        if broken.is_empty() && !values.is_empty() {
+            broken = field.broken();
+        }
+        let is_ordered = values.iter().all(|it| it.is_number() || it.is_boolean());
+        let tries_all = is_given || is_ordered || field.schema["enum"].is_array();
+        let [working, broken] = [values, broken].map(|all| {
+            let new = all.iter().filter(|it| *it != field.current);
+            Vec::from_iter(new.map(|it| with(base, &place.pointer, it)))
+        });
+        let changes = self.sequences(place, field, &working, &broken, tries_all);
+        if changes.is_empty() && !is_struct {
+            self.skip(place, "no usable value is known; supply one");
+        }
+        let mut numbers = BTreeMap::new();
+        for (rank, (fault, versions)) in changes.into_iter().enumerate() {
+            let number = *numbers.entry(fault).and_modify(|it| *it += 1).or_insert(1);
+            let (verb, object) = (self.sample.name.clone(), one_word(&place.path));
+            self.found.all.push(Mutation {
+                name: Injection { fault, moment: Moment { program: None, verb, object, number } },
+                sample: self.index,
+                field: format!("{}{}", self.prefix, place.path),
+                pointer: place.pointer.clone(),
+                versions,
+                rank,
+            });
+        }
+        is_whole
+    }
+
+    /// Returns the changes between the sample and its variants. The way back to the sample comes first, because that
+    /// run begins with the fresh installation that the other direction needs.
+    fn sequences(
+        &self,
+        place: &Place,
+        field: Field<'_>,
+        working: &[Value],
+        broken: &[Value],
+        tries_all: bool,
+    ) -> Vec<(Fault, Vec<Value>)> {
+        use Fault::{ChangeField, RemoveField, RepairField, RevertField, SetField};
+        let (sample, is_set) = (&self.sample.object, !field.current.is_null());
+        let mut all = Vec::new();
+        let mut add = |fault, versions: &[&Value]| {
+            all.push((fault, versions.iter().copied().cloned().collect()))
+        };
+        if let Some(first) = working.first() {
+            add(if is_set { ChangeField } else { RemoveField }, &[first, sample]);
+            add(if is_set { ChangeField } else { SetField }, &[sample, first]);
+        }
+        for broken in broken {
+            add(RepairField, &[broken, sample]);
+            add(RevertField, &[sample, broken, sample]);
+        }
+        if is_set && !place.is_required {
+            let without = with(sample, &place.pointer, &Value::Null);
+            add(SetField, &[&without, sample]);
+            add(RemoveField, &[sample, &without]);
+        }
+        for other in working.iter().skip(1) {
+            let partner = if is_set && tries_all { sample } else { &working[0] };
+            add(ChangeField, &[other, partner]);
+            if tries_all {
+                add(ChangeField, &[partner, other]);
+            }
+        }
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn derive(schema: Value, spec: Value, rules: &FieldRules) -> Result<Mutations, String> {
+        let schema = json!({ "type": "object", "properties": { "spec": schema } });
+        let (object, name) = (json!({ "kind": "A", "spec": spec }), "A/a".to_owned());
+        let sample = Sample { object, name, key: String::new(), path: String::new(), schema };
+        Mutations::derive(&[sample], rules)
+    }
+
+    fn specs(found: &Mutations, name: &str) -> Value {
+        let named = found.all.iter().filter(|it| it.name.to_string() == name);
+        named.flat_map(|it| &it.versions).map(|it| it["spec"].clone()).collect()
+    }
+
+    fn schema() -> Value {
+        let (string, number) = (json!({ "type": "string" }), json!({ "type": "integer" }));
+        let backup = json!({ "enabled": { "type": "boolean" }, "copies": number, "path": string });
+        json!({ "type": "object", "required": ["size"], "properties": {
+            "size": number, "serviceAccountName": string, "storageClassName": string,
+            "backup": { "type": "object", "required": ["path"], "properties": backup },
+        }})
+    }
+
+    #[test]
+    fn fields_are_set_changed_removed_and_repaired() {
+        let found = derive(schema(), json!({ "size": 1 }), &FieldRules::default()).expect("valid");
+        let backup = json!({ "enabled": true, "copies": 2, "path": "/anatomy-a" });
+        let broken = json!({ "size": 1, "serviceAccountName": "anatomy-missing" });
+        for (name, expected) in [
+            ("change-field@A/a .spec.size#2", json!([{ "size": 1 }, { "size": 2 }])),
+            ("remove-field@A/a .spec.size", json!([])),
+            (
+                "remove-field@A/a .spec.backup.copies",
+                json!([{ "size": 1, "backup": backup }, { "size": 1 }]),
+            ),
+            ("repair-field@A/a .spec.serviceAccountName", json!([broken, { "size": 1 }])),
+        ] {
+            assert_eq!(specs(&found, name), expected, "{name}");
+        }
+        assert_eq!(Vec::from_iter(found.skipped.keys()), [".spec.storageClassName"]);
+        assert_eq!(
+            Vec::from_iter(found.fixtures[0].iter().map(|it| text(it, "/kind"))),
+            ["ServiceAccount"; 2]
+        );
+    }
+
+    #[test]
+    fn rules_supply_values_and_exclude_fields() {
+        let mut rules = FieldRules::default();
+        rules.values.push((".spec.size".into(), vec![7.into()]));
+        rules.excluded.extend([".spec.backup".into(), ".spec.*Name".into()]);
+        let found = derive(schema(), json!({ "size": 1 }), &rules).expect("valid");
+        assert_eq!((found.all.len(), found.skipped.len()), (2, 3));
+        assert_eq!(
+            specs(&found, "change-field@A/a .spec.size"),
+            json!([{ "size": 7 }, { "size": 1 }])
+        );
+        rules.excluded.push(".spec.sise".into());
+        assert!(derive(schema(), json!({}), &rules).is_err_and(|it| it.contains("`.spec.sise`")));
+    }
+
+    #[test]
+    fn crd_without_a_schema_has_the_fields_of_the_sample_and_of_the_rules() {
+        let open = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
+        let rules = FieldRules {
+            values: vec![(".spec.a.b".into(), vec![1.into()])],
+            ..FieldRules::default()
+        };
+        let found = derive(open, json!({ "pools": [{ "size": 1 }] }), &rules).expect("valid");
+        let fields = BTreeSet::from_iter(found.all.iter().map(|it| it.field.as_str()));
+        assert_eq!(fields, [".spec.a.b", ".spec.pools", ".spec.pools[0].size"].into());
+        assert_eq!(found.all[2].describe_values(), r#"["…",{"size":2}] → ["…"]"#);
+        assert!(found.warnings[0].contains("no schema for .spec"), "{:?}", found.warnings);
+    }
+}

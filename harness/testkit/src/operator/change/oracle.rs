@@ -1,0 +1,139 @@
+//! Compares the state after a change with a fresh installation.
+
+use std::collections::BTreeSet;
+
+use apimachinery::items;
+use mini_apiserver::rest_client::accessors::text;
+use serde_json::Value;
+
+use super::input::Sample;
+use crate::operator::compare::end_state::{Difference, EndState, Kind};
+use crate::operator::compare::failover::{self, Loss};
+use crate::operator::compare::history::{self, Traces};
+use crate::operator::compare::tolerance::Tolerance;
+use crate::operator::setup::installer;
+use crate::operator::state::conditions::is_unhealthy;
+use crate::operator::state::pattern::Pattern;
+
+/// The status fields that say whether the operator has finished.
+const PROGRESS: [&str; 4] = ["phase", "state", "status", "observedGeneration"];
+
+/// A fresh installation, and what may differ from it.
+#[derive(Clone)]
+pub(crate) struct Oracle {
+    pub fresh: EndState,
+    pub tolerance: Tolerance,
+    /// The keys of the operator's own manifests, if an upgrade replaces them.
+    installed: BTreeSet<String>,
+}
+
+impl Oracle {
+    pub fn new(fresh: EndState, mut tolerance: Tolerance, samples: &[Sample]) -> Self {
+        // The spec is input, with defaults that the operator may have added at any time.
+        for Sample { key, .. } in samples {
+            tolerance.ignored.extend(["/spec", "/apiVersion"].map(|it| Pattern::of(key, Some(it))));
+        }
+        Oracle { fresh, tolerance, installed: BTreeSet::new() }
+    }
+
+    /// Leaves out these manifests and their pods. The installer writes them, not the operator.
+    pub fn ignore_installed<'a>(
+        &mut self,
+        objects: impl Iterator<Item = &'a Value>,
+        namespace: &str,
+    ) {
+        for (object, resource) in objects.filter_map(|it| Some((it, installer::builtin(it)?))) {
+            let namespace = object["metadata"]["namespace"].as_str().unwrap_or(namespace);
+            let scope =
+                if resource.is_namespaced { format!("{namespace}/") } else { String::new() };
+            let plurals = [resource.plural.as_str()]
+                .into_iter()
+                .chain((resource.kind == "Service").then_some("endpoints"));
+            self.installed.extend(
+                plurals.map(|it| format!("{it}/{scope}{}", text(object, "/metadata/name"))),
+            );
+        }
+    }
+
+    fn tolerance_for(&self, state: &EndState) -> Tolerance {
+        let mut tolerance = self.tolerance.clone();
+        for objects in [&state.objects, &self.fresh.objects] {
+            let mut keys = Vec::from_iter(&self.installed);
+            for resource in ["replicasets/", "pods/", "endpointslices/"] {
+                let uids = BTreeSet::from_iter(
+                    keys.iter().filter_map(|it| objects.stored.get(*it)?.uid()),
+                );
+                let owned = objects.stored.iter().filter(|(key, it)| {
+                    key.starts_with(resource)
+                        && items(&it.value()["metadata"]["ownerReferences"])
+                            .any(|it| uids.contains(text(it, "/uid")))
+                });
+                keys.extend(owned.map(|(key, _)| key));
+            }
+            tolerance.ignored.extend(keys.into_iter().map(|it| Pattern::of(it, None)));
+        }
+        tolerance
+    }
+
+    /// Returns what the change has to alter in the state `before` it.
+    pub fn work(&self, before: &EndState) -> Vec<Difference> {
+        history::differences(before, &self.fresh, &self.tolerance_for(before))
+    }
+
+    /// Returns what is wrong `after` the change.
+    pub fn differences(&self, before: &EndState, after: &EndState) -> Vec<Difference> {
+        let tolerance = self.tolerance_for(after);
+        let mut differences = history::differences(after, &self.fresh, &tolerance);
+        // A rolling update can move the leader, and replace any number of members.
+        let loss = Loss { children: Vec::new(), count: usize::MAX };
+        if !differences.is_empty()
+            && let Some(mut found) = failover::find(after, &self.fresh, &tolerance, &loss)
+        {
+            let traces = Traces::new([after, &self.fresh], &tolerance);
+            found.differences.retain(|it| !traces.has(it) && !history::is_record(it));
+            differences = std::cmp::min_by_key(differences, found.differences, Vec::len);
+        }
+        if differences.iter().any(is_note) {
+            // If the installations with both inputs agree on a note, it does not follow from the input. It records
+            // that a change has happened.
+            let of_input = BTreeSet::from_iter(self.work(before).iter().map(Difference::site));
+            differences.retain(|it| !is_note(it) || of_input.contains(&it.site()));
+        }
+        differences
+    }
+}
+
+/// Returns whether a difference is an annotation or a status that reports nothing lost, unfinished or broken.
+fn is_note(difference: &Difference) -> bool {
+    let Kind::Field { place, actual, expected } = &difference.kind else { return false };
+    let name = place.rsplit('/').next().unwrap_or_default();
+    let is_progress = PROGRESS.contains(&name) && !expected.is_empty();
+    let is_status = place.starts_with("/status/") && !is_progress;
+    (is_status || place.contains("/metadata/annotations/"))
+        && !actual.is_empty()
+        && !actual.iter().any(|it| is_unhealthy(place, it))
+}
+
+#[test]
+fn note_is_history_unless_it_follows_the_input_or_reports_harm() {
+    use serde_json::json;
+
+    use crate::operator::compare::end_state::tests::state;
+    let of =
+        |status: Value| state([("example.com/as/d/a".to_owned(), json!({ "status": status }))]);
+    let before = of(json!({ "size": 1, "phase": "Ready", "updates": 0 }));
+    let fresh = of(json!({ "size": 2, "phase": "Ready", "updates": 0 }));
+    let oracle = Oracle::new(fresh, Tolerance::default(), &[]);
+    for (after, wrong) in [
+        (json!({ "size": 2, "phase": "Ready", "updates": 1, "resized": true }), None),
+        (json!({ "size": 1, "phase": "Ready", "updates": 1 }), Some("/status/size")),
+        (json!({ "size": 2, "phase": "Resizing", "updates": 1 }), Some("/status/phase")),
+        (json!({ "size": 2, "phase": "Ready" }), Some("/status/updates")),
+    ] {
+        let found = oracle.differences(&before, &of(after));
+        assert_eq!(
+            Vec::from_iter(found.iter().filter_map(Difference::place)),
+            Vec::from_iter(wrong)
+        );
+    }
+}

@@ -1,0 +1,75 @@
+//! Recognises a broken installation, and a change that the operator has explicitly refused.
+
+use std::collections::BTreeMap;
+
+use apimachinery::items;
+use mini_apiserver::rest_client::accessors::text;
+use serde_json::Value;
+
+use super::input::Sample;
+use crate::operator::compare::end_state::EndState;
+use crate::operator::state::conditions::{bad_condition, describe_condition, is_unhealthy};
+use crate::text::{abridge, without_random};
+
+const MESSAGE_MAX: usize = 200;
+/// The ends of the condition types with which operators accept a spec, and with which they reject one.
+const ACCEPTING: [&str; 5] = ["Valid", "Validated", "Accepted", "Applied", "Supported"];
+const REJECTING: [&str; 5] = ["Invalid", "Rejected", "Refused", "Unsupported", "Blocked"];
+
+/// Returns the workloads and pods that do not run.
+pub(crate) fn unready(state: &EndState) -> Vec<String> {
+    let has_nodes = state.objects.list("nodes").next().is_some();
+    let is_unready = |key: &str, object: &Value| {
+        let status = &object["status"];
+        let count = |it: &Value| it.as_u64().unwrap_or(0);
+        match key.split('/').next() {
+            Some("deployments" | "statefulsets") => {
+                count(&status["replicas"]) < count(&object["spec"]["replicas"])
+            }
+            Some("pods") => {
+                status["phase"] != "Succeeded"
+                    && !items(&status["conditions"])
+                        .any(|it| it["type"] == "Ready" && it["status"] == "True")
+            }
+            _ => false,
+        }
+    };
+    let found = state.written().filter(|(key, it)| has_nodes && is_unready(key, it.value()));
+    found.map(|(key, _)| without_random(key)).collect()
+}
+
+/// Returns what the operator holds against a custom resource, in its status or in warning Events. The keys are the
+/// texts without generated names.
+fn complaints(sample: &Sample, state: &EndState) -> BTreeMap<String, String> {
+    let Some(object) = state.objects.get(&sample.key) else { return BTreeMap::new() };
+    let rejects = |it: &&Value| {
+        let is = |ends: &[&str], status: &str| {
+            it["status"] == status && ends.iter().any(|end| text(it, "/type").ends_with(end))
+        };
+        is(&ACCEPTING, "False") || is(&REJECTING, "True")
+    };
+    let conditions =
+        items(&object["status"]["conditions"]).filter(rejects).chain(bad_condition(object, false));
+    let fields = object["status"].as_object().into_iter().flatten().filter(|(name, value)| {
+        let is_error = name.to_lowercase().contains("error")
+            && value.as_str().is_some_and(|it| !it.is_empty());
+        is_error
+            || REJECTING.iter().any(|it| **value == *it)
+            || is_unhealthy(&format!("/status/{name}"), value)
+    });
+    let events = state.objects.list("events").filter(|it| it["type"] == "Warning");
+    let events = events.filter(|it| it["involvedObject"]["uid"] == object["metadata"]["uid"]);
+    // A write conflict says nothing about the spec.
+    let events = events.filter(|it| !text(it, "/message").contains("the object has been modified"));
+    (conditions.map(describe_condition))
+        .chain(fields.map(|(name, value)| format!(".status.{name} is {value}")))
+        .chain(events.map(|it| format!("{}: {}", text(it, "/reason"), text(it, "/message").trim())))
+        .map(|it| (without_random(&it), abridge(&it, MESSAGE_MAX)))
+        .collect()
+}
+
+/// Returns a complaint of the operator that `state` has and `usual` lacks.
+pub(crate) fn new_complaint(sample: &Sample, state: &EndState, usual: &EndState) -> Option<String> {
+    let usual = complaints(sample, usual);
+    complaints(sample, state).into_iter().find(|(key, _)| !usual.contains_key(key)).map(|it| it.1)
+}
