@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"time"
 
@@ -117,6 +118,10 @@ func (c *controller) writeConfigMap(ctx context.Context, key string, widget *uns
 			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(widget, widget.GroupVersionKind())},
 		},
 		Data: map[string]string{"color": color},
+	}
+	spec, _, _ := unstructured.NestedMap(widget.Object, "spec")
+	for name, value := range spec {
+		wanted.Data[name] = fmt.Sprint(value)
 	}
 	object, exists, err := c.maps.GetStore().GetByKey(key)
 	if err != nil {

@@ -226,6 +226,8 @@ fn respell(
     free: &[&str],
 ) -> Result<bool, Problem> {
     let text = match value {
+        // The values of a custom resource's field are the user's data, including their keys.
+        DeValue::Array(_) if table == "field" && free.contains(&key) => return Ok(false),
         DeValue::Table(inner) => return respell_table(inner, key, free),
         DeValue::Array(items) => {
             let mut is_changed = false;

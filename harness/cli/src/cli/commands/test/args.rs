@@ -5,74 +5,75 @@ use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 
-use super::settings::{Check, Date, Image, Settings, StandIn, Step, Time};
+use super::settings::{Check, Date, Image, Settings, StandIn, Step, Time, shell_words};
 use crate::cli::value_parsers::{self, Shard};
 
 const TEST: &str = "The test";
 const PROGRAM: &str = "The program";
+const CHANGES: &str = "Spec changes and upgrades";
 const FINDINGS: &str = "Findings";
 const EXECUTION: &str = "Execution and results";
 
 const NOTES: &str = "\
-The first runs have no faults, and give the expected end state of the cluster. Each further run \
-injects a schedule of faults at the operator's requests, and has to reach the same state. A \
-finding is a failed check, with the fewest faults that cause it. The exit status is 0 if the test \
-passes, 1 for a new finding or lost workers, and 2 for wrong usage or a program that cannot run \
-in virtual time. After Ctrl-C or SIGTERM, the test reports what has run, and the status is not 0.
+Baseline runs without faults give the cluster's expected end state. Each further run injects a \
+schedule of faults at the operator's requests, and must reach the same state. The exit status is 0 \
+if the test passes, 1 for a new finding or lost workers, and 2 for wrong usage or a binary that \
+cannot run in virtual time. After Ctrl-C or SIGTERM, the test reports its results so far and fails.
 
 Example:
   anatomy test --install config/crd --apply sample.yaml -- ./bin/manager
 
-The tutorial is docs/operators/tutorial.md, and the reference is docs/operators/command.md. For the
-faults and the checks, see docs/operators/faults-and-checks.md.";
+Tutorial: docs/operators/tutorial.md
+Reference: docs/operators/command.md
+Faults and checks: docs/operators/faults-and-checks.md
+Spec changes and upgrades: docs/operators/changes.md";
 
 #[derive(Args)]
 #[command(after_help = NOTES)]
 pub struct TestArgs {
-    /// The operator's program and its arguments, unless you use --image. The operator finds the
-    /// cluster through KUBECONFIG
+    /// The operator's binary and arguments, unless you use --image. It finds the cluster through
+    /// KUBECONFIG
     #[arg(last = true, value_name = "COMMAND")]
     pub command: Vec<String>,
-    /// Run the operator in the pod of its own Deployment, or another real program in the pods of an
-    /// image. COMMAND is a program, a folder with a root file system, or an image archive. NAME is
-    /// the last part of the image's path; leave it out if the installed manifests have only one
-    /// image that no other --image names
+    /// Run the operator, or another real binary, in the pods that use an image. COMMAND is a
+    /// binary, a root file system or an image archive. NAME is the image's last path segment; omit
+    /// it for the only installed image that no other --image names
     #[arg(long, value_name = "[NAME=]COMMAND", value_parser = Image::parse)]
     image: Vec<Image>,
-    /// Use a real program of Kubernetes 1.33 or newer in place of the simulated one. NAME is
-    /// `kube-controller-manager` or `kube-scheduler`, and flags can follow the PATH. Without an
-    /// operator, that program is tested. `kubernetes=FOLDER` replaces the apiserver too, and with
-    /// --replay says whether the finding is confirmed
+    /// Replace the simulated `kube-controller-manager` or `kube-scheduler` with a real binary (1.33
+    /// or newer); flags can follow PATH. Without an operator, that binary is tested.
+    /// `kubernetes=DIR` also replaces the apiserver, and confirms a finding with --replay
     #[arg(long, value_name = "NAME=PATH")]
     program: Vec<String>,
-    /// A file with the settings of the test. Options add to its lists and replace its other values
-    /// [default: anatomy.toml, if it exists]
+    /// The settings file. Options extend its lists and replace its other values [default:
+    /// anatomy.toml, if it exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
 
-    /// Manifests to apply before the operator starts, such as CRDs and roles: a file, a folder, or
-    /// `-` for standard input
+    /// Manifests to apply before the operator starts, such as CRDs and roles: a file, a directory,
+    /// or `-` for standard input
     #[arg(long, value_name = "PATH", help_heading = TEST)]
     install: Vec<PathBuf>,
     #[command(flatten)]
     workload: Workload,
-    /// A condition in CEL that the end state has to meet, such as `objects.configmaps.size() > 1`
+    /// A CEL condition on the end state, such as `objects.configmaps.size() > 1`
     #[arg(long, value_name = "EXPRESSION", help_heading = TEST)]
     check: Vec<String>,
-    /// A condition in CEL that has to be true after every write
+    /// A CEL condition that must hold after every write
     #[arg(long, value_name = "EXPRESSION", help_heading = TEST)]
     always: Vec<String>,
     /// Objects or fields to hide from the general checks, such as `secrets/default/db-*` or
     /// `.status.lastSync`
     #[arg(long, value_name = "PATTERN", help_heading = TEST)]
     ignore: Vec<String>,
-    /// Switch off these general checks, such as `deletions` or `permissions`
+    /// Disable these general checks, such as `deletions` or `permissions`
     #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = TEST)]
     skip_check: Vec<String>,
-    /// The maximum number of schedules to try; a schedule is the faults of one run [default: 500]
+    /// The maximum number of schedules; a schedule is one run's faults, or one change [default:
+    /// 500]
     #[arg(long, env = "ANATOMY_SCHEDULES", value_name = "N", help_heading = TEST)]
     schedules: Option<usize>,
-    /// Begin no further run after this much real time, except to confirm a finding. Without
+    /// Start no new run after this much real time, except to confirm a finding. Without
     /// --schedules, this is the only limit
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout, help_heading = TEST)]
     max_time: Option<Duration>,
@@ -86,8 +87,7 @@ pub struct TestArgs {
     /// Do not inject these kinds of faults
     #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = TEST)]
     without_faults: Vec<String>,
-    /// Number of replicas of the operator that run at the same time, up to 9; not with --image
-    /// [default: 1]
+    /// Number of operator replicas, up to 9; not with --image [default: 1]
     #[arg(long, value_name = "N", help_heading = TEST)]
     replicas: Option<u8>,
     /// Number of nodes in the cluster, up to 100; without nodes, pods stay pending [default: 0, or
@@ -98,10 +98,14 @@ pub struct TestArgs {
     /// kube-controller-manager; not with --image
     #[arg(long, help_heading = TEST)]
     without_controllers: bool,
-    /// The virtual time in which the cluster has to reach its end state after the last fault
-    /// [default: 15m]
+    /// The virtual time that the cluster has to converge after the last fault or change [default:
+    /// 15m]
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout, help_heading = TEST)]
     timeout: Option<Duration>,
+    /// How long a Service may have no ready endpoint while a ready replica could take over
+    /// [default: 2m]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout, help_heading = TEST)]
+    max_unavailable: Option<Duration>,
     /// The simulated date at which each run begins, such as `2026-03-01` or `2026-03-01T12:00:00Z`
     /// [default: 2017-01-01, or 2026-01-05 with --image]
     #[arg(long, value_name = "DATE", value_parser = Date::parse, help_heading = TEST)]
@@ -111,7 +115,26 @@ pub struct TestArgs {
           help_heading = TEST)]
     seed: Option<u64>,
 
-    /// Set an environment variable for every program of the test, including stand-ins
+    /// Test spec changes instead of faults: set, change, remove and repair each field of the applied
+    /// custom resources, and compare the result with a fresh installation
+    #[arg(long, help_heading = CHANGES)]
+    mutate: bool,
+    /// Test an upgrade from this version of the operator, given as with --image. The result must
+    /// equal a fresh installation, and faults are injected from the upgrade on
+    #[arg(long, value_name = "[NAME=]COMMAND", value_parser = Image::parse, help_heading = CHANGES)]
+    old_image: Vec<Image>,
+    /// Like --old-image, for an operator that runs as a command: the old version's command line
+    #[arg(long, value_name = "COMMAND", help_heading = CHANGES)]
+    old_command: Option<String>,
+    /// The old version's manifests, which the upgrade replaces with those of --install. Without
+    /// them, both versions have the same manifests
+    #[arg(long, value_name = "PATH", help_heading = CHANGES)]
+    old_install: Vec<PathBuf>,
+    /// Upgrade after this many workload steps [default: after the last --apply]
+    #[arg(long, value_name = "N", help_heading = CHANGES)]
+    upgrade_after: Option<usize>,
+
+    /// Set an environment variable for all processes, including stubs
     #[arg(long, value_name = "NAME=VALUE", help_heading = PROGRAM)]
     env: Vec<String>,
     /// The operator's service account, if the manifests bind roles to several; not with --image
@@ -120,14 +143,12 @@ pub struct TestArgs {
     /// The port on which the operator serves its webhooks; not with --image [default: 9443]
     #[arg(long, value_name = "PORT", help_heading = PROGRAM)]
     webhook_port: Option<u16>,
-    /// A shell command that serves HTTP on PORT in place of an outside system, such as the API of a
-    /// cloud. The operator reaches it at 127.0.0.1:PORT, or with --image at NAME:PORT. If you give
-    /// a PATH, the JSON that `GET` returns for it is part of the end state
+    /// A shell command that stubs an external HTTP API on PORT. The operator reaches it at
+    /// 127.0.0.1:PORT, or at NAME:PORT with --image. The JSON at PATH becomes part of the end state
     #[arg(long, value_name = "NAME:PORT[/PATH]=COMMAND", value_parser = stand_in,
           help_heading = PROGRAM)]
     stand_in: Vec<StandIn>,
-    /// End the test with an error if a program computes for this much CPU time without waiting
-    /// [default: 30s]
+    /// Abort if a process uses this much CPU time without waiting [default: 30s]
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout,
           help_heading = PROGRAM)]
     busy_limit: Option<Duration>,
@@ -136,8 +157,7 @@ pub struct TestArgs {
     #[arg(long, help_heading = PROGRAM)]
     without_namespaces: bool,
 
-    /// Do not stop at the first finding: try all schedules, and group the failing runs into
-    /// findings
+    /// Continue after the first finding, and group the failing runs by cause
     #[arg(long, help_heading = FINDINGS)]
     keep_going: bool,
     /// Like --keep-going, but add the new findings to anatomy.accepted.toml and pass. Later tests
@@ -148,11 +168,11 @@ pub struct TestArgs {
     /// workload]
     #[arg(long, value_name = "NAME", help_heading = FINDINGS)]
     name: Option<String>,
-    /// Print the objects at the end of the run without faults, or of the replayed run
+    /// Print the end state of the baseline or the replayed run
     #[arg(long, help_heading = FINDINGS)]
     pub show_state: bool,
-    /// List the unused permissions, the requests that got no fault, the objects and fields that are
-    /// not compared, and the accepted findings
+    /// List unused permissions, requests without a fault, uncompared fields, refused and skipped
+    /// changes, and accepted findings
     #[arg(long, help_heading = FINDINGS)]
     pub verbose: bool,
 
@@ -160,8 +180,8 @@ pub struct TestArgs {
     /// requests and the whole log
     #[arg(long, value_name = "SCHEDULE", conflicts_with = "shard", help_heading = EXECUTION)]
     replay: Option<String>,
-    /// Store the runs without faults and the passed schedules in this folder, so that a later test
-    /// continues where this one stopped
+    /// Store the baseline and the passed schedules in this directory, so that a later test can
+    /// resume
     #[arg(long, value_name = "DIR", help_heading = EXECUTION)]
     cache: Option<PathBuf>,
     /// Number of parallel runs [default: one for each core]
@@ -188,8 +208,7 @@ pub struct TestArgs {
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-",
           help_heading = EXECUTION)]
     pub junit: Option<PathBuf>,
-    /// Write all findings as one HTML page, each with the timelines of its run and of the run
-    /// without faults
+    /// Write an HTML page with each finding's timeline beside the baseline's
     #[arg(long, value_name = "FILE", help_heading = EXECUTION)]
     pub html: Option<PathBuf>,
 }
@@ -205,6 +224,16 @@ impl TestArgs {
             image: self.image.clone(),
             program: self.program.clone(),
             date: self.date,
+            mutate: self.mutate,
+            old_image: self.old_image.clone(),
+            old_command: self
+                .old_command
+                .iter()
+                .flat_map(|it| shell_words(it))
+                .map(str::to_owned)
+                .collect(),
+            old_install: self.old_install.clone(),
+            upgrade_after: self.upgrade_after,
             install: self.install.clone(),
             workload: self.workload.0.clone(),
             check: [checks(&self.check, false), checks(&self.always, true)].concat(),
@@ -222,6 +251,7 @@ impl TestArgs {
             nodes: self.nodes,
             without_controllers: self.without_controllers,
             timeout: self.timeout.map(Time),
+            max_unavailable: self.max_unavailable.map(Time),
             seed: self.seed,
             env: self.env.clone(),
             service_account: self.service_account.clone(),
@@ -241,7 +271,18 @@ impl TestArgs {
 /// Adds a remark to the help of repeatable options. It is not in their doc comments, which also
 /// describe the keys of `anatomy.toml`.
 pub fn mark_repeatable(arg: Arg) -> Arg {
-    let names = ["image", "program", "install", "check", "always", "ignore", "env", "stand-in"];
+    let names = [
+        "image",
+        "program",
+        "install",
+        "check",
+        "always",
+        "ignore",
+        "env",
+        "stand-in",
+        "old-image",
+        "old-install",
+    ];
     match arg.get_long().zip(arg.get_help()) {
         Some((name, help)) if names.contains(&name) => {
             let help = format!("{help}. Can be repeated");

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anatomy::internal::Kubernetes;
 use anatomy::{Executable, Image, Manifests, OperatorTest, StandIn, WallTime};
 
-use super::settings::{STANDARD_STREAM, Settings, Step};
+use super::settings::{Field, STANDARD_STREAM, Settings, Step};
 
 /// The default number of schedules.
 const SCHEDULES: usize = 500;
@@ -52,12 +52,18 @@ pub fn build(
     for path in &settings.install {
         test = test.install_manifests(read(path)?);
     }
-    for step in &settings.workload {
-        test = match step {
-            Step::Apply(path) => test.apply(read(path)?),
-            Step::Delete(path) => test.delete(read(path)?),
-        };
-    }
+    let add = |test: OperatorTest, step: &Step| match step {
+        Step::Apply(path) => read(path).map(|it| test.apply(it)),
+        Step::Delete(path) => read(path).map(|it| test.delete(it)),
+    };
+    let last_apply = settings.workload.iter().rposition(|it| matches!(it, Step::Apply(_)));
+    let upgrade = settings.upgrade_after.unwrap_or(last_apply.map_or(0, |it| it + 1));
+    let (earlier, later) = settings.workload.split_at_checked(upgrade).ok_or_else(|| {
+        format!("--upgrade-after: the workload ends after step {}", settings.workload.len())
+    })?;
+    test = earlier.iter().try_fold(test, add)?;
+    test = old_version(settings, read)?.into_iter().fold(test, OperatorTest::upgrade_from);
+    test = with_mutations(later.iter().try_fold(test, add)?, settings)?;
     for check in &settings.check {
         let name = check.name.as_ref().unwrap_or(&check.expression);
         let added = match check.always {
@@ -96,6 +102,9 @@ pub fn build(
     if let Some(timeout) = settings.timeout {
         test = test.timeout(timeout.0);
     }
+    if let Some(time) = settings.max_unavailable {
+        test = test.max_unavailable(time.0);
+    }
     if let Some(date) = settings.date {
         test = test.date(WallTime::from_unix(date.0.as_second()));
     }
@@ -104,6 +113,53 @@ pub fn build(
     }
     test.check_images()?;
     Ok((if settings.without_controllers { test.without_controllers() } else { test }, warning))
+}
+
+fn with_mutations(mut test: OperatorTest, settings: &Settings) -> Result<OperatorTest, String> {
+    for Field { path, values, broken, exclude } in &settings.field {
+        test = match (*exclude, values.is_empty() && broken.is_empty()) {
+            (true, true) => test.exclude_field(path),
+            (false, false) => test
+                .field_values(path, values.iter().map(|it| it.0.clone()))
+                .broken_values(path, broken.iter().map(|it| it.0.clone())),
+            _ => {
+                return Err(format!(
+                    "the field `{path}` needs either `exclude = true`, or `values` or `broken`"
+                ));
+            }
+        };
+    }
+    Ok(if settings.mutate { test.mutate() } else { test })
+}
+
+/// Returns the version from which the test upgrades.
+fn old_version(
+    settings: &Settings,
+    read: impl Fn(&Path) -> Result<Manifests, String>,
+) -> Result<Option<OperatorTest>, String> {
+    let old = Settings {
+        command: settings.old_command.clone(),
+        directory: settings.old_directory.clone(),
+        image: settings.old_image.clone(),
+        stand_in: Vec::new(),
+        ..settings.clone()
+    };
+    let kind = |it: &Settings| (it.command.is_empty(), it.image.is_empty());
+    if !settings.upgrades() && settings.old_install.is_empty() && settings.upgrade_after.is_none() {
+        return Ok(None);
+    } else if !settings.upgrades() || kind(&old) != kind(settings) {
+        return Err("an upgrade needs the old operator: use --old-image with --image, or --old-command with a \
+                    command after `--`".to_owned());
+    }
+    let test = match old.image.is_empty() {
+        true => anatomy::executable(executable(&old)?),
+        false => anatomy::deployed(images(&old)?),
+    };
+    settings
+        .old_install
+        .iter()
+        .try_fold(test, |test, path| read(path).map(|it| test.install_manifests(it)))
+        .map(Some)
 }
 
 fn test_of_kubernetes(

@@ -14,7 +14,13 @@ use crate::cli::value_parsers;
 
 const FORMAT: Format = Format::new("file of test settings", 1);
 /// The keys whose values keep their letter case.
-const FREE_TEXT: [&str; 17] = [
+const FREE_TEXT: [&str; 23] = [
+    "old-directory",
+    "old-command",
+    "old-install",
+    "path",
+    "values",
+    "broken",
     "program",
     "cache",
     "image",
@@ -48,7 +54,7 @@ tables! {
         /// The operator, as after `--`: a list of words, or one line for the shell.
         #[serde(deserialize_with = "words")]
         pub command: Vec<String> => text_or_list(),
-        /// The working directory of the command. The default is the folder of this file.
+        /// The command's working directory. The default is this file's directory.
         pub directory: Option<PathBuf>,
         /// The programs of images, as with `--image`.
         pub image: Vec<Image>,
@@ -65,6 +71,18 @@ tables! {
         pub ignore: Vec<String> => text_or_list(),
         #[serde(deserialize_with = "list")]
         pub skip_check: Vec<String> => text_or_list(),
+        pub mutate: bool,
+        /// Values and exclusions for `--mutate`.
+        pub field: Vec<Field>,
+        /// The old version's images, as with `--old-image`.
+        pub old_image: Vec<Image>,
+        #[serde(deserialize_with = "words")]
+        pub old_command: Vec<String> => text_or_list(),
+        /// The working directory of `old-command`. The default is this file's directory.
+        pub old_directory: Option<PathBuf>,
+        #[serde(deserialize_with = "list")]
+        pub old_install: Vec<PathBuf> => text_or_list(),
+        pub upgrade_after: Option<usize>,
         pub schedules: Option<usize>,
         pub max_time: Option<Time>,
         pub keep_going: bool,
@@ -79,6 +97,7 @@ tables! {
         pub nodes: Option<u8>,
         pub without_controllers: bool,
         pub timeout: Option<Time>,
+        pub max_unavailable: Option<Time>,
         pub seed: Option<u64>,
         #[serde(deserialize_with = "list")]
         pub env: Vec<String> => text_or_list(),
@@ -134,10 +153,27 @@ tables! {
         /// Its program: a list of words, or one line for the shell.
         #[serde(deserialize_with = "words")]
         pub command: Vec<String> => text_or_list(),
-        /// The working directory of the command. The default is the folder of this file.
+        /// The command's working directory. The default is this file's directory.
         pub directory: Option<PathBuf>,
         /// The path that returns its state as JSON.
         pub state: Option<String>,
+    }
+
+    /// How `--mutate` treats a field.
+    #[derive(Clone, Debug, Deserialize, Serialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Field {
+        /// The field, such as `.spec.version` or `.spec.pools[0].size`. `*` matches any text.
+        pub path: String,
+        /// Working values, which replace the generated ones.
+        #[serde(default)]
+        pub values: Vec<FieldValue>,
+        /// Values that cannot work. The operator must recover once the user corrects them.
+        #[serde(default)]
+        pub broken: Vec<FieldValue>,
+        /// Whether to leave this field, and the fields below it, unchanged.
+        #[serde(default)]
+        pub exclude: bool,
     }
 
     /// What runs for an image.
@@ -146,11 +182,22 @@ tables! {
     pub struct Image {
         /// The [name of the image](operators/command.md#images), unless the manifests have only one.
         pub name: Option<String>,
-        /// A program, a folder or an image archive, followed by arguments: a list of words, or one line.
+        /// A binary, a directory or an image archive, followed by arguments: a list of words, or one line.
         #[serde(deserialize_with = "split_words")]
         pub command: Vec<String> => text_or_list(),
-        /// The working directory of the command. The default is the folder of this file.
+        /// The command's working directory. The default is this file's directory.
         pub directory: Option<PathBuf>,
+    }
+}
+
+/// Any value of a custom resource's field.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(transparent)]
+pub struct FieldValue(pub Value);
+
+impl Described for FieldValue {
+    fn schema() -> Value {
+        json!({})
     }
 }
 
@@ -253,12 +300,17 @@ impl Settings {
         settings.program.iter_mut().for_each(|it| *it = super::programs::relative_to(folder, it));
         let steps = settings.workload.iter_mut().map(|(Step::Apply(it) | Step::Delete(it))| it);
         let directories = settings.stand_in.iter_mut().map(|it| &mut it.directory);
-        let images = settings.image.iter_mut().map(|it| &mut it.directory);
+        let images =
+            settings.image.iter_mut().chain(&mut settings.old_image).map(|it| &mut it.directory);
         let directories = directories.chain(images).chain([&mut settings.directory]);
+        let has_old = !settings.old_command.is_empty();
+        let directories = directories.chain(has_old.then_some(&mut settings.old_directory));
         let paths =
             directories.map(Option::get_or_insert_default).chain(steps).chain(&mut settings.cache);
-        for path in
-            paths.chain(&mut settings.install).filter(|it| **it != Path::new(STANDARD_STREAM))
+        for path in paths
+            .chain(&mut settings.install)
+            .chain(&mut settings.old_install)
+            .filter(|it| **it != Path::new(STANDARD_STREAM))
         {
             *path = folder.join(&*path);
         }
@@ -273,8 +325,20 @@ impl Settings {
             true => (self.command, self.directory),
             false => (options.command, None),
         };
+        self.old_image.retain(|image| options.old_image.iter().all(|it| it.name != image.name));
+        let (old_command, old_directory) = match options.old_command.is_empty() {
+            true => (self.old_command, self.old_directory),
+            false => (options.old_command, None),
+        };
         Settings {
             format: self.format,
+            mutate: options.mutate || self.mutate,
+            field: self.field,
+            old_image: [self.old_image, options.old_image].concat(),
+            old_command,
+            old_directory,
+            old_install: [self.old_install, options.old_install].concat(),
+            upgrade_after: options.upgrade_after.or(self.upgrade_after),
             command,
             directory,
             image: [self.image, options.image].concat(),
@@ -297,6 +361,7 @@ impl Settings {
             nodes: options.nodes.or(self.nodes),
             without_controllers: options.without_controllers || self.without_controllers,
             timeout: options.timeout.or(self.timeout),
+            max_unavailable: options.max_unavailable.or(self.max_unavailable),
             seed: options.seed.or(self.seed),
             env: [self.env, options.env].concat(),
             service_account: options.service_account.or(self.service_account),
@@ -320,6 +385,8 @@ impl Settings {
             };
             format!("{verb} {}", path.file_name().unwrap_or(path.as_os_str()).display())
         });
+        // The moments of an upgrade test are not those of the same workload without one.
+        let steps = steps.chain(self.upgrades().then(|| "upgrade".to_owned()));
         let steps = Some(steps.collect::<Vec<_>>().join(", ")).filter(|it| !it.is_empty());
         self.name.clone().or(steps).unwrap_or_else(|| "no workload".to_owned())
     }
@@ -355,10 +422,19 @@ impl Settings {
         !self.command.is_empty() || !self.image.is_empty()
     }
 
+    /// Returns whether it names an old version of the operator.
+    pub fn upgrades(&self) -> bool {
+        !self.old_command.is_empty() || !self.old_image.is_empty()
+    }
+
     /// Returns how many manifests come from standard input.
     pub fn standard_inputs(&self) -> usize {
         let steps = self.workload.iter().map(|(Step::Apply(path) | Step::Delete(path))| path);
-        steps.chain(&self.install).filter(|path| *path == Path::new(STANDARD_STREAM)).count()
+        steps
+            .chain(&self.install)
+            .chain(&self.old_install)
+            .filter(|path| *path == Path::new(STANDARD_STREAM))
+            .count()
     }
 }
 
@@ -399,9 +475,14 @@ fn split_words<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Err
     }
 }
 
+/// Returns the command that runs a line in the shell.
+pub fn shell_words(line: &str) -> Vec<&str> {
+    vec!["sh", "-c", SHELL_LINE, line]
+}
+
 /// Reads a command: a list of words, or a line that the shell splits and then becomes.
 fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
-    from.deserialize_any(OneOrMany(|line| vec!["sh", "-c", SHELL_LINE, line], Default::default()))
+    from.deserialize_any(OneOrMany(shell_words, Default::default()))
 }
 
 #[test]

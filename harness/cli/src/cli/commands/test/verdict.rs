@@ -89,6 +89,7 @@ pub struct Finding {
     differences: Vec<String>,
     schedule: String,
     other_schedules: Vec<String>,
+    other_differences: Vec<String>,
     faults: Vec<String>,
     runs: usize,
     /// Whether a second run of the schedule had the same requests at the same times.
@@ -218,6 +219,7 @@ impl Finding {
             differences: failure.differences(),
             schedule: failure.schedule(),
             other_schedules: failure.other_schedules(),
+            other_differences: failure.other_differences(),
             faults: failure.faults().into_iter().map(str::to_owned).collect(),
             runs: failure.runs(),
             repeatable: failure.is_repeatable(),
