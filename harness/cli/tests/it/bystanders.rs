@@ -138,6 +138,18 @@ fn dead_connections_are_not_blamed_on_an_earlier_small_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn explain_finds_the_cause_that_no_record_names() {
+    let path = "from = 'service web'\nto = 'service cart'";
+    let loss = step("+5s", &format!("action = 'packet-loss'\n{path}\namount = '4%'"));
+    let drop = step("+12s", &format!("action = 'drop-connections'\n{path}"));
+    let shop = Shop::with("unlinked", &[CALLS, &loss, &drop].concat());
+    let cache = shop.folder.join("cache").to_string_lossy().into_owned();
+    let told = "after 3 s. tested At 12:00:12 the connections between";
+    shop.prints("explain", &["--cache", &cache], &[told]);
+}
+
+#[test]
 fn harmless_peak_before_a_change_does_not_begin_its_chain() {
     let services = "service = [{ name = 'web', calls = ['cart'] }, { name = 'cart', cpu-per-request = '300ms' }]\n";
     let surge = |at, rate, duration| {

@@ -45,7 +45,7 @@ fn each_outage_has_its_own_candidate_end_and_node() {
         "5. 12:02:00 requests to find time out ← 4",
         "6. 12:03:20, untested the pods of idle are paused for 11 s",
         "7. 12:00:10–12:01:20 Outage of 1 min 10 s for pay ← 3",
-        "8. 12:02:00–12:03:30 Outage of 1 min 30 s for find ← 5, 6",
+        "8. 12:02:00–12:03:30 Outage of 1 min 30 s for find ← 5",
     ];
     assert_eq!(graph(&page), expected);
     for text in [
@@ -84,10 +84,15 @@ fn rule_that_prolongs_an_outage_is_in_the_story_and_follows_its_trigger() {
 
     let page = report(&shop.file, &path("report.html"), &["--explanation", &path("cache")]);
     let expected = [
-        "1. 12:00 the pods of cart are paused for 25 s",
-        "2. 12:00, assumed rule bot patches service/cart to set spec.selector.app = none ← 1",
-        "3. 12:00–12:01 Outage of 1 min 20 s for visits ← 1",
-        "4. 12:00–12:01 Longer or worse outage for visits ← 2",
+        "1. 12:00:10 the pods of cart are paused for 25 s",
+        "2. 12:00:10 requests to cart time out ← 1",
+        "3. 12:00:19 rule bot triggers (journeys.visits.success &lt; 0.2 for 8 s) ← 2",
+        "4. 12:00:27, assumed rule the assumed rule bot patches service/cart to set spec.selector.app = none (worsens the outage in this run) ← 3",
+        "5. 12:00:27 the cart Service has no endpoints ← 4",
+        "6. 12:00:28 requests find no route to cart ← 5",
+        "7. 12:00:10–12:01:30 Outage of 1 min 20 s for visits ← 6",
+        "8. 12:00:10–12:01:30 Longer or worse outage for visits ← 4",
+        "9. result The run has a total outage ← 4",
     ];
     assert_eq!(graph(&page), expected);
     assert!(page.contains("id=\"service-cart\" data-state=\"down\""), "{page}");
@@ -296,7 +301,7 @@ fn failing_probe_is_blamed_on_a_slow_callee_only_if_the_program_has_started() {
         assert!(!page.contains("that have stopped"), "{page}");
         page
     };
-    let slow_callee = "the kubelet kills web (its liveness probe fails: no answer";
+    let slow_callee = "the kubelet kills web (its liveness probe fails: context deadline exceeded";
     story("4s", slow_callee);
     let page = linked(&story("20s", "the kubelet kills web (its liveness probe fails"));
     assert!(!page.contains(slow_callee) && !page.contains("delay = 2s"), "{page}");

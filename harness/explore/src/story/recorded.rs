@@ -30,13 +30,11 @@ pub(super) fn lines(parts: &[Part]) -> Vec<Line> {
     }
     if let [only] = parts {
         for link in only.other_states() {
-            let state = link.state.and_then(|n| only.run.states.as_ref()?.get(n));
+            let references = references(only.run.states.as_deref().unwrap_or_default(), link.state);
             let is_cause = |n: &usize| {
                 let known = &list.links[*n];
-                let reference =
-                    known.step.map(Reference::Step).or(known.state.map(Reference::State));
-                known.at <= link.at
-                    && state.zip(reference).is_some_and(|(it, own)| it.references.contains(&own))
+                let own = known.step.map(Reference::Step).or(known.state.map(Reference::State));
+                known.at <= link.at && own.is_some_and(|it| references.contains(&it))
             };
             let causes = (0..list.links.len()).filter(is_cause).collect();
             list.add(only, &link, LineKind::State, causes);
@@ -51,6 +49,16 @@ pub(super) fn lines(parts: &[Part]) -> Vec<Line> {
         list.add(&parts[0], &link, LineKind::InForce, Vec::new());
     }
     list.lines
+}
+
+/// Returns what a state refers to, also through the states that only restate a step.
+fn references(states: &[State], state: Option<usize>) -> Vec<Reference> {
+    let direct = state.and_then(|n| states.get(n)).map_or(&[][..], |it| &it.references);
+    let changes = direct.iter().filter_map(|it| match it {
+        Reference::State(n) => states.get(*n).filter(|it| it.kind.class() == StateClass::Change),
+        Reference::Step(_) => None,
+    });
+    changes.flat_map(|it| &it.references).chain(direct).copied().collect()
 }
 
 /// Returns the steps that were in force during an outage, and that no chain or end names.
@@ -258,6 +266,16 @@ mod tests {
         let all = lines(&scenario(), &run);
         let told = Vec::from_iter(all[4..6].iter().map(|it| (&*it.text, it.depth)));
         assert_eq!(told, [("etcd has no quorum", 0), ("rule bot triggers", 1)]);
+    }
+
+    #[test]
+    fn other_state_follows_the_step_behind_its_power_loss() {
+        let mut off = State::new(StateKind::PoweredOff, "node-1", 1.0, None);
+        off.references.push(Reference::Step(0));
+        let mut frozen = State::new(StateKind::RoutesFrozen, "web", 2.0, None);
+        frozen.references.push(Reference::State(0));
+        let all = lines(&scenario(), &RunSummary { states: Some(vec![off, frozen]), ..run() });
+        assert_eq!((all[4].state, &all[4].causes[..]), (Some(1), &[0][..]));
     }
 
     #[test]

@@ -50,8 +50,20 @@ impl Run<'_> {
             if let Some(n) = fact.pod {
                 causes.extend(self.pod_causes(fact, n, &self.records.objects.pods[n]));
             }
+            if fact.kind == Kind::WebhookFailing {
+                self.facts.all[id].end = self.end_of_webhook_failure(fact);
+            }
             self.facts.all[id].causes.extend(causes);
         }
+    }
+
+    /// Failed calls are rarely logged, but they go on while an unchanged webhook has no endpoints.
+    fn end_of_webhook_failure(&self, fact: &Fact) -> f64 {
+        let empty = self.without_endpoints(&fact.subject, (fact.end, fact.end));
+        let end = empty.first().map_or(fact.end, |id| self.facts[*id].end);
+        let later = self.records.writes.iter().filter(|it| it.at > fact.start);
+        let changes = later.filter(|it| it.resource.ends_with("webhookconfigurations"));
+        changes.map(|it| it.at).fold(end, f64::min).max(fact.end)
     }
 
     fn causes(&self, id: Id, fact: &Fact) -> Vec<Id> {

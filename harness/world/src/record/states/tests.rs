@@ -362,3 +362,15 @@ fn crash_is_a_probe_kill_only_if_the_kubelet_reports_one() {
     assert_eq!(case.periods(Kind::ProbeKills), [(20.0, Some(25.0))]);
     assert_eq!(case.periods(Kind::Crashing), [(40.0, Some(45.0))]);
 }
+
+#[test]
+fn webhook_without_a_pod_fails_until_it_is_removed() {
+    let mut case = Case::with(&[DELETE, DELETE]);
+    case.write(0, "pods", "shop/web-a", Value::Null);
+    case.event(12.0, "apiserver.webhook-failing", &[]).message =
+        "failed calling webhook \"web\": no endpoints".to_owned();
+    assert_eq!(case.periods(Kind::WebhookFailing), [(12.0, None)]);
+    case.write(1, "validatingwebhookconfigurations", "web", Value::Null);
+    assert_eq!(case.periods(Kind::WebhookFailing), [(12.0, Some(20.0))]);
+    assert_eq!(case.steps_behind(Kind::WebhookFailing), [0]);
+}
