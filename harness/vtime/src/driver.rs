@@ -17,6 +17,7 @@ use crate::error::Error;
 use crate::event::Event;
 use crate::exit::Exit;
 use crate::launch::Launch;
+use crate::scheduler::Preview;
 
 /// The time between two runs of a program that nothing wakes.
 const IDLE: Duration = Duration::from_secs(24 * 3600);
@@ -69,6 +70,7 @@ impl Child {
         env: &Env,
         host: &mut impl Host,
     ) -> Result<Exit, Error> {
+        self.scheduler.preview = Preview::new(env.identity(), &self.output.pipe);
         loop {
             let wall = Duration::from_nanos(env.wall().0.try_into().unwrap_or(0));
             let mut rest = match self.advance(Clock { elapsed: world.now(), wall }) {

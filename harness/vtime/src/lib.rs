@@ -75,5 +75,5 @@ pub use launch::{Isolation, Launch};
 pub use points::{Points, Trap};
 pub use probe::probe;
 #[doc(hidden)]
-pub use scheduler::{ASSERTIONS, debug_on_drop};
+pub use scheduler::{ASSERTIONS, debug_on_drop, preview_output};
 pub use sockets::{Directory, Interface, Network, Record};

@@ -12,7 +12,7 @@ const BYTES_MAX: usize = 16 << 20;
 
 /// The end of a pipe from which we read.
 pub(crate) struct Output {
-    pipe: OwnedFd,
+    pub pipe: OwnedFd,
     /// The line that has no end yet.
     open: Vec<u8>,
     lines: VecDeque<String>,

@@ -17,6 +17,8 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
             assert_eq!(settings.to_arguments(&scenario), "", "defaults need no arguments");
             scenario.forbidden(&settings);
             assert!(scenario.act(&scenario.main_act().name).is_some());
+            // The title stands in for the value of `--until`.
+            let _ = scenario.parse_until(&scenario.title);
         }
         Err(error) => {
             // A mistake can also be in an included file.

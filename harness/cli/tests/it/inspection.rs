@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
+use std::process::Command;
 
 use super::program::{anatomy, assert_rejected};
 use super::real_programs::{can_run, can_run_python, file, run};
@@ -55,7 +56,7 @@ fn run_that_stops_at_a_time_is_a_prefix_with_the_artifacts_of_that_moment() {
     for (until, now, skipped) in [
         ("11:59:50", "11:59:49", "first, second, the history checks"),
         ("12:00:00", "11:59:59", "first, second, the history checks"),
-        ("12:00:24", "12:00:23", "second, the history checks"),
+        ("12:00:24.500", "12:00:23", "second, the history checks"),
         ("12:00:06", "12:00:05", "first, second, the history checks"),
     ] {
         let (page, _) = succeed(&[&replay[..], &["--until", until]].concat());
@@ -104,7 +105,7 @@ fn each_violation_has_a_stop_command_and_server_logs_in_the_report() {
     let stops =
         Vec::from_iter(page.split(" --until ").skip(1).filter_map(|it| it.split(' ').next()));
     let seconds = Vec::from_iter(stops.iter().map(|it| it[6..].parse().map(f64::round)));
-    assert_eq!(seconds, [7.0, 23.0, 4.0].map(Ok), "{page}");
+    assert_eq!(seconds, [7.0, 24.0, 4.0].map(Ok), "{page}");
     assert_eq!([stops[0], "12:00:07.100"].map(|it| run(&[&file, "--until", it]).0), [0, 1]);
     anatomy(&["report", &file, "-o", &html]);
     let html = fs::read_to_string(html).expect("a report");
@@ -164,7 +165,7 @@ fn disk_without_power_is_copied_as_the_next_boot_finds_it() {
 }
 
 #[test]
-fn run_that_fails_or_is_killed_keeps_its_logs() {
+fn run_that_fails_or_hangs_keeps_its_logs() {
     if !can_run() {
         return;
     }
@@ -174,11 +175,16 @@ fn run_that_fails_or_is_killed_keeps_its_logs() {
     assert_rejected(&["run", &failing, "--artifacts", &out], &["not found"]);
     assert_eq!(read(&out, "disks/db/file"), "last words\n");
     assert!(read(&out, "logs/machines/db.log").contains("last words"));
-    // The parent of this command is the run itself.
-    let healthy = file(&folder, &server("echo alive; exec sleep 1000"), &[]);
-    let killed =
-        anatomy(&["run", &healthy, "--artifacts", &out, "--attach", "db=kill -KILL $PPID"]);
-    assert!(killed.status.code().is_none() && read(&out, "logs/machines/db.log").contains("alive"));
+    let hanging = file(&folder, &server("sleep 17; echo spinning; while :; do :; done"), &[]);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_anatomy"));
+    let mut child = command.args(["run", &hanging, "--artifacts", &out]).spawn().expect("a run");
+    let log = format!("{out}/logs/machines/db.log");
+    while !fs::read_to_string(&log).is_ok_and(|it| it.contains("spinning")) {
+        assert!(child.try_wait().expect("a child").is_none(), "the line must come before the end");
+        #[expect(clippy::disallowed_methods, reason = "it waits for a real process")]
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+    assert_eq!(child.kill().and_then(|()| child.wait()).expect("a child").code(), None);
 }
 
 #[test]

@@ -36,11 +36,11 @@ fn search_begins_with_single_faults_and_can_stop_at_the_first_failure() {
     }
     for jobs in ["1", "3"] {
         let (status, page, results) = fuzz(FRAIL, &["--fail-fast", "--jobs", jobs]);
-        assert_eq!((status, results.len()), (Some(1), 3), "{page}");
+        assert_eq!((status, results.len()), (Some(1), 4), "{page}");
         for part in [
             "test-kill-on-leader.toml --seed 0",
             "--until 12:00:0",
-            "isolation 1 0 0 leader kill 1 1 1 leader",
+            "isolation 1 0 0 leader freeze 1 1 0 leader kill 1 1 1 leader",
             "isolation: it affected no packet",
         ] {
             assert!(page.replace(" \\", "").contains(part), "{part} is not in {page}");

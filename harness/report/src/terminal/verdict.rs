@@ -169,6 +169,8 @@ pub(super) fn lead(page: &mut String, outcome: &Outcome, mut reasons: Vec<String
             ", but writes never recovered"
         } else if !outcome.downtimes.is_empty() {
             ", but the control plane was down"
+        } else if outcome.classification.as_ref().is_some_and(|it| !it.skipped_checks.is_empty()) {
+            ", but final checks did not run"
         } else {
             ""
         };

@@ -5,7 +5,8 @@
 //!
 //! * `dispatch` hands each call to `syscalls`, and `waits` picks the next `thread`. `followed` calls run in the kernel.
 //! * `life` tracks thread creation and exit. `timers` and `signals` hold the state of asynchronous wake-ups.
-//! * `spins`, `loops`, `fairness` and `points` preempt a busy thread, and the `watchdog` ends a stuck run.
+//! * `spins`, `loops`, `fairness` and `points` preempt a busy thread, and the `watchdog` ends a stuck run,
+//!   whose output `preview` shows meanwhile.
 //! * `journal` logs calls, `reports` collects the program's assertions, and `debugger` hands it over to gdb.
 
 mod census;
@@ -17,6 +18,7 @@ mod journal;
 mod life;
 mod loops;
 mod points;
+mod preview;
 mod reports;
 mod signals;
 mod spins;
@@ -49,6 +51,8 @@ pub use debugger::debug_on_drop;
 use fairness::Fairness;
 pub(crate) use journal::{Journal, VARIABLE as JOURNAL_VARIABLE};
 use points::Preemption;
+pub(crate) use preview::Preview;
+pub use preview::preview_output;
 pub use reports::ASSERTIONS;
 use signals::Signals;
 use thread::{Parked, State, Thread};
@@ -101,6 +105,7 @@ pub(crate) struct Scheduler {
     pub exit: Option<Exit>,
     crash: Option<i32>,
     watchdog: Watchdog,
+    pub preview: Option<Preview>,
     /// The first reason why another run can differ.
     pub doubt: Option<&'static str>,
     /// Whether a thread has run at this moment.
@@ -151,6 +156,7 @@ impl Scheduler {
             crash: None,
             changes: Vec::new(),
             watchdog: Watchdog::new(),
+            preview: None,
             doubt: None,
             has_run: false,
             signals: Signals::default(),

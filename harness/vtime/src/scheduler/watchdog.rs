@@ -53,6 +53,7 @@ impl Scheduler {
         if now < watchdog.next_look {
             return Ok(());
         }
+        let _ = self.preview.as_ref().map(super::Preview::show);
         // If this process was suspended, the time does not count.
         watchdog.began += (now - watchdog.next_look).saturating_sub(INTERVAL);
         watchdog.next_look = now + INTERVAL;

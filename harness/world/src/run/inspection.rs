@@ -8,7 +8,9 @@ use std::io::{self, BufWriter, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use harness_scenario::outcome::Event;
 use harness_scenario::{Calendar, Request};
+use harness_sim::World;
 
 use super::actors;
 use crate::clients::printed::Printed;
@@ -28,6 +30,8 @@ pub struct Inspection {
 
 /// Receives the results of an [`Inspection`] on the run's thread, which cannot start threads or processes.
 pub trait Inspector: Send + Sync {
+    /// A busy program has written these lines. They arrive again in the next preview, or as events.
+    fn preview(&self, lines: &[Event]);
     /// A command starts on a machine or pod. Later events do not belong to the requested run.
     fn begin_command(&self, place: &str, at: f64);
     /// A command has written these bytes.
@@ -39,6 +43,23 @@ pub trait Inspector: Send + Sync {
 }
 
 impl Inspection {
+    /// Prepares the run's thread, before any program starts.
+    pub(super) fn begin(&self, world: World, calendar: Calendar) {
+        let inspector = self.inspector.clone();
+        harness_vtime::preview_output(move |identity, text| {
+            let (machine, process) = (identity.machine.clone(), identity.process.clone());
+            let at = calendar.offset_of(world.wall());
+            let mut event = Event { at, machine, process, ..Event::default() };
+            // The process of a container is named `NAMESPACE/POD/CONTAINER`.
+            if let Some((_, container)) = identity.process.split_once('/') {
+                event.kind = "program.output".to_owned();
+                event.fields.insert("container".to_owned(), container.to_owned());
+            }
+            let lines = text.lines().map(|it| Event { text: it.to_owned(), ..event.clone() });
+            inspector.preview(&Vec::from_iter(lines));
+        });
+    }
+
     /// Saves the operations that clients printed, and those of the built-in etcd clients.
     pub(super) fn save_history(&self, printed: &Printed, calendar: &Calendar) {
         let Some(directory) = &self.directory else { return };

@@ -110,6 +110,7 @@ fn simulate<T>(
         // Real members of a cluster with Kubernetes get addresses, and resolve no names.
         let has_names = own.scenario.world == SystemKind::STANDALONE;
         let names = if has_names { actors::machines(&own) } else { Vec::new() };
+        stop.inspection.iter().for_each(|it| it.begin(world, own.scenario.calendar));
         let direct = async |programs| director(world, &own, &stop, programs).await;
         let at_end = |all: &Programs| stop.inspection.iter().for_each(|it| it.finish(&own, all));
         let result = programs::around(world, &own, &names, direct, at_end).await;

@@ -27,6 +27,8 @@ pub struct Artifacts {
     directory: PathBuf,
     scenario: Arc<Scenario>,
     _lock: File,
+    /// The length that a log had before its provisional lines.
+    before_preview: Lock<Option<(u64, PathBuf)>>,
     /// The first write error.
     error: Lock<Option<String>>,
 }
@@ -60,29 +62,68 @@ impl Artifacts {
             append(&directory.join(path), "")?;
         }
         let (directory, scenario) = (directory.to_owned(), Arc::clone(scenario));
-        Ok(Artifacts { directory, scenario, _lock: lock, error: Lock::default() })
+        Ok(Artifacts {
+            directory,
+            scenario,
+            _lock: lock,
+            before_preview: Lock::default(),
+            error: Lock::default(),
+        })
     }
 
-    /// Adds an event to the log of its machine or client, and to that of the pod that it concerns.
     pub fn log(&self, event: &Event) {
-        let Event { machine, process, at, text, .. } = event;
+        self.withdraw_preview();
+        self.add_event(event);
+    }
+
+    /// Logs the lines of a busy program provisionally, until the next preview or event.
+    pub fn preview(&self, lines: &[Event]) {
+        self.withdraw_preview();
+        if let Some((file, _)) = lines.first().and_then(|it| self.logs_of(it).pop()) {
+            let path = self.directory.join(file);
+            *self.before_preview.lock() = Some((path.metadata().map_or(0, |it| it.len()), path));
+        }
+        lines.iter().for_each(|line| self.add_event(line));
+    }
+
+    fn withdraw_preview(&self) {
+        if let Some((length, path)) = self.before_preview.lock().take() {
+            self.note(
+                &path,
+                File::options().write(true).open(&path).and_then(|it| it.set_len(length)),
+            );
+        }
+    }
+
+    fn add_event(&self, event: &Event) {
+        for (file, source) in self.logs_of(event) {
+            self.add(&file, event.at, &source, &event.text);
+        }
+    }
+
+    /// Returns the logs of an event's pod and of its machine or client, each with the name of the source.
+    fn logs_of(&self, event: &Event) -> Vec<(PathBuf, String)> {
+        let Event { machine, process, .. } = event;
         if let Some(label) = event.output_source().filter(|it| it != machine) {
             let pod = label.split('/').next().unwrap_or(label);
-            return self.add(&log_path("pods", pod), *at, label, text);
+            return vec![(log_path("pods", pod), label.to_owned())];
         }
-        let source =
-            if machine.is_empty() { "simulator".into() } else { format!("{machine}/{process}") };
-        if let Some(pod) = event.fields.get("pod").and_then(|it| it.rsplit('/').next()) {
-            self.add(&log_path("pods", pod), *at, &source, text);
-        }
+        let source = if machine.is_empty() {
+            "simulator".to_owned()
+        } else {
+            format!("{machine}/{process}")
+        };
+        let pod = event.fields.get("pod").and_then(|it| it.rsplit('/').next());
+        let mut logs = Vec::from_iter(pod.map(|it| (log_path("pods", it), source.clone())));
         let mut clients = self.scenario.commands.clients.iter();
         if machine == CLIENTS
             || clients.any(|it| (&it.name, &it.command.machine) == (process, machine))
         {
-            self.add(&log_path("clients", process), *at, process, text);
+            logs.push((log_path("clients", process), process.clone()));
         } else if !machine.is_empty() {
-            self.add(&log_path("machines", machine), *at, &source, text);
+            logs.push((log_path("machines", machine), source));
         }
+        logs
     }
 
     pub fn extend_timeline(&self, entry: &TimelineEntry) {
@@ -112,7 +153,11 @@ impl Artifacts {
         let line = format!("{time} {source}: {}", strip_str(text));
         let line = Vec::from_iter(line.split('\t').map(escape::terminal)).join("\t") + "\n";
         let path = self.directory.join(file);
-        if let Err(error) = append(&path, &line) {
+        self.note(&path, append(&path, &line));
+    }
+
+    fn note(&self, path: &Path, result: io::Result<()>) {
+        if let Err(error) = result {
             self.error.lock().get_or_insert_with(|| format!("{}: {error}", path.display()));
         }
     }
@@ -129,4 +174,25 @@ fn append(path: &Path, text: &str) -> io::Result<()> {
     let file =
         open().or_else(|_| path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| open()));
     file?.write_all(text.as_bytes())
+}
+
+#[test]
+fn previewed_lines_are_logged_once_and_a_second_run_is_refused() -> io::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let scenario = harness_scenario::outcome::fixtures::request().scenario;
+    let artifacts = Artifacts::create(directory.path(), &scenario)?;
+    assert!(Artifacts::create(directory.path(), &scenario).is_err());
+    let lines = ["a", "b", "c"].map(|it| Event {
+        machine: "m".into(),
+        text: it.into(),
+        ..Event::default()
+    });
+    artifacts.log(&lines[0]);
+    artifacts.preview(&lines[1..2]);
+    artifacts.preview(&lines[1..]);
+    let log = directory.path().join("logs/machines/m.log");
+    let previewed = fs::read_to_string(&log)?;
+    lines[1..].iter().for_each(|line| artifacts.log(line));
+    assert!(previewed.lines().count() == 3 && previewed == fs::read_to_string(&log)?);
+    Ok(())
 }

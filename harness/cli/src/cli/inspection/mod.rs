@@ -170,6 +170,12 @@ fn print_reaction(place: &str, event: &Event) {
 }
 
 impl Inspector for Session {
+    fn preview(&self, lines: &[Event]) {
+        if let (Some(artifacts), None) = (&self.artifacts, &*self.command.lock()) {
+            artifacts.preview(lines);
+        }
+    }
+
     fn begin_command(&self, place: &str, at: f64) {
         self.view.lock().take();
         place.clone_into(&mut self.command.lock().get_or_insert((String::new(), at)).0);
