@@ -26,6 +26,8 @@ struct Absence {
 enum State {
     /// The program runs, but may be cut off or failing.
     Impaired,
+    /// It waits for a sync.
+    Stalled,
     Paused,
     Down,
 }
@@ -88,12 +90,14 @@ impl Cluster<'_> {
                 Command(..) => {
                     (all_are(State::Down, from), Some((State::Impaired, until + RESTART)))
                 }
-                SlowDisk(_, by, _) => (
-                    all_are(State::Paused, until),
-                    Some((State::Impaired, until + by.as_secs_f64())),
+                // The first sync outlasts the fault.
+                SlowDisk(_, by, Some(time)) if *by > *time => (
+                    all_are(State::Stalled, until),
+                    Some((State::Stalled, from + by.as_secs_f64())),
                 ),
-                DiskFull(..) | DiskError(..) => {
-                    (all_are(State::Paused, until), Some((State::Impaired, until)))
+                SlowDisk(..) | DiskFull(..) | DiskError(..) => {
+                    // A power loss that follows has an effect anyway.
+                    (end == at && all_are(State::Stalled, until), Some((State::Impaired, until)))
                 }
                 Partition(..) | PacketLoss(..) | SlowLink(..) => {
                     (all_are(State::Down, until), Some((State::Impaired, until)))
