@@ -56,7 +56,7 @@ fn write_that_is_rejected_only_after_a_fault_fails_unless_the_operator_gives_up(
         anatomy::operator(run).timeout(TIMEOUT)
     };
     let schedule = "error-after-write@POST configmaps/default/a";
-    assert_eq!(failure(test(u32::MAX), schedule).check(), "rejected-writes");
+    assert_eq!(failure(test(1000), schedule).check(), "rejected-writes");
     test(5).replay(schedule);
 }
 

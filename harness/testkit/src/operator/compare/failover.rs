@@ -263,13 +263,18 @@ impl Comparison<'_> {
         let is_free = actual.len() == expected.len()
             && (expected.iter().chain(actual).any(|it| text(it).contains(ANY))
                 || hashes::is_hash(difference));
-        // A promoted replica keeps part of a replica's template. What all members have in common must stay.
+        // A promoted replica keeps part of a replica's template, and can gain a hook or a flag. What all members have
+        // in common must stay.
         let is_role_specific = || {
             let (class, field) = self.class(difference);
             let peers = self.peers.get(&class).map_or(&[][..], Vec::as_slice);
+            let is_addition = (place.starts_with("/spec/")
+                || place.starts_with("/metadata/annotations/"))
+                && expected.iter().all(|it| actual.contains(it));
             WORKLOADS.iter().any(|it| group.starts_with(it))
                 && !place.contains("/metadata/labels/")
-                && peers.windows(2).any(|it| it[0].get(&field) != it[1].get(&field))
+                && (is_addition
+                    || peers.windows(2).any(|it| it[0].get(&field) != it[1].get(&field)))
         };
         let is_id = |old, new| {
             let mut moves = roles.iter().chain(self.succession).flat_map(Series::moves);
@@ -284,9 +289,12 @@ impl Comparison<'_> {
         let is_counter = difference.is_of_notes()
             && mentions(place, &COUNTERS)
             && actual.iter().all(|it| integer(it).is_some());
+        // An endpoint has a host name only in the Service that its pod was created for.
+        let is_host_name = group.starts_with("endpoints") && place.ends_with("/hostname");
         let names_lost = actual.iter().any(|it| lost.find(&text(it)).is_some());
         !difference.is_unhealthy()
             && (is_counter
+                || is_host_name
                 || history::is_record(difference)
                 || (is_moved && (is_free || (has_new_roles && is_role_specific())))
                 || (!names_lost
@@ -369,7 +377,12 @@ mod tests {
                 (format!("persistentvolumeclaims/d/data-db-{id}-0"), json!({})),
             ]
         });
-        objects.chain([("a.io/dbs/d/db".to_owned(), json!({ "status": status }))]).collect()
+        objects
+            .chain([
+                ("endpoints/d/db".to_owned(), json!({})),
+                ("a.io/dbs/d/db".to_owned(), json!({ "status": status })),
+            ])
+            .collect()
     }
 
     fn passes(end: BTreeMap<String, Value>, baseline: &BTreeMap<String, Value>) -> bool {
@@ -403,6 +416,9 @@ mod tests {
         let status = json!({ "primary": "db-2", "members": [2, 3, 4], "next": 5, "ready": 3 });
         for (key, [part, field], value, is_right) in [
             ("pods/d/db-2-0", ["spec", "init"], json!("promote"), true),
+            ("pods/d/db-2-0", ["spec", "postStart"], json!("promote"), true),
+            ("pods/d/db-3-0", ["spec", "image"], json!(null), false),
+            ("endpoints/d/db", ["subsets", "hostname"], json!("db-2-0"), true),
             ("persistentvolumeclaims/d/data-db-1-0", ["status", "phase"], json!("Bound"), true),
             ("a.io/dbs/d/db", ["status", "failovers"], json!(1), true),
             ("a.io/dbs/d/db", ["status", "failoverInProgress"], json!(true), false),
