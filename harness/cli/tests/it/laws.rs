@@ -19,7 +19,7 @@ fn first_random_scenarios_break_no_law() {
 #[ignore = "slow"]
 fn explanation_of_a_planted_pair_has_both_causes_the_mechanism_and_the_repair() {
     let directory = concat!(env!("CARGO_TARGET_TMPDIR"), "/pairs");
-    let arguments = ["verify", "--random", "1", "--pairs", "--out", directory, "--json=-"];
+    let arguments = ["verify", "--random", "4..5", "--pairs", "--out", directory, "--json=-"];
     let output = crate::program::anatomy(&arguments);
     let result: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
     let laws = result["laws"].as_array().expect("a list");

@@ -8,7 +8,8 @@ use harness_scenario::outcome::Severity;
 
 const NOTES: &str = "\
 The command repeats the run without each step, and with each factor at another level. It then \
-tests the changes that prevent the outage with other seeds, to rule out chance.
+tests the changes that prevent the outage with other seeds, to rule out chance. Further runs show \
+how two causes interact, which feedback loop sustains the outage, and what ends it.
 
 See docs/outages/analyses.md, and docs/outages/what-if.md for --then and --sealed.";
 
