@@ -151,6 +151,14 @@ fn operations(scenario: &Scenario) -> Vec<(String, Steps)> {
 
 /// Samples the injections of `fuzz`. The samples do not depend on the seed of the search.
 fn faults(scenario: &Scenario, settings: &Settings) -> Vec<(String, Steps)> {
+    // The generators do not read the factor that overrides the number of members.
+    let mut resized = scenario.clone();
+    let has_factor = scenario.factors.iter().any(|it| it.name == "members");
+    if has_factor && scenario.world == SystemKind::STANDALONE && scenario.has_etcd() {
+        let members = settings.level("members").parse();
+        resized.cluster.etcd_members = members.unwrap_or(scenario.cluster.etcd_members);
+    }
+    let scenario = &resized;
     let machines = scenario.cluster.etcd_members + scenario.cluster.apiservers;
     let machines =
         machines as usize + settings.number("workers") as usize + scenario.commands.machines.len();
@@ -171,7 +179,8 @@ fn faults(scenario: &Scenario, settings: &Settings) -> Vec<(String, Steps)> {
     all
 }
 
-/// Returns the target of an action, or `None` for a fault between a machine and itself.
+/// Returns the target of an action. A fault between a machine and itself has none, and neither has a fault
+/// on a list of machines, which pairs of single faults cover.
 fn target(stage: &Stage, action: &Action) -> Option<(String, Subject)> {
     let scenario = &stage.scenario;
     let service = |name: &str| (name.to_owned(), Subject::Services(vec![name.to_owned()]));
@@ -202,6 +211,7 @@ fn target(stage: &Stage, action: &Action) -> Option<(String, Subject)> {
         ResolvedTarget::Member(n) => {
             return Some((format!("etcd-{n}"), Subject::Machine("etcd".to_owned())));
         }
+        ResolvedTarget::Several(_) => return None,
         ResolvedTarget::Machine(group, _) => Subject::Machine(group.to_owned()),
         ResolvedTarget::Named(name) => {
             let machine = commands.machines.iter().find(|it| it.name == name);

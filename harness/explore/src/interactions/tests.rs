@@ -71,6 +71,16 @@ fn patterns_select_kinds_and_targets() {
 }
 
 #[test]
+fn targets_are_the_single_machines_that_the_settings_give() {
+    let path = |file: &str| format!("{}/../../{file}.toml", env!("CARGO_MANIFEST_DIR"));
+    let etcd = stage(&path("harness/cli/tests/small"), "", &["members=3"]);
+    assert_eq!(names(select(&etcd, "kill", "", 9)), "kill:etcd-1 kill:etcd-2 kill:etcd-3");
+    etcd.catalog(&select(&etcd, "", "", 9).expect("candidates").candidates).expect("valid");
+    let redis = stage(&path("docs/real-programs/redis"), "", &[]);
+    assert_eq!(names(select(&redis, "kill", "", 2)), "kill:redis-1 kill:sentinel-1");
+}
+
+#[test]
 fn window_follows_the_last_step_and_settings_carry_over() {
     let more = r#"
         [[factor]]
