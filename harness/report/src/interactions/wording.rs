@@ -85,7 +85,7 @@ pub fn gaps(found: &Interactions) -> Vec<(&'static str, String)> {
     add("unconfirmed", found.unconfirmed.len(), "pair", &format!(": {refuted}"));
     let harmful = found.cells.iter().filter(|it| it.trial.interacts).count();
     let more = harmful - found.findings.len() - found.unconfirmed.len();
-    add("not repeated", more, "more pair", " interacted with this seed (--top, --json)");
+    add("not repeated", more, "more pair", " interacted with this seed; see the heat map");
     let open = Vec::from_iter(
         found.cells.iter().filter(|it| !it.trial.inconclusive.is_empty()).map(short),
     );
