@@ -120,6 +120,7 @@ fn damage(difference: &Difference) -> (String, Damage) {
     let (how, values) = match &difference.kind {
         Kind::Missing(_) => ("missing", &[][..]),
         Kind::Extra => ("extra", &[][..]),
+        Kind::Field { actual, .. } if actual.is_empty() => ("unset", &[][..]),
         Kind::Field { actual, .. } => ("field", &actual[..]),
         Kind::Relation { .. } => ("relation", &[][..]),
     };
