@@ -18,7 +18,6 @@ const PERIODS_MAX: usize = 6;
 const DEPTH_MAX: usize = 6;
 
 /// A story line, ready to print.
-#[derive(Clone)]
 pub(crate) struct Row {
     pub line: Line,
     /// The clock time, the day or `warm-up`. Empty for a note.
@@ -128,18 +127,25 @@ pub(crate) fn rows(
         row.marker = place(row).and_then(near);
     }
     // The chains of several outages stay together, even if their times interleave.
-    if run.outages.len() > 1 { rows } else { in_time_order(&rows) }
+    if run.outages.len() > 1 { rows } else { in_time_order(rows) }
 }
 
-/// Sorts the unindented rows by time, each with the rows that follow from it.
-fn in_time_order(rows: &[Row]) -> Vec<Row> {
+/// Sorts the unindented rows by time, each with the rows that follow from it. No row moves
+/// above one of its causes.
+fn in_time_order(rows: Vec<Row>) -> Vec<Row> {
     let start = |tree: &[Row]| match tree[0].line.kind {
         LineKind::Violation => f64::MIN,
         _ => tree.iter().find_map(|it| it.line.at).unwrap_or(f64::MAX),
     };
-    let mut trees = Vec::from_iter(rows.chunk_by(|_, next| next.line.depth > 0));
-    trees.sort_by(|one, other| start(one).total_cmp(&start(other)));
-    trees.concat()
+    let mut keys: Vec<f64> = Vec::new();
+    for tree in rows.chunk_by(|_, next| next.line.depth > 0) {
+        let causes = tree.iter().flat_map(|it| &it.line.causes);
+        let key = causes.filter_map(|n| keys.get(*n).copied()).fold(start(tree), f64::max);
+        keys.resize(keys.len() + tree.len(), key);
+    }
+    let mut sorted = Vec::from_iter(keys.into_iter().zip(rows));
+    sorted.sort_by(|one, other| one.0.total_cmp(&other.0));
+    sorted.into_iter().map(|(_, row)| row).collect()
 }
 
 /// Returns the table of helpful changes: the change, the run's failed requests, and the result.

@@ -57,10 +57,11 @@ fn without_shortcuts(mut edges: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
     edges
 }
 
-/// Returns the steps and factors that are established causes.
+/// Returns the established causes. A step stands for the factor that supplies its argument.
 fn established(causes: &[counterfactual::Cause]) -> Vec<String> {
-    let causes = causes.iter().filter(|it| it.is_established() && it.same_as.is_none());
-    causes.flat_map(|it| it.conditions.clone()).collect()
+    let all = || causes.iter().filter(|it| it.is_established());
+    let is_distinct = |name: &&String| all().all(|it| it.same_as.as_ref() != Some(*name));
+    all().flat_map(|it| &it.conditions).filter(is_distinct).cloned().collect()
 }
 
 impl Graph<'_> {

@@ -84,6 +84,19 @@ PARTIAL OUTAGE  current-payment, 14:11:20 to 14:12:20: 60 of 60 requests failed
 }
 
 #[test]
+fn later_cause_stays_above_its_effect() {
+    let lines = [
+        line(LineKind::Step, 20, 0, "a deletion", &[]),
+        line(LineKind::Step, 10, 0, "a quota", &[]),
+        line(LineKind::State, 20, 1, "no pod", &[0, 1]),
+        line(LineKind::InForce, 5, 0, "a delay", &[]),
+    ];
+    let page = top(&outcome(&[(0, 60)], 20..30), &lines);
+    let order = ["a delay", "a deletion", "a quota", "no pod"];
+    assert!(order.map(|it| page.find(it).expect(it)).is_sorted(), "{page}");
+}
+
+#[test]
 fn curve_of_a_long_run_fits_and_keeps_a_short_dip() {
     let page = top(&outcome(&[(0, 14_400)], 7000..7001), &[]);
     assert!(page.contains("█▇█") && page.contains("5 min each"), "{page}");
