@@ -104,12 +104,11 @@ fn full_incident_matches_the_recorded_times() {
     insta::assert_snapshot!(page.join("\n"));
 
     let readme = manual::blocks(include_str!("../../../README.md"));
-    let verdict = readme.iter().find(|block| block.prose.contains("<!-- output: "));
-    let shown = Vec::from_iter(verdict.expect("a verdict").text.lines().filter(stays)).join("\n");
-    assert!(
-        manual::shows(&format!("…{shown}…"), &page.join("\n")),
-        "the README has another verdict"
-    );
+    let shown = readme.iter().find(|block| block.prose.contains("<!-- output: "));
+    let screen = terminal::run_screen(&scenario, &outcome);
+    let screen = anstream::adapter::strip_str(&screen).to_string();
+    assert!(manual::shows(shown.expect("a block").text, &screen), "the README lacks:\n{screen}");
+    assert!(screen.lines().count() <= 40, "{screen}");
 }
 
 #[test]
