@@ -14,8 +14,8 @@ use harness_explore::story::{Basis, Line, LineKind, step_line, summarize};
 use harness_scenario::internal::lists::distinct;
 use harness_scenario::outcome::{Link, OutagePeriod, Severity, StateClass, failure_totals};
 
-/// The number of outages in the graph, the largest first.
-const OUTAGES_MAX: usize = 4;
+/// The number of outages in the graph, the largest first. The story has lines for these.
+const OUTAGES_MAX: usize = 2;
 
 /// A node without a place.
 pub(super) struct Cause {
@@ -67,8 +67,11 @@ fn established(causes: &[counterfactual::Cause]) -> Vec<String> {
 impl Graph<'_> {
     fn add_story(&mut self, lines: &[Line], found: Option<&Explanation>) {
         // An earlier release's explanation has tested the steps that the run alone lists as untested.
-        let room =
-            if found.is_some_and(|it| it.attribution().is_none()) { 0 } else { UNTESTED_MAX };
+        let are_tested = found.is_some_and(|it| it.attribution().is_none());
+        // An edge from each untested step to each outage would bury the recorded chains.
+        let is_crowded =
+            self.run.outages.len() > 1 && lines.iter().any(|it| it.kind == LineKind::Step);
+        let room = if are_tested || is_crowded { 0 } else { UNTESTED_MAX };
         let mut untested = 0..room;
         let nodes = Vec::from_iter(lines.iter().map(|line| match line.kind {
             LineKind::Step | LineKind::State => Some(self.add_line(line.clone())),
