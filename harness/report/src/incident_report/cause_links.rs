@@ -68,9 +68,9 @@ impl Graph<'_> {
     fn add_story(&mut self, lines: &[Line], found: Option<&Explanation>) {
         // An earlier release's explanation has tested the steps that the run alone lists as untested.
         let are_tested = found.is_some_and(|it| it.attribution().is_none());
-        // An edge from each untested step to each outage would bury the recorded chains.
-        let is_crowded =
-            self.run.outages.len() > 1 && lines.iter().any(|it| it.kind == LineKind::Step);
+        // The edges of many untested steps would bury the recorded chains.
+        let count = |kind: LineKind| lines.iter().filter(|it| it.kind == kind).count();
+        let is_crowded = count(LineKind::InForce) > UNTESTED_MAX && count(LineKind::Step) > 0;
         let room = if are_tested || is_crowded { 0 } else { UNTESTED_MAX };
         let mut untested = 0..room;
         let nodes = Vec::from_iter(lines.iter().map(|line| match line.kind {
