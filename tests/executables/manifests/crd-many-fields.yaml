@@ -20,7 +20,7 @@ spec:
               type: object
               properties:
                 color: { type: string }
-                image: { type: string }
+                image: { type: string, default: "widget:1" }
                 replicas: { type: integer, minimum: 1 }
                 paused: { type: boolean }
                 shape: { type: string, enum: [round, square] }

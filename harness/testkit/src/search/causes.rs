@@ -34,12 +34,9 @@ impl Failure {
     /// Returns whether two failures probably show the same bug.
     pub(super) fn has_cause_of(&self, other: &Failure) -> bool {
         let (one, two) = (&self.0.violation, &other.0.violation);
-        if let Some((own, its)) = self.0.schedule.change().zip(other.0.schedule.change()) {
-            return one.check == two.check
-                && (is_same_change(own, its) || one.damage() == two.damage());
-        }
+        let changes = self.0.schedule.change().zip(other.0.schedule.change());
         let has_fault = |it: &Failure| it.can_be_accepted() && it.0.schedule.change().is_none();
-        if !has_fault(self) || !has_fault(other) {
+        if changes.is_none() && (!has_fault(self) || !has_fault(other)) {
             return one.symptoms == two.symptoms;
         }
         let is_same_request =
@@ -52,6 +49,10 @@ impl Failure {
             .filter_map(|(symptom, it)| Some((it, damage[1].get(symptom)?)))
             .peekable();
         let is_same_damage = common.peek().is_some() && common.all(|(one, two)| one == two);
+        if let Some((own, its)) = changes {
+            let is_alike = kinds[0] == kinds[1] && is_same_damage;
+            return one.check == two.check && (is_same_change(own, its) || is_alike);
+        }
         one.check == two.check && kinds[0] == kinds[1] && (is_same_request || is_same_damage)
     }
 }

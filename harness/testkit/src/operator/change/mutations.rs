@@ -231,7 +231,11 @@ impl Walk<'_> {
             self.skip(place, "nested too deeply; add its parent to the sample");
             return true;
         }
-        if values.is_empty() && !is_struct && !known::needs_user(field.name) {
+        // An invented image would not run the server that the operator talks to.
+        let is_unknown_image = field.name.ends_with("image")
+            && field.current.is_null()
+            && field.schema["default"].is_null();
+        if values.is_empty() && !is_struct && !is_unknown_image && !known::needs_user(field.name) {
             values = field.plain();
         }
         if broken.is_empty() && !values.is_empty() {
@@ -325,7 +329,7 @@ mod tests {
         let (string, number) = (json!({ "type": "string" }), json!({ "type": "integer" }));
         let backup = json!({ "enabled": { "type": "boolean" }, "copies": number, "path": string });
         json!({ "type": "object", "required": ["size"], "properties": {
-            "size": number, "serviceAccountName": string, "storageClassName": string,
+            "size": number, "image": string, "serviceAccountName": string, "storageClassName": string,
             "backup": { "type": "object", "required": ["path"], "properties": backup },
         }})
     }
@@ -346,7 +350,7 @@ mod tests {
         ] {
             assert_eq!(specs(&found, name), expected, "{name}");
         }
-        assert_eq!(Vec::from_iter(found.skipped.keys()), [".spec.storageClassName"]);
+        assert_eq!(Vec::from_iter(found.skipped.keys()), [".spec.image", ".spec.storageClassName"]);
         assert_eq!(
             Vec::from_iter(found.fixtures[0].iter().map(|it| text(it, "/kind"))),
             ["ServiceAccount"; 2]
@@ -359,7 +363,7 @@ mod tests {
         rules.values.push((".spec.size".into(), vec![7.into()]));
         rules.excluded.extend([".spec.backup".into(), ".spec.*Name".into()]);
         let found = derive(schema(), json!({ "size": 1 }), &rules).expect("valid");
-        assert_eq!((found.all.len(), found.skipped.len()), (2, 3));
+        assert_eq!((found.all.len(), found.skipped.len()), (2, 4));
         assert_eq!(
             specs(&found, "change-field@A/a .spec.size"),
             json!([{ "size": 7 }, { "size": 1 }])

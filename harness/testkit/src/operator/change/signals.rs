@@ -68,8 +68,42 @@ fn complaints(sample: &Sample, state: &EndState) -> BTreeMap<String, String> {
         .collect()
 }
 
+/// Returns a complaint which says outright that a field cannot change, unless both `others` have it too.
+pub(crate) fn immutability(
+    sample: &Sample,
+    state: &EndState,
+    others: [&EndState; 2],
+) -> Option<String> {
+    let phrases = ["immutable", "cannot be changed", "cannot be modified", "cannot be updated"];
+    let others = others.map(|it| complaints(sample, it));
+    let found = complaints(sample, state).into_iter().find(|(key, _)| {
+        let message = key.to_lowercase();
+        phrases.iter().any(|it| message.contains(*it))
+            && !others.iter().all(|it| it.contains_key(key))
+    });
+    found.map(|it| it.1)
+}
+
 /// Returns a complaint of the operator that `state` has and `usual` lacks.
 pub(crate) fn new_complaint(sample: &Sample, state: &EndState, usual: &EndState) -> Option<String> {
     let usual = complaints(sample, usual);
     complaints(sample, state).into_iter().find(|(key, _)| !usual.contains_key(key)).map(|it| it.1)
+}
+
+#[test]
+fn only_a_new_warning_about_immutability_is_an_outright_refusal() {
+    use serde_json::json;
+
+    use crate::operator::compare::end_state::tests::state;
+    let (key, object) = ("example.com/as/d/a".to_owned(), json!({ "metadata": { "uid": "1" } }));
+    let sample =
+        Sample { object, key, name: String::new(), path: String::new(), schema: Value::Null };
+    let [fixed, slow] = ["ImmutableField", "SlowRollout"].map(|reason| {
+        let event =
+            json!({ "type": "Warning", "reason": reason, "involvedObject": { "uid": "1" } });
+        state([(sample.key.clone(), sample.object.clone()), ("events/d/a.1".to_owned(), event)])
+    });
+    assert!(immutability(&sample, &fixed, [&fixed, &slow]).is_some());
+    assert!(immutability(&sample, &fixed, [&fixed, &fixed]).is_none());
+    assert!(immutability(&sample, &slow, [&fixed, &fixed]).is_none());
 }

@@ -12,11 +12,11 @@ use crate::operator::change::mutations::Mutation;
 use crate::operator::change::oracle::Oracle;
 use crate::operator::change::signals;
 use crate::operator::checks::{end_state, permissions};
-use crate::operator::compare::end_state::{Difference, EndState};
+use crate::operator::compare::end_state::{Difference, EndState, Kind};
 use crate::operator::setup::case::{Operator, Step};
 use crate::search::{
-    ChangeCoverage, Fault, FieldResult, HOST, Injection, Moment, RunResult, Schedule, Settings,
-    Violation,
+    ChangeCoverage, Damage, Fault, FieldResult, HOST, Injection, Moment, RunResult, Schedule,
+    Settings, Violation,
 };
 
 const SPEC_CHANGE: &str = "spec-change";
@@ -103,8 +103,18 @@ fn violation(check: &str, trial: &Trial, differences: &[Difference]) -> Option<V
     if let Some(rejected) = &trial.after.invalid_writes {
         violation.details.extend(rejected.details.clone());
         violation.damage = rejected.damage();
+    } else if differences.iter().all(is_leftover_metadata) {
+        // Operators merge the labels and annotations of all their objects in one place.
+        let damage = Damage { kind: "leftover metadata".to_owned(), value: String::new() };
+        violation.damage = [(damage.kind.clone(), damage)].into();
     }
     Some(violation)
+}
+
+fn is_leftover_metadata(difference: &Difference) -> bool {
+    let Kind::Field { place, expected, .. } = &difference.kind else { return false };
+    let maps = ["/metadata/labels/", "/metadata/annotations/"];
+    expected.is_empty() && maps.iter().any(|it| place.starts_with(it))
 }
 
 fn run_upgrade(trials: &Trials<'_>, old: &Operator) -> RunResult {
@@ -237,6 +247,13 @@ fn find_refusal(
         (&trials.samples[mutation.sample], &trial.before, &trial.after.state);
     if trial.after.invalid_writes.is_some() || mutation.name.fault.is_repair() {
         return None;
+    }
+    // If it calls the field immutable, it may still apply the rest of the change, provided that nothing breaks.
+    if let Some(why) = signals::immutability(sample, after, [before, &oracle.fresh])
+        && signals::unready(after).len() <= signals::unready(before).len()
+        && !oracle.differences(before, after).is_empty()
+    {
+        return Some(why);
     }
     let stored = |state: &EndState| -> Option<Value> {
         state.objects.get(&sample.key)?.pointer(&mutation.pointer).cloned()
