@@ -43,7 +43,7 @@ impl Profile {
         Profile { weight: 3, burst: 1.0, targets: Targets::Many, ..Self::PLAIN };
     /// Most traps hit harmless code, so they get the most seeds.
     pub const TRAP: Self =
-        Profile { weight: 8, targets: Targets::AsDrawn, waits: true, ..Self::CRASH };
+        Profile { weight: 6, targets: Targets::AsDrawn, waits: true, ..Self::CRASH };
     /// A `[[fault]]` of the scenario.
     pub const DECLARED: Self = Profile { weight: 3, burst: 0.5, ..Self::PLAIN };
 }

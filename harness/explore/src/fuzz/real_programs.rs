@@ -395,7 +395,8 @@ mod tests {
         let kills = |steps: &Vec<toml::Table>| {
             steps.iter().filter(|it| it["action"].as_str() == Some("kill")).count()
         };
-        assert!(schedules(TEXT).windows(10).all(|some| some.iter().map(kills).max() >= Some(4)));
+        let counts = Vec::from_iter(schedules(TEXT).iter().map(kills));
+        assert!(counts.windows(10).all(|some| some.iter().max() >= Some(&4)), "{counts:?}");
     }
 
     #[test]
