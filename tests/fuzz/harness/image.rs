@@ -6,6 +6,11 @@ use std::io;
 
 use serde_json::Value;
 
+/// `index` expects this macro from its parent module.
+macro_rules! refuse {
+    ($($text:tt)*) => { return Err(io::Error::other(format!($($text)*))) };
+}
+
 #[allow(dead_code, reason = "the target reads no layer")]
 #[path = "../../../harness/containers/src/archive/index.rs"]
 mod index;

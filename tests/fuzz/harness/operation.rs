@@ -2,8 +2,10 @@
 
 #![no_main]
 
+#[allow(dead_code, reason = "the target only parses")]
 #[path = "../../../harness/world/src/programs/ansi.rs"]
 mod ansi;
+#[allow(dead_code, reason = "the target only parses")]
 #[path = "../../../harness/world/src/clients/printed/json.rs"]
 mod json;
 
