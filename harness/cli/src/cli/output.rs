@@ -44,7 +44,8 @@ pub fn print_labelled(label: &str, text: &str) {
 pub fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     if path.as_os_str() == "-" {
         seek_to_end(std::io::stdout());
-        let _ = std::io::stdout().write_all(bytes);
+        // Without the flush, an unfinished line would appear after later messages.
+        let _ = std::io::stdout().write_all(bytes).and_then(|()| std::io::stdout().flush());
         return Ok(());
     }
     harness_env::real::replace_file(path, bytes)

@@ -209,6 +209,21 @@ fn command_runs_beside_the_server_after_the_artifacts_are_saved() {
 }
 
 #[test]
+fn unfinished_line_of_a_command_precedes_its_error() {
+    if !can_run() {
+        return;
+    }
+    let folder = Folder::new("inspect-flush");
+    let (file, path) = (file(&folder, &server("sleep 1000"), &[]), folder.path("output"));
+    let both = fs::File::create(&path).expect("a file");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_anatomy"));
+    command.args(["run", &file, "--until", "+1s", "--exec", "db=printf answer; false"]);
+    command.stdout(both.try_clone().expect("a file")).stderr(both).status().expect("a run");
+    let text = fs::read_to_string(&path).expect("a file");
+    assert!(text.split_once("answer").is_some_and(|it| it.1.contains("exit status 1")), "{text}");
+}
+
+#[test]
 fn every_thread_of_a_paused_machine_is_stopped_and_free_for_a_debugger() {
     if !can_run_python() {
         return;

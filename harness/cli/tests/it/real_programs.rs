@@ -175,7 +175,8 @@ fn printed_operations_are_checked_and_none_are_no_success() {
     let folder = Folder::new("real-operations");
     let page = |command: &str| {
         let client = format!("[[client]]\ncommand = '''{command}'''");
-        let output = anatomy(&["run", &file(&folder, &(WRITER.to_owned() + &client), &[])]);
+        let output =
+            anatomy(&["run", "--verbose", &file(&folder, &(WRITER.to_owned() + &client), &[])]);
         String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let stale = page(

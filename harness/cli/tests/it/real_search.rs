@@ -78,7 +78,9 @@ fn equal_crashes_are_one_finding_and_idle_kinds_are_not_drawn() {
     assert!(page.contains("The same failure with power loss on leader"), "{page}");
     let random = Vec::from_iter(results.iter().filter(|it| it["simple"].is_null()));
     assert_eq!(random.len(), 50);
-    assert!(random.iter().all(|it| !it["tried"].to_string().contains("packet loss")));
+    for kind in ["packet loss", "split"] {
+        assert!(random.iter().all(|it| !it["tried"].to_string().contains(kind)), "{kind}");
+    }
 }
 
 #[test]
@@ -96,4 +98,17 @@ fn fault_waits_for_its_role_and_a_power_loss_keeps_its_length() {
     let times = [0, 1].map(|n| outcome["steps"][n]["ended"].as_f64().map(f64::floor));
     assert_eq!(times, [Some(4.0), Some(6.0)], "{}", outcome["steps"]);
     assert_eq!([0, 1].map(|n| outcome["steps"][n]["result"].as_str()), [Some("effect"); 2]);
+}
+
+#[test]
+fn disk_error_has_no_effect_on_unsynced_overwrites_and_says_why() {
+    if !can_run() {
+        return;
+    }
+    let folder = Folder::new("real-overwrite");
+    let text = "world = 'machines'\ncheck = [{ name = 'c', command = 'true' }]\n\
+                machine = [{ name = 'db', command = 'while sleep 2; do echo x 1<> f; done' }]";
+    let step = "at = '+1s', action = 'disk-error', on = 'db', duration = '5s'";
+    let (_, outcome) = run(&[&file(&folder, text, &[step])]);
+    assert_eq!(outcome["steps"][0]["why"], "no program synced or needed more space");
 }

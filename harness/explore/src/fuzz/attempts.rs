@@ -57,5 +57,9 @@ pub(super) fn idle_kinds(simple: &[Search]) -> BTreeSet<&str> {
     let attempts = aimed.flat_map(|it| &it.attempts);
     let mut kinds = BTreeSet::from_iter(attempts.clone().map(|it| it.kind.as_str()));
     kinds.retain(|kind| attempts.clone().all(|it| it.kind != *kind || it.no_effect.is_some()));
+    // One random split proves little, but it cuts only links that the isolation of all machines cuts too.
+    if kinds.contains("isolation") {
+        kinds.insert("split");
+    }
     kinds
 }

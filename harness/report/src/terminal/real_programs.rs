@@ -26,10 +26,9 @@ fn render(scenario: &Scenario, outcome: &Outcome, logs_max: usize, lines_max: us
         let title = if skipped > 0 { "Last output" } else { "Output" };
         heading(&mut page, &format!("{title} of {}", escape::terminal(&log.of)));
         for (at, line) in &log.lines[skipped..] {
-            let (time, millis) =
-                (scenario.calendar.time(*at), (at.rem_euclid(1.0) * 1000.0) as u32);
+            let time = scenario.calendar.precise_time(*at);
             let shown: String = line.replace('\t', "    ").chars().take(LINE_MAX).collect();
-            let _ = writeln!(page, "  {time}.{millis:03}  {}", escape::terminal(&shown));
+            let _ = writeln!(page, "  {time}  {}", escape::terminal(&shown));
         }
         page.push('\n');
     }

@@ -83,7 +83,7 @@ fn result<'r>(
             FaultAction::DropConnections(..) => Some("its sides had no connection"),
             FaultAction::DiskFull(..) => Some("no write needed more space"),
             FaultAction::SlowDisk(..) => Some("no program waited for the disk"),
-            FaultAction::DiskError(..) => Some("no program used the disk"),
+            FaultAction::DiskError(..) => Some("no program synced or needed more space"),
             FaultAction::Partition(..)
             | FaultAction::SlowLink(..)
             | FaultAction::PacketLoss(..) => Some("it affected no packet"),

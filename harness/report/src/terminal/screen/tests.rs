@@ -171,7 +171,7 @@ fn warnings_stay_visible() {
     let mut programs = RealPrograms::default();
     programs.not_exact = Some("it used rdrand".to_owned());
     programs.notes = vec!["a socket option is ignored".to_owned()];
-    let lines = (0..50).map(|n| (1.0, format!("line {n}"))).collect();
+    let lines = (0..50).map(|n| (3.002, format!("line {n}"))).collect();
     programs.logs = vec![ProgramLog { of: "db".to_owned(), lines }];
     outcome.real_programs = Some(programs);
     let mut scenario = (*fixtures::request().scenario).clone();
@@ -182,6 +182,7 @@ fn warnings_stay_visible() {
         assert_eq!(page.matches(text).count(), 1, "{text}: {page}");
     }
     assert!(!page.contains("line 40"), "{page}");
+    assert!(page.contains(".002  line 49"), "{page}");
 }
 
 #[test]
