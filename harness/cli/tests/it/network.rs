@@ -130,6 +130,11 @@ fn egress_policy_without_dns_fails_calls_and_warns() {
         "assumes that a policy blocks DNS queries",
     ];
     shop.prints("run", &[], &expected);
+
+    let services =
+        "service = [{ name = 'web', calls = ['cart'] }, { name = 'dns', role = 'dns' }]\n";
+    let expected = ["observed At 12:00:10 team applies", "drops the packets to dns"];
+    Shop::with("net-dns-role", &format!("{services}{apply}")).prints("run", &[], &expected);
 }
 
 #[test]

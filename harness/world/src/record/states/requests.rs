@@ -60,7 +60,8 @@ impl Run<'_> {
         };
         let is_lookup = reason == FailureReason::NoName || miss.kind == FailureKind::SlowLookup;
         if is_lookup {
-            let server = scenario.platform.with_role(Role::Dns).next().unwrap_or("DNS");
+            let server = scenario.platform.with_role(Role::Dns).next();
+            let server = server.unwrap_or("the cluster's DNS server");
             call = Call { service: server, caller: (service, &miss.machine), pod: None, ..call };
         }
         let mut journeys = scenario.workload.journeys.iter();

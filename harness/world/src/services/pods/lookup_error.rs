@@ -6,6 +6,8 @@ use crate::record::telemetry::FailureKind;
 pub enum LookupError {
     NoServer,
     NoResponse,
+    /// A NetworkPolicy dropped the query.
+    Dropped,
     /// Streamed routes are missing or stale, so the query reached no server.
     Unrouted(FailureKind),
     NxDomain,
@@ -16,11 +18,14 @@ pub enum LookupError {
 }
 
 impl LookupError {
-    /// Returns `Unrouted` if streamed routes are to blame for a failure of this kind.
+    /// Returns the error for a failure that streamed routes or a NetworkPolicy caused.
     pub fn unrouted(kind: FailureKind) -> Option<Self> {
-        use FailureKind::{NodeWithoutRoutes, PodWithoutRoutes, StaleRoute};
-        matches!(kind, StaleRoute | PodWithoutRoutes | NodeWithoutRoutes)
-            .then_some(Self::Unrouted(kind))
+        use FailureKind::{NodeWithoutRoutes, PodWithoutRoutes, PolicyDrop, StaleRoute};
+        match kind {
+            StaleRoute | PodWithoutRoutes | NodeWithoutRoutes => Some(Self::Unrouted(kind)),
+            PolicyDrop => Some(Self::Dropped),
+            _ => None,
+        }
     }
 
     /// Returns whether a resolver gives up without asking another server.
@@ -31,6 +36,7 @@ impl LookupError {
     pub fn kind(self) -> FailureKind {
         match self {
             Self::NoServer | Self::NoResponse => FailureKind::Other,
+            Self::Dropped => FailureKind::PolicyDrop,
             Self::Unrouted(kind) => kind,
             Self::NxDomain => FailureKind::NxDomain,
             Self::ServFail | Self::Refused | Self::NoAddress | Self::WrongAddress => {
@@ -42,7 +48,7 @@ impl LookupError {
     pub fn describe(self) -> &'static str {
         match self {
             Self::NoServer => "no DNS server is ready",
-            Self::NoResponse => "no DNS server answers",
+            Self::NoResponse | Self::Dropped => "no DNS server answers",
             Self::Unrouted(_) => "no route to a DNS server",
             Self::NxDomain => "NXDOMAIN",
             Self::ServFail => "SERVFAIL",

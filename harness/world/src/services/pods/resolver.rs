@@ -56,8 +56,9 @@ impl Resolver {
     pub async fn resolve(self: &Arc<Self>, name: &str, trace: Trace<'_>) -> Result<(), String> {
         let profile = &self.container.profile;
         if self.is_blocked() {
+            trace.classify(LookupError::Dropped.kind());
             tokio::time::sleep(profile.dns_timeout * ATTEMPTS as u32).await;
-            return Err(format!("cannot resolve {name}: {}", LookupError::NoResponse.describe()));
+            return Err(format!("cannot resolve {name}: {}", LookupError::Dropped.describe()));
         }
         let Some(dns) = self.container.dns.clone().filter(|_| profile.dns_lookups > 0) else {
             return Ok(());
