@@ -69,7 +69,6 @@ impl StepTarget<'_> {
             ResolvedTarget::All
             | ResolvedTarget::AllMembers
             | ResolvedTarget::LoadBalancer
-            | ResolvedTarget::UsersLoadBalancer
             | ResolvedTarget::Holder(_)
             | ResolvedTarget::Machines(..)
             | ResolvedTarget::Programs(..)
@@ -119,10 +118,9 @@ impl StepTarget<'_> {
                 }]
             }
             ResolvedTarget::Several(targets) => targets.first().cloned().into_iter().collect(),
-            ResolvedTarget::LoadBalancer
-            | ResolvedTarget::UsersLoadBalancer
-            | ResolvedTarget::Named(_)
-            | ResolvedTarget::Holder(_) => Vec::new(),
+            ResolvedTarget::LoadBalancer | ResolvedTarget::Named(_) | ResolvedTarget::Holder(_) => {
+                Vec::new()
+            }
             ResolvedTarget::Programs(programs, on) => {
                 let first = ResolvedTarget::Machine(programs.machine_kind(), 1);
                 let other = if *on == ResolvedTarget::All { first } else { ResolvedTarget::All };

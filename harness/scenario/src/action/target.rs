@@ -48,15 +48,13 @@ pub enum ResolvedTarget {
     /// The program that holds the Lease `NAMESPACE/NAME`, or its machine.
     #[doc(hidden)]
     Holder(String),
-    /// The load balancer between the users and the workers.
-    #[doc(hidden)]
-    UsersLoadBalancer,
 }
 
 /// The beginning of the text of [`ResolvedTarget::Holder`].
 pub(crate) const HOLDER: &str = "the holder of ";
 const LOAD_BALANCER: &str = "load-balancer";
-const USERS_LOAD_BALANCER: &str = "users-load-balancer";
+/// The [`ResolvedTarget::Named`] for the load balancer between the users and the workers.
+pub const USERS_LOAD_BALANCER: &str = "users-load-balancer";
 
 impl ResolvedTarget {
     fn parse(text: &str, zones: &[String]) -> Option<Self> {
@@ -103,7 +101,6 @@ impl ResolvedTarget {
             "the leader" => ResolvedTarget::Leader,
             "a follower" => ResolvedTarget::Follower,
             LOAD_BALANCER | "api-load-balancer" => ResolvedTarget::LoadBalancer,
-            USERS_LOAD_BALANCER => ResolvedTarget::UsersLoadBalancer,
             _ => match (count, text.split_once(' ')) {
                 (Some(count), _) => ResolvedTarget::FirstRunning(number(count)?),
                 (None, Some(("member", n))) => ResolvedTarget::Member(number(n)?),
@@ -149,7 +146,6 @@ impl fmt::Display for ResolvedTarget {
             ResolvedTarget::Named(name) => f.write_str(name),
             ResolvedTarget::Holder(lease) => write!(f, "{HOLDER}{lease}"),
             ResolvedTarget::LoadBalancer => f.write_str(LOAD_BALANCER),
-            ResolvedTarget::UsersLoadBalancer => f.write_str(USERS_LOAD_BALANCER),
             ResolvedTarget::Member(n) => write!(f, "member {n}"),
             ResolvedTarget::FirstRunning(1) => f.write_str("1 running member"),
             ResolvedTarget::FirstRunning(n) => write!(f, "{n} running members"),

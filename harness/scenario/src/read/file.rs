@@ -364,7 +364,7 @@ tables! {
         pub at: Spanned<String>,
         /// A name of your choice for the person or team that executes the step, such as `on-call`.
         pub actor: Spanned<String>,
-        /// An [action](outages/scenarios.md#actions) or a [fault](scenarios.md#faults), with its arguments as further keys.
+        /// An [action](outages/scenarios.md#actions) or a [fault](outages/scenarios.md#faults), with its arguments as further keys.
         #[serde(alias = "do")]
         pub action: Spanned<String> => schema::actions(),
         /// The name of a service.

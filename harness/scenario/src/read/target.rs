@@ -6,6 +6,7 @@ use toml::Spanned;
 
 use super::inventory::{Inventory, Reach};
 use super::values::Named;
+use crate::action::target::USERS_LOAD_BALANCER;
 use crate::action::target::with_level;
 use crate::error::{Problem, not_among, problem};
 use crate::{Factor, Programs, ResolvedTarget, SystemKind, Target, placeholder};
@@ -60,7 +61,12 @@ fn check(
     let has = |kind: &str, n: u32| {
         inventory.machines.iter().any(|(known, max)| *known == kind && n <= *max)
     };
-    let exists = match ResolvedTarget::parse_one(text, &inventory.zones) {
+    let target = match text {
+        // The same rules apply to both load balancers.
+        USERS_LOAD_BALANCER => Some(ResolvedTarget::LoadBalancer),
+        _ => ResolvedTarget::parse_one(text, &inventory.zones),
+    };
+    let exists = match target {
         _ if inventory.named.iter().any(|name| name == text) => true,
         Some(ResolvedTarget::All | ResolvedTarget::Zone(_)) => true,
         Some(ResolvedTarget::Named(_)) => false,
@@ -89,16 +95,14 @@ fn check(
         }
         Some(ResolvedTarget::AllMasters | ResolvedTarget::Holder(_)) => has("master", 1),
         Some(ResolvedTarget::AllNodes) => has("node", 1),
-        Some(ResolvedTarget::LoadBalancer | ResolvedTarget::UsersLoadBalancer)
-            if reach != Reach::Path && has("master", 1) =>
-        {
+        Some(ResolvedTarget::LoadBalancer) if reach != Reach::Path && has("master", 1) => {
             let message = format!(
                 "`{text}` is a service of the cloud provider, not a machine: only faults with \
                  `from` and `to` can affect it"
             );
             return Err(problem(span, message));
         }
-        Some(ResolvedTarget::LoadBalancer | ResolvedTarget::UsersLoadBalancer) => has("master", 1),
+        Some(ResolvedTarget::LoadBalancer) => has("master", 1),
         Some(ResolvedTarget::Member(n)) => n <= inventory.member_machines(),
         other => other.is_some(),
     };

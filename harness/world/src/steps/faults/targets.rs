@@ -1,5 +1,6 @@
 //! Selects the machines of a target.
 
+use harness_scenario::internal::USERS_LOAD_BALANCER;
 use harness_scenario::internal::commands::Commands;
 use harness_scenario::internal::lists::distinct;
 use harness_scenario::{Action, FaultAction, ResolvedTarget, Target};
@@ -57,13 +58,16 @@ impl FaultInjector {
             }
             ResolvedTarget::Named(word) => {
                 let own = self.groups.iter().filter(|(name, group)| [name, group].contains(&&word));
-                own.map(|(name, _)| name.clone()).collect()
+                let own = Vec::from_iter(own.map(|(name, _)| name.clone()));
+                if own.is_empty() && word == USERS_LOAD_BALANCER {
+                    return vec![EDGE_BALANCER.to_owned()];
+                }
+                own
             }
             ResolvedTarget::Holder(lease) => self.select(self.holder(&lease)),
             ResolvedTarget::AllMasters => of_kind("master"),
             ResolvedTarget::AllNodes => of_kind("node"),
             ResolvedTarget::LoadBalancer => vec![API_BALANCER.to_owned()],
-            ResolvedTarget::UsersLoadBalancer => vec![EDGE_BALANCER.to_owned()],
             ResolvedTarget::Programs(programs, on) => {
                 let mut machines = self.select(*on);
                 machines.retain(|name| name.starts_with(programs.machine_kind()));
