@@ -112,5 +112,6 @@ fn repeated_fault_is_one_candidate_and_does_not_end_the_outage() {
     let page =
         Report { scenario, outcome, events: &[], analyses: &Default::default(), build: "" }.html();
     assert!(page.contains("No run has tested what would have prevented it"), "the summary");
-    assert!(page.contains("<title>14:02 a partition"), "the graph of causes has the fault");
+    let titles = Vec::from_iter(page.split("<title>").filter_map(|it| it.split('<').next()));
+    assert!(titles.iter().any(|it| it.starts_with("14:02:00 a partition")), "{titles:?}");
 }
