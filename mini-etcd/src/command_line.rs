@@ -30,7 +30,7 @@ const FIXED: [(&str, Accepted, &str); 23] = [
     (
         "v2-deprecation",
         Accepted::Texts(&["not-yet", "write-only", "write-only-drop-data", "gone"]),
-        "knows no such stage",
+        "does not support this stage",
     ),
     ("enable-grpc-gateway", Accepted::False, "has no JSON gateway"),
     (
@@ -45,16 +45,16 @@ const FIXED: [(&str, Accepted, &str); 23] = [
         EMPTY,
         "has no TLS",
     ),
-    ("auth-token", Accepted::Texts(&["simple"]), "has no users"),
+    ("auth-token", Accepted::Texts(&["simple"]), "has no authentication"),
     (
         "discovery discovery-srv discovery-srv-name discovery-proxy",
         EMPTY,
-        "finds its members only in --initial-cluster",
+        "discovers members only through --initial-cluster",
     ),
-    ("proxy", Accepted::Texts(&["off"]), "is no proxy"),
-    ("force-new-cluster", Accepted::False, "makes a new cluster only from a backup"),
+    ("proxy", Accepted::Texts(&["off"]), "has no proxy mode"),
+    ("force-new-cluster", Accepted::False, "can create a new cluster only from a backup"),
     ("wal-dir", EMPTY, "keeps its log in the data directory"),
-    ("config-file", EMPTY, "reads only flags and variables"),
+    ("config-file", EMPTY, "reads only flags and environment variables"),
     ("metrics", Accepted::Texts(&["basic"]), "has only the basic metrics"),
     (
         "experimental-initial-corrupt-check experimental-compact-hash-check-enabled",
@@ -66,10 +66,10 @@ const FIXED: [(&str, Accepted, &str); 23] = [
         Accepted::Texts(&["0", "0s"]),
         "does not compare its data with other members",
     ),
-    ("socket-reuse-port", Accepted::False, "shares no port"),
+    ("socket-reuse-port", Accepted::False, "does not support port sharing"),
     ("enable-log-rotation", Accepted::False, "does not rotate its log"),
-    ("experimental-enable-distributed-tracing", Accepted::False, "sends no traces"),
-    ("cors host-whitelist", Accepted::Texts(&["*"]), "answers every origin and host"),
+    ("experimental-enable-distributed-tracing", Accepted::False, "does not support tracing"),
+    ("cors host-whitelist", Accepted::Texts(&["*"]), "accepts every origin and host"),
     ("max-wals max-snapshots", Accepted::Number(1), "removes the files that it no longer needs"),
     (
         "backend-batch-limit experimental-compaction-batch-limit compaction-batch-limit \

@@ -17,9 +17,9 @@ use jiff::SignedDuration;
 /// The shortest interval of progress notifications (etcd 3.5 v3rpc/watch.go `minWatchProgressInterval`).
 const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
-/// A small etcd. The flags are etcd's, with one dash or two. URLs are `http://ADDRESS:PORT`, with an
-/// IP address or `localhost`, or `unix://PATH`.
-/// Variables can replace flags: `ETCD_DATA_DIR` stands for `--data-dir`.
+/// A small etcd. The flags are etcd's, with one dash or two. URLs are `http://ADDRESS:PORT`, with
+/// an IP address or `localhost`, or `unix://PATH`. Flags can also be set as environment variables:
+/// `ETCD_DATA_DIR` sets `--data-dir`.
 #[derive(Parser)]
 #[command(version, args_override_self = true)]
 pub struct Flags {
@@ -29,13 +29,13 @@ pub struct Flags {
     /// Path to the data directory [default: NAME.etcd]
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// URLs to listen on for clients
+    /// URLs to listen on for client traffic
     #[arg(long, default_value = "http://localhost:2379", value_delimiter = ',', value_parser = url)]
     listen_client_urls: Vec<Endpoint>,
-    /// URLs to listen on for members
+    /// URLs to listen on for peer traffic
     #[arg(long, default_value = "http://localhost:2380", value_delimiter = ',', value_parser = url)]
     listen_peer_urls: Vec<Endpoint>,
-    /// Further URLs that serve /metrics and /health
+    /// Additional URLs that serve /metrics and /health
     #[arg(long, value_parser = urls)]
     listen_metrics_urls: Option<Urls>,
     /// URLs that serve /metrics, /health and /version; the client URLs then serve only gRPC
@@ -56,7 +56,7 @@ pub struct Flags {
     /// Token that distinguishes clusters with the same addresses
     #[arg(long, default_value = "etcd-cluster")]
     initial_cluster_token: String,
-    /// Version of etcd to behave as: 3.1.8, 3.2.9 or 3.4
+    /// etcd version to emulate: 3.1.8, 3.2.9 or 3.4
     #[arg(long, default_value = "3.4")]
     version_profile: Profile,
     /// Time between heartbeats in milliseconds
@@ -65,7 +65,7 @@ pub struct Flags {
     /// Election timeout in milliseconds
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=50_000))]
     election_timeout: u64,
-    /// Run a pre-vote before an election [default: true from 3.4 on]
+    /// Run a pre-vote before an election [default: true since 3.4]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_parser = boolean)]
     pre_vote: Option<bool>,
@@ -92,28 +92,27 @@ pub struct Flags {
     /// Maximum size of a request in bytes
     #[arg(long, default_value_t = 1536 << 10)]
     max_request_bytes: usize,
-    /// Keep the remaining time of long leases across a change of the leader [default: true from
-    /// 3.4 on]
+    /// Preserve the remaining TTL of long leases across leader changes [default: true since 3.4]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_parser = boolean)]
     experimental_enable_lease_checkpoint: Option<bool>,
-    /// Time without events after which a watch gets a progress notification; 0 means 10m
+    /// Interval between progress notifications on an idle watch; 0 means 10m
     #[arg(long, visible_alias = "watch-progress-notify-interval", default_value = "0",
           value_parser = go_duration)]
     experimental_watch_progress_notify_interval: Duration,
     /// Number of entries before a snapshot that are kept for slow followers
     #[arg(long, visible_alias = "snapshot-catchup-entries", default_value_t = 5000)]
     experimental_snapshot_catchup_entries: u64,
-    /// Maximum number of concurrent streams of a client's connection
+    /// Maximum number of concurrent streams per client connection
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     max_concurrent_streams: Option<u32>,
-    /// Silence after which a client gets a ping; 0 for none
+    /// Idle time before the server pings a client; 0 disables pings
     #[arg(long, default_value = "0", value_parser = go_duration)]
     grpc_keepalive_interval: Duration,
-    /// Time for the answer to that ping; 0 for no pings
+    /// Time to wait for a ping response; 0 disables pings
     #[arg(long, default_value = "20s", value_parser = go_duration)]
     grpc_keepalive_timeout: Duration,
-    /// Do not wait for the disk: a loss of power can destroy the data
+    /// Disable fsync; a power failure can destroy the data
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = false, action = ArgAction::Set, value_parser = boolean)]
     unsafe_no_fsync: bool,
@@ -123,13 +122,13 @@ pub struct Flags {
     /// Minimum level of logged events
     #[arg(long, value_enum, default_value_t = Level::Info)]
     pub log_level: Level,
-    /// Where to write the log: stderr, stdout and paths of files
+    /// Where to write the log: stderr, stdout or file paths
     #[arg(long, visible_alias = "log-output", default_value = "stderr", value_delimiter = ',')]
     log_outputs: Vec<String>,
-    /// Replaces `--logger`
+    /// Overrides `--logger`
     #[arg(long, value_parser = ["json", "console"])]
     log_format: Option<String>,
-    /// Replaces `--log-level`: *=LEVEL, with a level of capnslog such as NOTICE
+    /// Overrides `--log-level`: *=LEVEL, with a capnslog level such as NOTICE
     #[arg(long, value_parser = package_level)]
     log_package_levels: Option<Level>,
     /// Same as `--log-level debug`
@@ -324,7 +323,9 @@ impl Flags {
         match self.experimental_enable_lease_checkpoint {
             Some(false) => config.lease_checkpoints = None,
             Some(true) if config.lease_checkpoints.is_none() => {
-                return Err("--experimental-enable-lease-checkpoint exists from 3.4 on".into());
+                return Err(
+                    "--experimental-enable-lease-checkpoint requires version 3.4 or later".into()
+                );
             }
             _ => {}
         }
@@ -490,7 +491,7 @@ mod tests {
             ("--watch-progress-notify-interval 5", "a duration such as 5s"),
             ("--log-package-levels raft=DEBUG", "one level for all packages"),
             ("--enable-pprof", "is not supported"),
-            ("--version-profile 3.2.9 --experimental-enable-lease-checkpoint", "from 3.4 on"),
+            ("--version-profile 3.2.9 --experimental-enable-lease-checkpoint", "3.4 or later"),
         ];
         for (flags, expected) in cases {
             let error = config(flags).err().unwrap_or_default();

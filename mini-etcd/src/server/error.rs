@@ -34,7 +34,8 @@ pub enum Error {
     },
     /// `initial-cluster` does not contain this member with its Unix socket.
     #[error(
-        "`initial-cluster` has no member `{name}` at unix://{path}: every member names itself there"
+        "`initial-cluster` has no member `{name}` at unix://{path}: the list must include this \
+         member"
     )]
     SocketNotInCluster {
         /// The member's name.
@@ -43,7 +44,9 @@ pub enum Error {
         path: PathBuf,
     },
     /// `initial-cluster` does not contain this member with its peer address.
-    #[error("`initial-cluster` has no member `{name}` at {addr}: every member names itself there")]
+    #[error(
+        "`initial-cluster` has no member `{name}` at {addr}: the list must include this member"
+    )]
     NotInCluster {
         /// The member's name.
         name: String,

@@ -115,7 +115,7 @@ fn added(entry: &Entry) -> Option<Member> {
 
 /// Returns the state in a database file (etcd 3.4 mvcc/kvstore.go `restore`, lease/lessor.go).
 fn restore(file: &[u8], members: Membership, config: &Config) -> Result<State, &'static str> {
-    const DAMAGED: &str = "expected a database file of etcd";
+    const DAMAGED: &str = "expected an etcd database file";
     let database = Database::open(file).ok_or(DAMAGED)?;
     let rows = |name: &[u8]| database.bucket(name).ok_or(DAMAGED);
     if rows(b"auth")?.contains(&(b"authEnabled", &[1])) {

@@ -64,7 +64,7 @@ pub enum Error {
         log: PathBuf,
     },
     /// Another member has locked the data directory.
-    #[error("another process uses the data directory {path}")]
+    #[error("another process is using the data directory {path}")]
     Locked {
         /// The directory.
         path: PathBuf,

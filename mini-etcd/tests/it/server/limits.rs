@@ -84,7 +84,7 @@ async fn second_member_in_one_directory_is_refused_until_the_first_has_stopped()
             () = async {
                 Client::connect(&env, &tasks, addr(1)).await.put("a", "1").await.unwrap();
                 let error = member(3).await.unwrap_err().to_string();
-                assert_eq!(error, "another process uses the data directory m.etcd");
+                assert_eq!(error, "another process is using the data directory m.etcd");
             } => {}
         }
         tokio::select! {
