@@ -25,12 +25,12 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Prints a folder for envtest: export KUBEBUILDER_ASSETS=$(mini-apiserver envtest)
+    /// Print the envtest assets directory: export KUBEBUILDER_ASSETS=$(mini-apiserver envtest)
     Envtest(envtest::Arguments),
-    /// The program `etcd` of that folder
+    /// Run as envtest's `etcd` binary
     #[command(hide = true, version, args_override_self = true)]
     Etcd(Box<mini_etcd::flags::Flags>),
-    /// The program `kube-apiserver` of that folder. It warns about other flags of kube-apiserver
+    /// Run as envtest's `kube-apiserver` binary, with a warning for unsupported flags
     #[command(hide = true, version)]
     KubeApiserver(Box<Flags>),
 }

@@ -161,7 +161,7 @@ impl Default for Controllers {
 
 /// A list names a controller that does not exist here.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name:?} is not a controller of mini-apiserver; it has {all}", all = Controllers::ALL)]
+#[error("unknown controller {name:?}; mini-apiserver has {all}", all = Controllers::ALL)]
 pub struct UnknownController {
     name: String,
 }

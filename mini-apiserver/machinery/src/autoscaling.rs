@@ -55,10 +55,10 @@ pub fn obstacle(scaler: &Value, objects: &[Value]) -> Option<String> {
                 .any(|it| it["subresources"]["scale"]["labelSelectorPath"].is_string())
     };
     if built_in_target(reference).is_none() && !objects.iter().any(has_scale) {
-        return Some(format!("has no effect: a {kind} has no scale with a selector"));
+        return Some(format!("has no effect: a {kind} has no scale subresource with a selector"));
     }
     if has_rival(scaler, near.clone().filter(|it| it["kind"] == scaler["kind"])) {
-        return Some(format!("follows no metric: another autoscaler has the target {name} too"));
+        return Some(format!("ignores its metrics: another autoscaler also targets {name}"));
     }
     let pod = built_in_target(reference).and(target.pointer("/spec/template/spec"))?;
     let has_defaults = near.clone().any(|it| it["kind"] == "LimitRange");
@@ -87,7 +87,7 @@ pub fn obstacle(scaler: &Value, objects: &[Value]) -> Option<String> {
             let lacking = lacking.filter(|_| needs_request)?["name"].as_str()?;
             format!("the container `{lacking}` of {name} has no request for it")
         };
-        Some(format!("cannot follow {resource}: {why}"))
+        Some(format!("cannot scale on {resource}: {why}"))
     });
     obstacles.reduce(|all, next| format!("{all}, and {next}"))
 }
@@ -148,7 +148,7 @@ mod tests {
             (
                 json!({ "metrics": [{ "resource": { "name": "a" } }, { "resource": { "name": "b" } }] }),
                 json!({}),
-                "measured, and cannot follow b: only cpu and memory are measured",
+                "measured, and cannot scale on b: only cpu and memory are measured",
             ),
             (metric(json!({ "name": "storage" })), json!({}), "only cpu and memory are measured"),
             (

@@ -40,7 +40,8 @@ pub fn documents(text: &str) -> Result<Vec<(usize, Value)>, Mistake> {
     let parse = |(first, part): (usize, String)| {
         if let Some((line, space)) = yaml::odd_spaces::find(&part) {
             let message = format!(
-                "the line has a no-break or invisible space (U+{:04X}), which YAML takes for a letter",
+                "the line has a no-break or invisible space (U+{:04X}), which YAML does not treat \
+                 as whitespace",
                 u32::from(space)
             );
             return Err(Mistake { line: first + line - 1, message });
@@ -100,13 +101,13 @@ fn add(mut document: Value, push: &mut dyn FnMut(Value)) -> Result<(), &'static 
         Value::Null => {}
         Value::Array(items) => items.into_iter().try_for_each(|item| add(item, push))?,
         _ if !has(&document, "apiVersion") || !has(&document, "kind") => {
-            return Err("is no object with `apiVersion` and `kind`");
+            return Err("is not an object with `apiVersion` and `kind`");
         }
         _ if document["kind"] == "Kustomization" && !is_named => {
             return Err("is a kustomization; use the output of `kustomize build`");
         }
         _ if !is_named && !has(&document["metadata"], "generateName") => {
-            return Err("needs a text as `metadata.name`");
+            return Err("needs a string for `metadata.name`");
         }
         _ => {
             // The output of `kubectl get` has them.

@@ -173,7 +173,9 @@ impl Local {
         let choice = stored::claim(&env, &self.cluster.apiserver.etcd, wanted).await?;
         if secure.is_some() && choice.release < Version::V1_35 {
             let release = choice.release;
-            return Err(Error::Program(format!("Kubernetes {release} has no TLS here; 1.35 has")));
+            return Err(Error::Program(format!(
+                "TLS is not supported for Kubernetes {release}; use 1.35"
+            )));
         }
         let mut cluster = self.cluster.release(choice.release);
         prepare(choice, &mut cluster).map_err(Error::Program)?;

@@ -39,7 +39,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 pub enum Error {
     /// The data belongs to another release.
     #[error(
-        "etcd holds the data of Kubernetes {stored}, which {wanted} cannot serve: leave out --version-profile, or use another etcd or data directory"
+        "etcd holds data from Kubernetes {stored}, which {wanted} cannot serve: omit \
+         --version-profile, or use another etcd or data directory"
     )]
     OtherRelease {
         /// The release of the data.
@@ -49,12 +50,14 @@ pub enum Error {
     },
     /// A newer version of this program has written the data.
     #[error(
-        "a newer version of mini-apiserver has written the data in etcd ({0}): use that version; nothing was changed"
+        "the data in etcd was written by a newer version of mini-apiserver ({0}): use that \
+         version; nothing was changed"
     )]
     Newer(String),
     /// The value of this key is in no format of this program.
     #[error(
-        "the value of {0} in etcd is damaged, or another program has written it; nothing was changed"
+        "the value of {0} in etcd is damaged, or was written by another program; nothing was \
+         changed"
     )]
     Unknown(String),
     /// etcd refuses to be read.
@@ -76,7 +79,7 @@ impl fmt::Display for Choice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Kubernetes {}", self.release)?;
         match self.stored {
-            None if self.release == EMPTY => f.write_str(", the release for an empty etcd"),
+            None if self.release == EMPTY => f.write_str(", the default for an empty etcd"),
             None => f.write_str(" on an empty etcd"),
             Some(stored) if stored == self.release => {
                 f.write_str(", the release of the stored data")

@@ -44,7 +44,7 @@ impl Listener for Counter {
         {
             *warned = Some(Instant::now());
             warn(&format!(
-                "{max} connections to {} are open, which is the limit: closing new ones (see `ulimit -n`)",
+                "reached the limit of {max} connections to {}: closing new ones (see `ulimit -n`)",
                 self.local_addr()
             ));
         }

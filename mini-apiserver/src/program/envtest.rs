@@ -21,16 +21,16 @@ const HEAD: &[u8] = b"#!/bin/sh\n# Written by `mini-apiserver envtest`.\nexec";
 /// The flags of `mini-apiserver envtest`.
 #[derive(Args)]
 pub struct Arguments {
-    /// The folder [default: one below $XDG_CACHE_HOME/mini-apiserver]
+    /// The output directory [default: under $XDG_CACHE_HOME/mini-apiserver]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
 
-    /// The controllers, as kube-controller-manager takes them: `*`, NAME and -NAME, separated by commas
-    /// [default: garbage collector, namespaces, protection of volumes, aggregation of ClusterRoles]
+    /// The controllers to run, in kube-controller-manager's syntax: `*`, NAME and -NAME, separated by commas
+    /// [default: garbage collector, namespaces, volume protection, ClusterRole aggregation]
     #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
     controllers: Option<Controllers>,
 
-    /// Run a scheduler and this number of simulated nodes
+    /// Run a scheduler and this many simulated nodes
     #[arg(long, value_name = "N")]
     nodes: Option<u8>,
 }
@@ -54,12 +54,12 @@ pub fn run(arguments: &Arguments) -> Result<(), String> {
         cache().join(format!("mini-apiserver/envtest-{hash}"))
     });
     let failed =
-        |error: io::Error| format!("{}: {error}; --dir names another folder", dir.display());
+        |error: io::Error| format!("{}: {error}; choose another directory with --dir", dir.display());
     std::fs::create_dir_all(&dir).map_err(failed)?;
     // The real programs may be there.
     scripts.retain(|(name, _)| *name != "kubectl" || !is_foreign(&dir.join(name)));
     if let Some((name, _)) = scripts.iter().find(|(name, _)| is_foreign(&dir.join(name))) {
-        return Err(failed(io::Error::other(format!("it already has another program {name}"))));
+        return Err(failed(io::Error::other(format!("it already contains a different {name}"))));
     }
     for (name, text) in &scripts {
         install(&dir, name, text).map_err(failed)?;

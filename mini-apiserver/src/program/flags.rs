@@ -26,7 +26,7 @@ pub struct Flags {
     #[arg(long, value_name = "N")]
     pub nodes: Option<u8>,
 
-    /// Without nodes: pods stay pending
+    /// Run without nodes, so pods stay pending
     #[arg(long, conflicts_with = "nodes")]
     pub no_nodes: bool,
 
@@ -34,12 +34,12 @@ pub struct Flags {
     #[arg(long, value_name = "RULE", conflicts_with = "no_nodes")]
     pub containers: Vec<Rule>,
 
-    /// The controllers to run, in the syntax of kube-controller-manager: `*`, NAME and -NAME, separated
-    /// by commas [default: all; for envtest those that complete deletions]
+    /// The controllers to run, in kube-controller-manager's syntax: `*`, NAME and -NAME, separated
+    /// by commas [default: all; for envtest, only those that complete deletions]
     #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
     pub controllers: Option<Controllers>,
 
-    /// Keep the data of the embedded etcd in this directory [default: in memory]
+    /// Store the embedded etcd's data in this directory [default: in memory]
     #[arg(long, value_name = "DIR", conflicts_with = "etcd_servers")]
     pub data_dir: Option<PathBuf>,
 
@@ -56,12 +56,12 @@ pub struct Flags {
     #[arg(long, value_name = "VERSION")]
     pub version_profile: Option<Version>,
 
-    /// The etcd client generation of a historical release: grpc-1.0.0, grpc-1.0.4, grpc-1.0.5,
+    /// The etcd client version for a historical release: grpc-1.0.0, grpc-1.0.4, grpc-1.0.5,
     /// grpc-1.7.5 or grpc-1.27
     #[arg(long, default_value = "grpc-1.0.4", value_name = "GENERATION")]
     pub etcd_client: Generation,
 
-    /// Log events and the requests of clients; -vv or level 2 adds those of the cluster's own programs
+    /// Log events and client requests; -vv or level 2 also logs requests from cluster components
     #[arg(short, long = "v", alias = "verbose", value_name = "LEVEL", value_parser = level)]
     #[arg(num_args = 0..=1, default_value = "0", default_missing_value = "1")]
     pub verbosity: usize,
@@ -78,27 +78,27 @@ pub struct Flags {
 
 /// The flags of the secure port.
 #[derive(Args)]
-#[command(next_help_heading = "TLS (each of the first six flags turns it on)")]
+#[command(next_help_heading = "TLS (enabled by any of the first six flags)")]
 pub struct Tls {
-    /// The port with TLS; 0 takes a free one [default: --port, or 6443]
+    /// The HTTPS port; 0 picks a free port [default: --port, or 6443]
     #[arg(long, value_name = "PORT")]
     pub secure_port: Option<u16>,
 
-    /// The folder with apiserver.crt and apiserver.key, which are made if they are absent [default: new
-    /// ones in memory]
+    /// The directory for apiserver.crt and apiserver.key, which are generated if missing [default:
+    /// generated in memory]
     #[arg(long, value_name = "DIR")]
     pub cert_dir: Option<PathBuf>,
 
-    /// The certificate of the server, in place of that in --cert-dir
+    /// The server certificate; overrides the one in --cert-dir
     #[arg(long, value_name = "FILE", requires = "tls_private_key_file")]
     pub tls_cert_file: Option<PathBuf>,
 
-    /// The authorities of clients. The common name of a certificate is its user, and the
+    /// The CA bundle for client certificates. A certificate's common name is the user, and its
     /// organisations are the groups
     #[arg(long, value_name = "FILE")]
     pub client_ca_file: Option<PathBuf>,
 
-    /// Bearer tokens, one on each line: TOKEN,USER,UID,"GROUP,GROUP"
+    /// Bearer tokens, one per line: TOKEN,USER,UID,"GROUP,GROUP"
     #[arg(long, value_name = "FILE")]
     pub token_auth_file: Option<PathBuf>,
 
@@ -107,24 +107,24 @@ pub struct Tls {
     #[arg(value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
     pub anonymous_auth: Option<bool>,
 
-    /// The key of --tls-cert-file
+    /// The private key for --tls-cert-file
     #[arg(long, value_name = "FILE", requires = "tls_cert_file")]
     pub tls_private_key_file: Option<PathBuf>,
 
-    /// A further address for which a self-made certificate is valid
+    /// An additional IP address for the generated certificate
     #[arg(long, value_name = "IP")]
     pub advertise_address: Option<IpAddr>,
 
-    /// A further name for which a self-made certificate is valid
+    /// An additional host name for the generated certificate
     #[arg(long, value_name = "NAME")]
     pub external_hostname: Option<String>,
 
-    /// A port with plain HTTP, whose clients are administrators. With TLS, it is opened only if this
-    /// flag is given and is not 0
+    /// A plain HTTP port whose clients are administrators. With TLS, it is opened only if this flag
+    /// is given and is not 0
     #[arg(long, value_name = "PORT", conflicts_with = "port")]
     pub insecure_port: Option<u16>,
 
-    /// The address of the plain port [default: --bind-address, or 127.0.0.1 with TLS]
+    /// The address for --insecure-port [default: --bind-address, or 127.0.0.1 with TLS]
     #[arg(long, value_name = "IP")]
     pub insecure_bind_address: Option<IpAddr>,
 }
@@ -142,14 +142,14 @@ impl Tls {
 
 /// The flags of permissions and of the tokens of service accounts.
 #[derive(Args)]
-#[command(next_help_heading = "Permissions and tokens of 1.35")]
+#[command(next_help_heading = "Authorization and tokens (1.35 only)")]
 pub struct Access {
     /// The authorizers, separated by commas; Node is ignored
     #[arg(long, value_delimiter = ',', default_value = "RBAC", value_name = "MODE")]
     pub authorization_mode: Vec<Mode>,
 
-    /// The issuer of new tokens. If the flag is repeated, tokens of the further issuers are accepted
-    /// too [default: https://kubernetes.default.svc.cluster.local]
+    /// The issuer of new tokens. If the flag is repeated, tokens from the other issuers are
+    /// accepted too [default: https://kubernetes.default.svc.cluster.local]
     #[arg(long, value_name = "URL")]
     pub service_account_issuer: Vec<String>,
 
@@ -157,11 +157,11 @@ pub struct Access {
     #[arg(long, value_name = "FILE")]
     pub service_account_signing_key_file: Option<PathBuf>,
 
-    /// Further keys or certificates that verify tokens
+    /// Additional keys or certificates for verifying tokens
     #[arg(long, value_name = "FILE")]
     pub service_account_key_file: Vec<PathBuf>,
 
-    /// The audiences with which the server accepts tokens [default: the issuers]
+    /// The accepted token audiences [default: the issuers]
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     pub api_audiences: Vec<String>,
 }
@@ -178,14 +178,14 @@ pub enum Mode {
 
 /// The flags of admission and of limits.
 #[derive(Args)]
-#[command(next_help_heading = "Admission and Services of 1.35, and limits of requests")]
+#[command(next_help_heading = "Admission and Services (1.35 only), and request limits")]
 pub struct Behaviour {
-    /// Turn these plugins on. Of those that are off by default, only
+    /// Admission plugins to enable. Of those disabled by default, only
     /// OwnerReferencesPermissionEnforcement is implemented
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     pub enable_admission_plugins: Vec<String>,
 
-    /// Turn these plugins off, for example ServiceAccount
+    /// Admission plugins to disable, for example ServiceAccount
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     pub disable_admission_plugins: Vec<String>,
 
@@ -194,23 +194,23 @@ pub struct Behaviour {
     #[arg(value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
     pub allow_privileged: Option<bool>,
 
-    /// The addresses of services [default: 10.96.0.0/16]
+    /// The IP range for Services [default: 10.96.0.0/16]
     #[arg(long, value_name = "CIDR")]
     pub service_cluster_ip_range: Option<String>,
 
-    /// The node ports of services [default: 30000-32767]
+    /// The port range for NodePort Services [default: 30000-32767]
     #[arg(long, value_name = "FIRST-LAST", value_parser = ports)]
     pub service_node_port_range: Option<RangeInclusive<u32>>,
 
-    /// The number of concurrent reads; 0 is unlimited [default: 400]
+    /// The maximum number of concurrent reads; 0 is unlimited [default: 400]
     #[arg(long, value_name = "N")]
     pub max_requests_inflight: Option<usize>,
 
-    /// The number of concurrent writes; 0 is unlimited [default: 200]
+    /// The maximum number of concurrent writes; 0 is unlimited [default: 200]
     #[arg(long, value_name = "N")]
     pub max_mutating_requests_inflight: Option<usize>,
 
-    /// The shortest lifetime of a watch [default: 1800]
+    /// The minimum watch timeout in seconds [default: 1800]
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..))]
     pub min_request_timeout: Option<u32>,
 }

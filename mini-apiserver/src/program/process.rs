@@ -33,7 +33,7 @@ pub fn read<T>(
     let bytes = std::fs::read(file).map_err(|error| error.to_string());
     let text = bytes.and_then(|bytes| {
         let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-        text.ok_or_else(|| "expected text in UTF-8, found UTF-16, DER or another encoding".into())
+        text.ok_or_else(|| "expected UTF-8 text, found UTF-16, DER or another encoding".into())
     });
     text.and_then(parse).map_err(|why| format!("--{flag} {}: {why}", file.display()))
 }

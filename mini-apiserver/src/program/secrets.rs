@@ -107,7 +107,7 @@ pub async fn make_private(dir: &Path, is_own: fn(&OsStr) -> bool) {
     match disk.make_private(dir, is_own).await {
         Ok(false) => {}
         Ok(true) => warn(&format!(
-            "changed modes in {name}, so that only its owner has access to the secrets"
+            "changed permissions in {name}, so that only its owner can access the secrets"
         )),
         Err(error) => warn(&format!("other users may have access to {name}: {error}")),
     }

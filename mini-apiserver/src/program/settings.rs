@@ -88,7 +88,7 @@ fn apply_plugins(flags: &Behaviour, cluster: &mut Description) -> Result<(), Str
             let set = cluster.settings.set_plugin(name, is_on);
             if !set.map_err(|why| format!("--{flag}-admission-plugins: {why}"))? {
                 let notice =
-                    format!("the admission plugin {name} is not implemented, and stays off");
+                    format!("the admission plugin {name} is not implemented, and stays disabled");
                 cluster.settings.notices.push(notice);
             }
         }

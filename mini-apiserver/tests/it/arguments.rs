@@ -92,7 +92,7 @@ async fn second_program_on_a_data_directory_is_refused() {
     let program = Program::start("first", &arguments);
     let (_env, client) = program.client().await;
     let message = refusal(&arguments);
-    assert!(message.contains("another process uses the data directory"), "{message}");
+    assert!(message.contains("another process is using the data directory"), "{message}");
     create_map(&client).await;
     drop(program);
     std::fs::remove_dir_all(&dir).expect("the data is there");
@@ -108,7 +108,7 @@ async fn data_directory_keeps_its_release_and_refuses_another() {
     drop(program);
 
     let message = refusal(&with("1.35"));
-    assert!(message.contains("holds the data of Kubernetes 1.8"), "{message}");
+    assert!(message.contains("holds data from Kubernetes 1.8"), "{message}");
 
     let program = Program::start("again", &data);
     let (_env, client) = program.client().await;

@@ -259,6 +259,6 @@ fn folder_with_another_etcd_is_left_alone() {
     std::fs::write(dir.path().join("etcd"), "real").expect("a file");
     let mut command = Command::new(env!("CARGO_BIN_EXE_mini-apiserver"));
     let output = command.args(["envtest", "--dir"]).arg(dir.path()).output().expect("it starts");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("already has another program etcd"));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("already contains a different etcd"));
     assert_eq!(std::fs::read_to_string(dir.path().join("etcd")).expect("a file"), "real");
 }

@@ -38,7 +38,7 @@ impl Listing {
             return Ok(());
         } else if depth > DEPTH_MAX {
             return Err(format!(
-                "{name}: the folders are nested more than {DEPTH_MAX} deep, or form a circle"
+                "{name}: directories are nested more than {DEPTH_MAX} deep, or form a cycle"
             ));
         } else if path.join("Chart.yaml").is_file() {
             return Err(format!("{name} is a chart; use the output of `helm template`"));

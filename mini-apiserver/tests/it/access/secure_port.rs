@@ -147,7 +147,7 @@ fn bad_file_is_refused_with_its_flag_and_the_cause() {
         ("--tls-private-key-file", &foreign, "private key does not match public key"),
         ("--client-ca-file", &key, "unable to load root certificates"),
         ("--token-auth-file", &key, "line 1: must have at least 3 columns"),
-        ("--token-auth-file", &wide, "expected text in UTF-8"),
+        ("--token-auth-file", &wide, "expected UTF-8 text"),
         ("--service-account-key-file", &garbage, "does not contain any valid RSA or ECDSA"),
         ("--service-account-signing-key-file", &certificate, "failed to find PEM block"),
     ] {
@@ -159,7 +159,7 @@ fn bad_file_is_refused_with_its_flag_and_the_cause() {
         );
     }
     let message = refusal(&["--secure-port=0", "--version-profile=1.7"]);
-    assert!(message.contains("Kubernetes 1.7 has no TLS"), "{message}");
+    assert!(message.contains("not supported for Kubernetes 1.7"), "{message}");
     let message = refusal(&["--disable-admission-plugins=ServiceAcount"]);
     assert!(message.contains("plugin \"ServiceAcount\" is unknown"), "{message}");
 }

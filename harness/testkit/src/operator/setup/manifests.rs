@@ -81,8 +81,8 @@ mod tests {
     fn error_names_file_line_and_cause() {
         for (content, expected) in [
             (&b"# nothing\n"[..], "f has no objects"),
-            (b"\n\n---\nkind: A\n", "f, line 3: the document is no object with `apiVersion`"),
-            (b"apiVersion: v1\nkind: A\n", "needs a text as `metadata.name`"),
+            (b"\n\n---\nkind: A\n", "f, line 3: the document is not an object with `apiVersion`"),
+            (b"apiVersion: v1\nkind: A\n", "needs a string for `metadata.name`"),
             (b"\n---\na: 1\n  b: 2\n", "f, line 4: invalid YAML"),
             (b"a: \xe4\n", "f: line 1 is not UTF-8"),
         ] {
