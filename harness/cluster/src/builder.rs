@@ -16,7 +16,7 @@ use crate::{Etcd, Result, Sim};
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Starts the configuration of a simulation. By default it has only the hosts that the test adds.
+/// Returns a simulation builder. By default, the simulation has only the hosts that the test adds.
 pub fn sim() -> Builder {
     Builder {
         seed: 0,

@@ -55,7 +55,7 @@ thread_local! {
 static RUST_LOG: LazyLock<Filter> = LazyLock::new(|| {
     let text = std::env::var("RUST_LOG").unwrap_or_default();
     Filter::parse(&text).unwrap_or_else(|error| {
-        eprintln!("warning: the simulator ignores RUST_LOG={text}: {error}");
+        eprintln!("warning: ignoring RUST_LOG={text}: {error}");
         Filter::default()
     })
 });

@@ -45,11 +45,11 @@ impl std::str::FromStr for Digest {
 
     fn from_str(text: &str) -> Result<Self, String> {
         if text.len() != 32 {
-            return Err(format!("a digest is 32 hexadecimal digits, not {}", text.len()));
+            return Err(format!("expected a digest of 32 hexadecimal digits, not {}", text.len()));
         }
         u128::from_str_radix(text, 16)
             .map(Digest)
-            .map_err(|_| format!("a digest is 32 hexadecimal digits, not {text:?}"))
+            .map_err(|_| format!("expected a digest of 32 hexadecimal digits, not {text:?}"))
     }
 }
 

@@ -247,9 +247,9 @@ mod interposed {
         if current::process().is_some() {
             let (_, caller) = super::find_caller(&Backtrace::force_capture().to_string());
             let text = format!(
-                "\nerror: the tested program calls `process::exit({status})` at {caller}, which would end every test of \
-                 this process. Return an error from the tested function instead, or test the executable with `anatomy \
-                 test`, which restarts it as a pod\n"
+                "\nerror: the program under test calls `process::exit({status})` at {caller}, \
+                 which would end every test in this process. Return an error from the function \
+                 instead, or test the executable with `anatomy test`, which restarts it as a pod\n"
             );
             // The test harness captures `eprint!`, and would not live to show it.
             let _ = std::io::Write::write_all(&mut std::io::stderr(), text.as_bytes());

@@ -16,7 +16,7 @@ const RETRY_PERIOD: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 const STATUS_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 
-/// A simple etcd client that tells whether the cluster works. See [`Sim::etcd`].
+/// A simple etcd client for checking that the cluster works. See [`Sim::etcd`].
 ///
 /// It finds a responsive member and retries for 15 s, so a leader election does not cause an error.
 pub struct Etcdctl {

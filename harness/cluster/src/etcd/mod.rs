@@ -18,7 +18,7 @@ use crate::{Env, Result, Sim};
 /// [configured release](Etcd::client). It knows all members.
 ///
 /// # Panics
-/// Outside a simulation that has etcd.
+/// If called outside a simulation that has etcd.
 #[track_caller]
 pub fn client(env: &Env) -> Client {
     let sim = Sim::current().expect("etcd::client can only be used inside sim()");

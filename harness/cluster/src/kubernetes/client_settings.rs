@@ -17,30 +17,30 @@ pub type HttpClient<B> = legacy::Client<TimeoutConnector<Connector>, B>;
 /// Changes the headers of every request when it is sent.
 pub type Stamp = Arc<dyn Fn(&mut HeaderMap) + Send + Sync>;
 
-/// The first pause before a retry, which doubles each time (kube 4: `RetryPolicy::server_retry`).
+/// The delay before the first retry. It doubles each time (kube 4: `RetryPolicy::server_retry`).
 pub const BACKOFF: Duration = Duration::from_millis(5);
-/// The longest pause before a retry.
+/// The maximum delay before a retry.
 pub const BACKOFF_MAX: Duration = Duration::from_secs(1000);
 
-/// The retries and time limits of an HTTP client. The default has neither.
+/// An HTTP client's retries and timeouts. The default has neither.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClientSettings {
-    /// How often a request is repeated after status 429, 503 or 504.
+    /// The maximum number of retries after status 429, 503 or 504.
     pub retries: u32,
-    /// The time limit for opening a connection.
+    /// The timeout for opening a connection.
     pub connect_timeout: Option<Duration>,
-    /// The longest wait for the next bytes of an answer.
+    /// The timeout for each read of a response.
     pub read_timeout: Option<Duration>,
-    /// The longest wait until the next bytes of a request can be sent.
+    /// The timeout for each write of a request.
     pub write_timeout: Option<Duration>,
 }
 
 impl ClientSettings {
     /// Returns the defaults of `kube::Client::try_default` in a major release of `kube`; 0 stands for 0.89 to 0.99.
     ///
-    /// Up to release 3, the client waits 295 s for an answer and repeats nothing. Later releases wait without a limit
-    /// and repeat a request up to 15 times.
+    /// Up to kube 3, the client has a 295 s read timeout and does not retry. Later releases have no
+    /// read timeout and retry up to 15 times.
     pub fn kube(major: u32) -> Self {
         let limit = Some(Duration::from_secs(295));
         ClientSettings {
@@ -52,7 +52,7 @@ impl ClientSettings {
     }
 }
 
-/// Returns a client with the time limits of `settings`.
+/// Returns a client with the timeouts in `settings`.
 pub fn client<B>(env: &Env, settings: &ClientSettings) -> HttpClient<B>
 where
     B: Body<Data: Send> + Send,

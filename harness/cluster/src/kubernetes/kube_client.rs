@@ -17,7 +17,7 @@ use crate::Sim;
 /// Returns a `kube::Client` for the simulated apiserver, with kube's default timeouts and retries.
 ///
 /// # Panics
-/// Outside a simulation that has Kubernetes.
+/// If called outside a simulation that has Kubernetes.
 #[track_caller]
 pub fn kube_client(env: &Env) -> kube::Client {
     let sim = Sim::current().expect("kube_client can only be used inside sim()");
@@ -25,7 +25,7 @@ pub fn kube_client(env: &Env) -> kube::Client {
     kube_client_with(env, apiserver(sim.world), "default", &ClientSettings::kube(5), None)
 }
 
-/// As [`kube_client`], with a default namespace and other settings.
+/// Like [`kube_client`], with a default namespace and other settings.
 pub fn kube_client_with(
     env: &Env,
     server: SocketAddr,

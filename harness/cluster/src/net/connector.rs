@@ -24,8 +24,8 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// If the name has several addresses, they are tried in random order, 250 ms apart.
 ///
 /// # Errors
-/// As `connect(2)`, or the address is invalid. Under [`sim()`](crate::sim()), an unknown name also
-/// fails the test.
+/// The address is invalid, or the connection fails as in `connect(2)`. Under
+/// [`sim()`](crate::sim()), an unknown name also fails the test.
 pub async fn connect(env: &Env, address: impl Display) -> io::Result<Socket> {
     let address = address.to_string();
     let socket = dial(env, &address).await;

@@ -34,7 +34,7 @@ impl Listener {
     /// Waits for a connection, and returns it with the peer's address. This is cancel safe.
     ///
     /// # Errors
-    /// As `accept(2)`.
+    /// The same errors as `accept(2)`.
     pub async fn accept(&self) -> io::Result<(Socket, SocketAddr)> {
         let stream = self.inner.accept().await?;
         let peer = stream.peer_addr();
