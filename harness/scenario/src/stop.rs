@@ -43,6 +43,9 @@ impl Scenario {
         match self.act(text) {
             Some(act) => Ok(act.name.clone()),
             None if text.contains([':', '+']) => self.stop_time(text).map(|at| self.stop_text(at)),
+            None if crate::parse_duration(text).is_some() => {
+                Err(format!("a relative time starts with `+`; did you mean `+{text}`?"))
+            }
             None => {
                 let help = suggest::allowed(text, self.acts.iter().map(|act| act.name.as_str()));
                 let example = self.stop_text(self.main_act().starts.plus(Duration::from_secs(5)));
@@ -165,6 +168,14 @@ mod tests {
         }
         for wrong in ["nigth", "", "12:00", "25:00", "+2h", "2026-01-03T23:59:00Z"] {
             assert!(scenario().parse_until(wrong).is_err_and(|it| it.contains("night")), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn until_suggests_a_plus_before_a_duration() {
+        for text in ["13s", "1250ms", "1m10s"] {
+            let error = scenario().parse_until(text).expect_err(text);
+            assert!(error.ends_with(&format!("did you mean `+{text}`?")), "{error}");
         }
     }
 
