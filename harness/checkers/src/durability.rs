@@ -31,7 +31,7 @@ pub fn check(
         match final_contents.get(key) {
             None => Some(format!("{was}, but {key} is missing")),
             Some(found) if found.revision < revision => Some(format!(
-                "{was}, but {key} has the value {} of revision {}",
+                "{was}, but {key} has value {} from revision {}",
                 shorten(&found.value),
                 found.revision
             )),
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn key_with_an_older_write_is_reported() {
         let found = texts(&[written("a", "2", 5)], &[written("a", "1", 2)]);
-        let text = "a=2 was acknowledged at revision 5, but a has the value 1 of revision 2";
+        let text = "a=2 was acknowledged at revision 5, but a has value 1 from revision 2";
         assert_eq!(found, [text]);
     }
 

@@ -48,7 +48,7 @@ pub fn check(holds: &[Hold]) -> Vec<Violation> {
             }
             if let Some(revision) = interleaved(a, b).or_else(|| interleaved(b, a)) {
                 found.push(format!(
-                    "writes of {} and {} under {} interleave at revision {revision}",
+                    "writes by {} and {} under {} interleave at revision {revision}",
                     a.holder, b.holder, a.lock
                 ));
             }
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn interleaved_writes_are_reported() {
         let found = texts(&[hold("a", 1, 4, &[3, 8]), hold("b", 4, 6, &[5, 9])]);
-        assert_eq!(found, ["writes of a and b under l interleave at revision 5"]);
+        assert_eq!(found, ["writes by a and b under l interleave at revision 5"]);
         let found = texts(&[hold("a", 1, 4, &[5]), hold("b", 4, 6, &[3, 9])]);
         assert_eq!(found.len(), 1);
     }

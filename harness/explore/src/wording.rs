@@ -79,17 +79,17 @@ fn paraphrase(entry: &TimelineEntry) -> Option<String> {
             if entry.field("holder") == Some("lease") { " and its watch" } else { "" }
         ),
         kinds::ETCD_READY if entry.field("stream_limit").is_some() => {
-            "etcd begins to send its clients a limit of streams".to_owned()
+            "etcd starts sending its clients a stream limit".to_owned()
         }
-        kinds::ENDPOINTS_UPDATE_FAILED => "updates of Endpoints begin to fail".to_owned(),
+        kinds::ENDPOINTS_UPDATE_FAILED => "Endpoints updates start to fail".to_owned(),
         kinds::POD_MOUNT_FAILED => format!("new pods of {service} cannot mount their volumes"),
-        kinds::NAMER_FROZEN => "an exception freezes the routes of a proxy".to_owned(),
+        kinds::NAMER_FROZEN => "an exception freezes a proxy's routes".to_owned(),
         kinds::NAMER_FAILED => {
             "new proxies fail to read the Endpoints and have no routes".to_owned()
         }
-        kinds::API_REQUEST_FAILED => format!("requests of {service} to the API fail"),
-        kinds::WEBHOOK_FAILED => "calls of the apiservers to a webhook fail".to_owned(),
-        kinds::POD_PENDING => format!("no node takes a pod of {service}"),
+        kinds::API_REQUEST_FAILED => format!("API requests from {service} fail"),
+        kinds::WEBHOOK_FAILED => "the apiservers' webhook calls fail".to_owned(),
+        kinds::POD_PENDING => format!("a pod of {service} cannot be scheduled"),
         _ => return None,
     })
 }

@@ -7,7 +7,7 @@ use harness_scenario::{Outcome, Scenario, describe_duration};
 
 /// The heads of [`services`].
 pub(crate) const SERVICE_HEADS: [&str; 8] =
-    ["service", "requests", "failed", "median", "95 %", "longest queue", "most memory", "restarts"];
+    ["service", "requests", "failed", "median", "95 %", "longest queue", "peak memory", "restarts"];
 
 /// Describes each outage, the largest loss first.
 pub(crate) fn outages(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
@@ -37,7 +37,7 @@ pub(crate) fn failures(scenario: &Scenario, outcome: &Outcome, lines_max: usize)
         totals.split_off(if totals.len() > lines_max { lines_max - 1 } else { totals.len() });
     let more = (!rest.is_empty()).then(|| {
         let count = thousands(rest.iter().map(|total| total.requests).sum());
-        format!("{count} in {} other ways, which the JSON lists", rest.len())
+        format!("{count} failed in {} other ways (see --json)", rest.len())
     });
     totals.iter().map(describe).chain(more).collect()
 }

@@ -7,10 +7,10 @@ use harness_explore::sweep::{Cell, Recovery, RecoveryMap};
 use harness_scenario::Scenario;
 
 /// Explains the cells of all maps.
-pub const LEGEND: &str = "Each cell counts its seeds: unharmed (·) / failed and recovered (○) / \
-    still failing at the end (●). Its sign is the worst result that at least half of them reach; \
-    ● is a collapse. A run still fails if a journey misses its objective in both halves of the last \
-    minute, whether or not the faults have ended.";
+pub const LEGEND: &str = "Each cell counts seeds: unaffected (·) / failed and recovered (○) / \
+    still failing at the end (●). The symbol shows the worst result that at least half of them \
+    reach; ● is a collapse. A run is still failing if a journey misses its objective in both \
+    halves of the last minute, whether or not the faults have ended.";
 
 /// A map as a table.
 #[derive(Serialize)]
@@ -110,8 +110,8 @@ fn describe_boundary(map: &RecoveryMap, column: usize) -> String {
         None => "no run".to_owned(),
         Some(_) if !changes.is_empty() => format!("collapse {}", changes.join(", ")),
         Some((_, cell)) if cell.is_collapsed() => {
-            format!("collapse at every tried value of {name}")
+            format!("collapse at every tested value of {name}")
         }
-        Some(_) => format!("collapse at no tried value of {name}"),
+        Some(_) => format!("no collapse at any tested value of {name}"),
     }
 }

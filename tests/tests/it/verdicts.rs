@@ -127,10 +127,7 @@ fn every_step_before_the_end_of_the_outage_is_an_untested_candidate() {
     let page = run.page();
     assert!(!page.split_whitespace().any(|word| word.starts_with("cause")), "{page}");
     assert!(page.contains(&run.outcome.explain_command(&run.scenario)), "{page}");
-    assert!(
-        page.contains("kubernetes 1.35") && page.contains("set others in [versions]"),
-        "{page}"
-    );
+    assert!(page.contains("kubernetes 1.35") && page.contains("override in [versions]"), "{page}");
 }
 
 #[test]

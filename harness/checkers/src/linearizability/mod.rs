@@ -98,7 +98,10 @@ pub fn check(operations: &[Operation], budget: u64) -> Report {
 impl fmt::Display for Counterexample {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Counterexample { operation, explained, .. } = self;
-        write!(f, "no order explains {operation}; the {explained} earlier answers have an order")?;
+        write!(
+            f,
+            "no order explains {operation}; the {explained} earlier responses are linearizable"
+        )?;
         let before: Vec<String> = self.before.iter().map(Operation::to_string).collect();
         let has_reads = self.before.iter().any(|it| it.request.had_no_effect(it.answer()));
         let label = if has_reads { "conflicting reads and writes" } else { "last writes" };

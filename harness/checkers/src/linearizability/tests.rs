@@ -84,8 +84,8 @@ fn stale_read_is_rejected_with_its_counterexample() {
     let history = [wrote(1, 2, "x", "1"), wrote(3, 4, "x", "2"), read(5, 6, "x", "1")];
     assert_eq!(
         verdict(&history),
-        "no order explains 5.000 s client 5: get x → x=1 at 6.000 s; the 2 earlier answers have an \
-         order; last writes: 1.000 s client 1: put x=1 → ok at 2.000 s; 3.000 s client 3: put x=2 \
+        "no order explains 5.000 s client 5: get x → x=1 at 6.000 s; the 2 earlier responses are \
+         linearizable; last writes: 1.000 s client 1: put x=1 → ok at 2.000 s; 3.000 s client 3: put x=2 \
          → ok at 4.000 s"
     );
 }

@@ -62,7 +62,7 @@ impl Checker {
             .collect();
         if of_leader.is_some_and(|term| term != status.term) {
             let text = format!(
-                "leader {id:x} of term {} committed entry {commit} of term {} by counting",
+                "leader {id:x} of term {} committed entry {commit} of term {} by counting replicas",
                 status.term,
                 of_leader.unwrap_or_default()
             );

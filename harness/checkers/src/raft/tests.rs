@@ -296,7 +296,9 @@ fn entry_of_an_earlier_term_committed_by_counting_is_reported() {
         cluster.save(id, &[entry(2, 1, "b")], Some(hard(3, 1)));
     }
     cluster.advance(1, 3, Role::Leader, 2);
-    cluster.reject("commit by quorum: leader 1 of term 3 committed entry 2 of term 1 by counting");
+    cluster.reject(
+        "commit by quorum: leader 1 of term 3 committed entry 2 of term 1 by counting replicas",
+    );
 }
 
 #[test]
@@ -319,5 +321,5 @@ fn members_with_different_voters_are_reported() {
     let mut cluster = Cluster::new();
     cluster.apply(1, &entry(1, 1, "a"), 1, &[1, 2, 3]);
     cluster.apply(2, &entry(1, 1, "a"), 1, &[1, 2]);
-    cluster.reject("quorum intersection: member 2 has different voters than another after entry 1");
+    cluster.reject("quorum intersection: member 2 disagrees with another member about the voters after entry 1");
 }

@@ -16,8 +16,9 @@ impl Checker {
         }
         let seen = self.voters.entry(index).or_insert_with(|| voters.clone());
         if *seen != voters {
-            let text =
-                format!("member {id:x} has different voters than another after entry {index}");
+            let text = format!(
+                "member {id:x} disagrees with another member about the voters after entry {index}"
+            );
             return self.report_violation(Invariant::QuorumIntersection, text);
         }
         let Some((_, before)) = self.voters.range(..index).next_back() else { return };

@@ -22,7 +22,7 @@ pub(super) const GUARANTEES: [(&str, Check); 9] = [
     ("resumable", resumable),
     ("bookmarkable", bookmarkable),
     ("filtered", filtered),
-    ("correct about previous pairs", previous),
+    ("correct about previous values", previous),
     ("genuine", genuine),
 ];
 
@@ -98,7 +98,7 @@ fn atomic(watch: &Watch, history: &History) -> Option<String> {
         let revisions: BTreeSet<i64> = list.events.iter().map(|event| revision(event)).collect();
         for at in &revisions {
             if *at == closed {
-                return Some(format!("revision {at} arrived in two lists"));
+                return Some(format!("revision {at} arrived in two separate responses"));
             }
             let here: BTreeSet<&[u8]> = list
                 .events
@@ -109,7 +109,10 @@ fn atomic(watch: &Watch, history: &History) -> Option<String> {
             let all =
                 if history.covers(*at) { history.of(*at, &watch.request) } else { Vec::new() };
             if let Some(event) = all.into_iter().find(|event| !here.contains(key(event))) {
-                return Some(format!("a list contains revision {at} without {}", describe(event)));
+                return Some(format!(
+                    "a response contains revision {at} without {}",
+                    describe(event)
+                ));
             }
         }
         closed = revisions.last().copied().unwrap_or(closed);
@@ -129,7 +132,7 @@ fn resumable(watch: &Watch, history: &History) -> Option<String> {
         let compacted = list.response.compact_revision;
         if list.response.canceled && compacted > 0 && next >= compacted {
             return Some(format!(
-                "it was canceled for the compaction at {compacted}, but had reached {next}"
+                "it was canceled because of the compaction at {compacted}, but had already reached {next}"
             ));
         }
         let last = list.events.iter().map(|event| revision(event)).max();
@@ -138,7 +141,7 @@ fn resumable(watch: &Watch, history: &History) -> Option<String> {
     let first = watch.events().map(revision).next()?;
     let at = missing(watch, history, start, first).filter(|_| start > 0)?;
     let event = describe_missing(watch, history, at);
-    Some(format!("the watch from {start} began with revision {first} and not with {event}"))
+    Some(format!("the watch from {start} began with revision {first} instead of {event}"))
 }
 
 /// When progress to a revision is notified, every event up to that revision has arrived.
@@ -174,7 +177,8 @@ fn previous(watch: &Watch, history: &History) -> Option<String> {
     watch.events().find_map(|event| {
         let shown = event.prev_kv.as_ref();
         if !watch.request.prev_kv {
-            return shown.map(|_| format!("{} has a previous pair", describe(event)));
+            return shown
+                .map(|_| format!("{} has a prev_kv that was not requested", describe(event)));
         }
         let at = revision(event);
         let was = history.before(at, key(event))?;
@@ -200,7 +204,7 @@ fn previous(watch: &Watch, history: &History) -> Option<String> {
             None => "none".to_owned(),
         };
         let (event, shown, was) = (describe(event), text(shown), text(was));
-        Some(format!("the previous pair of {event} is {shown} instead of {was}"))
+        Some(format!("the prev_kv of {event} is {shown} instead of {was}"))
     })
 }
 

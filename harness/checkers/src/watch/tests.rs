@@ -125,9 +125,12 @@ fn last_events_may_be_missing_unless_the_watch_had_time() {
 fn revision_in_two_lists_is_reported() {
     let events = events();
     let watch = all_from(2, vec![list(&events[..3]), list(&events[3..])]);
-    reject(&watch, "w is not atomic: a list contains revision 4 without put b=v4 at revision 4");
+    reject(
+        &watch,
+        "w is not atomic: a response contains revision 4 without put b=v4 at revision 4",
+    );
     let unknown = check(&watch, &History::new(8, []));
-    assert_eq!(unknown[0].text, "w is not atomic: revision 4 arrived in two lists");
+    assert_eq!(unknown[0].text, "w is not atomic: revision 4 arrived in two separate responses");
 }
 
 #[test]
@@ -142,7 +145,7 @@ fn watch_that_resumes_too_late_or_too_early_is_reported() {
     let watch = all_from(3, vec![list(&events()[2..])]);
     reject(
         &watch,
-        "w is not resumable: the watch from 3 began with revision 4 and not with put b=v3 at \
+        "w is not resumable: the watch from 3 began with revision 4 instead of put b=v3 at \
          revision 3",
     );
     let watch = all_from(3, vec![list(&events())]);
@@ -160,7 +163,7 @@ fn compaction_cancels_a_watch_only_if_it_needs_compacted_revisions() {
     let watch = all_from(2, vec![list(&events()[..5]), ended(5)]);
     reject(
         &watch,
-        "w is not resumable: it was canceled for the compaction at 5, but had reached 6",
+        "w is not resumable: it was canceled because of the compaction at 5, but had already reached 6",
     );
 }
 
@@ -202,15 +205,15 @@ fn wrong_previous_pair_is_reported() {
     accept(&with(Some(pair("a", 4))));
     reject(
         &with(Some(pair("a", 2))),
-        "w is not correct about previous pairs: the previous pair of put a=v7 at revision 7 is v2 \
+        "w is not correct about previous values: the prev_kv of put a=v7 at revision 7 is v2 \
          at revision 2 instead of v4 at revision 4",
     );
     reject(
         &with(Some(pair("a", 9))),
-        "w is not correct about previous pairs: the previous pair of put a=v7 at revision 7 is v9 \
+        "w is not correct about previous values: the prev_kv of put a=v7 at revision 7 is v9 \
          at revision 9 instead of v4 at revision 4",
     );
-    let none = "w is not correct about previous pairs: the previous pair of put a=v7 at revision 7 \
+    let none = "w is not correct about previous values: the prev_kv of put a=v7 at revision 7 \
                 is none instead of v4 at revision 4";
     reject(&with(None), none);
     let compacted = check(&with(None), &history().compacted(7));
@@ -219,7 +222,7 @@ fn wrong_previous_pair_is_reported() {
     not_requested.request.prev_kv = false;
     reject(
         &not_requested,
-        "w is not correct about previous pairs: put a=v7 at revision 7 has a previous pair",
+        "w is not correct about previous values: put a=v7 at revision 7 has a prev_kv that was not requested",
     );
 }
 

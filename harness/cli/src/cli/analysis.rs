@@ -74,7 +74,7 @@ pub fn of_outage<T>(
 ) -> Result<T, CliError> {
     let Some(number) = number else { return Ok(analyse()?) };
     let query = RunQuery::new(settings.clone(), seed, Extent::FullRun);
-    let run = runs.execute("the run itself", &[query])?.remove(0);
+    let run = runs.execute("original run", &[query])?.remove(0);
     let focus = Focus::of(runs.scenario(), &run, number)
         .map_err(|why| CliError::Usage(format!("--outage: {why}")))?;
     Ok(runs.with_focus(&focus, analyse)?)
@@ -136,7 +136,7 @@ pub fn rate(requested: &str, new_runs: u64, seconds: f64) -> String {
     let (took, rate) =
         (harness_report::terminal::duration(seconds), new_runs as f64 / seconds * 60.0);
     let runs = if new_runs == 1 { "run" } else { "runs" };
-    format!("{requested}, {new_runs} new {runs} in {took}: {rate:.1} runs a minute\n")
+    format!("{requested}, {new_runs} new {runs} in {took}: {rate:.1} runs per minute\n")
 }
 
 /// Shows progress as a bar on a terminal and as lines elsewhere.

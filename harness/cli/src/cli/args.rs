@@ -11,15 +11,15 @@ use harness_explore::sweep::pool;
 /// Options of commands that execute one configuration.
 #[derive(Args, Clone, Default)]
 pub struct RunOptions {
-    /// Set the level of a factor or the value of a number; `anatomy list SCENARIO` shows both.
-    /// `FACTOR=LEVEL@14:40` also moves the factor's steps to that time, and `step.3=off` leaves out
-    /// the third step of the file. Can be repeated
+    /// Set a factor's level or a number's value; `anatomy list SCENARIO` shows both.
+    /// `FACTOR=LEVEL@14:40` also moves the factor's steps to that time, and `step.3=off` skips the
+    /// third step in the file. Can be repeated
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
-    /// Change the run from a given time on. `14:26=luck:3` switches to other random numbers (luck;
-    /// each number gives different ones), and `14:26=luck:3@network` switches only those of the
-    /// network. `14:37=FACTOR:LEVEL` changes a level, and `14:37=FACTOR:now` runs the factor's
-    /// steps at that time. Can be repeated; the list of changes is called the recipe of the run
+    /// Change the run at a given time. `14:26=luck:3` reseeds all random streams with 3, and
+    /// `14:26=luck:3@network` reseeds only the network's. `14:37=FACTOR:LEVEL` changes a level, and
+    /// `14:37=FACTOR:now` runs the factor's steps at that time. Can be repeated; together, the
+    /// changes form the run's recipe
     #[arg(long, value_name = "TIME=CHANGE")]
     pub then: Vec<String>,
     /// Stop after this act (one of the scenario's time windows), or at a time such as `12:00:13` or
@@ -28,19 +28,37 @@ pub struct RunOptions {
     pub until: Option<String>,
 }
 
+/// Output options shared by `run` and `replay`.
+#[derive(Args)]
+pub struct OutputArgs {
+    /// Save the logs, history, timeline and disks in this directory. It must be new, empty, or from
+    /// an earlier --artifacts
+    #[arg(long, value_name = "DIR")]
+    pub artifacts: Option<PathBuf>,
+    /// Print only the result: the verdict for `run`, or whether the digest matches for `replay`
+    #[arg(long, short)]
+    pub quiet: bool,
+    /// Print the full report, with the timeline, service metrics and verdict
+    #[arg(long, short, conflicts_with = "quiet")]
+    pub verbose: bool,
+    /// Print the full report without folding similar timeline entries
+    #[arg(long, conflicts_with = "quiet")]
+    pub full_timeline: bool,
+}
+
 /// Options of commands that execute many runs, each in a process of its own.
 #[derive(Args)]
 pub struct WorkerArgs {
-    /// Number of parallel runs [default: one for each core]
+    /// Number of parallel runs [default: one per core]
     #[arg(long, env = "ANATOMY_JOBS", value_name = "N", value_parser = value_parsers::jobs)]
     pub jobs: Option<usize>,
     /// Start each worker process through this command, such as `srun -n1`, to use other machines
     #[arg(long, value_name = "CMD...")]
     pub through: Option<String>,
-    /// Restart a run that takes more real time than this; the command fails after three attempts
+    /// Restart a run that exceeds this wall-clock time. The command fails after three attempts
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = value_parsers::timeout)]
     worker_timeout: Duration,
-    /// The same as --worker-timeout
+    /// Alias for --worker-timeout
     #[arg(long, value_name = "DURATION", conflicts_with = "worker_timeout",
           value_parser = value_parsers::timeout)]
     timeout: Option<Duration>,
@@ -61,7 +79,7 @@ impl WorkerArgs {
 /// The option `--json` of commands whose bare `--json` takes no file.
 #[derive(Args)]
 pub struct JsonArgs {
-    /// Print the result as JSON in place of the usual output; `--json=FILE` writes it to a file
+    /// Print the result as JSON instead of the usual output; `--json=FILE` writes it to a file
     #[arg(id = "json", long, value_name = "FILE", num_args = 0..=1, require_equals = true,
           default_missing_value = "-")]
     pub path: Option<PathBuf>,
@@ -72,8 +90,8 @@ pub struct JsonArgs {
 pub struct AnalysisArgs {
     #[command(flatten)]
     pub workers: WorkerArgs,
-    /// The folder that stores runs and results; a stored run is not repeated [default: .anatomy,
-    /// or for `fuzz` without --odds .anatomy/hunt]
+    /// Cache directory for runs and results. Cached runs are not repeated [default: .anatomy, or
+    /// .anatomy/hunt for `fuzz` without --odds]
     #[arg(long, value_name = "DIR")]
     pub cache: Option<PathBuf>,
     #[command(flatten)]

@@ -21,17 +21,17 @@ pub const GROUPS: [(&str, &[&str]); 5] = [
 ];
 
 const FIRST_STEPS: &str = "\
-A scenario is a file that describes a cluster or real programs, and an incident as steps in one or \
-more time windows (acts). Its factors are conditions that can differ between runs, and the levels \
-of a factor are its possible values. The seed decides all random numbers of a run.
+A scenario file describes a cluster or a set of real programs, and the steps of an incident, \
+grouped into time windows (acts). Factors are conditions that can differ between runs, and levels \
+are their possible values. The seed determines all randomness in a run.
 
-Where to begin:
+Getting started:
   explain an outage    anatomy new mine && anatomy run mine.toml
   test an operator     anatomy test --help
   test a real system   anatomy fuzz quiet-etcd --program etcd=PATH, and docs/real-programs/tutorial.md
   run a control plane  mini-apiserver --help
 
-`anatomy help COMMAND` lists its options. The manual is docs/README.md in the repository.";
+`anatomy help COMMAND` lists a command's options. The manual is docs/README.md in the repository.";
 
 /// Returns the whole command line.
 pub fn command() -> Command {

@@ -22,9 +22,9 @@ pub fn parse(command: clap::Command, arguments: &[OsString]) -> Result<Cli, clap
 
 /// Adds the option to a command and its subcommands.
 pub fn with_option(command: clap::Command) -> clap::Command {
-    let help = "Run the real program at PATH wherever a command of the scenario says NAME. \
-                `etcd=PATH` replaces the simulated members by a real etcd, and `kubernetes=FOLDER` \
-                the programs of the masters by those in that folder. Can be repeated";
+    let help = "Use the binary at PATH for scenario commands that invoke NAME. `etcd=PATH` \
+                replaces the simulated members with real etcd, and `kubernetes=DIR` replaces the \
+                simulated control plane with the binaries in DIR. Can be repeated";
     let option = Arg::new(OPTION).long(OPTION).value_name("NAME=PATH").action(ArgAction::Append);
     let order = command.get_arguments().find(|it| it.get_id() == "set").map(Arg::get_display_order);
     match order.filter(|_| command.get_name() != "test") {

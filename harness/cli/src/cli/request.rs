@@ -25,7 +25,7 @@ pub fn scenario(name: &str) -> Result<Arc<Scenario>, CliError> {
     }
     let unused = world::unused_images(&scenario).into_iter();
     let unused =
-        unused.map(|it| format!("[[image]] `{it}` has no effect: no manifest has this image"));
+        unused.map(|it| format!("[[image]] `{it}` has no effect: no manifest uses this image"));
     for warning in
         unused.chain(world::idle_parts(&scenario)).chain(world::network_warnings(&scenario))
     {

@@ -61,11 +61,11 @@ fn wrong_usage_is_an_error_with_its_place_and_the_allowed_values() {
         (&["run", "--set", "services=2000"], "2007 pods need 19 workers, 108 on each: there are 6"),
         (&["run", "--set", "linkerd=2"], "allowed: 0.9.1, 1.0.0"),
         (&["run", "--set", "linkerd"], "--set linkerd"),
-        (&["run", "--seed", "seven"], "a seed is a whole number from 0"),
+        (&["run", "--seed", "seven"], "expected an integer seed from 0"),
         (&["run", "--until", "mornin"], "did you mean `morning`?"),
         (&["runn"], "run"),
-        (&["sweep", "monzo-2017", "--seeds", "9..3", "--out", "x"], "9..3 contains no seed"),
-        (&["sweep", "monzo-2017", "--seeds", "3..", "--out", "x"], "seeds are written A..B"),
+        (&["sweep", "monzo-2017", "--seeds", "9..3", "--out", "x"], "9..3 is an empty range"),
+        (&["sweep", "monzo-2017", "--seeds", "3..", "--out", "x"], "expected a seed range A..B"),
         (
             &["sweep", "monzo-2017", "--seeds", "0..3", "--jobs", "0", "--out", "x"],
             "from 1 to 1024",
@@ -77,7 +77,7 @@ fn wrong_usage_is_an_error_with_its_place_and_the_allowed_values() {
         (&["cutsets", "--factors", "linkerd,likerd"], "--factors likerd"),
         (&["cutsets", "--force-steps", "ledger-deploy"], "the factor has no level `forced`"),
         (&["compare", "--policies", "nowhere"], "--policies nowhere"),
-        (&["compare", "--seeds", "9..3"], "9..3 contains no seed"),
+        (&["compare", "--seeds", "9..3"], "9..3 is an empty range"),
         (&["cover", "-t", "4"], "4 is not in 2..=3"),
         (&["cover", "--forbid", "likerd=1.0.0,standin=on"], "did you mean `linkerd`?"),
         (&["cover", "--forbid", "linkerd=1.0.0,standin=of"], "allowed: on, off"),
@@ -381,7 +381,7 @@ fn every_command_rejects_settings_that_the_scenario_forbids() {
     let compare = ["compare", &scenario, "--policies", &policies, "--set", "linkerd=1.0.0"];
     let error = anatomy(&[&compare[..], &["--cache", &out]].concat()).expect_err("forbidden");
     let text = error.text();
-    assert!(text.starts_with("the policy `blunt`: ") && text.contains(expected), "{text}");
+    assert!(text.starts_with("policy `blunt`: ") && text.contains(expected), "{text}");
     std::fs::remove_dir_all(&folder).expect("the folder");
 }
 

@@ -14,19 +14,19 @@ pub fn seed(text: &str) -> Result<u64, String> {
         Some(digits) => u64::from_str_radix(digits, 16),
         None => text.parse(),
     };
-    number.map_err(|_| format!("a seed is a whole number from 0 to {}", u64::MAX))
+    number.map_err(|_| format!("expected an integer seed from 0 to {}", u64::MAX))
 }
 
 /// Parses a range `A..B`, which must not be empty.
 pub fn range(text: &str) -> Result<Range<u64>, String> {
-    let expected = || "seeds are written A..B, for example 0..200".to_owned();
+    let expected = || "expected a seed range A..B, for example 0..200".to_owned();
     let (start, end) = text.split_once("..").ok_or_else(expected)?;
     let start = start.parse().map_err(|_| expected())?;
     let end = end.parse().map_err(|_| expected())?;
     if start < end {
         return Ok(start..end);
     }
-    Err(format!("{start}..{end} contains no seed: B must be greater than A"))
+    Err(format!("{start}..{end} is an empty range: B must be greater than A"))
 }
 
 /// Parses a number of seeds, which start at 0, or a range of seeds.
@@ -80,7 +80,7 @@ pub fn shard(text: &str) -> Result<Shard, String> {
         Some(Shard { index: index.parse().ok()?, count: count.parse().ok()? })
     });
     let shard = numbers.filter(|shard| shard.index < shard.count);
-    shard.ok_or_else(|| "parts are written I/N with I from 0 to N-1, for example 0/10".to_owned())
+    shard.ok_or_else(|| "expected I/N with I from 0 to N-1, for example 0/10".to_owned())
 }
 
 /// Parses a duration above zero.

@@ -247,7 +247,10 @@ fn explanation_finds_the_last_moment_for_a_repair_and_the_report_draws_it() {
     assert!(drawn.contains("repair:now until 12:01:") && drawn.contains("≥ 34.2 %"), "{drawn}");
     assert!(drawn.contains(">sealed from 11:00:00<") && drawn.contains(">11:00<"), "{drawn}");
     assert_eq!(section(&["--then", "+1s=luck:1"]), None, "the explanation is about another run");
-    assert_rejected(&["explain", SCENARIO, "--then", "+1s=repair:off"], &["only changes of luck"]);
+    assert_rejected(
+        &["explain", SCENARIO, "--then", "+1s=repair:off"],
+        &["supports only reseeding"],
+    );
 }
 
 #[test]

@@ -66,11 +66,11 @@ fn unknown_factor_level_or_act_is_rejected() {
 
 #[test]
 fn invalid_seed_is_rejected() {
-    assert_rejected(&["run", "--seed", "x"], &["--seed", "a seed is a whole number"]);
+    assert_rejected(&["run", "--seed", "x"], &["--seed", "expected an integer seed"]);
     assert_rejected(&["verify", "--seeds", "x"], &["--seeds", "A..B"]);
     assert_rejected(
         &["sweep", "monzo-2017", "--seeds", "5..1", "--out", "o"],
-        &["--seeds", "5..1 contains no seed"],
+        &["--seeds", "5..1 is an empty range"],
     );
     let output = Command::new(env!("CARGO_BIN_EXE_anatomy"))
         .env("ANATOMY_SEED", "seven")
@@ -110,7 +110,7 @@ fn sweep_does_not_overwrite_a_file_of_another_format() {
     let out = path.to_string_lossy();
     assert_rejected(
         &["sweep", "monzo-2017", "--seeds", "0..1", "--out", &out],
-        &["line 1", "not a line"],
+        &["line 1", "not a result from a sweep"],
     );
     assert_eq!(std::fs::read_to_string(&path).expect("the file"), "notes\n");
     std::fs::remove_file(&path).expect("the file");

@@ -33,9 +33,9 @@ fn new_writes_a_valid_file_and_never_overwrites_one() {
     succeed(&["new", &name]);
     let checked = succeed(&["check", &file]);
     assert!(checked.contains("2 steps") && !checked.contains("assumed"), "{checked}");
-    assert_rejected(&["new", &file, "--from", "zone-loss-9"], &["mine.toml exists"]);
+    assert_rejected(&["new", &file, "--from", "zone-loss-9"], &["mine.toml already exists"]);
     for folder in ["", ".", "..", "sub/", "sub/.."] {
-        assert_rejected(&["new", folder], &["is no name for a file"]);
+        assert_rejected(&["new", folder], &["is not a valid scenario name"]);
     }
     assert_eq!(succeed(&["check", &file]), checked);
     assert_rejected(&["new", &format!("{name}-2"), "--from", "zone-los-9"], &["`zone-loss-9`?"]);

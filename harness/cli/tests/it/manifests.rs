@@ -147,7 +147,7 @@ fn stored_runs_belong_to_the_content_of_the_manifests() {
     let has_stale_runs = || {
         let output = anatomy(&["sweep", &shop.file, "--seeds", "0..1", "--out", &out]);
         assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stderr).contains("of another scenario")
+        String::from_utf8_lossy(&output.stderr).contains("from a different scenario")
     };
     assert_eq!([has_stale_runs(), has_stale_runs()], [false, false]);
     shop.write("shop.yaml", &MANIFEST.replace("replicas: 2", "replicas: 1"));

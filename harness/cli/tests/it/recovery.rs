@@ -99,7 +99,7 @@ fn lasting_search_reports_only_the_outage_that_outlasts_its_trigger() {
         Vec::from_iter(all.filter(|one| !one["found"].is_null()).cloned())
     };
     let (page, _) = succeed(&fuzz);
-    assert!(page.contains("still fail 2 min after their end"), "{page}");
+    assert!(page.contains("still fail 2 min after the faults end"), "{page}");
     let find = finds().pop().expect(&page);
     assert_eq!(find["found"]["broken"]["lasting"], "partial");
     assert_eq!(find["found"]["troubles"].as_array().map(Vec::len), Some(1));
@@ -111,5 +111,5 @@ fn lasting_search_reports_only_the_outage_that_outlasts_its_trigger() {
     std::fs::write(&file, SMALL).expect("a file");
     let (page, _) = succeed(&fuzz);
     assert!(finds().is_empty(), "{page}");
-    assert_rejected(&["fuzz", &file, "--lasting=5m"], &["--lasting: the act quiet lasts 5 min"]);
+    assert_rejected(&["fuzz", &file, "--lasting=5m"], &["--lasting: act quiet lasts 5 min"]);
 }

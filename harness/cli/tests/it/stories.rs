@@ -207,7 +207,7 @@ fn new_follows_the_kustomization_keeps_braces_and_gives_workers_storage() {
     };
     let guesses = said(&["new", &file, "--from-manifests", &folder]);
     assert!(
-        guesses.contains("guessed entries: web")
+        guesses.contains("guessed entry points: web")
             && guesses.contains("batch")
             && !guesses.contains("retired"),
         "{guesses}"

@@ -43,7 +43,7 @@ fn lost_note_with_the_same_differences_stays_a_violation() {
         "killed after PATCH configmaps/default/child",
         "never  PATCH configmaps/default/child#2 → 200  ← first difference",
         ".metadata.annotations.example.com/changedAt = ",
-        "--keep-going looks for all",
+        "--keep-going to find more",
     ];
     ended.assert(1, &parts);
     assert!(
@@ -121,7 +121,7 @@ fn each_finding_is_a_case_of_junit_and_a_section_of_the_page() {
     let finding = "shard 1/2: configmaps/default/child: .metadata.annotations.example.com/changedAt differs, \
                    after kill@PATCH configmaps/default/child";
     assert_eq!(BTreeSet::from_iter(names), ["shard 0/2", finding].map(str::to_owned).into());
-    for part in ["<h1>1 new finding</h1>", "Run without faults", "first difference", "&lt;b&gt;"] {
+    for part in ["<h1>1 new finding</h1>", "Baseline run", "first difference", "&lt;b&gt;"] {
         assert!(page.contains(part), "{part:?} is not in {page}");
     }
     assert!(replaced.contains(r#"<error type="usage""#), "{replaced}");
@@ -142,7 +142,8 @@ fn cache_lets_a_test_go_on_and_a_changed_script_begin_anew() {
     };
     assert_eq!([&first["notes"], &changed["notes"]], [&Value::Array(Vec::new()); 2]);
     let notes = second["notes"].to_string();
-    for part in ["and 1 passed schedule;", "other than `steps_merged.py`", "over after 2 schedules"]
+    for part in
+        ["and 1 passed schedule;", "other than `steps_merged.py`", "time ran out after 2 schedules"]
     {
         assert!(notes.contains(part), "{notes}");
     }
@@ -216,7 +217,7 @@ fn probe_for_an_api_group_is_no_finding() {
     shell(&format!("{test} -- python3 -B python/probes_for_a_group.py"))
         .assert(0, &["no violation"]);
     shell(&format!("{test} --faults broken-group -- python3 -B python/probes_for_a_group.py"))
-        .assert(1, &["none of the faults fits"]);
+        .assert(1, &["none of the selected faults applies"]);
 }
 
 #[test]
@@ -227,7 +228,7 @@ fn command_that_cannot_reach_its_pod_warns_first_and_an_image_reaches_it() {
     }
     let program = "python3 -B python/talks_to_pod.py";
     let ended = shell(&format!("anatomy test --nodes 1 --timeout 1m --schedules 1 -- {program}"));
-    ended.assert(0, &["ends in an error", "no answer"]);
+    ended.assert(0, &["ends with a repeated error", "no answer"]);
     assert!(
         ended.output.starts_with("warning: every connection to a pod fails"),
         "{}",
@@ -246,11 +247,13 @@ fn operator_that_ignores_its_workload_fails_as_an_image_and_warns_as_a_command()
     }
     let test = "anatomy test --apply manifests/wish-1.yaml --timeout 30s --schedules 0";
     let program = "python3 -B -c \"import time; from python.api import *; call('GET', MAPS); time.sleep(1e6)\"";
-    shell(&format!("{test} -- {program}"))
-        .assert(0, &["warning: without faults, the program writes nothing after step 1"]);
+    shell(&format!("{test} -- {program}")).assert(
+        0,
+        &["warning: in the baseline, the operator writes nothing after workload step 1"],
+    );
     let image = shlex::try_quote(program).expect("no NUL");
     shell(&format!("{test} --install pods/administrator.yaml --image {image}"))
-        .assert(1, &["writes nothing because of the workload", "--skip-check reaction"]);
+        .assert(1, &["writes nothing in response to the workload", "--skip-check reaction"]);
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn wrong_question_is_rejected_with_its_mistake() {
         (json!({ "scenario": "quiet-etcd", "build": "0" }), "expected 0"),
         (json!({ "scenario": "mine", "text": "title = 5" }), "mine.toml"),
         (json!({ "format": 2, "run": {} }), "this question has format 2, which is newer"),
-        (Value::Null, "expected a question as one line of JSON"),
+        (Value::Null, "expected the run's settings as one line of JSON"),
     ];
     for (question, expected) in cases {
         let (status, row, message) = answer(&question.to_string());

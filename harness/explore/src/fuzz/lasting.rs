@@ -40,7 +40,7 @@ impl<'p> LastingSearch<'p> {
         let act = plan.scenario.main_act();
         let (name, length) = (&act.name, act.lasts_at_most());
         if !matches!(act.end, End::At(_)) {
-            return Err(format!("the act {name} needs `ends`: `settle-time` can end it early"));
+            return Err(format!("act {name} needs `ends`, because `settle-time` can end it early"));
         }
         let quiet = quiet.unwrap_or(length.mul_f64(1.0 - INJECTION_PART).max(QUIET_MIN));
         let text = |time: Duration| describe_duration(time.as_secs_f64());
@@ -50,8 +50,8 @@ impl<'p> LastingSearch<'p> {
         if length.saturating_sub(quiet) < TRIGGER_TIME_MIN {
             let [length, triggers, quiet] = [length, TRIGGER_TIME_MIN, quiet].map(text);
             return Err(format!(
-                "the act {name} lasts {length}, but needs {triggers} for triggers and a quiet \
-                 time of {quiet}"
+                "act {name} lasts {length}, but needs {triggers} for triggers and a quiet time \
+                 of {quiet}"
             ));
         }
         Ok(LastingSearch { plan, quiet })
@@ -70,7 +70,7 @@ impl<'p> LastingSearch<'p> {
         let (scenario, row) = (&self.plan.scenario, self.execute(runs, seed)?);
         let Some(step) = self.late_step(&row) else { return Ok(()) };
         Err(format!(
-            "the step {} at {} reaches into the quiet time, the last {}; leave it out or lengthen \
+            "step {} at {} overlaps the quiet time (the last {}); remove the step or lengthen \
              the act",
             step.keyword(),
             scenario.calendar.time(step.decided_at()),

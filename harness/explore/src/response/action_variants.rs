@@ -46,7 +46,7 @@ pub fn action_variants(
             [wrong, other_counts(*replicas, 0, |count| scale(service, count))].concat()
         }
         Action::RestartMesh { within } => {
-            let what = "the apiservers in place of the mesh";
+            let what = "the apiservers instead of the mesh";
             let paces = [*within / 12, *within * 3 / 2].into_iter().filter(is_valid);
             let paces = paces.map(|within| {
                 let what = format!("all within {}", format_duration(within));
@@ -58,9 +58,9 @@ pub fn action_variants(
         // The restarts follow each other without a configured pace.
         Action::RestartApiservers => {
             let mesh = Action::RestartMesh { within: Duration::from_secs(300) };
-            let etcd = "the members of etcd in place of the apiservers";
+            let etcd = "the etcd members instead of the apiservers";
             vec![
-                variant(WrongTarget, "the mesh in place of the apiservers", mesh),
+                variant(WrongTarget, "the mesh instead of the apiservers", mesh),
                 variant(WrongTarget, etcd, Action::EtcdRollingRestart),
             ]
         }
@@ -72,7 +72,7 @@ pub fn action_variants(
             let mut scalable = scenario.services.iter().filter(|one| one.replicas.is_some());
             let working = scalable.next().map(|service| service.name.clone());
             let wrong = working.map(|service| {
-                let what = format!("scales {service}, which works, to 0");
+                let what = format!("scales the healthy service {service} to 0");
                 variant(WrongTarget, what, Action::Scale { service, replicas: 0 })
             });
             wrong.into_iter().collect()
@@ -81,7 +81,7 @@ pub fn action_variants(
         Action::EtcdUpgrade { version } => {
             let known = known_names::levels("etcd").unwrap_or_default().iter();
             let others = known.filter(|other| **other != version.as_str()).map(|other| {
-                let what = format!("to {other} in place of {version}");
+                let what = format!("to {other} instead of {version}");
                 variant(WrongTarget, what, Action::EtcdUpgrade { version: (*other).to_owned() })
             });
             others.collect()
@@ -90,7 +90,7 @@ pub fn action_variants(
         Action::EtcdGrow { members } => {
             let others = [members - 1, members + 1].into_iter().filter(|n| (1..=9).contains(n));
             let others = others.map(|other| {
-                let what = format!("to {other} members in place of {members}");
+                let what = format!("to {other} members instead of {members}");
                 variant(WrongLength, what, Action::EtcdGrow { members: other })
             });
             others.collect()
@@ -98,7 +98,7 @@ pub fn action_variants(
         Action::EtcdRollingRestart => match scenario.world {
             // The operators of a bank restart all listed members, one by one.
             SystemKind::KUBERNETES => {
-                let what = "the apiservers in place of the members";
+                let what = "the apiservers instead of the members";
                 vec![variant(WrongTarget, what, Action::RestartApiservers)]
             }
             // It applies to all members.
@@ -149,7 +149,7 @@ fn wrong_service(
     let mut scalable = scenario.services.iter().filter(|other| other.replicas.is_some());
     let other = scalable.find(|other| other.name != service);
     let wrong = other.map(|other| {
-        let what = format!("of {} in place of {service}", other.name);
+        let what = format!("of {} instead of {service}", other.name);
         variant(WrongTarget, what, action(&other.name))
     });
     wrong.into_iter().collect()
@@ -159,7 +159,7 @@ fn wrong_service(
 fn other_counts(count: u32, min: u32, action: impl Fn(u32) -> Action) -> Vec<ActionVariant> {
     let others = [(count / 2).max(min), (count * 2).clamp(1, 100)];
     let others = others.into_iter().filter(|other| *other != count).map(|other| {
-        let what = format!("{other} pods in place of {count}");
+        let what = format!("{other} pods instead of {count}");
         variant(WrongLength, what, action(other))
     });
     others.collect()
@@ -174,7 +174,7 @@ fn fault_variants(scenario: &Scenario, fault: &FaultAction) -> Vec<ActionVariant
             found.push(variant(WrongLength, what, Action::Fault(other)));
         }
         FaultAction::Heal => found.extend(scenario.cluster.zones.first().map(|zone| {
-            let what = format!("only the machines of zone {zone} get power");
+            let what = format!("only zone {zone} is powered on");
             let part = FaultAction::PowerOn(ResolvedTarget::Zone(zone.clone()).into());
             variant(WrongLength, what, Action::Fault(part))
         })),
@@ -205,7 +205,7 @@ fn fault_variants(scenario: &Scenario, fault: &FaultAction) -> Vec<ActionVariant
             let is = *duration;
             if is_valid(&is) {
                 let (is, was) = (format_duration(is), format_duration(was));
-                let what = format!("{name} {is} in place of {was}");
+                let what = format!("{name} {is} instead of {was}");
                 found.push(variant(WrongLength, what, Action::Fault(other)));
             }
         }
@@ -217,14 +217,14 @@ fn etcdctl_variants(command: &EtcdctlAction) -> Vec<ActionVariant> {
     let remove = |replace| Action::Etcdctl(EtcdctlAction::RemoveUnresponsive(replace));
     match command {
         EtcdctlAction::Replace(_) => {
-            let what = "the members that do not answer are removed, and none is added";
+            let what = "unresponsive members are removed but not replaced";
             vec![variant(WrongLength, what, remove(false))]
         }
         EtcdctlAction::RemoveUnresponsive(replace) => {
             let leader = EtcdctlAction::Replace(ResolvedTarget::Leader.into());
             let wrong = "the leader is replaced instead";
             let what = match replace {
-                true => "they are removed, and none is added",
+                true => "they are removed but not replaced",
                 false => "they are replaced by new members",
             };
             vec![
@@ -234,8 +234,8 @@ fn etcdctl_variants(command: &EtcdctlAction) -> Vec<ActionVariant> {
         }
         EtcdctlAction::Get(member, serializable) => {
             let what = match serializable {
-                true => "a linearizable read in place of a serializable one",
-                false => "a serializable read in place of a linearizable one",
+                true => "a linearizable read instead of a serializable one",
+                false => "a serializable read instead of a linearizable one",
             };
             let other = EtcdctlAction::Get(member.clone(), !serializable);
             vec![variant(WrongTarget, what, Action::Etcdctl(other))]

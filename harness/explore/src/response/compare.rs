@@ -175,7 +175,7 @@ fn choose(
     let chosen = conditioned_seeds::with_event(runs, &event, base, &all)?;
     if chosen.is_empty() {
         return Err(format!(
-            "the rare event occurs with none of the {} seeds: {}",
+            "the rare event did not occur with any of the {} seeds: {}",
             all.len(),
             event.doc
         ));

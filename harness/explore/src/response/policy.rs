@@ -51,7 +51,7 @@ pub enum PolicyError {
         error: String,
     },
     /// The folder contains no policy.
-    #[error("--policies {path}: no .toml file in this folder has a [[policy]]")]
+    #[error("--policies {path}: no .toml file in this directory has a [[policy]]")]
     None {
         /// The folder.
         path: String,
@@ -66,7 +66,7 @@ impl Policy {
     pub fn settings(&self, scenario: &Scenario, base: &Settings) -> Result<Settings, String> {
         let mut settings = base.clone();
         let set = |settings: &mut Settings, factor: &str, level: &str| {
-            let wrong = |error| format!("the policy `{}`: {error}", self.name);
+            let wrong = |error| format!("policy `{}`: {error}", self.name);
             settings.set(scenario, &format!("{factor}={level}")).map_err(wrong)
         };
         let human = || scenario.factors.iter().filter(|factor| factor.kind == Kind::Human);
@@ -77,9 +77,8 @@ impl Policy {
             if !human().any(|known| known.name == *factor) {
                 let names: Vec<&str> = human().map(|factor| factor.name.as_str()).collect();
                 let names = names.join(", ");
-                let wrong =
-                    format!("`{factor}` is not a factor of the kind `human`; allowed: {names}");
-                return Err(format!("the policy `{}`: {wrong}", self.name));
+                let wrong = format!("`{factor}` is not a `human` factor; allowed: {names}");
+                return Err(format!("policy `{}`: {wrong}", self.name));
             }
             set(&mut settings, factor, level)?;
         }
@@ -118,7 +117,7 @@ pub fn of_folder(folder: &Path) -> Result<Vec<Policy>, PolicyError> {
         let text = read_text(&path).map_err(|error| io(&path, error))?;
         for policy in read(&shown(&path), &text)? {
             if policies.iter().any(|other| other.name == policy.name) {
-                let error = format!("the policy `{}` is defined twice", policy.name);
+                let error = format!("policy `{}` is defined twice", policy.name);
                 return Err(PolicyError::Wrong { path: shown(&path), error });
             }
             policies.push(policy);

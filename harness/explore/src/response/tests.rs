@@ -50,10 +50,7 @@ fn invalid_policy_is_rejected_with_the_allowed_values() {
     };
     let error = |policy: Policy| policy.settings(&monzo(), &monzo().defaults()).expect_err("wrong");
     let no_factor = error(policy("linkerd", "1.0.0"));
-    assert!(
-        no_factor
-            .contains("`linkerd` is not a factor of the kind `human`; allowed: ledger-rollback")
-    );
+    assert!(no_factor.contains("`linkerd` is not a `human` factor; allowed: ledger-rollback"));
     assert!(error(policy("mesh-restart", "soon")).contains("has no level `soon`"));
     assert!(error(policy("mesh-restart", "forced@9 o'clock")).contains("is not a time"));
 }
@@ -110,7 +107,7 @@ fn seeds_without_the_rare_event_are_an_error() {
     let policies = policy::built_in(&scenario);
     let error =
         compare_policies(&runs, &scenario.defaults(), &policies, 2..5).expect_err("no seed");
-    assert!(error.contains("with none of the 3 seeds"), "{error}");
+    assert!(error.contains("did not occur with any of the 3 seeds"), "{error}");
     std::fs::remove_dir_all(&folder).expect("the folder");
 }
 
@@ -290,19 +287,19 @@ fn wrong_target_is_similar_to_the_right_one() {
         wrong.map(|one| one.what).collect::<Vec<_>>()
     };
     let kill = |on: &str| similar_target(&format!("action = \"kill\"\non = \"{on}\""));
-    assert_eq!(kill("zone a"), ["zone b in place of zone a"]);
-    assert_eq!(kill("the largest zone"), ["zone c in place of the largest zone"]);
-    assert_eq!(kill("member 1"), ["member 2 in place of member 1"]);
-    assert_eq!(kill("member 7"), ["member 1 in place of member 7"]);
-    assert_eq!(kill("3 running members"), ["the leader in place of 3 running members"]);
-    assert_eq!(kill("the leader"), ["a follower in place of the leader"]);
+    assert_eq!(kill("zone a"), ["zone b instead of zone a"]);
+    assert_eq!(kill("the largest zone"), ["zone c instead of the largest zone"]);
+    assert_eq!(kill("member 1"), ["member 2 instead of member 1"]);
+    assert_eq!(kill("member 7"), ["member 1 instead of member 7"]);
+    assert_eq!(kill("3 running members"), ["the leader instead of 3 running members"]);
+    assert_eq!(kill("the leader"), ["a follower instead of the leader"]);
     assert_eq!(kill("all"), [""; 0]);
     let cut = |from: &str, to: &str| {
         similar_target(&format!("action = \"partition\"\nfrom = \"{from}\"\nto = \"{to}\""))
     };
-    assert_eq!(cut("zone c", "zone b"), ["zone a in place of zone b"]);
+    assert_eq!(cut("zone c", "zone b"), ["zone a instead of zone b"]);
     // The wrong group must differ from the other side of the partition.
-    assert_eq!(cut("the leader", "a follower"), ["all in place of a follower"]);
+    assert_eq!(cut("the leader", "a follower"), ["all instead of a follower"]);
 }
 
 #[test]
@@ -317,7 +314,7 @@ fn variants_of_a_machine_are_another_of_its_kind_and_its_zone() {
     };
     let texts: Vec<&str> =
         found.iter().filter(depends_on_action).map(|one| one.what.as_str()).collect();
-    assert_eq!(texts, ["node-1 in place of node-5", "zone b in place of node-5"]);
+    assert_eq!(texts, ["node-1 instead of node-5", "zone b instead of node-5"]);
 }
 
 #[test]

@@ -29,7 +29,7 @@ impl StepTarget<'_> {
         let mut action = self.action.clone();
         let mut targets = action.targets_mut();
         let last = targets.last_mut().expect("an action with a target");
-        let what = format!("{other} in place of {}", self.select(last));
+        let what = format!("{other} instead of {}", self.select(last));
         **last = other.into();
         variant(control_action, what, action)
     }
@@ -56,7 +56,7 @@ impl StepTarget<'_> {
         let levels = &self.scenario.factors.iter().find(|known| known.name == factor)?.levels;
         let now = self.settings.level(factor);
         let other = levels.iter().find(|level| *level != now)?;
-        let what = format!("{factor} {other} in place of {now}");
+        let what = format!("{factor} {other} instead of {now}");
         let change = Change::Setting(format!("{factor}={other}"));
         Some(ActionVariant { control_action: WrongTarget, what, change })
     }

@@ -313,7 +313,7 @@ impl<'a> Runs<'a> {
         if let Some(digest) = &query.against {
             let trace = self.cache().read_trace(digest)?;
             request.against =
-                Some(trace.ok_or("the cache has no digest trace of the run to compare with")?);
+                Some(trace.ok_or("the cache has no digest trace for the reference run")?);
         }
         Ok(request)
     }

@@ -54,7 +54,7 @@ pub fn search(
     };
     let lists: Vec<Vec<RunQuery>> = starts.iter().map(tries).collect::<Result<_, _>>()?;
     let firsts =
-        runs.find_first("searching the rare event", &lists, &|row| occurred(event, row))?;
+        runs.find_first("searching for the rare event", &lists, &|row| occurred(event, row))?;
     let found = |(first, list): (Option<usize>, Vec<RunQuery>)| {
         first.map(|n| FoundLuck { settings: list[n].settings.clone(), tries: n + 1 })
     };

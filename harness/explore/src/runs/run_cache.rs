@@ -32,7 +32,7 @@ pub enum RunCacheError {
     },
     /// Another program uses the cache.
     #[error(
-        "--cache {path}: another analysis is writing there; wait for it, or name another folder"
+        "--cache {path}: another analysis is writing there; wait for it, or choose another directory"
     )]
     InUse {
         /// The file.

@@ -43,7 +43,8 @@ pub fn search(runs: &Runs, settings: &Settings, seeds: Range<u64>) -> Result<Opt
     for first in seeds.clone().step_by(BATCH) {
         let mut batch = Vec::from_iter((first..seeds.end).take(BATCH));
         if let Some(RareEvent { act, lost_quota, with_first_proxy, .. }) = &scenario.rare_event {
-            let rows = execute("searching the rare event", &batch, Extent::UntilAct(act.clone()))?;
+            let rows =
+                execute("searching for the rare event", &batch, Extent::UntilAct(act.clone()))?;
             let resources = || lost_quota.iter().chain(with_first_proxy);
             let rows = rows.iter().filter(|row| resources().all(|it| has_lost(row, act, it)));
             batch = rows.map(|row| row.seed).collect();

@@ -39,7 +39,9 @@ impl SafeSetReport {
     /// Describes the seeds that were tried in vain for the rare event. Later seeds can still have it.
     pub fn describe_missing_event(&self) -> Option<String> {
         let (seeds, share) = self.seeds_without_event.map(|seeds| (seeds, wilson(0, seeds)))?;
-        Some(format!("none of the first {seeds} seeds has the rare event, so its share is {share}"))
+        Some(format!(
+            "none of the first {seeds} seeds has the rare event, so its estimated probability is {share}"
+        ))
     }
 }
 
@@ -73,19 +75,19 @@ impl CutSetSearchReport {
             None => "an unknown number remains open".to_owned(),
         };
         let budget =
-            if *ended == SearchEnd::OutOfBudget { ", because the budget ended" } else { "" };
+            if *ended == SearchEnd::OutOfBudget { ", because the budget ran out" } else { "" };
         let mut text = format!(
             "Cells: {evaluated} evaluated, {} fail, {} safe, {} undecided; {open}{budget}.",
             verdicts.fail, verdicts.safe, verdicts.undetermined
         );
         if let Some(share) = self.weakest_safe_share() {
             text += &format!(
-                " Safe does not mean never: the least certain maximal safe set fails for {share} of \
-                 the seeds."
+                " A safe cell can still fail: the least certain maximal safe set fails for \
+                 {share} of the seeds."
             );
         }
         if self.varies {
-            text += " The outcome varies between seeds, so the search took more of them.";
+            text += " The outcome varies between seeds, so the search used more seeds.";
         }
         if let Some(test) = self.test {
             text += &format!(" {}.", test.bounds());
@@ -95,8 +97,8 @@ impl CutSetSearchReport {
         if !barriers.is_empty() {
             text += &format!(" Treated as barriers: {}.", barriers.join(", "));
         }
-        text + " Intervals have 95 % confidence. Inferred cells assume that a further harmful factor \
-                never prevents the failure."
+        text + " Ranges are 95 % confidence intervals. Inferred cells assume that adding a \
+                harmful factor never prevents the failure."
     }
 
     /// Describes what the cut sets leave out: withdrawn ones, undecided cells and fixed steps.
@@ -121,7 +123,7 @@ impl CutSetSearchReport {
         }
         if !self.fixed_steps.is_empty() {
             lines.push(format!(
-                "not varied, and a part of every cell: {}; to vary them, name them in --factors",
+                "not varied, so present in every cell: {}; to vary them, list them in --factors",
                 self.fixed_steps.join(", ")
             ));
         }

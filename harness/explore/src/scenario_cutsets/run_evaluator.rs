@@ -268,7 +268,7 @@ impl Sampler for RunEvaluator<'_, '_> {
     fn run(&mut self, batch: &[(Set, u64)]) -> Result<Vec<bool>, StopReason> {
         let queries: Vec<RunQuery> =
             batch.iter().map(|(cell, seed)| self.query(*cell, *seed)).collect();
-        let rows = self.or_stop(self.runs.execute("cells of the search", &queries))?;
+        let rows = self.or_stop(self.runs.execute("search cells", &queries))?;
         Ok(rows.iter().map(|row| row.reaches(self.target)).collect())
     }
 }

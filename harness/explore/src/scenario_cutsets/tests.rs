@@ -189,7 +189,9 @@ fn safe_sets_without_the_rare_event_show_the_number_of_tried_seeds() {
     let text = found.searches[0].safe.iter().find_map(|safe| safe.describe_missing_event());
     assert_eq!(
         text.as_deref(),
-        Some("none of the first 30 seeds has the rare event, so its share is ≤ 11.4 % (0/30)")
+        Some(
+            "none of the first 30 seeds has the rare event, so its estimated probability is ≤ 11.4 % (0/30)"
+        )
     );
 }
 

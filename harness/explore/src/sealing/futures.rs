@@ -107,7 +107,7 @@ impl<'r, 'm> Futures<'r, 'm> {
                 let effect = |number| Effect::Luck { number, actor: Some(actor.clone()) };
                 (1..=count as u64).map(move |number| vec![Change { at, effect: effect(number) }])
             });
-            let rows = self.execute("futures of one actor", recipes)?;
+            let rows = self.execute("futures with one actor reseeded", recipes)?;
             let luck = |(actor, rows): (&String, _)| ActorLuck {
                 actor: actor.clone(),
                 share: self.share(rows),

@@ -141,7 +141,7 @@ pub fn find(
     actors: &[String],
 ) -> Result<Option<Sealing>, String> {
     let query = RunQuery::new(settings.clone(), seed, Extent::FullRun);
-    let base = runs.execute("the run itself", &[query])?.remove(0);
+    let base = runs.execute("original run", &[query])?.remove(0);
     if !base.reaches(target) {
         return Ok(None);
     }

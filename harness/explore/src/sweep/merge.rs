@@ -76,7 +76,7 @@ pub enum MergeError {
         error: io::Error,
     },
     /// A line is not the result of a run.
-    #[error("{place}: this is not a line of `sweep` or `cover` ({error})")]
+    #[error("{place}: not a `sweep` or `cover` result ({error})")]
     OtherFormat {
         /// The file and the line.
         place: String,

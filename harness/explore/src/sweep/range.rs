@@ -66,12 +66,12 @@ pub fn cells(ranges: &[NumberRange]) -> Result<Vec<Vec<String>>, String> {
     let counts = ranges.iter().map(|range| range.values.len());
     if counts.clone().fold(1, usize::saturating_mul) > CELLS_MAX {
         let counts: Vec<String> = counts.map(|count| count.to_string()).collect();
-        return Err(format!("{} cells; allowed: at most {CELLS_MAX}", counts.join(" × ")));
+        return Err(format!("{} cells exceed the limit of {CELLS_MAX}", counts.join(" × ")));
     }
     let mut cells: Vec<Vec<String>> = vec![Vec::new()];
     for (n, range) in ranges.iter().enumerate() {
         if ranges[..n].iter().any(|earlier| earlier.name == range.name) {
-            return Err(format!("`{}` has two ranges; join them in one list", range.name));
+            return Err(format!("`{}` has two ranges; combine them into one list", range.name));
         }
         let extend =
             |cell: Vec<String>| range.assignments().map(move |one| [&cell[..], &[one]].concat());
@@ -90,7 +90,7 @@ fn check_declared(scenario: &Scenario, name: &str) -> Result<(), String> {
         return Ok(());
     }
     let help = if scenario.factors.iter().any(|factor| factor.name == name) {
-        "it is a factor, whose level --set selects".to_owned()
+        "it is a factor, so use --set to select its level".to_owned()
     } else if names.is_empty() {
         "declare it in a [[number]] table".to_owned()
     } else {
@@ -103,7 +103,7 @@ fn number(text: &str) -> Result<f64, String> {
     match text.trim().parse::<f64>() {
         Ok(value) if value.is_finite() => Ok(value),
         _ if text.trim().is_empty() => Err(format!("a value is missing; {FORMS}")),
-        _ => Err(format!("`{text}` is not a number without a unit; {FORMS}")),
+        _ => Err(format!("`{text}` is not a plain number (units are not allowed); {FORMS}")),
     }
 }
 
@@ -112,7 +112,7 @@ fn steps(from: f64, to: f64, step: f64) -> Result<Vec<f64>, String> {
         return Err("the step must be greater than 0".to_owned());
     }
     if to < from {
-        return Err(format!("{from}..{to} contains no value: TO must be at least FROM"));
+        return Err(format!("{from}..{to} is an empty range: TO must be at least FROM"));
     }
     // Fourteen digits turn 3 × 0.1 into 0.3, the value that `--set` and a list give.
     let rounded = |value: f64| format!("{value:.13e}").parse().unwrap_or(value);
@@ -161,12 +161,12 @@ mod tests {
             ("workers=", "a value is missing"),
             ("workers=3..9", "the step is missing"),
             ("workers=3..9:0", "greater than 0"),
-            ("workers=9..3:1", "contains no value"),
+            ("workers=9..3:1", "is an empty range"),
             ("workers=3..4:0.5", "cannot be `3.5`; expected an integer"),
             ("workers=1,3", "from 3 to 200"),
             ("workers=3,4,3", "3 occurs twice"),
-            ("reaction=5s", "`5s` is not a number"),
-            ("reaction=0..inf:1", "`inf` is not a number"),
+            ("reaction=5s", "`5s` is not a plain number"),
+            ("reaction=0..inf:1", "`inf` is not a plain number"),
             ("preemption=0..1:1e-300", "more than 10000 values"),
             ("worker=3", "workers"),
             ("linkerd=1,2", "it is a factor"),

@@ -36,7 +36,7 @@ pub enum ResumeError {
     },
     /// A line has another format, so the file belongs to another program.
     #[error(
-        "{option} {path}, line {line}: this is not a line of {what} ({error}); name another file"
+        "{option} {path}, line {line}: not a result from {what} ({error}); choose another file"
     )]
     OtherFormat {
         /// The option that names the file.
@@ -198,7 +198,7 @@ mod tests {
         for text in ["hello\n", "hello", "{}\n"] {
             std::fs::write(&path, text).expect("a file");
             let error = open(&path, &RunKey::of(&fixtures::request(), "build")).expect_err(text);
-            assert!(error.to_string().contains("line 1: this is not a line of a sweep"), "{error}");
+            assert!(error.to_string().contains("line 1: not a result from a sweep"), "{error}");
             assert_eq!(std::fs::read_to_string(&path).expect("the file"), text);
         }
         std::fs::remove_file(&path).expect("the file");

@@ -140,7 +140,7 @@ impl Workers {
         let status = worker.wait().map_err(lost)?;
         let Ok(row) = result else {
             let limit = format_duration(self.timeout);
-            return Err(Failure::Lost(format!("{name} did not end within {limit}")));
+            return Err(Failure::Lost(format!("{name} did not finish within {limit}")));
         };
         crate::formats::check_line(Format::OUTCOME, &row)
             .map_err(|error| Failure::Rejected(format!("{name}: {error}")))?;

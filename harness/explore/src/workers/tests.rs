@@ -78,5 +78,5 @@ fn answer_of_a_newer_format_is_refused_at_once() {
 fn worker_that_hangs_is_killed_and_named() {
     let worker = FakeWorker::new();
     let error = worker.execute("exec sleep 1000", Duration::from_millis(100)).expect_err("no row");
-    assert!(error.contains("launch' anatomy answer` did not end within 100ms"), "{error}");
+    assert!(error.contains("launch' anatomy answer` did not finish within 100ms"), "{error}");
 }

@@ -33,7 +33,7 @@ pub struct Analyses {
 #[derive(Debug, thiserror::Error)]
 pub enum AnalysisFileError {
     /// The file or directory cannot be read.
-    #[error("{option} {}: {error}; `anatomy {command}` with `--cache` writes it", path.display())]
+    #[error("{option} {}: {error}; run `anatomy {command}` with this `--cache` directory first", path.display())]
     Io {
         /// The option.
         option: &'static str,
@@ -192,7 +192,7 @@ impl Reader<'_> {
             }
         }
         if paths.is_empty() {
-            let none = "no file lattice-*.json";
+            let none = "no lattice-*.json file";
             return Err(io(std::io::Error::new(std::io::ErrorKind::NotFound, none)));
         }
         paths.sort();

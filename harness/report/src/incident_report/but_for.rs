@@ -83,8 +83,12 @@ pub fn explained(report: &Report) -> Option<Explained> {
     });
     Some(Explained {
         target: found.target.noun(),
-        other_run: (!report.is_explained())
-            .then(|| format!("These rows explain another run than this report: {}", found.replay)),
+        other_run: (!report.is_explained()).then(|| {
+            format!(
+                "These rows describe a different run from the rest of this report: {}",
+                found.replay
+            )
+        }),
         rows: rows.collect(),
         seeds,
         order: order.collect(),

@@ -99,10 +99,7 @@ fn of_search(search: &CutSetSearchReport, target: Severity) -> String {
         [cut] => {
             let conditions = match cut.order {
                 0 => "Without any of the searched factors".to_owned(),
-                1 => format!(
-                    "With the one condition {}",
-                    search.describe_conditions(&cut.conditions)
-                ),
+                1 => format!("With only {}", search.describe_conditions(&cut.conditions)),
                 n => format!("With {} together", count(n)),
             };
             format!("{conditions}, {} of new seeds had {target}.", cut.fresh)
@@ -122,7 +119,7 @@ fn of_search(search: &CutSetSearchReport, target: Severity) -> String {
         }
     };
     if let Some(share) = search.weakest_safe_share() {
-        text += &format!(" Without a whole cut set, the least certain result is {share}.");
+        text += &format!(" Without a complete cut set, the least certain failure rate is {share}.");
     }
     if search.cuts.iter().any(|cut| !cut.unproven.is_empty()) {
         text += " Some conditions are not proven necessary.";
@@ -165,7 +162,7 @@ fn difference(
         .collect();
     (!names.is_empty()).then(|| {
         format!(
-            "This run needs {}, but the seeds and levels of the search gave {} without that.",
+            "This run needs {}, but the search's seeds and levels reached {} without it.",
             names.join(", "),
             target.noun()
         )

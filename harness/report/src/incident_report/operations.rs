@@ -242,9 +242,9 @@ impl Clock<'_> {
             text(operation.key),
             text(operation.end.map_or(operation.value, |end| end.value)),
             operation.ending().name().to_owned(),
-            operation
-                .end
-                .map_or("no end".to_owned(), |_| describe_latency(self.latency(operation))),
+            operation.end.map_or("never completed".to_owned(), |_| {
+                describe_latency(self.latency(operation))
+            }),
         ]
     }
 }

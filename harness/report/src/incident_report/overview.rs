@@ -208,7 +208,7 @@ fn escalation(report: &Report, outage: Outage) -> String {
     let total = report.outcome.phases.iter().find(|phase| phase.name == "total");
     let every = report.scenario.every_journey();
     match total.map(|phase| phase.start) {
-        None => format!("At no time did {every} fail for a minute without a break."),
+        None => format!("At no time did {every} fail for a full minute."),
         Some(start) if start == outage.began => {
             format!("From the beginning, {every} failed.")
         }

@@ -29,7 +29,7 @@ pub struct Gauge {
 type Figure = (&'static str, fn(&ServiceFigures) -> f64, fn(f64) -> String);
 
 const FIGURES: [Figure; 3] = [
-    ("latency, 95 %", |one| one.latency_p95, latency),
+    ("p95 latency", |one| one.latency_p95, latency),
     ("queue", |one| one.queue as f64, |count| thousands(count as u64)),
     ("memory", |one| one.memory as f64, |bytes| describe_size(bytes as u64)),
 ];

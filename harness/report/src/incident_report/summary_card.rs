@@ -137,7 +137,7 @@ fn figures(report: &Report, impact: &Impact) -> Vec<(String, String)> {
     }
     let (failed, requests) = (thousands(impact.failed), thousands(impact.requests));
     add("failed requests", format!("{failed} of {requests}"));
-    add("lost time of all journeys", duration(impact.lost));
+    add("lost time, all journeys", duration(impact.lost));
     let journeys = report.outcome.journeys.len();
     add("blast radius", format!("{} of {journeys} journeys", impact.affected));
     if let Some(payments) = impact.replayed_payments {
@@ -153,7 +153,7 @@ fn figures(report: &Report, impact: &Impact) -> Vec<(String, String)> {
     }
     for one in impact.journeys.iter().filter(|one| one.critical) {
         let budget = one.budget.map_or(String::new(), |budget| {
-            format!(", {:.1} % of 30 days' error budget", budget * 100.0)
+            format!(", {:.1} % of the 30-day error budget", budget * 100.0)
         });
         add(&one.name, format!("{:.1} % succeeded{budget}", one.success * 100.0));
     }
@@ -175,7 +175,7 @@ fn probabilities(report: &Report) -> Vec<(String, String)> {
         let quartiles = (quantile(&real.recovery, 0.25), quantile(&real.recovery, 0.75));
         let describe = |time: Option<f64>| time.map_or("not over".to_owned(), duration);
         add(
-            "duration of outages, median and quartiles".to_owned(),
+            "outage duration, median and quartiles".to_owned(),
             format!(
                 "{} ({} to {})",
                 real.describe_median(duration),

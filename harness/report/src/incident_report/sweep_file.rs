@@ -25,7 +25,9 @@ pub fn read_maps(
     }
     let maps = RecoveryMap::all(scenario, &lines, &[]).map_err(|why| at(&why))?;
     if maps.is_empty() {
-        return Err(at("no lines differ in a number; `anatomy sweep` with `--range` writes them"));
+        return Err(at(
+            "the file does not vary any number; create it with `anatomy sweep --range`",
+        ));
     }
     let (text, mut remarks) = (scenario.text(), BTreeSet::new());
     for SweepLine { key, final_severity, .. } in &lines {
@@ -36,8 +38,9 @@ pub fn read_maps(
             remarks.insert(at(&format!("program build {}, not {build}", key.build)));
         }
         if final_severity.is_none() {
-            remarks
-                .insert(at("in lines of an earlier release, a degraded end counts as recovered"));
+            remarks.insert(at(
+                "in results from an earlier release, a degraded end counts as recovered",
+            ));
         }
     }
     Ok((maps, remarks.into_iter().collect()))

@@ -16,7 +16,7 @@ const SIGNIFICANCE: f64 = 0.05;
 pub fn comparison(found: &PolicyComparison) -> String {
     let mut page = String::new();
     let (name, seeds) = (escape::terminal(&found.scenario), evidence::seeds(&found.seeds));
-    let _ = writeln!(page, "{name}: policies of the staff over the same seeds");
+    let _ = writeln!(page, "{name}: response policies compared on the same seeds");
     paragraph(&mut page, "  ", 2, &format!("seeds {seeds} ({})", found.chosen));
     page.push('\n');
     assumed(&mut page, &found.assumptions);
@@ -39,10 +39,10 @@ pub fn comparison(found: &PolicyComparison) -> String {
     }
     page += &format!("{}\n{}", losses.text(), outages.text());
     let legend = format!(
-        "lost: mean impact, the failed share of all journeys integrated over time; ratio: lost \
+        "lost: mean impact, all journeys' failure ratio integrated over time; ratio: lost \
          compared with \u{201c}{}\u{201d}; p (lost): paired permutation test, adjusted; total: \
-         seeds with a total outage; median: from the first outage to the end of the last; p (duration): log-rank test, \
-         adjusted; all intervals have 95 % confidence",
+         seeds with a total outage; median: from the first outage to the end of the last; p \
+         (duration): log-rank test, adjusted; ranges are 95 % confidence intervals",
         found.against
     );
     note(&mut page, &legend);

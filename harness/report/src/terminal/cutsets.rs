@@ -24,10 +24,10 @@ pub fn cut_sets(scenario: &Scenario, found: &CutSetAnalysis) -> String {
     } else {
         let mut text = format!("The search found no cut set for {target}.");
         if found.searches.iter().any(|search| !search.result.is_complete()) {
-            text += " The result is undecided: some combinations reach it with a part of the seeds, or \
-                     were not evaluated.";
+            text += " The result is undecided: some combinations reach it with only some seeds, \
+                     or were not evaluated.";
         } else if found.target > Severity::Degraded {
-            text += " `--target` selects a lower severity, for example that of `anatomy run`.";
+            text += " Use `--target` to select a lower severity, such as the one that `anatomy run` reports.";
         }
         paragraph(&mut page, "  ", 2, &text);
         page.push('\n');

@@ -108,7 +108,7 @@ fn causes(page: &mut String, found: &Explanation) {
     }
     page.push('\n');
     if !others.is_empty() {
-        heading(page, "Candidates that the runs do not decide");
+        heading(page, "Undecided candidates");
         others.into_iter().for_each(|cause| add(page, cause));
         page.push('\n');
     }
@@ -205,7 +205,10 @@ pub(super) fn windows(page: &mut String, scenario: &Scenario, found: &Explanatio
         ]);
     }
     *page += &table.text();
-    note(page, "Each time was tried with this seed, and so were five between `from` and `until`.");
+    note(
+        page,
+        "Each listed time was tested with this seed, as were five times between `from` and `until`.",
+    );
 }
 
 pub(super) fn necessity(page: &mut String, found: &Explanation) {

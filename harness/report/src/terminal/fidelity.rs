@@ -31,8 +31,9 @@ pub fn fidelity_table_of(
             rows.len()
         ),
     };
-    let method = "Results agree if both sides have the same ones. Times agree if the median of each side is at most \
-                  1 s from the range of the other for an election, and 10 s for requests.";
+    let method = "Results agree if both sides produce the same set. Times agree if each side's \
+                  median is close to the other side's range: within 1 s for elections, and 10 s \
+                  for requests.";
     note(&mut page, &format!("seeds {}. {method}", seeds(compared)));
     let mut table = Table::new(&["observation", "simulated", "real", ""]);
     for Row { what, sides: [model, real], agrees } in rows {

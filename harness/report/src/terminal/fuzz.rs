@@ -27,7 +27,7 @@ pub fn fuzz_results(scenario: &Scenario, results: &[SavedFinding]) -> String {
 /// Renders the page of a search for failures that outlast the time `quiet`.
 pub fn lasting_results(scenario: &Scenario, results: &[SavedFinding], quiet: Duration) -> String {
     let quiet = super::duration(quiet.as_secs_f64());
-    render(scenario, results, &format!("schedules that still fail {quiet} after their end"))
+    render(scenario, results, &format!("schedules that still fail {quiet} after the faults end"))
 }
 
 fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> String {
@@ -46,7 +46,7 @@ fn render(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
     unmet.retain(|goal| !goal.met);
     if !unmet.is_empty() {
         page.push('\n');
-        heading(&mut page, "Assertions that no schedule has met");
+        heading(&mut page, "Assertions that no schedule satisfied");
     }
     for Goal { assertion, place, .. } in unmet {
         paragraph(&mut page, "  ", 4, &format!("{assertion}, at {place}"));
@@ -113,7 +113,7 @@ fn failure(found: &Finding) -> String {
 
 fn kinds(found: &Finding) -> String {
     if found.injections.is_empty() {
-        return "none: the seed fails without injections".to_owned();
+        return "none: the seed fails without injected faults".to_owned();
     }
     let count = |same: &[&str]| match same.len() {
         1 => same[0].to_owned(),
@@ -172,7 +172,7 @@ fn unchecked(results: &[SavedFinding]) -> String {
         return page;
     }
     page.push('\n');
-    heading(&mut page, "Schedules that are not checked");
+    heading(&mut page, "Unchecked schedules");
     for (why, all) in all {
         let (simple, random): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|it| it.simple.is_some());

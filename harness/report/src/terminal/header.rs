@@ -52,8 +52,8 @@ pub(super) fn inputs(scenario: &Scenario, outcome: &Outcome) -> Vec<(&'static st
         (SETTINGS, Style::new(), set, ""),
         ("programs", Style::new(), programs.collect(), ""),
         ("then", Style::new(), changes.collect(), ""),
-        ("assumed", Paint::WARN, outcome.assumptions.clone(), " (by the author of the scenario)"),
-        ("versions", Paint::WARN, versions.collect(), " (assumed; set others in [versions])"),
+        ("assumed", Paint::WARN, outcome.assumptions.clone(), " (by the scenario's author)"),
+        ("versions", Paint::WARN, versions.collect(), " (assumed; override in [versions])"),
     ];
     let used = all.into_iter().filter(|(_, _, items, _)| !items.is_empty());
     used.map(|(label, style, items, remark)| (label, style, items.join(", ") + remark)).collect()

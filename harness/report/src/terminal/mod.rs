@@ -69,7 +69,7 @@ fn services(outcome: &Outcome) -> String {
     let (mut page, mut table) = (String::new(), Table::new(&figures::SERVICE_HEADS));
     figures::services(outcome).into_iter().for_each(|row| table.row(row));
     if !table.is_empty() {
-        text::heading(&mut page, "Services: latency, and queue and memory of one pod");
+        text::heading(&mut page, "Services: latency, and per-pod queue and memory");
         page += &table.text();
     }
     page
@@ -100,7 +100,7 @@ fn mark_assumption(scenario: &Scenario, factor: &str) -> String {
 fn assumption_legend(page: &mut String, scenario: &Scenario) {
     if scenario.factors.iter().any(|factor| factor.assumption) {
         let dim = Paint::DIM;
-        *page += &format!("  {dim}* an assumption of the author{dim:#}\n");
+        *page += &format!("  {dim}* assumed by the scenario's author{dim:#}\n");
     }
 }
 

@@ -16,13 +16,17 @@ pub fn odds(found: &Odds) -> String {
             "{:.1e} ({low:.1e} to {high:.1e}); {failing} of {all} populations have a failure",
             estimate.probability
         ),
-        None if failing == 0 => "no failure, which gives no bound".to_owned(),
-        None => format!("{:.1e} in all populations, which gives no interval", estimate.probability),
+        None if failing == 0 => "no failures, so no bound can be estimated".to_owned(),
+        None => format!(
+            "{:.1e} in all populations, so no interval can be estimated",
+            estimate.probability
+        ),
     };
     paragraph(&mut page, "  with copies  ", 15, &format!("{result} ({} copies)", found.copies));
     paragraph(&mut page, "  seeds alone  ", 15, &found.plain.to_string());
-    let limit = "The first interval (99 %) comes from the variation between the populations. It is too narrow if \
-                 few of them have a failure: use more seeds then. The second has 95 %.";
+    let limit = "The first confidence interval (99 %) is based on the variation between \
+                 populations. If few of them have a failure, it is too narrow, so use more seeds. \
+                 The second is a 95 % interval.";
     if estimate.interval.is_some() {
         note(&mut page, limit);
     }

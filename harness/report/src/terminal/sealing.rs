@@ -7,9 +7,9 @@ use harness_explore::sealing::{ActorLuck, LastMoment, Moment, Sealing};
 use harness_scenario::{Calendar, Scenario};
 
 /// The limits of the method.
-pub(crate) const METHOD: &str = "A future is this run up to an instant, and other luck from there on. Sealed \
-    means no more than the bound for its futures. The search chose the instants by the same futures, and the 95 % \
-    intervals are not adjusted for that.";
+pub(crate) const METHOD: &str = "A future is a copy of this run that is reseeded at a given \
+    time. Sealed is a statistical claim, no stronger than the interval shown. The same futures \
+    were used to choose the times, and the 95 % intervals are not adjusted for that.";
 
 /// Renders the page.
 pub fn sealing(scenario: &Scenario, found: &Sealing) -> String {
@@ -19,17 +19,17 @@ pub fn sealing(scenario: &Scenario, found: &Sealing) -> String {
         paragraph(&mut page, "  ", 2, &sentence);
     }
     if let Some(escape) = found.last_open().and_then(|open| open.escape.as_ref()) {
-        paragraph(&mut page, "  ", 2, "The last future that escapes:");
+        paragraph(&mut page, "  ", 2, "The last future that avoids it:");
         command(&mut page, 4, escape);
     }
-    let mut table = Table::new(&["other luck from", "futures that reach it"]);
+    let mut table = Table::new(&["reseeded at", "futures that reach it"]);
     for moment in &found.instants {
         table.row([calendar.time_and_day(moment.at), moment.share.to_string()]);
     }
     page += &format!("\n{}", table.text());
     note(&mut page, METHOD);
     if !found.actions.is_empty() {
-        heading(&mut page, "Last moments for actions");
+        heading(&mut page, "Last chance for each action");
     }
     for action in &found.actions {
         paragraph(&mut page, "  ", 2, &describe_action(calendar, found, action));
@@ -58,17 +58,19 @@ pub(crate) fn describe(calendar: &Calendar, found: &Sealing) -> Vec<String> {
             at(start)
         ),
         (Some(open), None) => format!(
-            "Not sealed at any tried instant: {} of the futures from {} reach {target}.",
+            "Not sealed at any tested time: {} of the futures from {} reach {target}.",
             open.share,
             at(open)
         ),
-        (None, None) => "No instant was tried.".to_owned(),
+        (None, None) => "No times were tested.".to_owned(),
     }];
     for (from, to) in found.jumps().into_iter().filter(|(from, _)| Some(*from) != found.last_open())
     {
         let (before, after) = (at(from), at(to));
-        sentences
-            .push(format!("It rises from {} at {before} to {} at {after}.", from.share, to.share));
+        sentences.push(format!(
+            "The probability rises from {} at {before} to {} at {after}.",
+            from.share, to.share
+        ));
     }
     if let Some(open) = found.last_open().filter(|_| !found.actors.is_empty()) {
         sentences.push(describe_actors(&at(open), target, &found.actors));
@@ -86,7 +88,7 @@ fn describe_actors(at: &str, target: &str, actors: &[ActorLuck]) -> String {
         parts.push(format!("{} {} each", names.join(", "), first.share));
     }
     format!(
-        "Futures that reach {target} if only one actor has other luck from {at}: {}.",
+        "Futures that reach {target} if only one actor is reseeded at {at}: {}.",
         parts.join("; ")
     )
 }
@@ -95,12 +97,12 @@ fn describe_actors(at: &str, target: &str, actors: &[ActorLuck]) -> String {
 pub(crate) fn describe_action(calendar: &Calendar, found: &Sealing, action: &LastMoment) -> String {
     let (name, target) = (&action.action, found.describe_target());
     let Some(last) = &action.last else {
-        let instants = if action.tried == 1 { "instant" } else { "instants" };
+        let instants = if action.tried == 1 { "start time" } else { "start times" };
         return format!("{name} does not prevent {target} ({} {instants} tried).", action.tried);
     };
-    let late = last.too_late.map(|at| format!(", and not at {}", calendar.time_and_day(at)));
+    let late = last.too_late.map(|at| format!(", but not at {}", calendar.time_and_day(at)));
     let is_shown = last.with.high < last.without.low;
-    let caveat = if is_shown { "" } else { " These futures do not exclude chance." };
+    let caveat = if is_shown { "" } else { " The difference could be due to chance." };
     format!(
         "{name} prevents {target} in this run at {}{}. Futures from then that reach it: {} with the \
          action, {} without.{caveat}",

@@ -29,7 +29,7 @@ pub(super) fn sparklines(scenario: &Scenario, outcome: &Outcome) -> String {
     let mut page = String::new();
     let each = if step == 1 { "minute".to_owned() } else { format!("{step} minutes") };
     let all = match outcome.acts.first().is_some_and(|first| first.start < act.start) {
-        true => format!(" from the act {} on, and of all acts", act.name),
+        true => format!(" from act {} on, with totals for all acts", act.name),
         false => String::new(),
     };
     heading(&mut page, &format!("Success ratio per {each}{all}"));

@@ -56,7 +56,7 @@ pub fn summary(scenario: &Scenario, lines: &[SweepLine]) -> String {
     }
     if let Some(first) = lines.first() {
         let seeds = seeds(&lines.iter().map(|line| line.seed).collect::<Vec<_>>());
-        note(&mut page, &format!("seeds {seeds}; intervals have 95 % confidence"));
+        note(&mut page, &format!("seeds {seeds}; 95 % confidence intervals"));
         assumed(&mut page, &assumptions(scenario, &first.key.settings));
     }
     page

@@ -16,8 +16,8 @@ use harness_scenario::recipe::{Change, Effect};
 use harness_scenario::{Action, FaultAction, Outcome, Scenario, escape};
 
 /// `docs/incidents/monzo-2017.md` has the measurement.
-pub(crate) const SPED_UP: &str = "the number `preemption` makes this race far more likely than it is: the real \
-                       client lost it in about 1 of 3,000 bursts of reads";
+pub(crate) const SPED_UP: &str = "the `preemption` setting makes this race far more likely than \
+                       in reality: the real client lost it in about 1 of 3,000 read bursts";
 /// The number of lines for outages, for failures, and for the periods in which the control plane was down.
 const LINES_MAX: usize = 6;
 
@@ -49,7 +49,8 @@ pub(super) fn verdict(scenario: &Scenario, outcome: &Outcome) -> String {
         .map(|pool| format!("{} on {} after the act {}", pool.resource, pool.apiserver, pool.act))
         .collect();
     if !stuck.is_empty() {
-        let directed = "an input: `race=directed` dictates the order of the client's calls, and its own code loses the quota";
+        let directed = "an input: `race=directed` forces the client's call order, and the \
+                 client's own code then loses the quota";
         stuck.push(
             scenario.directed_race(&outcome.settings).map_or(SPED_UP, |_| directed).to_owned(),
         );
@@ -138,7 +139,7 @@ pub(super) fn findings(
     listed(page, "unchecked", Paint::WARN, outcome.describe_stop(scenario).as_slice());
     outcome.real_programs.iter().for_each(|it| listed(page, "programs", Paint::DIM, &it.notes));
     let not_exact =
-        outcome.not_exact().map(|why| format!("{why}; the same seed can give another run"));
+        outcome.not_exact().map(|why| format!("{why}; the same seed can give a different run"));
     listed(page, "not exact", Paint::WARN, not_exact.as_slice());
 }
 
@@ -217,7 +218,7 @@ fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
     // The story has the few that the states lead to.
     if lists[0].1.len() > LINES_MAX && outcome.accounts.iter().any(|it| !it.chains.is_empty()) {
         let text = format!(
-            "{} steps precede the failures; the timeline has them, and the JSON under `chain`",
+            "{} steps precede the failures; see the timeline, or `chain` in the JSON",
             earlier.len()
         );
         listed(page, "candidates", Paint::HEAD, &[text]);
@@ -230,16 +231,17 @@ fn candidates(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
 fn suggest_explain(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
     let has_factors = scenario.factors.iter().any(|factor| factor.levels.len() > 1);
     if outcome.settings.recipe(scenario).into_iter().flatten().any(|change| !change.is_luck()) {
-        let note = "one run cannot show which of these mattered. `explain` takes only changes of luck: \
-                    write the other changes of the recipe into the file, or use --set";
+        let note = "one run cannot show which of these mattered. `explain` supports only \
+                    reseeding, so move the other --then changes into the file, or use --set";
         return listed(page, "untested", Paint::DIM, &[note.to_owned()]);
     }
     let note = match scenario.acts.iter().all(|act| act.steps.is_empty()) {
         true if has_factors => {
-            "the run has no step. To repeat it with each factor at another level:"
+            "the run has no steps. To repeat it with each factor at another level:"
         }
         true => {
-            "the run has no step. To test a setting, make it a factor (docs/outages/capacity-and-load.md), and run:"
+            "the run has no steps. To test a setting, make it a factor \
+             (docs/outages/capacity-and-load.md), and run:"
         }
         false if outcome.severity == Severity::Ok => "to find the steps that cause the violation:",
         false => "one run cannot show which of these mattered. To repeat it without each step:",

@@ -67,7 +67,9 @@ fn read_question<Q: Serialize + DeserializeOwned>() -> Result<TraceFile<Q>, CliE
     formats::check_line(formats::QUESTION, bytes)
         .map_err(|error| CliError::Usage(format!("standard input: {error}")))?;
     read.and_then(|_| TraceFile::from_bytes(bytes)).map_err(|error| {
-        CliError::Usage(format!("standard input: expected a question as one line of JSON: {error}"))
+        CliError::Usage(format!(
+            "standard input: expected the run's settings as one line of JSON: {error}"
+        ))
     })
 }
 
@@ -75,7 +77,7 @@ fn read_question<Q: Serialize + DeserializeOwned>() -> Result<TraceFile<Q>, CliE
 fn request_of(question: Question, trace: Vec<u16>) -> Result<Request, CliError> {
     let build = request::program_hash();
     if let Some(expected) = question.build.filter(|expected| *expected != build) {
-        let message = format!("this is build {build} of the program, expected {expected}");
+        let message = format!("this is build {build} of anatomy, expected {expected}");
         return Err(CliError::Usage(message));
     }
     let scenario = match question.text {

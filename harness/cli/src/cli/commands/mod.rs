@@ -47,12 +47,12 @@ use test::args::TestArgs;
 use verify::args::VerifyArgs;
 
 const ANSWER_NOTES: &str = "\
-This command lets another job system execute runs. Only the key `scenario` is required:
+This command lets another job system execute runs. Only the `scenario` key is required:
 
   echo '{\"scenario\": \"quiet-etcd\", \"seed\": 1, \"set\": [\"etcd=3.4\"]}' | anatomy answer
 
-The exit status is 0 for a complete outcome, and 2 if the input is wrong or the run panics. After \
-any other status, retry the run. See docs/outages/many-machines.md.";
+The exit status is 0 for a complete outcome, and 2 if the input is invalid or the run panics. \
+After any other status, retry the run. See docs/outages/many-machines.md.";
 
 /// Simulates a Kubernetes cluster to explain outages, and tests operators and real systems under faults.
 #[derive(Parser)]
@@ -68,15 +68,15 @@ pub enum Command {
     Test(Box<TestArgs>),
     /// List the built-in scenarios with their acts, factors and levels
     List(ListArgs),
-    /// Write a scenario file to start from
+    /// Create a scenario file from a template
     New(NewArgs),
     /// Check a scenario file and its settings without running it
     Check(CheckArgs),
     /// Run a scenario and print what happened (the default command)
     Run(RunArgs),
-    /// Repeat an earlier run and check that it is the same; if not, print the first different event
+    /// Repeat an earlier run and check that it is identical, or print the first event that differs
     Replay(ReplayArgs),
-    /// Run a scenario with many seeds and write one line of JSON for each run
+    /// Run a scenario with many seeds and write one JSON line per run
     Sweep(SweepArgs),
     /// Check that runs are deterministic: run each seed in two processes and compare the runs
     Verify(VerifyArgs),
@@ -85,7 +85,7 @@ pub enum Command {
     /// Find the minimal sets of conditions that cause the outage, and the fixes that prevent it
     #[command(alias = "lattice", mut_arg("cache", |arg| arg.alias("out")))]
     Cutsets(CutsetsArgs),
-    /// Compare responses of the on-call staff (policies) over the same seeds
+    /// Compare incident response policies on the same seeds
     #[command(alias = "league", mut_arg("cache", |arg| arg.alias("out")))]
     Compare(CompareArgs),
     /// Run a scenario with a small set of settings that contains every pair or triple of levels
@@ -98,19 +98,19 @@ pub enum Command {
     Interactions(InteractionsArgs),
     /// Run a scenario and write a report as one self-contained HTML file
     Report(ReportArgs),
-    /// Run a scenario and write the run in the format of another tool
+    /// Run a scenario and export the run in another tool's format
     #[command(subcommand)]
     Export(ExportCommand),
-    /// Print the JSON Schema of scenario files or of anatomy.toml, for editors
+    /// Print the JSON Schema for scenario files or anatomy.toml
     Schema(SchemaArgs),
-    /// Print a script that completes commands and options in a shell
+    /// Print a shell completion script
     Completions(CompletionsArgs),
-    /// Join result files of `sweep` or `cover`; fail if they disagree about a run
+    /// Merge result files from `sweep` or `cover`, and fail if they disagree about a run
     Merge(MergeArgs),
-    /// Read the settings of one run as JSON from standard input, and print its outcome as JSON
+    /// Read one run's settings as JSON from standard input, and print its outcome as JSON
     #[command(after_help = ANSWER_NOTES)]
     Answer,
-    /// Execute runs with a common beginning for an analysis
+    /// Execute an analysis's runs that share a prefix
     #[command(hide = true)]
     AnswerFamily,
     /// Execute schedules for `anatomy test --through`

@@ -40,7 +40,7 @@ impl Artifacts {
         let marker = directory.join(MARKER);
         let is_ours = marker.symlink_metadata().is_ok_and(|it| it.is_file());
         if !is_ours && fs::read_dir(directory)?.next().is_some() {
-            let why = "the directory is not empty, and anatomy did not write it; name a new one";
+            let why = "the directory is not empty and was not created by anatomy; choose a new one";
             return Err(io::Error::other(why));
         }
         let lock = File::options().append(true).create(true).open(marker)?;

@@ -79,7 +79,7 @@ pub fn keys(path: &str, names: &[&str], missing: &mut BTreeSet<String>) -> Strin
     });
     let options = Vec::from_iter(options.iter().map(|(key, _)| format!("`{key}`"))).join(", ");
     let options =
-        (!options.is_empty()).then(|| vec![options, "As the option of the same name.".to_owned()]);
+        (!options.is_empty()).then(|| vec![options, "Same as the command-line option.".to_owned()]);
     let head: &[&str] =
         if has_values { &["key", "default", "values", "meaning"] } else { &["key", "meaning"] };
     table(head, rows.chain(options))

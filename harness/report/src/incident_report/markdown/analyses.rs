@@ -29,7 +29,7 @@ pub fn cut_sets(page: &mut String, report: &Report) {
     }
     let matrices = cutsets::matrices(report);
     if !matrices.is_empty() {
-        *page += "The conditions of a row together lead to the outage for the given share of seeds. \
+        *page += "Together, each row's conditions cause the outage for the given share of seeds. \
                   Without any one of them, few or no seeds failed.\n\n";
     }
     for matrix in &matrices {
@@ -92,7 +92,7 @@ pub fn but_for(page: &mut String, report: &Report) {
         preventing.map(|row| (format!("{}={}", row.factor, row.to), row.replay.clone())),
     );
     if !found.windows.is_empty() {
-        let _ = writeln!(page, "Time windows of the steps for {}:\n", found.target);
+        let _ = writeln!(page, "Step time windows for {}:\n", found.target);
         list(page, found.windows);
     }
 }
@@ -123,10 +123,10 @@ pub fn fixes(page: &mut String, report: &Report) {
 /// Adds the comparison of operator policies.
 pub fn policies(page: &mut String, report: &Report) {
     let Some(found) = policies::policy_panels(report) else { return };
-    heading(page, "Policies of the staff");
+    heading(page, "Response policies");
     let _ = writeln!(
         page,
-        "Over {}, ordered by impact. Intervals have 95 % confidence.\n",
+        "Over {}, ordered by impact. Ranges are 95 % confidence intervals.\n",
         line(&found.seeds)
     );
     let against = format!("compared with {}", found.against);

@@ -114,7 +114,7 @@ fn add_impact(page: &mut String, report: &Report, card: &summary_card::Card) {
         "missed without an alert",
         "time to detect",
         "burn rate, worst hour",
-        "error budget of 30 days",
+        "30-day error budget",
     ];
     let rows = health::health(report).rows.into_iter().map(|row| {
         let detected = row.detected.unwrap_or_else(|| "–".to_owned());

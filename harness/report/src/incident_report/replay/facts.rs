@@ -117,8 +117,8 @@ fn describe_alert(report: &Report, journey: &JourneyOutcome, firing: Range<f64>)
         && known.any(|known| known.name == *name && known.entry == EntryPoint::DataCentre);
     let during = journey.buckets.iter().filter(|bucket| firing.contains(&(bucket.start as f64)));
     let is_hidden = has_stand_in && Bucket::sum(during).ratio().is_some_and(|ratio| ratio >= 0.5);
-    let users = if is_hidden { "; stand-in answers its users" } else { "" };
-    format!("{name}: most requests to the cluster failed in the minute before{users}")
+    let users = if is_hidden { "; stand-in serves its users" } else { "" };
+    format!("{name}: most requests to the cluster failed in the previous minute{users}")
 }
 
 /// Returns what operators observed when they checked for a symptom. An observation stands until the

@@ -220,7 +220,7 @@ fn path(report: &Report, clock: &ReplayClock, id: &str, users: &[&Journey], path
     Part {
         id: format!("path-{id}"),
         kind: "path",
-        title: format!("requests of {}", names.join(", ")),
+        title: format!("{} requests", names.join(", ")),
         path: path.to_owned(),
         states: success(report, clock, users, false),
         ..Part::default()

@@ -55,8 +55,8 @@ fn alert_says_what_it_measured_and_that_stand_in_hides_it() {
     add_machine(&mut outcome);
     let events = ["card-payment", "current-payment"].map(|name| alert(65.0, "alarm.raised", name));
     let [html, _] = pages(&request.scenario, &outcome, &events);
-    let measured = "most requests to the cluster failed in the minute before";
-    assert!(html.contains(&format!("card-payment: {measured}; stand-in answers its users<")));
+    let measured = "most requests to the cluster failed in the previous minute";
+    assert!(html.contains(&format!("card-payment: {measured}; stand-in serves its users<")));
     assert!(html.contains(&format!("current-payment: {measured}<")));
 }
 

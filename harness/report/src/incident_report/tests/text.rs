@@ -15,7 +15,7 @@ fn summary_of_causes_needs_the_analyzed_severity() {
     assert_eq!(summary(&Analyses::default()), None);
     let analysis = Analyses { cut_sets: all.cut_sets.clone(), ..Analyses::default() };
     let jointly = "With 7 conditions together, ≥ 43.8 % (3/3) of new seeds had a total outage. Without a \
-                   whole cut set, the least certain result is ≤ 43.5 % (0/5).";
+                   complete cut set, the least certain failure rate is ≤ 43.5 % (0/5).";
     assert_eq!(summary(&analysis).as_deref(), Some(jointly));
     let mut this = all.clone();
     let explanation = this.explanation.as_mut().expect("an explanation");
@@ -43,7 +43,7 @@ fn summary_card_has_probabilities_and_the_impact_of_the_response() {
     assert_eq!(value("P(total) with the real response"), "≥ 72.2 % (10/10)");
     assert_eq!(value("P(total | A1)"), "≥ 43.8 % (3/3)");
     assert!(value("impact compared with").starts_with("1.92 (1."));
-    let duration = value("duration of outages");
+    let duration = value("outage duration");
     assert!(duration.contains(" to ") && !duration.contains("not over"), "{duration}");
     let none = |report: &Report| summary_card::card(report).probabilities;
     assert!(with_analyses(&Analyses::default(), none).is_empty());
@@ -59,7 +59,7 @@ fn post_mortem_has_all_analyses_with_their_replay_commands() {
         ("Untested candidates", "Minimal cut sets"),
         ("Minimal cut sets", "Counterfactuals"),
         ("Counterfactuals", "Fixes"),
-        ("Fixes", "Policies of the staff"),
+        ("Fixes", "Response policies"),
         ("What went wrong", "Timeline"),
         ("Timeline", "Reproduction"),
     ] {

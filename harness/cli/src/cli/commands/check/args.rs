@@ -6,7 +6,7 @@ use crate::cli::args::{JsonArgs, RunOptions};
 
 #[derive(Args)]
 pub struct CheckArgs {
-    /// The name of a built-in scenario, or the path of a file
+    /// Built-in scenario name, or path to a scenario file
     pub scenario: String,
     #[command(flatten)]
     pub options: RunOptions,

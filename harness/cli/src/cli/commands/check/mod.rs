@@ -28,7 +28,7 @@ pub fn check(args: &CheckArgs) -> Result<u8, CliError> {
         )
         .chain(
             (commands > 0)
-                .then(|| format!("commands that a run executes with your rights: {commands}")),
+                .then(|| format!("commands that will run with your permissions: {commands}")),
         )
         .collect();
     let assumed =
@@ -62,6 +62,6 @@ fn extent(scenario: &Scenario) -> String {
     let (acts, factors) = (scenario.acts.len(), scenario.factors.len());
     let mut parts = vec![count(acts, "act"), count(steps, "step"), count(factors, "factor")];
     parts.extend((rules > 0).then(|| count(rules, "assumed rule")));
-    parts.extend((objects > 0).then(|| count(objects, "object") + " of manifests"));
+    parts.extend((objects > 0).then(|| count(objects, "object") + " from manifests"));
     parts.join(", ")
 }

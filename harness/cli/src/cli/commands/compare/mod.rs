@@ -28,7 +28,7 @@ pub fn run(args: &CompareArgs, engine: Engine) -> Result<u8, CliError> {
     };
     for policy in &policies {
         let settings = policy.settings(&scenario, &settings).map_err(CliError::Usage)?;
-        request::check_constraints(&scenario, &settings, &format!("the policy `{}`", policy.name))?;
+        request::check_constraints(&scenario, &settings, &format!("policy `{}`", policy.name))?;
     }
     let folder = analysis::folder(&args.analysis).join("variants");
     let analyse = |runs: &Runs<'_>, progress: &dyn ProgressReporter| {

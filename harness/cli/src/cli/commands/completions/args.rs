@@ -12,6 +12,6 @@ Load the script when the shell starts:
 #[derive(Args)]
 #[command(after_help = NOTES)]
 pub struct CompletionsArgs {
-    /// The shell that reads the script
+    /// Shell to generate completions for
     pub shell: clap_complete::Shell,
 }

@@ -74,7 +74,7 @@ pub fn run(args: &CoverArgs, engine: &Engine) -> Result<u8, CliError> {
     let clock = analysis::Clock::start();
     let queries: Vec<RunQuery> =
         settings.iter().map(|s| RunQuery::new(s.clone(), seed, Extent::FullRun)).collect();
-    let results = runs.execute("rows of the covering array", &queries).map_err(CliError::Failed)?;
+    let results = runs.execute("covering array rows", &queries).map_err(CliError::Failed)?;
     output::print_message(&analysis::cost(&runs.stats(), clock.seconds()));
 
     let line = |(n, row): (usize, &std::sync::Arc<RunSummary>)| {

@@ -37,7 +37,8 @@ pub fn run(args: &ExplainArgs, engine: &Engine) -> Result<u8, CliError> {
     let mut recipe = request.settings.recipe(&scenario).into_iter().flatten();
     if let Some(change) = recipe.find(|change| !change.is_luck()) {
         let given = change.text(&scenario);
-        let message = format!("--then {given}: `explain` takes only changes of luck; use --set");
+        let message =
+            format!("--then {given}: `explain` supports only reseeding (TIME=luck:N); use --set");
         return Err(CliError::Usage(message));
     }
     let actors = harness_world::actors::groups(&request);
@@ -58,7 +59,7 @@ pub fn run(args: &ExplainArgs, engine: &Engine) -> Result<u8, CliError> {
         let sealing = args.sealed.map_or(Ok(None), find)?;
         let explanation = Explanation { skipped: runs.skipped(), stats: runs.stats(), ..found };
         let query = RunQuery::new(plan.settings.clone(), plan.seed, Extent::FullRun);
-        let base = runs.reference("the run itself", &query)?;
+        let base = runs.reference("original run", &query)?;
         Ok::<_, CliError>(Explained { explanation, sealing, base })
     };
     let render = |Explained { explanation, sealing, base }: &Explained| {

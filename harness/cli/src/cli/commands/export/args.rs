@@ -11,7 +11,7 @@ use crate::cli::value_parsers;
 pub enum ExportCommand {
     /// Write a trace for Perfetto (FILE.pftrace) or Chrome's trace viewer (FILE.json)
     Trace(ExportArgs),
-    /// Write the run as a journal of Chaos Toolkit (FILE.json)
+    /// Write the run as a Chaos Toolkit journal (FILE.json)
     Ctk(ExportArgs),
     /// Write the scenario as an experiment for Chaos Toolkit's `chaos run` (FILE.json)
     CtkExperiment(ExportArgs),
@@ -19,7 +19,7 @@ pub enum ExportCommand {
 
 #[derive(Args)]
 pub struct ExportArgs {
-    /// The name of a built-in scenario, or the path of a file
+    /// Built-in scenario name, or path to a scenario file
     #[arg(default_value = "monzo-2017")]
     pub scenario: String,
     /// Random seed [default: the scenario's]
@@ -27,7 +27,7 @@ pub struct ExportArgs {
     pub seed: Option<u64>,
     #[command(flatten)]
     pub options: RunOptions,
-    /// The file to write; its extension decides the format of a trace
+    /// Output file. For a trace, the extension selects the format
     #[arg(long, short, value_name = "FILE")]
     pub out: PathBuf,
     #[command(flatten)]

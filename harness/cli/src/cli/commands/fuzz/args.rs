@@ -11,11 +11,11 @@ use harness_scenario::outcome::Severity;
 
 #[derive(Args)]
 pub struct FuzzArgs {
-    /// The name of a built-in scenario, or the path of a file; it must be healthy without faults
+    /// Built-in scenario name, or path to a scenario file. It must be healthy without faults
     #[arg(default_value = "ordinary-day")]
     pub scenario: String,
-    /// Run one random schedule for each of the first N seeds, or for the seeds from A up to but not
-    /// including B [default: 0..50; with real programs, each fault is first tried alone]
+    /// Run one random schedule per seed: the first N, or the range A..B (B excluded) [default:
+    /// 0..50; with real programs, each fault is first tried alone]
     #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B",
           value_parser = value_parsers::count_or_range)]
     pub seeds: Option<Range<u64>>,
@@ -27,21 +27,20 @@ pub struct FuzzArgs {
     #[arg(long, value_name = "SEVERITY", default_value = "partial",
           value_parser = value_parsers::target)]
     pub target: Severity,
-    /// Set the level of a factor or the value of a number; `anatomy list SCENARIO` shows both. Can
-    /// be repeated
+    /// Set a factor's level or a number's value; `anatomy list SCENARIO` shows both. Can be
+    /// repeated
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
     /// The maximum number of runs for shrinking one failing schedule
     #[arg(long, value_name = "N", default_value_t = 60)]
     pub budget: usize,
     /// Inject no faults, and estimate the probability that the scenario fails by chance alone. The
-    /// search continues the runs that come closest to a failure with other random numbers. Needs at
-    /// least 20 seeds
+    /// search forks and reseeds the runs that come closest to failing. Needs at least 20 seeds
     #[arg(long, conflicts_with = "budget")]
     pub odds: bool,
-    /// Inject only faults that end, and report only failures that are still there at the end of the
-    /// run. All faults end at least DURATION before the end of the main act [default: 40 % of that
-    /// act, at least 2m]
+    /// Inject only temporary faults, and report only failures that persist to the end of the run.
+    /// All faults end at least DURATION before the end of the main act [default: 40 % of that act,
+    /// at least 2m]
     #[arg(long, value_name = "DURATION", require_equals = true, conflicts_with = "odds",
           value_parser = value_parsers::timeout)]
     pub lasting: Option<Option<Duration>>,

@@ -14,12 +14,13 @@ pub fn run(args: &FuzzArgs, engine: &Engine) -> Result<u8, CliError> {
     let settings = request::settings(&scenario, &args.set)?;
     if settings.recipe_texts().next().is_some() {
         return Err(CliError::Usage(
-            "--odds: the copies need settings without a recipe".to_owned(),
+            "--odds reseeds runs itself, so it cannot be combined with a recipe".to_owned(),
         ));
     }
     if args.seeds().end - args.seeds().start < SEEDS_MIN {
-        let why =
-            format!("--seeds: --odds needs at least {SEEDS_MIN} for its {POPULATIONS} populations");
+        let why = format!(
+            "--seeds: --odds needs at least {SEEDS_MIN} seeds for its {POPULATIONS} populations"
+        );
         return Err(CliError::Usage(why));
     }
     analysis::run(

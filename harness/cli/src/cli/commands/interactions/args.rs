@@ -10,16 +10,17 @@ use crate::cli::value_parsers;
 
 #[derive(Args)]
 pub struct InteractionsArgs {
-    /// A built-in scenario or a scenario file. It must meet its objectives without injected faults
+    /// Built-in scenario name, or path to a scenario file. It must meet its objectives without
+    /// injected faults
     pub scenario: String,
-    /// Print the candidates, which are the faults and routine operations to try, and run nothing
+    /// List the candidates (the faults and routine operations to try) without running them
     #[arg(long, conflicts_with = "html")]
     pub list: bool,
     /// Try only the candidates that match a kind (`drain`), a target (`node-1`) or both
     /// (`drain:node-1`). Takes a comma-separated list, and can be repeated
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     pub only: Vec<String>,
-    /// Leave out the candidates that match; the patterns are the same as for --only
+    /// Skip matching candidates. Takes the same patterns as --only
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     pub skip: Vec<String>,
     /// The maximum number of targets for each kind of candidate
@@ -45,11 +46,12 @@ pub struct InteractionsArgs {
     /// The number of fresh seeds for each top pair. More than half of them must show the interaction
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parsers::tries)]
     pub confirm: usize,
-    /// The seed of the search. The fresh seeds follow it [default: the scenario's seed]
+    /// Random seed for the search. Confirmation runs use the following seeds [default: the
+    /// scenario's]
     #[arg(long, env = "ANATOMY_SEED", value_name = "N", value_parser = value_parsers::seed)]
     pub seed: Option<u64>,
-    /// Set the level of a factor or the value of a number; `anatomy list SCENARIO` shows both. Can
-    /// be repeated
+    /// Set a factor's level or a number's value; `anatomy list SCENARIO` shows both. Can be
+    /// repeated
     #[arg(long = "set", value_name = "FACTOR=LEVEL")]
     pub set: Vec<String>,
     /// Write the HTML report with the heat map to this file [default: report.html beside the saved

@@ -6,7 +6,7 @@ use crate::cli::args::JsonArgs;
 
 #[derive(Args)]
 pub struct ListArgs {
-    /// Show only this scenario: the name of a built-in one, or the path of a file
+    /// Show only this scenario (a built-in name or a file path)
     pub scenario: Option<String>,
     #[command(flatten)]
     pub json: JsonArgs,

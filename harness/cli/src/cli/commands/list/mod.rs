@@ -83,7 +83,7 @@ pub fn describe(page: &mut String, scenario: &Scenario) {
     }
     if scenario.rare_event.is_some() && scenario.factors.iter().all(|it| it.name != "race") {
         let _ = writeln!(page, "    {:22}chance | directed  {warn}[input]{warn:#}", "race");
-        let doc = "`directed` dictates the order of the calls in the race of the rare event; no analysis varies it";
+        let doc = "`directed` forces the call order that triggers the rare event; analyses do not vary it";
         wrap(doc, 92).iter().for_each(|line| _ = writeln!(page, "      {dim}{line}{dim:#}"));
     }
     if !scenario.constraints.is_empty() {

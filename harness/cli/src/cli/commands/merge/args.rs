@@ -8,10 +8,10 @@ use crate::cli::args::JsonArgs;
 
 #[derive(Args)]
 pub struct MergeArgs {
-    /// Result files of `sweep` or `cover`
+    /// Result files from `sweep` or `cover`
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// The file for the joined results, in which each run appears once
+    /// Output file. Duplicate runs are written once
     #[arg(long, short, value_name = "FILE.jsonl")]
     pub out: PathBuf,
     #[command(flatten)]

@@ -6,13 +6,13 @@ use clap::Args;
 
 #[derive(Args)]
 pub struct NewArgs {
-    /// The name of the scenario. The command writes NAME.toml, which must not exist yet
+    /// Scenario name. Creates NAME.toml, which must not exist yet
     pub name: String,
     /// Copy this built-in scenario or file [default: a small example]
     #[arg(long, value_name = "SCENARIO")]
     pub from: Option<String>,
-    /// Write a scenario for the Kubernetes manifests in this file or folder, such as the output of
-    /// `helm template`
+    /// Write a scenario for the Kubernetes manifests in this file or directory, such as the output
+    /// of `helm template`
     #[arg(long, value_name = "PATH", conflicts_with = "from")]
     pub from_manifests: Option<PathBuf>,
 }

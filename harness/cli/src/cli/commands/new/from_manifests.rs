@@ -64,12 +64,20 @@ pub(super) fn scenario(
     let (workers, nodes) = prerequisites::workers(&read, WORKERS_MIN);
     let missing = match prerequisites::missing_objects(&read, workers) {
         text if text.is_empty() => text,
-        text => format!(",\n  # What the pods need and the manifests lack.\n  '''\n{text}'''"),
+        text => format!(
+            ",\n  # Objects that the pods need but the manifests do not define.\n  '''\n{text}'''"
+        ),
     };
     let mut text = format!(
-        "# `anatomy run FILE` runs this file, and `anatomy fuzz FILE` looks for what takes the application down.\n\
-         # docs/outages/manifests.md describes what the manifests decide, and the keys that add to them.\n\n\
-         format = 1\ntitle = \"An ordinary day of the application\"\nmanifests = [\n  {own}{missing}\n]\n{FRAME}"
+        "# `anatomy run FILE` runs this scenario, and `anatomy fuzz FILE` searches for faults \
+         that cause an outage.\n\
+         # docs/outages/manifests.md describes how manifests are simulated, and which keys you \
+         can add.\n\n\
+         format = 1\n\
+         title = \"The application under normal load\"\n\
+         manifests = [\n  {own}{missing}\n\
+         ]\n\
+         {FRAME}"
     );
     for entry in &guesses.entries {
         let name = entry.get(..40).unwrap_or(entry).trim_end_matches('-');
@@ -78,8 +86,9 @@ pub(super) fn scenario(
              objective = 0.99\ncritical = true\n"
         );
     }
-    text += "\n# The calls are guesses from the addresses in the manifests. Correct them, and give each service the cost of\n\
-             # a request. `optional-calls` are those whose failure a service ignores.\n";
+    text += "\n# These calls were guessed from addresses in the manifests. Check them, and set \
+             each service's CPU cost\n\
+             # per request. A service ignores failures of its `optional-calls`.\n";
     for workload in read.manifests.workloads.iter().filter(|workload| workload.route.is_some()) {
         text +=
             &format!("[[service]]\nname = \"{}\"\ncpu-per-request = \"1ms\"\n", workload.service);

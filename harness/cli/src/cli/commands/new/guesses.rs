@@ -110,16 +110,19 @@ impl<'m> Guesses<'m> {
             }
             _ => names.join(", "),
         };
-        let mut lines = vec![format!("guessed entries: {}", list(&self.entries))];
+        let mut lines = vec![format!("guessed entry points: {}", list(&self.entries))];
         for (kind, calls) in [("calls", &self.calls), ("optional calls", &self.optional_calls)] {
             lines.extend(
                 calls
                     .iter()
                     .take(SHOWN_MAX)
-                    .map(|(from, to)| format!("guessed {kind} of {from}: {}", list(to))),
+                    .map(|(from, to)| format!("guessed {kind} from {from}: {}", list(to))),
             );
             lines.extend((calls.len() > SHOWN_MAX).then(|| {
-                format!("the file has the {kind} of {} more services", calls.len() - SHOWN_MAX)
+                format!(
+                    "see the file for the {kind} from {} more services",
+                    calls.len() - SHOWN_MAX
+                )
             }));
         }
         let (reached, all) =

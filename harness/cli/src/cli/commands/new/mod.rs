@@ -24,7 +24,9 @@ const SCHEMA: &str = "scenario.schema.json";
 pub fn new(args: &NewArgs) -> Result<u8, CliError> {
     let name = &args.name;
     if matches!(name.rsplit(std::path::MAIN_SEPARATOR).next(), Some("" | "." | "..")) {
-        return Err(CliError::Usage(format!("`{name}` is no name for a file; for example `mine`")));
+        return Err(CliError::Usage(format!(
+            "`{name}` is not a valid scenario name; use a plain file name such as `mine`"
+        )));
     }
     let extension = Path::new(name).extension().unwrap_or_default();
     let is_complete = extension.eq_ignore_ascii_case("toml");
@@ -44,7 +46,9 @@ pub fn new(args: &NewArgs) -> Result<u8, CliError> {
         file.write_all(text.as_bytes()).inspect_err(|_| drop(std::fs::remove_file(&path)))
     });
     written.map_err(|error| match error.kind() {
-        ErrorKind::AlreadyExists => CliError::Usage(format!("{path} exists; choose another name")),
+        ErrorKind::AlreadyExists => {
+            CliError::Usage(format!("{path} already exists; choose another name"))
+        }
         _ => CliError::Usage(format!("cannot write {path}: {error}")),
     })?;
     let (shown, word) = (escape::terminal(&path), escape::terminal(&escape::shell(&path)));
@@ -56,14 +60,13 @@ pub fn new(args: &NewArgs) -> Result<u8, CliError> {
         .and_then(|()| output::write(&folder.join(SCHEMA), schema.as_bytes()))
     {
         Err(error) => {
-            let text =
-                format!("cannot write the schema for editors to {}: {error}", folder.display());
+            let text = format!("cannot write the editor schema to {}: {error}", folder.display());
             output::print_labelled("warning", &text);
         }
         // A copy stays equal to its original.
         Ok(()) if !text.starts_with("#:schema") => {
             output::print_message(&format!(
-                "for help in an editor, add this first line: {directive}\n"
+                "to enable editor completion, add this as the first line: {directive}\n"
             ));
         }
         Ok(()) => {}

@@ -2,6 +2,7 @@
 
 pub mod args;
 
+use crate::cli::args::OutputArgs;
 use crate::cli::digest_store::Header;
 use crate::cli::engine::Runner;
 use crate::cli::error::CliError;
@@ -23,7 +24,7 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     let stored = digest_store::find(&digest_store::folder(), &args.digest);
     request.against = stored.iter().flatten().next().map(|file| file.trace.as_slice().into());
     let options =
-        inspection::Options { artifacts: args.artifacts.as_deref(), ..Default::default() };
+        inspection::Options { artifacts: args.output.artifacts.as_deref(), ..Default::default() };
     let outcome = options.execute(request.clone(), runner)?;
     let has_digest = outcome.digest.starts_with(&args.digest);
     // A run that stops at a time can still be compared with the beginning of the stored trace.
@@ -35,10 +36,10 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
         let Outcome { digest, violations, .. } = &outcome;
         let summary = serde_json::json!({ "same": is_same, "digest": digest, "violations": violations, "text": text });
         args.json.print_summary(&summary, || {
-            let render = match args {
-                ReplayArgs { full_timeline: true, .. } => terminal::render_run_in_full,
-                ReplayArgs { verbose: true, .. } => terminal::render_run,
-                ReplayArgs { quiet: false, .. } if is_same => terminal::replay_screen,
+            let render = match args.output {
+                OutputArgs { full_timeline: true, .. } => terminal::render_run_in_full,
+                OutputArgs { verbose: true, .. } => terminal::render_run,
+                OutputArgs { quiet: false, .. } if is_same => terminal::replay_screen,
                 _ => return text,
             };
             text + "\n" + &render(&scenario, &outcome)
@@ -57,7 +58,7 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     let key = RunKey::of(&request, &request::program_hash());
     page += &why_different(stored, &key, &request, &outcome);
     if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {
-        page += &format!("note: the digest trace is not stored: {error}\n");
+        page += &format!("note: cannot save the digest trace: {error}\n");
     }
     print(page)?;
     Ok(1)
@@ -70,7 +71,7 @@ fn why_different(
     request: &Request,
     outcome: &Outcome,
 ) -> String {
-    const RULE: &str = "a digest holds only for the build that printed it";
+    const RULE: &str = "a digest is valid only for the build that printed it";
     let build = &key.build;
     let header = match stored {
         Ok(Some(file)) => file.header,
@@ -79,8 +80,8 @@ fn why_different(
                 format!("its trace cannot be read: {}", escape::terminal(&error))
             });
             return format!(
-                "the build and the inputs of the expected run are unknown: {why}\n\
-                 {RULE}: if that was not this one ({build}), the builds differ\n"
+                "the original run's build and inputs are unknown: {why}\n\
+                 {RULE}; this is build {build}\n"
             );
         }
     };
@@ -88,7 +89,7 @@ fn why_different(
     if header.key.build != *build {
         let other = escape::terminal(&header.key.build);
         page +=
-            &format!("the builds differ: this is {build}, the expected run had {other}\n{RULE}\n");
+            &format!("the builds differ: this is {build}, the original run used {other}\n{RULE}\n");
     } else if let Some(why) = outcome.not_exact().filter(|_| page.is_empty()) {
         page += &format!("the build and the settings are the same, but {why}\n");
     } else if page.is_empty() && request::runs_real_programs(request) {
@@ -105,12 +106,12 @@ fn different_inputs(stored: &Header, key: &RunKey, seed: u64) -> String {
     let mut page = String::new();
     let mut differs = |input: &str, differs: bool| {
         if differs {
-            page += &format!("the expected run had another {input}\n");
+            page += &format!("the original run had a different {input}\n");
         }
     };
     differs("seed", stored.seed != seed);
     differs("scenario", (&stored.key.scenario, &stored.key.text) != (&key.scenario, &key.text));
-    differs("end (--until)", stored.key.until != key.until);
+    differs("stop time (--until)", stored.key.until != key.until);
     for (name, setting) in stored.key.settings.iter() {
         let now = key.settings.iter().find(|(known, _)| *known == name).map(|(_, now)| now);
         differs(&format!("setting: {name}={setting}"), now.is_none_or(|now| now != setting));
@@ -127,7 +128,7 @@ fn first_difference(calendar: &Calendar, outcome: &Outcome) -> String {
     match &outcome.diverged {
         Some(event) => format!("the first difference is {}\n", describe(calendar, event)),
         None => format!(
-            "this run ends after {} events, the expected one continues\n",
+            "this run ends after {} events, but the original run continues\n",
             outcome.digest_trace.len()
         ),
     }
@@ -162,8 +163,8 @@ mod tests {
         fewer.settings.set(&request.scenario, "step.1=off").expect("a step");
         for (page, expected) in [
             (why(&outcome.digest, RunKey::of(&request, "two")), "the builds differ: this is two"),
-            (why("ffffffff", RunKey::of(&request, "two")), "if that was not this one (two)"),
-            (why(&outcome.digest, fewer), "another setting: no step.1"),
+            (why("ffffffff", RunKey::of(&request, "two")), "this is build two"),
+            (why(&outcome.digest, fewer), "a different setting: no step.1"),
         ] {
             assert!(page.contains(expected) && !page.contains("determinism"), "{page}");
         }

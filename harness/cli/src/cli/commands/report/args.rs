@@ -9,10 +9,10 @@ use crate::cli::value_parsers;
 
 #[derive(Args)]
 pub struct ReportArgs {
-    /// The name of a built-in scenario, or the path of a file
+    /// Built-in scenario name, or path to a scenario file
     #[arg(default_value = "monzo-2017")]
     pub scenario: String,
-    /// Another way to give the scenario
+    /// Alternative to the SCENARIO argument
     #[arg(long, value_name = "SCENARIO", conflicts_with = "scenario")]
     pub run: Option<String>,
     /// Random seed [default: the scenario's]
@@ -20,22 +20,22 @@ pub struct ReportArgs {
     pub seed: Option<u64>,
     #[command(flatten)]
     pub options: RunOptions,
-    /// The file for the report; with --open, the default is a temporary file
+    /// Output file. With --open, defaults to a temporary file
     #[arg(long, short, value_name = "FILE.html", required_unless_present = "open")]
     pub out: Option<PathBuf>,
     /// Open the report in the browser
     #[arg(long)]
     pub open: bool,
-    /// Include the result of `anatomy explain` from this folder (its --cache)
+    /// Include the `anatomy explain` result from this cache directory
     #[arg(long, value_name = "DIR")]
     pub explanation: Option<PathBuf>,
-    /// Include all results of `anatomy cutsets` from this folder (its --cache)
+    /// Include all `anatomy cutsets` results from this cache directory
     #[arg(long, alias = "lattice", value_name = "DIR")]
     pub cutsets: Option<PathBuf>,
-    /// Include the result of `anatomy compare` from this folder (its --cache)
+    /// Include the `anatomy compare` result from this cache directory
     #[arg(long, alias = "league", value_name = "DIR")]
     pub comparison: Option<PathBuf>,
-    /// Include the map of `anatomy sweep --range` from this file (its --out)
+    /// Include the recovery map from this `anatomy sweep --range` output file
     #[arg(long, value_name = "FILE.jsonl")]
     pub sweep: Option<PathBuf>,
     /// Also write a picture of the cluster in the middle of the outage

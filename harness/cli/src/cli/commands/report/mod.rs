@@ -45,7 +45,7 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
     if let Some(path) = &args.picture {
         let picture = report
             .picture()
-            .ok_or(CliError::Usage("--picture: the run has no machine".to_owned()))?;
+            .ok_or(CliError::Usage("--picture: the run has no machines to draw".to_owned()))?;
         recorded_run::write("--picture", path, picture.as_bytes())?;
     }
     if let Some(path) = &args.markdown {

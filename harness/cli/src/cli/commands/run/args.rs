@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli::args::{RunOptions, WorkerArgs};
+use crate::cli::args::{OutputArgs, RunOptions, WorkerArgs};
 use crate::cli::{inspection, value_parsers};
 use harness_report::export::Period;
 
@@ -19,7 +19,7 @@ and docs/real-programs/debugging.md for --artifacts, --exec and --attach.";
 #[derive(Args)]
 #[command(after_help = NOTES)]
 pub struct RunArgs {
-    /// The name of a built-in scenario, or the path of a file
+    /// Built-in scenario name, or path to a scenario file
     #[arg(default_value = "monzo-2017")]
     pub scenario: String,
     /// Random seed [default: the scenario's]
@@ -27,19 +27,15 @@ pub struct RunArgs {
     pub seed: Option<u64>,
     #[command(flatten)]
     pub options: RunOptions,
-    /// Write the outcome as JSON to this file; `-` prints the JSON in place of the usual output
+    /// Write the outcome as JSON to this file; `-` prints the JSON instead of the usual output
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
-    /// Write every event of the run to this file, as one line of JSON each
+    /// Write every event to this file, one JSON line each
     #[arg(long, value_name = "FILE")]
     pub events: Option<PathBuf>,
-    /// Write the operations that the clients print to this file, as JSON for elle-cli
+    /// Write the clients' operation history to this file, as JSON for elle-cli
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
-    /// Save the logs, the history, the timeline and the disks in this directory. It must be new,
-    /// empty, or from an earlier --artifacts
-    #[arg(long, value_name = "DIR")]
-    pub artifacts: Option<PathBuf>,
     /// When the run stops, run a shell command on a machine or in a pod, and print its output
     /// instead of the verdict. Needs real programs. Can be repeated
     #[arg(long, value_name = "MACHINE=COMMAND", value_parser = inspection::parse_exec,
@@ -54,34 +50,27 @@ pub struct RunArgs {
     /// Write a report to a temporary file and open it in the browser
     #[arg(long)]
     pub open: bool,
-    /// Print only the verdict: the severity, the outages and their possible causes
-    #[arg(long, short)]
-    pub quiet: bool,
-    /// Print the long page, with the timeline, the service metrics and the full verdict
-    #[arg(long, short, conflicts_with = "quiet")]
-    pub verbose: bool,
-    /// Print the long page without folding similar timeline entries
-    #[arg(long, conflicts_with = "quiet")]
-    pub full_timeline: bool,
+    #[command(flatten)]
+    pub output: OutputArgs,
     /// Print only the success ratio of a journey (a kind of user request). PERIOD is `worst` (its
     /// worst ten seconds, the default), `first-minute` or `last-minute`
     #[arg(long, value_name = "JOURNEY[@PERIOD]", conflicts_with_all = ["quiet", "json"],
           value_parser = value_parsers::journey_period)]
     pub success_ratio: Option<(String, Period)>,
-    /// Try other random numbers (luck) until the scenario's rare event occurs, and show that run.
-    /// The rare event is a chance event that the outage needs, such as a lost race. The search
-    /// fails after TRIES tries [default: 100]
+    /// Reseed the run until the scenario's rare event occurs, and show that run. The rare event is
+    /// a chance event that the outage needs, such as a lost race. Fails after TRIES attempts
+    /// [default: 100]
     #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
           default_missing_value = "100", value_parser = value_parsers::tries, group = "search")]
     pub search_luck: Option<usize>,
-    /// Try further seeds until the run has the scenario's recorded phases, and show that
-    /// run. The search begins at --seed, and fails after TRIES seeds [default: 1000]
+    /// Try successive seeds until a run matches the scenario's recorded phases, and show that run.
+    /// Starts at --seed, and fails after TRIES seeds [default: 1000]
     #[arg(long, value_name = "TRIES", num_args = 0..=1, require_equals = true,
           default_missing_value = "1000", value_parser = value_parsers::tries, group = "search")]
     pub search_seed: Option<usize>,
-    /// The directory that stores the tries of a search [default: .anatomy]
+    /// Cache directory for the search's runs [default: .anatomy]
     #[arg(long, value_name = "DIR", requires = "search")]
     pub cache: Option<PathBuf>,
-    #[command(flatten, next_help_heading = "Workers of a search")]
+    #[command(flatten, next_help_heading = "Search workers")]
     pub workers: WorkerArgs,
 }

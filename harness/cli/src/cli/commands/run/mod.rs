@@ -53,7 +53,7 @@ pub fn run(
     }
     if let Some(path) = &args.history {
         if scenario.commands.clients.is_empty() || path.as_os_str() == "-" {
-            let message = "--history needs the name of a file, and a [[client]] with a `command`";
+            let message = "--history needs a file name, and a [[client]] with a `command`";
             return Err(CliError::Usage(message.to_owned()));
         }
         check_writable("--history", path)?;
@@ -69,7 +69,7 @@ pub fn run(
     if let Some(Err(error)) = events.as_ref().map(EventFile::save_on_signal) {
         return Err(CliError::Failed(format!("--events: cannot handle signals: {error}")));
     }
-    let artifacts = args.artifacts.as_deref();
+    let artifacts = args.output.artifacts.as_deref();
     let options = inspection::Options { artifacts, exec: &args.exec, attach: &args.attach };
     let result = options.execute(request.clone(), runner);
     // The events of a run that fails show why.
@@ -104,11 +104,11 @@ pub fn run(
         let journey = outcome.journeys.iter().find(|journey| journey.name == *name);
         let ratio = period.success_ratio(journey.expect("an outcome has every journey"));
         output::print_result(&format!("{ratio}\n"));
-    } else if args.quiet && !to_stdout {
+    } else if args.output.quiet && !to_stdout {
         output::print_result(&terminal::render_verdict(&scenario, &outcome));
-    } else if args.full_timeline && !to_stdout {
+    } else if args.output.full_timeline && !to_stdout {
         output::print_result(&terminal::render_run_in_full(&scenario, &outcome));
-    } else if args.verbose && !to_stdout {
+    } else if args.output.verbose && !to_stdout {
         output::print_result(&terminal::render_run(&scenario, &outcome));
     } else if !to_stdout {
         output::print_result(&terminal::run_screen(&scenario, &outcome));
@@ -116,7 +116,7 @@ pub fn run(
     let key = RunKey::of(&request, &request::program_hash());
     if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {
         output::print_message(&format!(
-            "note: the digest trace is not stored for `replay`: {error}\n"
+            "note: cannot save the digest trace for `replay`: {error}\n"
         ));
     }
     let status = u8::from(!outcome.has_passed());

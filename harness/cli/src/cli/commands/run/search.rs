@@ -21,15 +21,16 @@ pub fn search(
     let runs = engine.runs(open_cache(args, request)?, args.workers.jobs(), &progress);
     let found = luck_search::search(&runs, &[(&request.settings, request.seed)], tries_max);
     let Some(found) = found.map_err(CliError::Failed)?.remove(0) else {
-        let message = format!("the rare event occurs in none of {tries_max} tries: {}", event.doc);
+        let message =
+            format!("the rare event did not occur in {tries_max} attempts: {}", event.doc);
         return Err(CliError::Failed(message));
     };
     let is_new = |change: &&str| !request.settings.recipe_texts().any(|known| known == *change);
     let luck = match found.settings.recipe_texts().find(is_new) {
         Some(change) => format!("--then {}", escape::terminal(&escape::shell(change))),
-        None => "the seed's own luck".to_owned(),
+        None => "no reseeding".to_owned(),
     };
-    let tries = format!("the rare event occurs in try {}, with {luck}", found.tries);
+    let tries = format!("the rare event occurs on attempt {}, with {luck}", found.tries);
     output::print_message(&analysis::rate(&tries, runs.stats().executed, clock.seconds()));
     Ok(found.settings)
 }
@@ -49,9 +50,9 @@ pub fn search_seed(
     let runs = engine.runs(open_cache(args, request)?, args.workers.jobs(), &progress);
     let seeds = request.seed..request.seed.saturating_add(tries as u64);
     let missing =
-        format!("no seed from {} to {} has the recorded phases", seeds.start, seeds.end - 1);
+        format!("no seed from {} to {} matches the recorded phases", seeds.start, seeds.end - 1);
     let seed = seed_search::search(&runs, &request.settings, seeds)?.ok_or(missing)?;
-    let text = format!("the seed {seed} has the recorded phases");
+    let text = format!("seed {seed} matches the recorded phases");
     output::print_message(&analysis::rate(&text, runs.stats().executed, clock.seconds()));
     Ok(seed)
 }

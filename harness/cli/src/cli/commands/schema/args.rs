@@ -3,8 +3,8 @@
 use clap::{Args, ValueEnum};
 
 const NOTES: &str = "\
-`scenario` describes scenario files, and `test` describes anatomy.toml. An editor with a language \
-server for TOML reads the schema that the first line of a file names:
+`scenario` describes scenario files, and `test` describes anatomy.toml. To use a schema with a \
+TOML language server, save it and reference it on the file's first line:
 
   anatomy schema test > test.schema.json
   #:schema ./test.schema.json";
@@ -12,7 +12,7 @@ server for TOML reads the schema that the first line of a file names:
 #[derive(Args)]
 #[command(after_help = NOTES)]
 pub struct SchemaArgs {
-    /// The kind of file
+    /// Which schema to print
     #[arg(value_enum, default_value = "scenario")]
     pub kind: FileKind,
 }

@@ -43,7 +43,9 @@ pub fn cells(
     let cells = sweep::cells(ranges).map_err(wrong)?;
     let (count, seeds) = (cells.len() as u64, args.seeds.end - args.seeds.start);
     if !ranges.is_empty() && count.saturating_mul(seeds) > RUNS_MAX {
-        return Err(wrong(format!("{count} cells × {seeds} seeds; allowed: {RUNS_MAX} runs")));
+        return Err(wrong(format!(
+            "{count} cells × {seeds} seeds exceeds the limit of {RUNS_MAX} runs"
+        )));
     }
     let without_ranges =
         request::request(scenario, &args.options, None).err().map(|one| one.text());

@@ -100,7 +100,7 @@ fn print_reused(kept: usize, others: usize) {
     }
     if others > 0 {
         output::print_message(&format!(
-            "ignored {others} lines of another scenario, build or setting in the file\n"
+            "ignored {others} lines from a different scenario, build or configuration\n"
         ));
     }
 }

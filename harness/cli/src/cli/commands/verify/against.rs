@@ -24,7 +24,8 @@ pub fn verify(args: &VerifyArgs, program: &str, spawn: &Execute<'_>) -> Result<u
         Some(KUBERNETES) => "control plane",
         _ => {
             return Err(CliError::Usage(format!(
-                "--against {program}: expected {ETCD}=PATH or {KUBERNETES}=FOLDER, and no --program of that name"
+                "--against {program}: expected {ETCD}=PATH or {KUBERNETES}=DIR, without a \
+                 --program for the same name"
             )));
         }
     };

@@ -39,7 +39,7 @@ pub(super) fn difference(request: &Request, timeout: Duration) -> String {
         Some(Ok(page)) => page,
         Some(Err(error)) => format!("  the system calls cannot be compared: {error}\n"),
         None => format!(
-            "  {ATTEMPTS_MAX} further pairs of runs, which recorded their system calls, were equal\n"
+            "  {ATTEMPTS_MAX} more pairs of runs with system call tracing showed no difference\n"
         ),
     }
 }
@@ -99,7 +99,7 @@ fn compare<Lines: Iterator<Item = io::Result<String>>>(
         }
     }
     Ok(if count == 0 {
-        "  all system calls of the real programs and their answers are equal\n".to_owned()
+        "  the real programs' system calls and their results are equal\n".to_owned()
     } else {
         page
     })

@@ -109,7 +109,7 @@ pub fn compare(
             (Ok(here), Ok(there)) => {
                 page += &format!("seed {seed}: different runs\n");
                 page += &format!(
-                    "  digest {} in this process, {} in its own\n",
+                    "  digest {} in this process, {} in a subprocess\n",
                     here.digest, there.digest
                 );
                 let request = Request { seed, ..request.clone() };
@@ -156,7 +156,7 @@ fn difference(
     let mut page = format!("  first different event: number {index}\n");
     for (name, process, other) in [
         ("this process", ProcessKind::SameProcess, there),
-        ("own process", ProcessKind::OwnProcess, here),
+        ("subprocess", ProcessKind::OwnProcess, here),
     ] {
         let against = Some(other.digest_trace.as_slice().into());
         let event = match execute(&Request { against, ..request.clone() }, process, runner, spawn) {

@@ -44,7 +44,7 @@ pub fn verify(
             let path = folder.join(name);
             let _ = output::write(&path, case.text().as_bytes());
             let (path, missing) = (path.to_string_lossy(), missing.join(", "));
-            output::print_message(&format!("{}: its story lacks {missing}\n", terminal(&path)));
+            output::print_message(&format!("{}: its story omits {missing}\n", terminal(&path)));
         }
     };
     let check_laws = |number: u64| -> Result<BTreeSet<Law>, Broken> {
