@@ -1,4 +1,4 @@
-# A small application for the examples whose story is not about the application.
+# A small application, shared by the examples of infrastructure outages.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: web}

@@ -2,7 +2,7 @@ apiVersion: batch/v1
 kind: CronJob
 metadata: {name: report}
 spec:
-  # Once in a run, a minute after its start.
+  # Fires once, a minute into the run.
   schedule: "1 0 1 1 *"
   concurrencyPolicy: Forbid
   jobTemplate:

@@ -1,4 +1,4 @@
-# The finalizer asks for the policy Orphan, so the pods of this set outlive it.
+# The finalizer selects the Orphan deletion policy, so this ReplicaSet's pods outlive it.
 apiVersion: apps/v1
 kind: ReplicaSet
 metadata: {name: kept, finalizers: [orphan]}

@@ -1,4 +1,4 @@
-# CoreDNS as the name server of the cluster, with the plugins that kubeadm gives it.
+# CoreDNS as the cluster DNS server, with kubeadm's default plugins.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: coredns, namespace: kube-system}

@@ -1,4 +1,4 @@
-# traefik as the controller of Ingresses. It would take a file traefik.yaml in this folder for its own settings.
+# The traefik Ingress controller. Do not name this file traefik.yaml, which traefik would load as its configuration.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: traefik, namespace: ingress}

@@ -112,6 +112,7 @@ fn flags_on_the_pages_of_the_program_exist() {
         "outages/scenarios",
         "outages/verdict",
         "outages/what-if",
+        "real-programs/reference",
         "real-programs/tutorial",
     ] {
         for code in

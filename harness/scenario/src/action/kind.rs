@@ -165,13 +165,13 @@ actions! {
     Get "get", Operation, [STANDALONE], ["member", "serializable" = ""];
     /// Compares the store with all acknowledged writes.
     Audit "audit", Operation, [STANDALONE], [];
-    /// Stops a thread [inside a real Go program](real-programs/tutorial.md#points-and-traps), and then kills the program. It
+    /// Stops a thread [inside a real Go program](real-programs/reference.md#points-and-traps), and then kills the program. It
     /// needs `point` or `function`.
     Trap "trap", Fault, [KUBERNETES, STANDALONE] needs RealPrograms, ["on", "function" = "", "point" = ""];
-    /// Runs a [command](real-programs/tutorial.md#commands-as-faults) among the processes of the machines. `undo` is another
+    /// Runs a [command](real-programs/reference.md#commands-as-faults) among the processes of the machines. `undo` is another
     /// one, which runs when the fault ends.
     Command "command", Fault, [STANDALONE] needs RealPrograms, ["on", "command", "undo" = "", "duration" = ""];
-    /// Flips one bit of a [file on the disk](real-programs/tutorial.md#damaged-files) of a real program.
+    /// Flips one bit of a [file on the disk](real-programs/reference.md#damaged-files) of a real program.
     FlipBit "flip-bit", Fault, [STANDALONE] needs RealPrograms, ["on", "file"];
     /// Cuts the end off such a file.
     TruncateFile "truncate-file", Fault, [STANDALONE] needs RealPrograms, ["on", "file"];

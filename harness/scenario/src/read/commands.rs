@@ -36,9 +36,9 @@ tables! {
         zone: Option<Spanned<String>>,
         /// A name from your `/etc/passwd`, or a number. The default is root in the machine's own namespace.
         user: Option<Spanned<String>>,
-        /// The program that anatomy [keeps running](real-programs/tutorial.md#when-a-program-ends).
+        /// The program that anatomy [keeps running](real-programs/reference.md#when-a-program-ends).
         command: Option<Spanned<String>>,
-        /// The functions in which a Go program [can be stopped](real-programs/tutorial.md#points-and-traps).
+        /// The functions in which a Go program [can be stopped](real-programs/reference.md#points-and-traps).
         points: Patterns,
         /// The probability that a thread pauses at each of the `points`.
         pauses: Option<Spanned<f64>>,
@@ -130,14 +130,14 @@ pub(super) fn load(file: &mut File, sources: &Sources) -> Result<bool, Problem> 
     for WrittenFile { path, text } in &mut file.file {
         let mut parts = Path::new(path.get_ref()).components().peekable();
         if parts.peek().is_none() || !parts.all(|it| matches!(it, Component::Normal(_))) {
-            let message = "expected a path below the folder of the scenario, without `./` and `..`";
+            let message = "expected a path inside the scenario's directory, without `./` or `..`";
             return Err(problem(path.span(), message));
         }
         if text.is_none() {
             let whole = Path::new(sources.path_at(&path.span())).with_file_name(path.get_ref());
             let unread = |error| {
                 let message = format!("cannot read {}: {error}", whole.display());
-                let help = "a [[file]] is text; give a compiled program with --program NAME=PATH";
+                let help = "a [[file]] must be text; pass a binary with --program NAME=PATH";
                 Problem {
                     span: path.span(),
                     message,
@@ -217,7 +217,7 @@ pub(super) fn read(file: &File, system: SystemKind) -> Result<Commands, Problem>
         if client.pause.span() != text.span() {
             return Err(problem(
                 client.pause.span(),
-                "a client with `command` makes its own pauses",
+                "`pause` cannot be combined with `command`; sleep in the command instead",
             ));
         }
         let (command, points) =
@@ -243,7 +243,7 @@ pub(super) fn read(file: &File, system: SystemKind) -> Result<Commands, Problem>
     }
     let (patterns, pauses) = (&file.cluster.points, &file.cluster.pauses);
     if let Some(patterns) = patterns.as_ref().filter(|_| is_of_machines(file)) {
-        return Err(problem(patterns.span(), "without etcd, `points` belongs to a [[machine]]"));
+        return Err(problem(patterns.span(), "without etcd, set `points` in a [[machine]]"));
     }
     all.member_points = points(patterns, pauses)?;
     for text in super::declared::commands(file) {
@@ -262,11 +262,11 @@ fn written_command<'f>(
 ) -> Result<Option<&'f Spanned<String>>, Problem> {
     match (command, value.get_ref() == COMMAND, others) {
         (Some(command), true, _) => Ok(Some(command)),
-        (Some(_), false, _) => Err(problem(value.span(), format!("`command` excludes `{key}`"))),
+        (Some(_), false, _) => Err(problem(value.span(), format!("`command` cannot be combined with `{key}`"))),
         (None, true, _) => Err(problem(value.span(), "missing field `command`")),
         (None, _, _) if is_of_machines(file) => Err(problem(
             value.span(),
-            format!("there is no etcd: give a `command` in place of `{key}`"),
+            format!("this scenario has no etcd: use `command` instead of `{key}`"),
         )),
         (None, _, Some(span)) => Err(problem(span, "this key needs `command`")),
         (None, _, None) => Ok(None),

@@ -87,7 +87,7 @@ tables! {
         /// Commands that check a real system after the faults.
         #[serde(default)]
         pub check: Vec<WrittenCheck>,
-        /// If `true`, a run passes even if it is [inconclusive](real-programs/tutorial.md#inconclusive-runs). The default is
+        /// If `true`, a run passes even if it is [inconclusive](real-programs/reference.md#inconclusive-runs). The default is
         /// `false`.
         #[serde(default)]
         pub allow_inconclusive: bool,
@@ -145,7 +145,7 @@ tables! {
         pub namespace: Option<Spanned<String>>,
         /// The number of etcd members, 1 to 9. Required, except with `world = "machines"`.
         pub etcd_members: Option<Spanned<u32>>,
-        /// The functions in which the members of a real etcd [can be stopped](real-programs/tutorial.md#points-and-traps).
+        /// The functions in which the members of a real etcd [can be stopped](real-programs/reference.md#points-and-traps).
         pub points: Option<Spanned<Vec<String>>>,
         /// The probability that a thread pauses at each of the `points`.
         pub pauses: Option<Spanned<f64>>,
@@ -187,7 +187,7 @@ impl<'de> Visitor<'de> for WrittenManifest {
     type Value = Self;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("a path, the text of a manifest, or a list of them")
+        f.write_str("a path, an inline manifest, or a list of them")
     }
 
     fn visit_str<E: Error>(mut self, text: &str) -> Result<Self, E> {
@@ -266,11 +266,11 @@ tables! {
         /// The mean time between two operations of a client. Required with `kind`.
         pub pause: Spanned<String> => implied(json!({})),
         /// In place of `kind`: a real program that runs from the first act on, and can [print
-        /// operations](real-programs/tutorial.md#operations).
+        /// operations](real-programs/reference.md#operations).
         pub command: Option<Spanned<String>>,
         /// The machine that runs the `command`. The default is `clients`.
         pub on: Option<Spanned<String>>,
-        /// The functions in which a Go program [can be stopped](real-programs/tutorial.md#points-and-traps).
+        /// The functions in which a Go program [can be stopped](real-programs/reference.md#points-and-traps).
         pub points: Option<Spanned<Vec<String>>>,
         /// The probability that a thread pauses at each of the `points`.
         pub pauses: Option<Spanned<f64>>,
@@ -313,7 +313,7 @@ impl<'de> Visitor<'de> for ServiceVisitor {
     type Value = Service;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("the table of a service")
+        f.write_str("a service table")
     }
 
     fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Service, M::Error> {
