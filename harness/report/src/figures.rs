@@ -28,8 +28,8 @@ pub(crate) fn failures(scenario: &Scenario, outcome: &Outcome, lines_max: usize)
         let (count, journeys) = (thousands(total.requests), total.journeys.join(", "));
         let failure = total.failure;
         match total.requests {
-            1 => format!("1 request of {journeys} {}{after}", failure.describe_one_in(scenario)),
-            _ => format!("{count} requests of {journeys} {}{after}", failure.describe_in(scenario)),
+            1 => format!("1 {journeys} request {}{after}", failure.describe_one_in(scenario)),
+            _ => format!("{count} {journeys} requests {}{after}", failure.describe_in(scenario)),
         }
     };
     let mut totals = failure_totals(&outcome.failures, &(i64::MIN..i64::MAX));

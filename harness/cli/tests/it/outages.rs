@@ -62,7 +62,7 @@ fn verdict_says_how_and_where_requests_failed() {
     let page = words(&succeed(&["run", &scenario("late-answers"), "--verbose"]).0);
     assert_has(
         &page,
-        &["132 requests of j were late, with most of their time spent at back, after 1.01 s"],
+        &["132 j requests were late, with most of their time spent at back, after 1.01 s"],
     );
 }
 
