@@ -153,6 +153,15 @@ impl Accepted {
         })
     }
 
+    /// Returns whether it names a fault that format 1 does not have.
+    fn names_new_fault(&self) -> bool {
+        let injections = self.faults.iter().chain(&self.replay).flat_map(|it| it.split(", "));
+        let old = || Fault::KNOWN.iter().filter(|it| **it <= Fault::LaggingWatch);
+        injections
+            .filter_map(|it| it.split_once('@'))
+            .any(|(name, _)| !old().flat_map(|it| it.names()).any(|it| matches(name, it)))
+    }
+
     /// Returns the schedule that has shown it.
     pub(super) fn schedule(&self) -> Option<Schedule> {
         self.replay.as_ref()?.parse().ok()
@@ -179,6 +188,10 @@ impl Accepted {
     fn summarize(&self) -> String {
         summarize(self.differences.iter()).replace(VARIES, "*")
     }
+}
+
+fn write(entries: &[Accepted]) -> String {
+    accepted_file::write(entries, entries.iter().any(Accepted::names_new_fault))
 }
 
 fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
@@ -270,13 +283,13 @@ impl AcceptedFindings {
             });
             notes.extend((!further.is_empty()).then(|| {
                 format!(
-                    "an accepted finding also has a difference of a newer check: {}",
+                    "an accepted finding also fails a newer check: {}",
                     summarize(further.iter())
                 )
             }));
         }
         for (state, how) in
-            [(State::Grown, "with further differences"), (State::Changed, "only in part")]
+            [(State::Grown, "with additional differences"), (State::Changed, "only in part")]
         {
             let describe =
                 |it: &Accepted| format!("an accepted finding occurs {how}: {}", it.summarize());
@@ -322,16 +335,16 @@ impl AcceptedFindings {
         let Some(last) = failure.0.schedule.0.last() else { return Vec::new() };
         if let Some(entry) = with(Overlap::Further).find(|it| it.has_fault_of(failure)) {
             let new = summarize(entry.unnamed(failure).iter());
-            return vec![format!("{path} accepts a part of this, but not: {new}")];
+            return vec![format!("{path} accepts some of these differences, but not: {new}")];
         }
         let faults = with(Overlap::Same).flat_map(|it| &it.faults);
         let Some(known) = faults.min_by_key(|it| !it.ends_with(&request(last))) else {
             return Vec::new();
         };
         vec![
-            format!("{path} accepts the same after {known}"),
+            format!("{path} accepts the same differences after {known}"),
             format!(
-                "if the cause is the same, add \"*@{}\" to the faults of that entry",
+                "if the cause is the same, add \"*@{}\" to that entry's `faults`",
                 request(last)
             ),
         ]
@@ -370,7 +383,7 @@ impl AcceptedFindings {
             }
         }
         entries.sort_by(|one, two| one.test.cmp(&two.test));
-        harness_env::real::replace_file(&self.path, accepted_file::write(&entries)).map_err(failed)
+        harness_env::real::replace_file(&self.path, write(&entries)).map_err(failed)
     }
 }
 
@@ -407,10 +420,26 @@ mod tests {
     #[test]
     fn fault_that_would_match_nothing_is_refused() {
         for (fault, expected) in
-            [("kil@", "f: finding 1: \"kil\" is no fault"), ("", "FAULT@MOMENT")]
+            [("kil@", "f: finding 1: unknown fault \"kil\""), ("", "FAULT@MOMENT")]
         {
             let error = parse(Path::new("f"), ENTRY.replace("kill@", fault).as_bytes());
             assert!(error.as_ref().is_err_and(|it| it.contains(expected)), "{error:?}");
+        }
+    }
+
+    #[test]
+    fn file_keeps_format_1_unless_it_names_a_newer_fault() {
+        for (faults, format) in [
+            ("['kill@PUT a', '*, lagging-watch@*', 'clock-skew@*', '*@PUT a']", 1),
+            ("['remove-field@Db/a .spec.env']", 2),
+            ("['*-field@*']", 2),
+            ("['kill@PUT a, lost-etcd-leader@*']", 2),
+            ("['*']\nreplay = 'upgrade@from old-version'", 2),
+        ] {
+            let entries = file(&ENTRY.replace("['kill@PUT *']", faults)).entries;
+            let text = write(&entries);
+            assert!(text.contains(&format!("\nformat = {format}\n")), "{text}");
+            assert_eq!(file(&text).entries, entries);
         }
     }
 

@@ -5,10 +5,11 @@ use std::fmt::Write;
 
 use serde::Deserialize;
 
-const FORMAT: i64 = 1;
+/// Format 2 adds variants and the faults that 0.3.0 does not know.
+const FORMAT: i64 = 2;
 const HEAD: &str = "\
-# Findings of anatomy that do not fail a test. An entry accepts exactly its differences, and only after its faults.
-# Write the reason, or delete an entry that is a bug. In differences and faults, `*` stands for any text.
+# Accepted anatomy findings, which do not fail a test. An entry matches exactly its differences, after its faults.
+# Fill in each reason, or delete the entry if it is a bug. In differences and faults, `*` matches any text.
 ";
 
 /// An accepted finding, or one of its variants.
@@ -90,10 +91,10 @@ pub fn parse(text: &str) -> Result<Vec<Accepted>, String> {
         format!("line {}: {}{help}", line + 1, error.message())
     };
     match toml::from_str::<toml::Table>(text).map_err(located)?.get("format") {
-        None | Some(toml::Value::Integer(FORMAT)) => {}
+        None | Some(toml::Value::Integer(1..=FORMAT)) => {}
         Some(toml::Value::Integer(found)) if *found > FORMAT => {
             return Err(format!(
-                "it has format {found} and needs a newer release of anatomy; this one reads format {FORMAT}"
+                "it has format {found} and needs a newer release of anatomy; this one reads up to format {FORMAT}"
             ));
         }
         Some(other) => return Err(format!("`format` is {other}; expected a whole number from 1")),
@@ -122,10 +123,12 @@ pub fn parse(text: &str) -> Result<Vec<Accepted>, String> {
     Ok(entries)
 }
 
-/// Returns the text of a file.
-pub fn write(entries: &[Accepted]) -> String {
+/// Serializes the entries in the oldest format that can hold them, so that older releases can still read the file.
+pub fn write(entries: &[Accepted], has_new_faults: bool) -> String {
+    let has_variants = entries.windows(2).any(|pair| pair[1].is_variant_of(&pair[0]));
+    let format = if has_variants || has_new_faults { FORMAT } else { 1 };
     let quoted = |text: &String| toml::Value::from(text.as_str()).to_string();
-    let mut text = format!("{HEAD}format = {FORMAT}\n");
+    let mut text = format!("{HEAD}format = {format}\n");
     for (index, entry) in entries.iter().enumerate() {
         let Accepted { test, reason, differences, faults, replay, .. } = entry;
         if index > 0 && entry.is_variant_of(&entries[index - 1]) {
@@ -156,7 +159,7 @@ mod tests {
         let entries = parse(FIRST_FORMAT).expect("valid");
         assert_eq!(entries[0].differences, ["a is missing".to_owned()].into());
         assert_eq!(entries[0].reason, "it's \"so\"\n");
-        assert_eq!(parse(&write(&entries)), Ok(entries));
+        assert_eq!(parse(&write(&entries, false)), Ok(entries));
     }
 
     #[test]
@@ -165,15 +168,21 @@ mod tests {
             "{FIRST_FORMAT}\n[[finding.variant]]\ndifferences = ['b']\nfaults = ['kill@*']"
         );
         let entries = parse(&text).expect("valid");
-        assert_eq!(write(&entries).matches("reason =").count(), 1);
-        assert_eq!(parse(&write(&entries[1..])).expect("valid")[0].reason, entries[0].reason);
-        assert_eq!(parse(&write(&entries)), Ok(entries));
+        assert_eq!(write(&entries, false).matches("reason =").count(), 1);
+        assert!(write(&entries, false).contains("\nformat = 2\n"));
+        assert!(write(&entries[1..], false).contains("\nformat = 1\n"));
+        assert_eq!(
+            parse(&write(&entries[1..], false)).expect("valid")[0].reason,
+            entries[0].reason
+        );
+        assert_eq!(parse(&write(&entries, false)), Ok(entries));
     }
 
     #[test]
     fn mistake_is_named_with_its_place() {
         for (old, new, expected) in [
-            ("format = 1", "format = 2\nnew = 1", "format 2 and needs a newer release"),
+            ("format = 1", "format = 3\nnew = 1", "format 3 and needs a newer release"),
+            ("format = 1", "format = 0", "expected a whole number"),
             ("format = 1", "format = '1'", "expected a whole number"),
             ("reason", "why", "line 4: unknown field `why`"),
             ("'t'", "“t”", "typographic quotes"),
