@@ -23,7 +23,7 @@ use crate::search::GATEWAY;
 /// The time in which real programs have to become ready.
 const READY_MAX: Duration = Duration::from_secs(120);
 
-/// The machines and programs of a cluster.
+/// Configuration for a simulated cluster.
 ///
 /// ```
 /// use anatomy::{ClusterConfig, Exit};
@@ -59,28 +59,28 @@ pub struct ClusterConfig {
 }
 
 impl ClusterConfig {
-    /// Creates a cluster with one machine for etcd, apiserver (release 1.35), controllers and
-    /// scheduler, and without nodes: pods stay pending.
+    /// Creates the default configuration: one machine that runs etcd, the apiserver (Kubernetes 1.35), the
+    /// controllers and the scheduler. There are no nodes, so pods stay pending.
     pub fn new() -> Self {
         ClusterConfig::default()
     }
 
-    /// Sets the number of nodes. Their pods become ready without containers.
+    /// Sets the number of nodes. Their pods become ready without running any containers.
     #[must_use]
     pub fn nodes(mut self, nodes: u8) -> Self {
         self.nodes = nodes;
         self
     }
 
-    /// Leaves out three parts of a real cluster: the admission that requires the service account of a pod, the
-    /// default StorageClass, and the ConfigMap `kube-root-ca.crt` in each namespace.
+    /// Disables service account admission, the default StorageClass, and the `kube-root-ca.crt` ConfigMap in each
+    /// namespace.
     #[must_use]
     pub fn bare(mut self) -> Self {
         self.is_bare = true;
         self
     }
 
-    /// Leaves out the controllers, for a program that replaces them.
+    /// Disables the built-in controllers, to test a program that replaces them.
     #[must_use]
     pub fn without_controllers(mut self) -> Self {
         self.lacks_controllers = true;
@@ -97,17 +97,17 @@ impl ClusterConfig {
         ClusterConfig { allows_signals, ..self }
     }
 
-    /// Adds a machine for other programs.
+    /// Adds a machine for your own programs.
     #[must_use]
     pub fn machine(mut self, name: impl Into<String>) -> Self {
         self.machines.push(name.into());
         self
     }
 
-    /// Starts the cluster in a run of the simulator. `director` begins when the cluster is ready.
+    /// Starts the cluster in a new simulation, and calls `director` once it is ready.
     ///
     /// # Panics
-    /// If the director panics.
+    /// Panics if `director` panics.
     pub fn run<T, F>(
         &self,
         seed: u64,
@@ -148,7 +148,7 @@ impl ClusterConfig {
     }
 }
 
-/// A running cluster. Clones are the same cluster.
+/// A handle to a running cluster. Clones refer to the same cluster.
 #[derive(Clone)]
 pub struct Cluster {
     world: World,
@@ -265,7 +265,7 @@ impl Cluster {
         self.world
     }
 
-    /// Returns the address of the apiserver. It speaks plain HTTP.
+    /// Returns the apiserver's address. It serves plain HTTP.
     pub fn apiserver(&self) -> SocketAddr {
         self.description.address
     }
@@ -280,7 +280,7 @@ impl Cluster {
         (1..=self.description.nodes).map(node_name)
     }
 
-    /// Returns the address of etcd.
+    /// Returns etcd's address.
     pub fn etcd(&self) -> SocketAddr {
         self.description.apiserver.etcd[0]
     }
@@ -299,7 +299,7 @@ impl Cluster {
         etcd::Client::new(env, name, config)
     }
 
-    /// Kills the apiserver and starts it again after `pause`.
+    /// Kills the apiserver and restarts it after `pause`.
     pub async fn restart_apiserver(&self, pause: Duration) {
         let process = self.apiserver.lock().clone();
         process.iter().for_each(|process| self.world.kill(process));
@@ -361,13 +361,13 @@ fn kubelet(
     }
 }
 
-/// Simulates machines without a cluster, until `director` returns.
+/// Runs a simulation without a cluster until `director` returns.
 ///
 /// A panic in a process is printed and crashes only that process. Use [`sim()`](crate::sim()) if it
 /// should fail the test.
 ///
 /// # Panics
-/// If the director or a task of [`World::spawn`] panics.
+/// Panics if `director` or a task started with [`World::spawn`] panics.
 pub fn run<T, F>(config: Config, director: impl FnOnce(World) -> F + Send + 'static) -> Report<T>
 where
     T: Send + 'static,

@@ -7,11 +7,12 @@ use harness_env::Env;
 
 use crate::ClientSettings;
 
-/// Returns a client for the apiserver at `server`. It has the layers and timeouts of
-/// `kube::Client::try_from` in kube 5.3, only its connections are those of `env`.
+/// Returns a client for the apiserver at `server`.
+///
+/// It has the same layers and timeouts as `kube::Client::try_from` in kube 5.3, but connects through `env`.
 ///
 /// # Panics
-/// Outside of a tokio runtime: `kube` starts a task.
+/// Panics if called outside a tokio runtime, because `kube` spawns a task.
 pub fn kube_client(env: &Env, server: SocketAddr) -> kube::Client {
     kube_client_with(env, server, "default", &ClientSettings::kube(5), None)
 }

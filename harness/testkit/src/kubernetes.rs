@@ -53,10 +53,10 @@ impl Kubernetes {
             ALL if flags.is_empty() => {
                 return Binary::find_all(path).map(|all| self.plane = Some(all));
             }
-            ALL => return Err("a folder takes no flags".to_owned()),
+            ALL => return Err("a directory takes no flags".to_owned()),
             "kube-controller-manager" => (&mut self.manager, Component::ControllerManager),
             "kube-scheduler" => (&mut self.scheduler, Component::Scheduler),
-            _ => return Err(format!("the name is one of {}", Kubernetes::NAMES.join(", "))),
+            _ => return Err(format!("the name must be one of {}", Kubernetes::NAMES.join(", "))),
         };
         *place = Some(Binary { flags, ..Binary::find(component, path)? });
         Ok(())
@@ -117,7 +117,8 @@ impl Kubernetes {
         replicas: u8,
         executable: impl FnOnce(&[String]) -> Result<Executable, String>,
     ) -> Result<OperatorTest, String> {
-        let (tested, mut parts) = (self.tested().ok_or("the test has no program")?, self.parts());
+        let (tested, mut parts) =
+            (self.tested().ok_or("the test has no binary to run")?, self.parts());
         let mut flags = [client_flags(replicas > 1), tested.flags.clone()].concat();
         let objects = || steps.iter().flat_map(|(manifests, _)| &manifests.objects);
         if tested.component == Component::Scheduler {

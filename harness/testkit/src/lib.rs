@@ -19,12 +19,17 @@
 //!
 //! # Search for a failing fault schedule
 //!
-//! The operator runs against a simulated cluster with real watches, a network and virtual time. After one
-//! run without faults, each further run injects a fault at one moment: the operator is killed after its
-//! third write, the answer to a request is lost, a watch expires. Every run has to reach the same end state.
+//! A fault search runs your operator against a simulated cluster with watches, a network and virtual time. A
+//! baseline run records the expected end state. Each later run injects a fault, such as a crash after the third
+//! write, a lost response or an expired watch, and must converge to the same state.
 //!
-//! `operator` needs the feature `kube`; [`operator_with`] works with any release of `kube`. [`executable()`] tests an
-//! unchanged program in any language, and [`deployed()`] runs it in the pods of its own manifests. [`programs`] does the same for clients of etcd and for services.
+//! | To test | Use |
+//! |---|---|
+//! | a kube-rs operator | `operator`, with the `kube` feature |
+//! | an operator that uses another `kube` version | [`operator_with`] |
+//! | an unmodified binary in any language | [`executable()`] |
+//! | a binary in the pods that its manifests deploy | [`deployed()`] |
+//! | etcd clients, and HTTP or gRPC services | [`programs`] |
 //!
 //! [`ClusterConfig`], [`run()`] and [`World`] are the lower-level interface to the simulator.
 
@@ -48,7 +53,7 @@ mod search;
 mod service;
 mod text;
 
-/// Everything that belongs to [`sim()`]: a re-export of the crate `anatomy-cluster`.
+/// The types used with [`sim()`], re-exported from `anatomy-cluster`.
 pub use anatomy_cluster as sim;
 #[cfg(feature = "tonic")]
 pub use anatomy_cluster::channel;
@@ -69,9 +74,9 @@ pub use harness_sim::{
     LeftoverSocket, Link, MachineSpec, Process, ProgressSink, Report, Side, StateChange, Step,
     StepDescription, World,
 };
-/// The requests and answers of stand-ins and webhooks.
+/// Request and response types for stubs and webhooks.
 pub use http;
-/// The bodies of stand-ins and webhooks (`Bytes`), and of [`HttpService`] (`Body`, `Incoming`).
+/// Body types for stubs and webhooks (`Bytes`), and for [`HttpService`] (`Body`, `Incoming`).
 pub use hyper::body;
 #[cfg(feature = "kube")]
 pub use kube_client::kube_client;

@@ -71,9 +71,9 @@ impl ScenarioTest {
     /// An outage does not fail the test: assert on the outcome, or take a snapshot of it.
     ///
     /// # Panics
-    /// If the scenario, a setting or `ANATOMY_SEED` is invalid, if the system cannot start, or if a
-    /// checker finds a violation, such as a lost write. Also if the run is inconclusive, unless the
-    /// scenario sets `allow-inconclusive = true`.
+    /// Panics if the scenario, a setting or `ANATOMY_SEED` is invalid, if the system cannot start, or if a checker
+    /// finds a violation, such as a lost write. Also panics if the run is inconclusive, unless the scenario sets
+    /// `allow-inconclusive = true`.
     #[track_caller]
     pub fn run(self) -> ScenarioOutcome {
         let request = self.request(number_from_env("ANATOMY_SEED").or(self.seed)).or_panic();

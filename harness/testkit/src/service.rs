@@ -18,9 +18,10 @@ use tokio::time::sleep;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Sends HTTP requests to one server of a test, whatever the scheme and the host of their URIs are.
+/// Sends HTTP requests to one server in a test, ignoring the scheme and host in their URIs.
 ///
-/// It is a `tower::Service` for requests of `http` 1 with any body, as `kube::Client::new` needs it since release 0.89.
+/// It implements `tower::Service` for `http` 1 requests with any body type, as `kube::Client::new` requires since
+/// version 0.89.
 #[derive(Clone)]
 pub struct HttpService {
     client: HttpClient<Full<Bytes>>,
@@ -39,10 +40,10 @@ impl HttpService {
         HttpService { client: client(env, settings), server, retries: settings.retries, stamp }
     }
 
-    /// Sends a request and reads the whole answer.
+    /// Sends a request and reads the whole response.
     ///
     /// # Errors
-    /// The connection fails. An answer with any status is no error.
+    /// Returns an error if the connection fails. An HTTP error status is not treated as an error.
     pub async fn send(
         &self,
         request: Request<impl Into<Bytes>>,

@@ -17,7 +17,7 @@ fn main() {
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
     println!(
         "{jobs} jobs\n{:<34}{:>10}{:>20}{:>26}",
-        "operator", "schedules", "schedules a minute", "runs without faults, s"
+        "operator", "schedules", "schedules a minute", "baseline runs, s"
     );
     if test_support::requires("widgets-go") {
         measure("Go, with leader election", programs::go(&[]).schedules(schedules), jobs);

@@ -83,9 +83,9 @@ fn missing_or_old_programs_and_keys_of_our_apiserver_are_refused() {
     for (options, why) in [
         (format!("kube-scheduler={old}/kube-scheduler"), "expected 1.33 or newer"),
         (format!("kubernetes={part}"), "has no kube-scheduler"),
-        (format!("kubelet={new}/kube-scheduler"), "the name is one of"),
-        (format!("{given} --without-controllers"), "does not go with"),
-        (given, "needs a workload"),
+        (format!("kubelet={new}/kube-scheduler"), "the name must be one of"),
+        (format!("{given} --without-controllers"), "cannot be used with"),
+        (given, "requires a workload"),
     ] {
         shell(&format!("anatomy test --program {options}")).assert(2, &[why]);
     }

@@ -227,7 +227,7 @@ fn assertion_fails_a_test_of_a_pod_or_of_a_command() {
     };
     command("report always sound false").assert(1, &["always `sound` fails in operator"]);
     command("report sometimes rare false")
-        .assert(0, &["no run has met the assertion sometimes `rare`"]);
+        .assert(0, &["no run satisfied the assertion sometimes `rare`"]);
 }
 
 /// A server that answers `ok` while its file is whole, among harmless steps. `HARM` is the planted one.

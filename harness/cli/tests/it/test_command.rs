@@ -206,7 +206,7 @@ fn wrong_use_names_its_cause() {
         return;
     }
     for (options, cause) in [
-        ("", "the command is missing"),
+        ("", "no operator to test"),
         ("-- ./no-such-manager", "cannot start `./no-such-manager`"),
         ("--install nowhere -- true", "cannot read nowhere"),
         ("--install - -- true", "standard input has no objects"),
@@ -218,7 +218,7 @@ fn wrong_use_names_its_cause() {
         ("--check 'objects.' -- true", "the check `objects.`"),
         ("--replicas 0 -- true", "--replicas"),
         ("--env NAME -- true", "NAME=VALUE"),
-        ("--stand-in 'a b:1=true' -- true", "the name of a stand-in"),
+        ("--stand-in 'a b:1=true' -- true", "invalid stub name"),
         ("--replay nonsense -- true", "--replay"),
         ("--json --junit -- true", "both write"),
         ("--junit no/such/folder.xml -- true", "--junit no/such/folder.xml"),

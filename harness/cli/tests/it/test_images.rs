@@ -198,7 +198,7 @@ fn file_of_an_earlier_run_is_named_as_a_cause_and_a_container_leaves_none() {
     let test = "cp pods/*.yaml $OUT && cd $OUT && anatomy test --timeout 10s --replay ''";
     let program = "sh -c 'test -e made || kubectl create --validate=false -f red.yaml; touch made; exec sleep 100000'";
     shell(&format!("{test} -- {program}"))
-        .assert(1, &["is missing", "has passed; a file that one run leaves outside of TMPDIR"]);
+        .assert(1, &["is missing", "run passed; a file that one run leaves outside TMPDIR"]);
     let deployed = format!("--install plain.yaml --install editor.yaml --image \"{program}\"");
     shell(&format!("{test} {deployed} && test ! -e made")).assert(0, &["no violation"]);
 }
@@ -267,12 +267,9 @@ fn program_that_fails_without_its_deployment_gets_the_line_with_an_image() {
         return;
     }
     shell("anatomy test --install pods/plain.yaml -- false --flag")
-        .assert(1, &["as that pod with\n  anatomy test --install pods/plain.yaml --image false\n"]);
+        .assert(1, &["in that pod, use\n  anatomy test --install pods/plain.yaml --image false\n"]);
     shell("anatomy test --install pods/plain.yaml --image \"sh -c 'echo no start; exit 3'\"")
-        .assert(
-            1,
-            &["the program exits in the run without faults", "exit status 3", "| no start\n"],
-        );
+        .assert(1, &["the program exits in the baseline run", "exit status 3", "| no start\n"]);
 }
 
 #[test]
@@ -283,7 +280,7 @@ fn unknown_field_is_a_warning_and_with_an_image_an_error() {
     let input = "sed 's/^data/dta/' pods/red.yaml |";
     let test = "anatomy test --install - --install pods/plain.yaml --timeout 10s";
     shell(&format!("{input} {test} -- sleep 1000"))
-        .assert(1, &["without a part of it: unknown field \"dta\""]);
+        .assert(1, &["with some fields dropped: unknown field \"dta\""]);
     shell(&format!("{input} {test} --image 'sleep 1000'")).assert(2, &["unknown field \"dta\""]);
 }
 
@@ -304,8 +301,8 @@ fn wrong_use_of_images_names_its_cause() {
         ),
         ("", "--image a=sh --image a=true", "two commands"),
         ("", "--image a=", "the command is empty"),
-        ("", "--image \"sh 'a\"", "has no end"),
-        ("", "--image a=sh -- true", "as an image too"),
+        ("", "--image \"sh 'a\"", "unterminated quote"),
+        ("", "--image a=sh -- true", "with --image too"),
         ("", "--image a=sh --replicas 2", "--replicas"),
         ("", "--image a=sh --faults second-replica", "cannot inject"),
         ("", "--date 1999-01-01 -- true", "2002"),

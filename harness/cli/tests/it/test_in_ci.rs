@@ -25,7 +25,7 @@ END
     let parts = [
         "status 143\n",
         "the program is killed after POST configmaps/default/a",
-        "\nSIGTERM has interrupted the test\n",
+        "\nthe test was interrupted by SIGTERM\n",
         "\"verdict\": \"failed\",\n  \"interrupted\": \"SIGTERM\"",
         r#"<error type="interrupted""#,
         r#"<failure type="end-state""#,
@@ -42,8 +42,7 @@ fn time_that_is_over_ends_the_runs_without_faults_and_is_no_success() {
     // Each run starts the program once.
     let line = r#"anatomy test --max-time 1ms --timeout 10s -- sh -c "echo >> $OUT/runs; exec python3 -B python/reads_first.py"
         echo "status $?, runs $(wc -l < "$OUT/runs")""#;
-    shell(line)
-        .assert(0, &["the time was over during the runs without faults", "status 2, runs 1\n"]);
+    shell(line).assert(0, &["time ran out during the baseline runs", "status 2, runs 1\n"]);
 }
 
 #[test]
@@ -114,7 +113,7 @@ fn entries_of_the_second_release_accept_findings_that_are_now_worded_otherwise()
             "--name addresses --apply manifests/services-1.yaml --apply manifests/services-2.yaml \
              --replay 'kill@POST configmaps/default/first, kill@PATCH services/default/a/status'",
             "assigns_addresses.py --faulty",
-            "also has a difference of a newer check: assignments: services/default/",
+            "also fails a newer check: assignments: services/default/",
         ),
     ] {
         let line = format!(

@@ -105,7 +105,7 @@ fn prepare(images: &[Image]) -> Result<Vec<(Option<Selector>, harness_containers
         }
     }
     if images.is_empty() {
-        return Err("the test has no image, so no program would run".to_owned());
+        return Err("the test has no image, so there is nothing to run".to_owned());
     }
     images.iter().map(|image| Ok((image.name.clone(), image.command.as_image()?))).collect()
 }
@@ -114,17 +114,17 @@ impl Hosting for Deployed {
     fn images(&self, case: &Operator, settings: &Settings) -> Result<Option<Images>, String> {
         let images = self.images.as_ref()?;
         let refusals = [
-            (case.replicas != 1, "the manifests set the number of replicas"),
-            (case.account.is_some(), "each pod has the service account of its manifest"),
+            (case.replicas != 1, "the manifests set the replica count"),
+            (case.account.is_some(), "each pod uses the service account in its manifest"),
             (case.webhooks.is_some(), "the pods serve the webhooks"),
             (case.nodes == 0, "the pods need at least one node"),
             (
                 !settings.cluster.is_complete(),
-                "the pods need the controllers and the accounts of a whole cluster",
+                "the pods need the controllers and service accounts of a full cluster",
             ),
         ];
         if let Some((_, why)) = refusals.iter().find(|(applies, _)| *applies) {
-            return Err(format!("with images, {why}: leave out that setting"));
+            return Err(format!("with images, {why}: remove that setting"));
         }
         let installed = workloads::images(&case.installed.objects);
         let named: Vec<_> = images.iter().filter_map(|(name, _)| name.as_ref()).collect();
@@ -241,7 +241,7 @@ impl Host for Run {
         let (name, requested) = (runtime.find_unused()?, runtime.requested_images());
         if self.installed.iter().any(|image| name.matches(image)) {
             return Some(format!(
-                "no container with the image `{name}` has started in the run without faults"
+                "no container with the image `{name}` started in the baseline run"
             ));
         }
         let others = match requested.is_empty() {
@@ -250,7 +250,7 @@ impl Host for Run {
                 format!("their images are {}", image::list(requested.iter().map(String::as_str)))
             }
         };
-        Some(format!("no container of the run without faults has the image `{name}`; {others}"))
+        Some(format!("no container in the baseline run uses the image `{name}`; {others}"))
     }
 
     fn warnings(&self) -> Vec<String> {

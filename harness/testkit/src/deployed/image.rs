@@ -6,11 +6,11 @@ use harness_containers::Selector;
 
 use crate::Executable;
 
-/// What runs for the containers of an image, for [`deployed`](crate::deployed()).
+/// Maps a container image to the command that runs in its containers. Used with [`deployed`](crate::deployed()).
 ///
-/// The command is the image's entry point. It also stands for the first word of a container's `command`, unless that
-/// program exists. In place of a program, its first word can be a folder with a root file system, or an image that
-/// docker, podman or skopeo has saved. The variables of an [`Executable`] replace those of the pod.
+/// The command acts as the image's entry point. It also replaces the first word of a container's `command`, unless
+/// that binary exists. It can start with a binary, a directory that holds a root file system, or an image archive
+/// saved by docker, podman or skopeo. Environment variables set on an [`Executable`] override the pod's.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Image {
@@ -19,13 +19,13 @@ pub struct Image {
 }
 
 impl Image {
-    /// Takes the command for the only image of the installed workloads that no other [`Image`] names.
+    /// Runs `command` for the one installed image that no other [`Image`] names.
     pub fn new(command: impl Into<Executable>) -> Self {
         Image { name: None, command: command.into() }
     }
 
-    /// Takes the command for the images with a name: the last part of their path without the tag, as `postgres`, or a
-    /// whole reference in which `*` stands for any text.
+    /// Runs `command` for the images that match `name`: either the last path segment without the tag, such as
+    /// `postgres`, or a full reference in which `*` matches any text.
     pub fn named(name: impl Into<String>, command: impl Into<Executable>) -> Self {
         Image { name: Some(Selector(name.into())), command: command.into() }
     }
@@ -50,12 +50,13 @@ pub(super) fn select_only(
     match Vec::from_iter(paths)[..] {
         [only] => Ok(Selector(only.to_owned())),
         [] if installed.is_empty() => {
-            Err("an image without a name is that of the installed workloads, but there is \
-                                           none: install the Deployment too, or write NAME=COMMAND"
+            Err("an unnamed image refers to the installed workloads' image, but no workload is installed: install \
+                the Deployment too, or write NAME=COMMAND"
                 .to_owned())
         }
         [] => {
-            Err("an image has no name, but all images of the installed workloads are named already"
+            Err("an image has no name, but every installed image already has a command: remove it, or write \
+                NAME=COMMAND"
                 .to_owned())
         }
         _ => Err(format!(

@@ -17,8 +17,10 @@ const NODES: u8 = 3;
 /// 5 January 2026, a Monday.
 const DATE: WallTime = WallTime::from_unix(1_767_571_200);
 
-/// Tests an operator as it is deployed. The installed workloads are created, and each container whose image is one of
-/// `images` runs as a program in virtual time. The other containers are only simulated. This needs Linux 5.12 on x86-64.
+/// Tests an operator in the pods that its manifests deploy.
+///
+/// Containers that use one of `images` run real binaries in virtual time. All other containers are simulated.
+/// Requires Linux 5.12 or newer on x86-64.
 ///
 /// ```no_run
 /// use anatomy::{Image, Manifests};
@@ -29,7 +31,7 @@ const DATE: WallTime = WallTime::from_unix(1_767_571_200);
 ///     .test();
 /// ```
 ///
-/// If a program cannot run, or an image matches no container, the test fails with the check `host`.
+/// The test fails the `host` check if a binary cannot run or an image matches no container.
 pub fn deployed(images: impl IntoIterator<Item = Image>) -> OperatorTest {
     let images: Vec<_> = images.into_iter().collect();
     let stand_ins: Vec<_> = images.iter().flat_map(|it| it.command.stand_ins.clone()).collect();

@@ -12,8 +12,9 @@ use crate::search::Settings;
 /// The port of the webhooks of controller-runtime.
 const WEBHOOK_PORT: u16 = 9443;
 
-/// A program with its arguments, for [`executable`](crate::executable()). A list of words and a
-/// [`Command`](std::process::Command) convert to it.
+/// A command to test with [`executable`](crate::executable()).
+///
+/// You can convert a list of arguments or a [`Command`](std::process::Command) into this type.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Executable {
@@ -27,7 +28,7 @@ pub struct Executable {
     pub(crate) stand_ins: Vec<StandIn>,
 }
 
-/// A program that stands in for an outside system. It serves HTTP.
+/// An HTTP server process that stubs an external system.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct StandIn {
@@ -38,7 +39,7 @@ pub struct StandIn {
 }
 
 impl Executable {
-    /// Takes the program and its arguments. A program without a slash is looked up in `PATH`.
+    /// Creates a command from a binary and its arguments. A name without a slash is looked up in `PATH`.
     pub fn new(words: impl IntoIterator<Item: Into<OsString>>) -> Self {
         Executable {
             words: words.into_iter().map(Into::into).collect(),
@@ -51,47 +52,49 @@ impl Executable {
         }
     }
 
-    /// Sets an environment variable. The program inherits the others.
+    /// Sets an environment variable. All other variables are inherited.
     pub fn env(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Self {
         self.environment.push((name.into(), Some(value.into())));
         self
     }
 
-    /// Sets the working directory, to which also the path of the program refers.
+    /// Sets the working directory. A relative binary path is resolved against it.
     pub fn directory(mut self, path: impl Into<PathBuf>) -> Self {
         self.directory = Some(path.into());
         self
     }
 
-    /// Sets the port on which the program serves its webhooks. Default: 9443.
+    /// Sets the port on which the operator serves its webhooks. Default: 9443.
     pub fn webhook_port(mut self, port: u16) -> Self {
         self.webhook_port = port;
         self
     }
 
-    /// Sets the CPU time that the program may use without waiting. Default: 30 s.
+    /// Sets how much CPU time the process may use without blocking. Default: 30 s.
     pub fn busy_limit(mut self, limit: Duration) -> Self {
         self.busy_limit = Some(limit);
         self
     }
 
-    /// Runs the program and its stand-ins in the network of the machine, one run at a time.
+    /// Runs the operator and its stubs on the host network, without Linux namespaces. Runs then execute one at a
+    /// time.
     pub fn without_namespaces(mut self) -> Self {
         self.uses_namespaces = false;
         self
     }
 
-    /// Starts a stand-in beside the program, under the same clock. Its calls are moments for faults.
+    /// Starts a stub alongside the operator, on the same virtual clock. Faults are also injected into requests to
+    /// the stub.
     pub fn stand_in(mut self, stand_in: StandIn) -> Self {
         self.stand_ins.push(stand_in);
         self
     }
 
-    /// Checks that the programs exist and that the kernel lets them run in virtual time. Returns a warning if they
-    /// will have no namespaces.
+    /// Checks that the binaries exist and that the kernel can run them in virtual time. Returns a warning if they
+    /// will run without Linux namespaces.
     ///
     /// # Errors
-    /// A sentence that names the missing program, or the missing permission and its remedy.
+    /// Returns a message that names the missing binary, or the missing permission and how to grant it.
     pub fn check(&self) -> Result<Option<String>, String> {
         self.isolation().map(|isolation| warning(&isolation))
     }
@@ -112,8 +115,8 @@ impl Executable {
     pub(crate) fn as_image(&self) -> Result<harness_containers::Image, String> {
         if !self.uses_namespaces || self.webhook_port != WEBHOOK_PORT {
             return Err(
-                "a container always has namespaces, and serves its webhooks at the port of their \
-                        Service: leave out those settings"
+                "containers always use namespaces and serve webhooks on their Service's port: remove the \
+                 namespace and webhook port settings"
                     .to_owned(),
             );
         }
@@ -127,18 +130,18 @@ impl Executable {
             let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-';
             if name.is_empty() || !name.chars().all(is_allowed) {
                 return Err(format!(
-                    "the name of a stand-in has letters, digits and `-`, not {name:?}"
+                    "invalid stub name {name:?}: use only letters, digits and `-`"
                 ));
             }
             let earlier = &self.stand_ins[..index];
             if earlier.iter().any(|it| it.name.eq_ignore_ascii_case(name) || it.port == *port) {
-                return Err(format!("the stand-in {name} has the name or the port of another one"));
+                return Err(format!("the stub {name} has the same name or port as another stub"));
             }
         }
         let find = || -> Result<Isolation, Error> {
             let mut isolation = harness_vtime::probe()?;
             if !self.uses_namespaces {
-                isolation = Isolation::None { reason: "the test asks for that".to_owned() };
+                isolation = Isolation::None { reason: "the test disables them".to_owned() };
             }
             for program in self.stand_ins.iter().map(|it| &it.program).chain([self]) {
                 program.launch(&isolation, |_| Ok(()))?.0.find_program()?;
@@ -176,19 +179,22 @@ impl Executable {
 pub(super) fn warning(isolation: &Isolation) -> Option<String> {
     let Isolation::None { reason } = isolation else { return None };
     Some(format!(
-        "the program has no namespaces, so it can reach the real network, and only one run executes \
+        "the operator runs without Linux namespaces, so it can reach the real network, and only one run executes \
          at a time: {reason}"
     ))
 }
 
 impl StandIn {
-    /// Takes a program that listens on `port` of 127.0.0.1, which it also finds in the variable `PORT`. The operator
-    /// reaches it at the same address, which for the name `my-cloud` is in `ANATOMY_OUTSIDE_MY_CLOUD` as a URL.
+    /// Creates a stub that listens on `127.0.0.1:port`.
+    ///
+    /// The stub gets the port in the `PORT` environment variable. The operator gets the stub's URL in a variable
+    /// derived from `name`, such as `ANATOMY_OUTSIDE_MY_CLOUD` for `my-cloud`.
     pub fn new(name: impl Into<String>, port: u16, command: impl Into<Executable>) -> Self {
         StandIn { name: name.into(), port, program: command.into(), state_path: None }
     }
 
-    /// Sets the path at which `GET` returns its state as JSON. That is then the object `outside/NAME` of the end state.
+    /// Sets the path at which a `GET` returns the stub's state as JSON. The end state includes it as the object
+    /// `outside/NAME`.
     pub fn state(mut self, path: impl Into<String>) -> Self {
         self.state_path = Some(format!("/{}", path.into().trim_start_matches('/')));
         self

@@ -11,21 +11,22 @@ use super::values;
 use crate::operator::{CheckError, ObjectCheck, Objects, OperatorTest, UserCheck};
 
 impl OperatorTest {
-    /// Adds a check of the end state, as a condition in CEL. `objects.configmaps` is the list of all objects of a
-    /// resource, and `outside.NAME` the state of a stand-in.
+    /// Adds an end-state check written in CEL.
+    ///
+    /// `objects.configmaps` lists all objects of that resource, and `outside.NAME` is a stub's state.
     ///
     /// # Errors
-    /// The text is no expression.
+    /// Returns an error if `text` is not a valid expression.
     pub fn check_expression(mut self, name: impl Into<String>, text: &str) -> Result<Self, String> {
         self.settings.identity.push(text.to_owned());
         self.case.checks.push((name.into(), UserCheck::Objects(compile(text)?)));
         Ok(self)
     }
 
-    /// As [`OperatorTest::check_expression`], for a condition that has to hold after every write.
+    /// Like [`OperatorTest::check_expression`], but the condition must hold after every write.
     ///
     /// # Errors
-    /// The text is no expression.
+    /// Returns an error if `text` is not a valid expression.
     pub fn always_expression(
         mut self,
         name: impl Into<String>,
@@ -57,11 +58,11 @@ fn compile(text: &str) -> Result<ObjectCheck, String> {
             Ok(false) => {
                 let values =
                     values::explain(&text, bound.map(|(name, it)| (name.to_owned(), it)).into());
-                let lines = [format!("this is false: {text}")].into_iter().chain(values);
+                let lines = [format!("expression is false: {text}")].into_iter().chain(values);
                 Err(CheckError::from(Vec::from_iter(lines).join("\n  ")))
             }
             Err(error) => Err(CheckError {
-                text: format!("the expression has an error: {error}, in: {text}"),
+                text: format!("cannot evaluate the expression: {error}, in: {text}"),
                 is_mistake: true,
             }),
         }

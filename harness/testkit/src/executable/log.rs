@@ -37,7 +37,7 @@ impl Log {
         if self.dropped > 0
             && let Some(next) = self.last.front()
         {
-            let text = format!("… {} more lines of the log", self.dropped);
+            let text = format!("… {} more log lines", self.dropped);
             self.first.push(OutputLine { at: next.at, program: None, text });
         }
         self.first.extend(self.last);
@@ -57,6 +57,6 @@ mod tests {
         }
         let lines = log.into_lines();
         let texts = [0, FIRST_MAX, lines.len() - 1].map(|index| lines[index].describe());
-        assert_eq!(texts, ["p | line 0", "… 8000 more lines of the log", "p | line 19999"]);
+        assert_eq!(texts, ["p | line 0", "… 8000 more log lines", "p | line 19999"]);
     }
 }

@@ -18,8 +18,10 @@ pub(crate) use {host::Children, log::Log, surroundings::outside_variable};
 
 use crate::operator::{Manifests, OperatorTest, hosted};
 
-/// Tests an operator that is a program. It runs as a child process in virtual time, and finds the cluster through
-/// `KUBECONFIG`. This needs Linux on x86-64.
+/// Tests an unmodified operator binary.
+///
+/// It runs as a child process in virtual time, and finds the cluster through `KUBECONFIG`. Requires Linux on
+/// x86-64.
 ///
 /// ```no_run
 /// use anatomy::Manifests;
@@ -30,7 +32,7 @@ use crate::operator::{Manifests, OperatorTest, hosted};
 ///     .test();
 /// ```
 ///
-/// If the program cannot run, the test fails with the check `host`.
+/// The test fails the `host` check if the binary cannot run.
 pub fn executable(command: impl Into<Executable>) -> OperatorTest {
     let executable = command.into();
     let stand_ins = executable.stand_ins.clone();

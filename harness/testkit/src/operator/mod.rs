@@ -33,7 +33,7 @@ use setup::{connections, host};
 pub(crate) use state::mirror::{CheckError, ObjectCheck};
 pub use state::objects::Objects;
 
-/// Tests an operator: the async function that its `main` calls with a [`kube::Client`].
+/// Tests a Rust operator. Pass the async function that its `main` calls with a [`kube::Client`].
 ///
 /// ```
 /// use std::time::Duration;
@@ -82,8 +82,8 @@ where
     operator_with(move |connections| run(connections.kube_client()))
 }
 
-/// Tests an operator that builds its own clients: one of any release of `kube`, or one for an outside system. It
-/// needs no feature.
+/// Tests an operator that builds its own clients, for another `kube` version or an external system. No Cargo
+/// feature is required.
 ///
 /// ```text
 /// anatomy::operator_with(|to| my_operator::run(kube::Client::new(to.apiserver(), to.namespace())))

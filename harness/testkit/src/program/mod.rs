@@ -34,7 +34,7 @@ const USER: &str = "desk";
 /// The workload's process name.
 const WORKLOAD: &str = "workload";
 
-/// A test of programs. [`Test::test`] executes it.
+/// A fault search over Rust programs. Run it with [`Test::test`].
 pub type ProgramTest = Test<Programs>;
 
 /// The addresses of the servers that a program can use.
@@ -42,31 +42,34 @@ pub type ProgramTest = Test<Programs>;
 pub struct Servers(BTreeMap<String, SocketAddr>);
 
 impl Servers {
-    /// Returns the address of etcd, which speaks gRPC without TLS. With [`ProgramTest::etcd`], it is a load
-    /// balancer in front of the members.
+    /// Returns etcd's address, which serves gRPC without TLS. With [`ProgramTest::etcd`], this is a load balancer
+    /// in front of the members.
     pub fn etcd(&self) -> SocketAddr {
         self.server(ETCD)
     }
 
-    /// Returns the address of the apiserver, which speaks plain HTTP.
+    /// Returns the apiserver's address. It serves plain HTTP.
     pub fn apiserver(&self) -> SocketAddr {
         self.server(APISERVER)
     }
 
-    /// Returns the address of a server that [`ProgramTest::server`] has added.
+    /// Returns the address of a server added with [`ProgramTest::server`].
     ///
     /// # Panics
-    /// If there is no such server.
+    /// Panics if there is no server with this name.
     pub fn server(&self, name: &str) -> SocketAddr {
-        *self.0.get(name).unwrap_or_else(|| panic!("no server is called {name:?}"))
+        *self
+            .0
+            .get(name)
+            .unwrap_or_else(|| panic!("unknown server {name:?}; add it with `.server(…)`"))
     }
 }
 
 /// Tests programs that use etcd, the apiserver or each other over HTTP or gRPC.
 ///
-/// A program is an async function of an [`Env`] and the addresses of the [`Servers`]. If it returns an error
-/// or panics, it starts again. As for operators, a run without faults gives the moments: every request of a
-/// program or to a program, and every message of a stream. Each further run injects a fault at one of them.
+/// A program is an async function that takes an [`Env`] and the [`Servers`] addresses. It is restarted if it
+/// returns an error or panics. A baseline run records every request to or from a program, and every stream message.
+/// Each later run injects a fault at one of them.
 ///
 /// A run fails if the [workload](ProgramTest::workload), a [check](ProgramTest::check) or an invariant
 /// (`always`) fails. Panics are only counted, unless you add [`ProgramTest::fail_on_panic`].
@@ -86,7 +89,7 @@ impl Servers {
 ///     KvClient::with_origin(client, format!("http://{}", servers.etcd()).parse().unwrap())
 /// }
 ///
-/// /// Writes a key. If this fails, the program ends and starts again.
+/// /// Writes a key. If this fails, the program exits and is restarted.
 /// async fn write(env: Env, servers: Servers) -> Result<(), Status> {
 ///     let request = PutRequest { key: "color".into(), value: "blue".into(), ..Default::default() };
 ///     connect(&env, &servers).put(request).await.map(drop)
@@ -120,7 +123,7 @@ where
 }
 
 impl ProgramTest {
-    /// Adds a program to test. It runs on a machine of its own, which has this name.
+    /// Adds a program to test. It runs on its own machine, which has the same name.
     pub fn program<F>(
         mut self,
         name: impl Into<String>,
@@ -133,8 +136,7 @@ impl ProgramTest {
         self
     }
 
-    /// Adds a program to test that listens on `port` ([`listen`](crate::listen)). The other programs find it with
-    /// [`Servers::server`].
+    /// Adds a program that [listens](crate::listen) on `port`. Other programs find it with [`Servers::server`].
     pub fn server<F>(
         mut self,
         name: impl Into<String>,
@@ -149,8 +151,9 @@ impl ProgramTest {
         self
     }
 
-    /// Sets what the clients of the programs do. The test fails if it returns an error. Faults affect its
-    /// requests to the tested programs, so it has to repeat them as a real client does.
+    /// Sets the workload, which acts as the programs' client. The test fails if it returns an error.
+    ///
+    /// Faults affect its requests to the programs under test, so it must retry as a real client would.
     pub fn workload<F>(
         mut self,
         workload: impl Fn(Env, Servers) -> F + Send + Sync + 'static,
@@ -162,8 +165,9 @@ impl ProgramTest {
         self
     }
 
-    /// Adds a check of the end state. It fails if the function returns an error or panics. The programs have
-    /// some time to reach the end state ([`Test::timeout`]), and then the checks have to hold for 30 s.
+    /// Adds an end-state check, which fails if the function returns an error or panics.
+    ///
+    /// The checks must pass within [`Test::timeout`], and then keep passing for 30 s.
     pub fn check<F>(
         mut self,
         name: impl Into<String>,
@@ -208,7 +212,7 @@ impl ProgramTest {
         self
     }
 
-    /// Fails a run as soon as a program panics, or a task that a program or the workload has spawned. By default
+    /// Fails a run on the first panic in a program, or in a task spawned by a program or the workload. By default
     /// the run continues, and the summary counts the panics.
     pub fn fail_on_panic(mut self) -> Self {
         self.case.fails_on_panic = true;

@@ -32,7 +32,7 @@ pub(crate) struct Program {
     pub run: Run,
 }
 
-/// The tested programs with their workload and checks.
+/// The subject of a program test: the programs, their workload and their checks.
 #[derive(Clone, Default)]
 pub struct Programs {
     pub(crate) programs: Vec<Program>,

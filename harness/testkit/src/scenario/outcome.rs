@@ -36,7 +36,7 @@ impl ScenarioOutcome {
     /// Returns the share of a journey's requests that succeeded, from 0 to 1.
     ///
     /// # Panics
-    /// If the scenario has no such journey, or the journey sent no requests.
+    /// Panics if the journey is unknown or sent no requests.
     #[track_caller]
     pub fn success_ratio(&self, journey: &str) -> f64 {
         let journeys = &self.run.journeys;

@@ -14,7 +14,7 @@ use super::{
 };
 
 /// A reason why two runs of a program differ.
-pub(super) const FILES: &str = "a file that one run leaves outside of TMPDIR can change the next";
+pub(super) const FILES: &str = "a file that one run leaves outside TMPDIR can affect the next";
 
 /// What a run with faults is compared with.
 pub(super) struct Baseline<C: Subject> {
@@ -49,7 +49,7 @@ fn blame_files(case: &impl Subject, run: &mut RunResult) {
     if let Some(violation) =
         run.violation.as_mut().filter(|it| case.keeps_files() && it.check != HOST)
     {
-        violation.details.push(format!("an earlier run without faults has passed; {FILES}"));
+        violation.details.push(format!("an earlier baseline run passed; {FILES}"));
         violation.remedies.clear();
     }
 }
@@ -79,13 +79,10 @@ impl<C: Subject> Baseline<C> {
                     return Ok(Baseline { expected, good, cache, is_reused: true, notes });
                 }
                 notes.push(
-                    "the cache begins anew: the run without faults differs from the stored one"
-                        .to_owned(),
+                    "the cache was reset: the baseline differs from the cached one".to_owned(),
                 );
             }
-            Some(_) => {
-                notes.push("the cache begins anew: its runs without faults are damaged".to_owned())
-            }
+            Some(_) => notes.push("the cache was reset: its baseline is corrupt".to_owned()),
             None => {}
         }
         let expected = learn(case, settings)?;
@@ -118,8 +115,7 @@ pub(super) fn replay<C: Subject>(
         None => (learn(case, settings)?, None, false, Vec::new()),
     };
     notes.extend(
-        is_reused
-            .then(|| format!("the cache had the runs without faults; {}", cache::limit(settings))),
+        is_reused.then(|| format!("reused the cached baseline; {}", cache::limit(settings))),
     );
     let (mut warnings, mut flaws) = (case.doubts(&expected), case.flaws(&expected));
     if let Some(mut flaw) = flaws.pop_if(|_| schedule.0.is_empty()) {
@@ -214,6 +210,6 @@ pub(super) fn confirm<C: Subject>(
 fn not_injected(injection: &Injection) -> String {
     match injection.fault.is_change() {
         true => format!("the test has no change `{injection}`"),
-        false => format!("the moment of `{injection}` did not occur"),
+        false => format!("the moment of `{injection}` was never reached"),
     }
 }

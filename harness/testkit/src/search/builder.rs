@@ -22,12 +22,12 @@ const SCHEDULES: usize = 500;
 const SCHEDULES_IN_TIME: usize = 100_000;
 const ACCEPTED_FILE: &str = "anatomy.accepted.toml";
 
-/// The return value of a function of a test: nothing, or a result whose error fails the test.
+/// A value that a test's functions can return: `()`, or a `Result` whose error fails the test.
 pub trait Outcome: Send + 'static {
-    /// Converts it.
+    /// Converts the value into a `Result`.
     ///
     /// # Errors
-    /// The text of the error.
+    /// Returns the error's message if the value is an error.
     fn into_result(self) -> Result<(), String>;
 }
 
@@ -43,7 +43,7 @@ impl<E: Display + Send + 'static> Outcome for Result<(), E> {
     }
 }
 
-/// A test that repeats a run with other faults. [`Test::test`] executes it.
+/// A builder for a fault search, which repeats a run under different fault schedules. Run it with [`Test::test`].
 #[must_use = "call test()"]
 pub struct Test<C> {
     pub(crate) case: C,
@@ -78,7 +78,7 @@ pub(crate) fn test<C: Subject>(case: C, faults: Vec<Fault>) -> Test<C> {
 }
 
 impl<C: Subject> Test<C> {
-    /// Sets the seed of the random numbers, from which also the delays of the network come. Default: 1.
+    /// Sets the random seed, which also determines network delays. Default: 1.
     pub fn seed(mut self, seed: u64) -> Self {
         self.settings.seed = seed;
         self
@@ -87,21 +87,22 @@ impl<C: Subject> Test<C> {
     /// Injects only these kinds of faults. Default: for operators, all except `dropped-connections`,
     /// `changed-child` and `lagging-watch`.
     ///
-    /// `dropped-connections` drops the connections of the program without a reset, as a router does that has
-    /// lost its state. The default client of `kube` 5 then waits forever for an answer, so an operator passes
-    /// only if it limits the time of its reconciles.
+    /// `dropped-connections` drops the program's connections without a reset, like a router that has lost its
+    /// state. The default `kube` 5 client then waits forever for a response, so an operator passes only if its
+    /// reconciles have a timeout.
     ///
     /// # Panics
-    /// If there is no such fault. The message has the names of all.
+    /// Panics if a fault is unknown or this test cannot inject it. For an unknown fault, the message lists the
+    /// valid names.
     #[track_caller]
     pub fn faults<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
         self.try_faults(names).or_panic()
     }
 
-    /// As [`Test::faults`], for names that a user has typed.
+    /// Like [`Test::faults`], but returns an error instead of panicking.
     ///
     /// # Errors
-    /// There is no such fault, or this test cannot inject it.
+    /// Returns an error if a fault is unknown or this test cannot inject it.
     pub fn try_faults<'a>(
         mut self,
         names: impl IntoIterator<Item = &'a str>,
@@ -111,19 +112,19 @@ impl<C: Subject> Test<C> {
         Ok(self)
     }
 
-    /// Injects these kinds of faults too.
+    /// Adds these kinds of faults to the current selection.
     ///
     /// # Panics
-    /// As [`Test::faults`].
+    /// Panics if a fault is unknown or this test cannot inject it.
     #[track_caller]
     pub fn with_faults<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
         self.try_with_faults(names).or_panic()
     }
 
-    /// As [`Test::with_faults`], for names that a user has typed.
+    /// Like [`Test::with_faults`], but returns an error instead of panicking.
     ///
     /// # Errors
-    /// As [`Test::try_faults`].
+    /// Returns an error if a fault is unknown or this test cannot inject it.
     pub fn try_with_faults<'a>(
         mut self,
         names: impl IntoIterator<Item = &'a str>,
@@ -133,19 +134,19 @@ impl<C: Subject> Test<C> {
         Ok(self)
     }
 
-    /// Does not inject these kinds of faults.
+    /// Removes these kinds of faults from the current selection.
     ///
     /// # Panics
-    /// If there is no such fault.
+    /// Panics if a fault is unknown.
     #[track_caller]
     pub fn without_faults<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
         self.try_without_faults(names).or_panic()
     }
 
-    /// As [`Test::without_faults`], for names that a user has typed.
+    /// Like [`Test::without_faults`], but returns an error instead of panicking.
     ///
     /// # Errors
-    /// There is no such fault.
+    /// Returns an error if a fault is unknown.
     pub fn try_without_faults<'a>(
         mut self,
         names: impl IntoIterator<Item = &'a str>,
@@ -172,79 +173,86 @@ impl<C: Subject> Test<C> {
         names.into_iter().map(parse).collect()
     }
 
-    /// Sets the time that the program has after the workload and the last fault to reach the end state.
-    /// Default: 15 minutes of virtual time.
+    /// Sets how long the program has to converge after the workload and the last fault. Default: 15 minutes of
+    /// virtual time.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.settings.timeout = timeout;
         self
     }
 
-    /// Uses a cluster without admission of service accounts, default StorageClass and root certificate
-    /// ([`ClusterConfig::bare`]).
+    /// Disables service account admission, the default StorageClass and the root certificate ConfigMap. See
+    /// [`ClusterConfig::bare`].
     pub fn bare_cluster(mut self) -> Self {
         self.settings.cluster = self.settings.cluster.bare();
         self
     }
 
-    /// Sets the largest number of schedules. Default: the value of the environment variable
-    /// `ANATOMY_SCHEDULES`, or 500, or 100,000 after [`Test::max_time`].
+    /// Sets the maximum number of schedules.
+    ///
+    /// Defaults to the `ANATOMY_SCHEDULES` environment variable if it is set. Otherwise the default is 500, or
+    /// 100,000 with [`Test::max_time`].
     pub fn schedules(mut self, schedules: usize) -> Self {
         self.schedules = Some(schedules);
         self
     }
 
-    /// Begins no further run after this much real time, except to confirm a finding. The result then depends on the
-    /// machine. If no schedule is judged in that time, the test fails.
+    /// Stops starting new runs after this much real time, except to confirm a finding.
+    ///
+    /// The result then depends on the machine's speed. The test fails if no schedule gets a verdict in time.
     pub fn max_time(mut self, time: Duration) -> Self {
         self.settings.max_time = Some(time);
         self
     }
 
-    /// Uses the whole budget, and groups the failing runs into findings. By default, the first new finding ends the test.
+    /// Continues after the first new finding until the budget is spent, and groups the failing runs by likely
+    /// cause.
     pub fn keep_going(mut self) -> Self {
         self.settings.keeps_going = true;
         self
     }
 
-    /// Keeps going, and adds the new findings to the file of accepted findings instead of failing. It also removes
-    /// those that no longer occur. A replay adds only the finding of its schedule.
+    /// Like [`Test::keep_going`], but adds new findings to the accepted findings file instead of failing.
+    ///
+    /// Entries that no longer occur are removed. A replay adds only its own finding.
     pub fn accept(mut self) -> Self {
         self.settings.accepts = true;
         self.keep_going()
     }
 
-    /// Sets the file of accepted findings. Default: `anatomy.accepted.toml` in the current folder, which in
-    /// `cargo test` is that of the package.
+    /// Sets the path of the accepted findings file. Default: `anatomy.accepted.toml` in the current directory,
+    /// which is the package root under `cargo test`.
     pub fn accepted_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.settings.accepted_file = path.into();
         self
     }
 
-    /// Sets the name of the test in that file. Default: that of the thread, and so of the function with `#[test]`.
+    /// Sets the test's name in the accepted findings file. Defaults to the thread name, which under `cargo test` is
+    /// the test function's name.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.settings.name = name.into();
         self
     }
 
-    /// Keeps the runs without faults and the passed schedules in a folder, from which a later test with the same
-    /// settings and programs goes on.
+    /// Caches the baseline and the passed schedules in a directory, so that a later test with the same settings and
+    /// binaries can resume.
     pub fn cache(mut self, folder: impl Into<PathBuf>) -> Self {
         self.settings.cache = Some(folder.into());
         self
     }
 
-    /// Adds the objects at the end of an operator's run without faults, or of the replayed run, to the result.
+    /// Includes the end state of the baseline or the replayed run in an operator test's result.
     pub fn show_state(mut self) -> Self {
         self.settings.shows_state = true;
         self
     }
 
-    /// Executes the test and prints its figures. The variables `ANATOMY_KEEP_GOING`, `ANATOMY_ACCEPT` and
-    /// `ANATOMY_SHOW_STATE` stand for the methods with these names, and `ANATOMY_VERBOSE` prints all lists.
+    /// Runs the test and prints a summary.
+    ///
+    /// The environment variables `ANATOMY_KEEP_GOING`, `ANATOMY_ACCEPT` and `ANATOMY_SHOW_STATE` have the same
+    /// effect as the corresponding methods. `ANATOMY_VERBOSE` prints all lists in full.
     ///
     /// # Panics
-    /// If a run violates a check. The message has the fewest faults, a timeline and the command that
-    /// replays the run.
+    /// Panics if a run fails a check. The message includes the minimal schedule, a timeline and a replay command.
     #[track_caller]
     pub fn test(mut self) {
         let is_set =
@@ -276,7 +284,7 @@ impl<C: Subject> Test<C> {
         }
     }
 
-    /// Executes the test without printing anything, and returns all that [`Test::test`] prints.
+    /// Runs the test silently, and returns everything that [`Test::test`] would print.
     pub fn findings(self) -> Findings {
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         self.plan().map_or_else(Findings::from, |plan| {
@@ -287,11 +295,11 @@ impl<C: Subject> Test<C> {
         })
     }
 
-    /// Executes only the run with these faults: a regression test for a failure that was found before.
-    /// `schedule` is the value of `ANATOMY_SCHEDULE` from its report.
+    /// Runs a single schedule, typically as a regression test. `schedule` is the `ANATOMY_SCHEDULE` value from a
+    /// failure report.
     ///
     /// # Panics
-    /// If the run violates a check, or if `schedule` is not valid.
+    /// Panics if the run fails a check or `schedule` is invalid.
     #[track_caller]
     pub fn replay(self, schedule: &str) {
         let findings = self.replayed(schedule).or_panic();
@@ -302,10 +310,10 @@ impl<C: Subject> Test<C> {
         let _ = write!(std::io::stderr(), "{}", findings.replay_warnings);
     }
 
-    /// As [`Test::replay`], but returns the timeline of a run that passes, or the failure.
+    /// Like [`Test::replay`], but returns the passing run's timeline or the failure.
     ///
     /// # Errors
-    /// `schedule` is not valid.
+    /// Returns an error if `schedule` is invalid.
     pub fn try_replay(&self, schedule: &str) -> Result<Result<String, Failure>, String> {
         let Findings { timeline, mut new, .. } = self.replayed(schedule)?;
         Ok(timeline.ok_or_else(|| new.remove(0)))
@@ -324,37 +332,37 @@ impl<C: Subject> Test<C> {
         AcceptedFindings::read(&self.settings).map(drop)
     }
 
-    /// Executes the test. Returns the text of the first failure.
+    /// Like [`Test::run`], but returns the failure as text.
     ///
     /// # Errors
-    /// A run violates a check.
+    /// Returns the report for the first run that fails a check.
     pub fn try_test(self) -> Result<Summary, String> {
         self.run().map_err(|failure| failure.to_string())
     }
 
-    /// Executes the test without printing anything.
+    /// Runs the test without printing anything.
     ///
     /// # Errors
-    /// The first run that violates a check.
+    /// Returns the first run that fails a check.
     pub fn run(self) -> Result<Summary, Failure> {
         self.coverage().map(|coverage| coverage.summary)
     }
 
-    /// As [`Test::run`], but returns all figures of the summary.
+    /// Like [`Test::run`], but returns the full coverage statistics.
     ///
     /// # Errors
-    /// The first run that violates a check.
+    /// Returns the first run that fails a check.
     pub fn coverage(self) -> Result<Coverage, Failure> {
         self.findings().into_result()
     }
 
-    /// Executes the runs without faults and chooses the schedules, which the caller can then run one by one.
+    /// Runs the baseline and plans the schedules, which you can then run one at a time.
     ///
     /// # Errors
-    /// A run without faults violates a check.
+    /// Returns an error if a baseline run fails a check.
     ///
     /// # Panics
-    /// If `ANATOMY_SCHEDULES` is no number.
+    /// Panics if `ANATOMY_SCHEDULES` is not a number.
     pub fn plan(&self) -> Result<Plan<'_, C>, Failure> {
         self.plan_after(None)
     }
@@ -363,7 +371,9 @@ impl<C: Subject> Test<C> {
     #[doc(hidden)]
     pub fn plan_after(&self, learned: Option<&str>) -> Result<Plan<'_, C>, Failure> {
         let budget = self.schedules.unwrap_or_else(|| match std::env::var(BUDGET) {
-            Ok(text) => text.parse().unwrap_or_else(|_| panic!("{BUDGET}: {text:?} is no number")),
+            Ok(text) => {
+                text.parse().unwrap_or_else(|_| panic!("{BUDGET}: {text:?} is not a number"))
+            }
             Err(_) if self.settings.max_time.is_some() => SCHEDULES_IN_TIME,
             Err(_) => SCHEDULES,
         });

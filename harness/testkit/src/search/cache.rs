@@ -41,7 +41,7 @@ fn hash_file(hash: &mut Xxh3, path: &Path) -> io::Result<()> {
 }
 
 fn failed(path: &Path) -> impl Fn(io::Error) -> String {
-    move |error| format!("the cache cannot use {}: {error}", path.display())
+    move |error| format!("cannot use {} as a cache: {error}", path.display())
 }
 
 /// Says which changes a cache notices.
@@ -53,8 +53,8 @@ pub(super) fn limit(settings: &Settings) -> String {
         let more = names.split_off(NAMES_MAX - 1).len();
         names.push(format!("{more} more"));
     }
-    let known = if names.is_empty() { "the test's own".to_owned() } else { names.join(", ") };
-    format!("use a new one after a change of a program, script or library other than {known}")
+    let known = if names.is_empty() { "the test binary".to_owned() } else { names.join(", ") };
+    format!("clear the cache if you change a binary, script or library other than {known}")
 }
 
 impl Cache {

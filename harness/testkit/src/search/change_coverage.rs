@@ -9,7 +9,7 @@ use crate::text::counted;
 /// The number of fields with one result that a short summary names.
 const LISTED_MAX: usize = 12;
 
-/// The spec changes and the upgrade of a test, as part of its [`Coverage`](super::Coverage).
+/// Spec change and upgrade results, as part of a test's [`Coverage`](super::Coverage).
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct ChangeCoverage {
@@ -29,7 +29,7 @@ pub struct ChangeCoverage {
     pub(crate) warnings: Vec<String>,
 }
 
-/// The result for a field. If its changes have several, the last one in this list counts.
+/// The result for a field. If its changes have different results, the variant listed last takes precedence.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]

@@ -168,9 +168,9 @@ fn fields(good: Option<&Entry>, failing: Option<&Entry>) -> Vec<String> {
         all?.get(place).map(|it| abridge(it.as_deref().unwrap_or("nothing"), VALUE_MAX))
     };
     let describe = |place: &&String| match (value(good, place), value(failing, place)) {
-        (Some(good), Some(failing)) => format!("{place} = {failing}, without faults {good}"),
+        (Some(good), Some(failing)) => format!("{place} = {failing}, baseline {good}"),
         (Some(value), None) if failing.is_some() => {
-            format!("{place} = {value} only without faults")
+            format!("{place} = {value} only in the baseline")
         }
         (None, Some(value)) if good.is_some() => format!("{place} = {value} only in this run"),
         (one, two) => format!("{place} = {}", one.or(two).unwrap_or_default()),
@@ -276,7 +276,7 @@ impl Comparison {
         };
         let mut text = String::new();
         if self.has_good_run {
-            text += "    no faults   this run\n";
+            text += "     baseline   this run\n";
         }
         for row in self.rows.iter().filter(|row| row.is_shown) {
             let none = if row.is_difference() { "never" } else { "" };
@@ -380,12 +380,12 @@ mod tests {
         let log =
             [(1, "INFO started"), (400, "ERROR gave up after 1"), (401, "ERROR gave up after 2")];
         failing.log = log.map(|(at, it)| OutputLine::new(Duration::from_secs(at), "p", it)).into();
-        let expected = "    no faults   this run
+        let expected = "     baseline   this run
     399.000 s  399.000 s  PUT status#400 → 200
                400.000 s  PUT x → 500  ← server-error
                400.000 s  p | error: gave up after 1
     402.000 s  403.000 s  PUT wrong → 200  ← first difference
-                            .data.a = old, without faults new
+                            .data.a = old, baseline new
 ";
         assert_eq!(Comparison::new(&failing, Some(&good)).describe(), expected);
     }

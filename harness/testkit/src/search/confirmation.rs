@@ -100,7 +100,7 @@ fn judge(known: &RunResult, real: &RunResult, has_begun: bool) -> Confirmation {
         idle.filter_map(|it| Some(Injection { fault: it.fault?, moment: it.moment.clone() }));
     let obstacle = match (real.missed.first(), idle.next()) {
         _ if !has_begun => Some("the test fails there without any fault".to_owned()),
-        (Some(missed), _) => Some(format!("the moment of `{missed}` did not occur there")),
+        (Some(missed), _) => Some(format!("the moment of `{missed}` was never reached there")),
         (None, idle) => idle.map(|it| format!("`{it}` had no effect there")),
     };
     let (result, text) = match (&known.violation, &real.violation, obstacle) {
@@ -115,7 +115,10 @@ fn judge(known: &RunResult, real: &RunResult, has_begun: bool) -> Confirmation {
         (known, real, None) => {
             let why = match (known, real) {
                 (Some(known), Some(_)) => {
-                    format!("the real control plane has another finding than this: {}", known.title)
+                    format!(
+                        "the real control plane has a different finding from this one: {}",
+                        known.title
+                    )
                 }
                 (Some(known), None) => {
                     format!("only the simulated control plane has this finding: {}", known.title)

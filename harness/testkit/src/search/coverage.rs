@@ -22,25 +22,24 @@ const VALUE_MAX: usize = 60;
 pub struct Summary {
     /// The number of runs with one fault.
     pub single: usize,
-    /// The number of runs with one fault that are possible. If it is larger than `single`, the number of
-    /// schedules was too small for all of them.
+    /// The number of possible single-fault runs. It exceeds `single` if the budget was too small to try them all.
     pub possible: usize,
     /// The number of runs with two faults.
     pub pairs: usize,
-    /// The number of moments of the run without faults.
+    /// The number of moments in the baseline run at which a fault can be injected.
     pub moments: usize,
-    /// The number of runs in which a fault was not injected, because its moment did not occur.
+    /// The number of runs in which a fault was not injected because its moment was never reached.
     pub missed: usize,
-    /// The requests of all runs, by verb and object, and whether any run injected a fault at them.
+    /// Every request seen in any run, keyed by verb and object, and whether a fault was ever injected at it.
     pub requests: BTreeMap<String, bool>,
-    /// The first request that the apiserver rejected in the run without faults, with the status of the
-    /// answer. 404 and 409 do not count.
+    /// The first request that the apiserver rejected in the baseline run, with its response status. Statuses 404
+    /// and 409 are ignored.
     pub rejected: Option<String>,
-    /// Values that are not compared, because they are random: they differ between runs with different seeds.
+    /// Values that are not compared because they vary with the seed.
     pub random: Vec<String>,
-    /// The simulated time of all runs.
+    /// The total simulated time across all runs.
     pub simulated: Duration,
-    /// The digest of the run without faults. It depends only on the programs and the seed.
+    /// The baseline run's digest. It depends only on the programs and the seed.
     #[serde(serialize_with = "as_text")]
     pub digest: Digest,
 }
@@ -49,28 +48,29 @@ fn as_text<S: Serializer>(digest: &Digest, serializer: S) -> Result<S::Ok, S::Er
     serializer.collect_str(digest)
 }
 
-/// A [`Summary`] with the gaps of the search. It prints as the text of [`Test::test`](super::Test::test).
+/// A [`Summary`] with details of what the search did and did not cover. Displays as the summary that
+/// [`Test::test`](super::Test::test) prints.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Coverage {
-    /// The figures of the search.
+    /// The search statistics.
     pub summary: Summary,
     /// The number of runs in which a fault was injected but changed nothing.
     pub without_effect: usize,
     /// How often each fault had an effect.
     pub faults: BTreeMap<String, usize>,
-    /// Objects and fields that are not compared, because they differ between runs without faults that have other
-    /// timing, or change periodically.
+    /// Objects and fields that are not compared because they depend on timing even in baseline runs, or change
+    /// periodically.
     pub varying: Vec<String>,
-    /// The values that runs without faults have had in the fields that depend on the timing.
+    /// The values that each timing-dependent field had in baseline runs.
     pub values: BTreeMap<String, BTreeSet<String>>,
-    /// The permissions that the installed manifests grant and no run has used.
+    /// Permissions that the installed manifests grant but no run used.
     pub unused_permissions: BTreeSet<String>,
-    /// The warnings of the apiserver and of the test, for example about fields without behaviour.
+    /// Warnings from the apiserver and the test, for example about fields that are not modelled.
     pub warnings: BTreeSet<String>,
     /// The number of runs that violate a check, whether their findings are new or accepted.
     pub failed: usize,
-    /// The reasons why other end states were no violation, each with its number of runs.
+    /// The reasons for tolerating a different end state, each with its run count.
     pub tolerated: BTreeMap<String, usize>,
     /// The longest time without a ready endpoint, for each Service that has had one.
     pub availability: BTreeMap<String, ServiceGap>,
@@ -90,7 +90,7 @@ pub struct Coverage {
 /// A request that the run without faults lacks: its verb and resource, its name, and the faults that fit it.
 pub(super) type NewRequest = (String, String, Schedule);
 
-/// What [`Plan::coverage`](super::Plan::coverage) needs of a run without a violation.
+/// The result of a passing run, to pass to [`Plan::coverage`](super::Plan::coverage).
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Passed {
     /// The number of faults of the schedule.
@@ -180,7 +180,7 @@ impl Coverage {
         service_gaps::merge(&mut self.availability, run.gaps);
         self.tally.merge(run.tally);
         for (name, (place, is_met)) in run.goals {
-            let text = format!("no run has met the assertion {name}, at {place}");
+            let text = format!("no run satisfied the assertion {name}, at {place}");
             let warning = self.goals.entry(name).or_insert(Some(text));
             match warning.take_if(|_| is_met) {
                 Some(former) => _ = self.warnings.remove(&former),
@@ -208,14 +208,14 @@ impl Coverage {
                 format!("{} of {} requests never had a fault", unreached.len(), requests.len()),
                 unreached,
             ),
-            (format!("not compared, because they vary without faults too: {places}"), hidden),
+            (format!("not compared, because they vary between baseline runs: {places}"), hidden),
             (format!("no run used {}", counted(unused.len(), "granted permission")), unused),
         ]
     }
 
     fn other_warnings(&self) -> Vec<String> {
         let rejected = self.summary.rejected.iter();
-        let rejected = rejected.map(|it| format!("without faults, the apiserver rejects {it}"));
+        let rejected = rejected.map(|it| format!("in the baseline, the apiserver rejects {it}"));
         let others = self.warnings.iter().filter(|it| !self.doubts.contains(it));
         rejected.chain(others.cloned()).map(|it| format!("warning: {it}")).collect()
     }
@@ -247,8 +247,7 @@ impl Coverage {
         ];
         let kinds: String = kinds.into_iter().flatten().collect();
         let mut text = format!(
-            "{result} {}: 1 without faults{kinds}\n\
-             {hours:.1} simulated hours{took}\n",
+            "{result} {}: 1 baseline{kinds}\n{hours:.1} simulated hours{took}\n",
             counted(single + pairs + 1, "run"),
         );
         text += &changes.describe(is_verbose);
@@ -268,7 +267,7 @@ impl Coverage {
         let effects = counted(self.faults.values().sum(), "fault");
         let mut effects =
             format!("{effects} of {} had an effect", counted(self.faults.len(), "kind"));
-        for (runs, what) in [(self.without_effect, "had none"), (*missed, "missed its moment")] {
+        for (runs, what) in [(self.without_effect, "had none"), (*missed, "was never triggered")] {
             effects
                 .extend((runs > 0).then(|| format!("; in {}, one {what}", counted(runs, "run"))));
         }
@@ -281,7 +280,7 @@ impl Coverage {
             tolerated.map(|(why, runs)| format!("tolerated in {}: {why}", counted(*runs, "run")));
         let values = self.values.iter().map(|(field, values)| {
             let values = Vec::from_iter(values.iter().map(|it| abridge(it, VALUE_MAX)));
-            format!("without faults, {field} is {}", values.join(" or "))
+            format!("in baseline runs, {field} is {}", values.join(" or "))
         });
         for (mut lines, noun) in [
             (tolerated.collect(), "reason"),

@@ -16,7 +16,7 @@ const REMEDIES_MAX: usize = 2;
 /// The number of other schedules that a report names.
 const SIMILAR_MAX: usize = 3;
 
-/// A run that violates a check. [`Test::run`](super::Test::run) returns it, and it prints the whole report.
+/// A run that failed a check, as returned by [`Test::run`](super::Test::run). Displays as the full report.
 pub struct Failure(pub(crate) Box<FailedRun>);
 
 #[derive(Clone, Default, Deserialize, Serialize)]
@@ -90,12 +90,12 @@ impl Failure {
         Failure::without_faults(&RunResult { violation, ..RunResult::default() }, 0)
     }
 
-    /// Returns the violation in one sentence.
+    /// Returns a one-sentence description of the violation.
     pub fn title(&self) -> &str {
         &self.0.violation.title
     }
 
-    /// Returns the observations that show the violation, for example the objects that differ.
+    /// Returns the evidence for the violation, such as the objects that differ.
     pub fn details(&self) -> &[String] {
         &self.0.violation.details
     }
@@ -115,8 +115,8 @@ impl Failure {
         all
     }
 
-    /// Returns the fewest faults, as [`Test::replay`](super::Test::replay) takes them. The text is empty if the
-    /// run without faults fails.
+    /// Returns the minimal schedule, in the format that [`Test::replay`](super::Test::replay) accepts. It is empty
+    /// if the baseline run failed.
     pub fn schedule(&self) -> String {
         self.0.schedule.to_string()
     }
@@ -131,18 +131,20 @@ impl Failure {
         self.0.further.iter().cloned().collect()
     }
 
-    /// Returns the names of these faults, for example `kill`.
+    /// Returns the names of the faults in the minimal schedule, such as `kill`.
     pub fn faults(&self) -> Vec<&'static str> {
         self.0.schedule.0.iter().map(|injection| injection.fault.name()).collect()
     }
 
-    /// Returns the number of runs up to this one, of which those without faults count as two.
+    /// Returns the number of runs up to and including this one. The baseline counts as two.
     pub fn runs(&self) -> usize {
         self.0.runs
     }
 
-    /// Returns the name of the violated check: that of a general check, or the name that the test gave to its own.
-    /// It is `workload` or `install` if these failed, and `host` if the program cannot run in the simulator.
+    /// Returns the name of the failed check, which is a general check or one of your own.
+    ///
+    /// The name is `workload` or `install` if that phase failed, and `host` if the program cannot run in the
+    /// simulator.
     pub fn check(&self) -> &str {
         &self.0.violation.check
     }
@@ -158,31 +160,35 @@ impl Failure {
     pub fn describe_basis(&self) -> String {
         let Violation { basis, controls, .. } = self.0.violation;
         let runs = (controls > 0)
-            .then(|| format!("; {} did not excuse it", counted(controls, "control run")));
+            .then(|| format!("; {} did not explain it", counted(controls, "control run")));
         let is_change = basis == super::Basis::Value && self.0.schedule.change().is_some();
-        let basis =
-            if is_change { "a difference from a fresh installation" } else { basis.describe() };
-        format!("this rests on {basis}{}", runs.unwrap_or_default())
+        let basis = if is_change {
+            "the end state differs from a fresh installation"
+        } else {
+            basis.describe()
+        };
+        format!("evidence: {basis}{}", runs.unwrap_or_default())
     }
 
-    /// Returns the settings that together accept this run. There are none for the test's own checks.
+    /// Returns the settings that together would make this run pass. It is empty if one of your own checks failed.
     pub fn remedies(&self) -> &[Remedy] {
         &self.0.violation.remedies
     }
 
-    /// Returns the reason of an accepted finding, which can be empty.
+    /// Returns the recorded reason if the finding is accepted. The reason can be empty.
     pub fn reason(&self) -> Option<&str> {
         self.0.reason.as_deref()
     }
 
-    /// Returns `false` if a second run of the schedule had other requests.
+    /// Returns `false` if rerunning the schedule produced different requests.
     pub fn is_repeatable(&self) -> bool {
         self.0.is_repeatable
     }
 
-    /// Returns the requests and events of the run. If `is_short`, only the writes in which it departs from the run
-    /// without faults, and the errors around them. For [`programs`](crate::programs), the short form has the calls
-    /// around the faults and before the violation.
+    /// Returns the run's requests and events.
+    ///
+    /// With `is_short`, it includes only the writes that differ from the baseline, and nearby errors. For
+    /// [`programs`](crate::programs), the short form shows the calls around the faults and before the violation.
     pub fn timeline(&self, is_short: bool) -> String {
         match &self.0.excerpt {
             _ if !is_short => self.0.timeline.to_string(),
@@ -215,7 +221,7 @@ impl Failure {
         !self.0.schedule.0.is_empty() && self.check() != HOST
     }
 
-    /// Returns the report with another command that replays the run, and another wording of the remedies.
+    /// Formats the report with a custom replay command and custom wording for the remedies.
     pub fn report(&self, replay_command: &str, remedy: impl Fn(&Remedy) -> String) -> String {
         // The caller may word remedies as method calls, which form a chain, or as flags.
         let is_chain = self.remedies().iter().all(|it| remedy(it).starts_with('.'));
@@ -245,7 +251,11 @@ impl Failure {
             let _ = match schedule.change() {
                 Some(_) => writeln!(text, "\nchange (found in run {runs})"),
                 None => {
-                    writeln!(text, "\nfaults (fewest: {}, found in run {runs})", schedule.0.len())
+                    writeln!(
+                        text,
+                        "\nminimal schedule ({}, found in run {runs})",
+                        counted(schedule.0.len(), "fault")
+                    )
                 }
             };
             for line in self.sentences().into_iter().chain(self.describe_similar()) {
@@ -268,14 +278,16 @@ impl Failure {
         let line = words.join(separator);
         if self.can_be_accepted() {
             let accept = remedy(&Remedy::Accept);
-            let _ = writeln!(text, "if the {subject} is right, accept this with\n  {accept}");
+            let _ =
+                writeln!(text, "if the {subject} is correct, accept this finding with\n  {accept}");
             // A whole object can be all that the program makes.
             let is_wide = |it: &Remedy| matches!(it, Remedy::Ignore(it) if !it.contains(":."));
             if (1..=REMEDIES_MAX).contains(&words.len()) && !self.remedies().iter().any(is_wide) {
-                let _ = writeln!(text, "or, after any fault, with\n  {line}");
+                let _ = writeln!(text, "or tolerate it after any fault with\n  {line}");
             }
         } else if !words.is_empty() {
-            let _ = writeln!(text, "\nif the {subject} is right, accept this with\n  {line}");
+            let _ =
+                writeln!(text, "\nif the {subject} is correct, accept this finding with\n  {line}");
         }
         text
     }
@@ -290,7 +302,7 @@ impl Failure {
         let (new, known): (Vec<_>, Vec<_>) =
             similar.iter().partition(|it| seen.insert(request(it)));
         let part = if similar.len() > SIMILAR_MAX { ", such as" } else { "" };
-        let heading = format!("the same in {}{part}", counted(similar.len(), "other schedule"));
+        let heading = format!("also found by {}{part}", counted(similar.len(), "other schedule"));
         let lines = new.into_iter().chain(known).take(SIMILAR_MAX).map(|it| format!("  {it}"));
         let further = &self.0.further;
         let further = (!further.is_empty())

@@ -9,25 +9,26 @@ use serde_json::Value;
 use super::{Coverage, Failure, service_gaps};
 use crate::text::counted;
 
-/// The result of [`Test::findings`](super::Test::findings). It prints as the text of [`Test::test`](super::Test::test).
+/// The result of [`Test::findings`](super::Test::findings). Displays as the report that
+/// [`Test::test`](super::Test::test) prints.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Findings {
-    /// The findings that fail the test, the strongest first, and otherwise in the order of their first runs.
+    /// The findings that fail the test, ordered by strength of evidence and then by first occurrence.
     pub new: Vec<Failure>,
-    /// The findings that the project has accepted, and that have occurred.
+    /// The accepted findings that occurred.
     pub accepted: Vec<Failure>,
-    /// The accepted findings that no longer occur, each as its differences.
+    /// The accepted findings that no longer occur, each described by its differences.
     pub gone: Vec<String>,
-    /// What was tested; `None` after a replay, or if a run without faults has failed.
+    /// What was tested. `None` after a replay, or if a baseline run failed.
     pub coverage: Option<Coverage>,
-    /// The timeline of a replay without a new finding.
+    /// The timeline of a replay that had no new finding.
     pub timeline: Option<String>,
-    /// The signs that the program does not do its work even without faults.
+    /// Signs that the program does not work even in the baseline.
     pub warnings: Vec<String>,
-    /// Sentences on the accepted findings, the cache and the budget.
+    /// Notes about accepted findings, the cache and the budget.
     pub notes: Vec<String>,
-    /// The objects that the run has written, by their keys, after [`Test::show_state`](super::Test::show_state).
+    /// The objects that the run wrote, by key. Requires [`Test::show_state`](super::Test::show_state).
     pub state: Option<BTreeMap<String, Value>>,
     /// Whether the test has left out schedules because of a finding.
     pub(crate) has_stopped: bool,
@@ -85,7 +86,7 @@ impl Findings {
                 .flat_map(|it| service_gaps::describe(&it.availability, is_verbose));
             text.extend(gaps.map(|it| it + "\n"));
             let option = option("keep-going");
-            let _ = writeln!(text, "the test has stopped at this finding; {option} looks for all");
+            let _ = writeln!(text, "the test stopped at this finding; use {option} to find more");
         } else if let Some(coverage) = &self.coverage {
             text += &coverage.describe(self.took, is_verbose);
             if !is_verbose && coverage.has_lists() {
@@ -113,7 +114,7 @@ impl Findings {
 /// Returns the objects as documents of YAML.
 fn describe_state(objects: &BTreeMap<String, Value>) -> String {
     if objects.is_empty() {
-        return "# no object that the run has written is left\n".to_owned();
+        return "# none of the objects that the run wrote still exists\n".to_owned();
     }
     let document = |(key, object)| format!("--- # {key}\n{}", apimachinery::yaml::write(object));
     objects.iter().map(document).collect()

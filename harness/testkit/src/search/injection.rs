@@ -131,84 +131,83 @@ macro_rules! faults {
 // The doc comments are the descriptions in the manual. `or` gives the name of the same fault in scenarios.
 // A sentence has the placeholders of `Injection::fill`.
 faults! {
-    /// The program is killed after a write took effect, before it receives the answer. It starts again after 1 s.
+    /// The program is killed after a write takes effect, but before it gets the response. It restarts after 1 s.
     Kill "kill" "{program} is killed {after} {}",
-    /// A write takes effect, but the connection closes before the answer.
-    LostAnswer "lost-answer" "the answer to {} is lost",
+    /// A write takes effect, but the connection closes before the response arrives.
+    LostAnswer "lost-answer" "the response to {} is lost",
     /// Another client changes the object before a write that depends on its version or its finalizers.
     Conflict "conflict" "another client changes the object before {}",
-    /// The server answers with status 500 and does nothing, as an apiserver does when etcd times out.
-    ServerError "server-error" "the server answers {} with an error",
-    /// The apiserver restarts after a write, whose answer is lost. It is back after 5 s.
+    /// The request fails with status 500 and has no effect, as when etcd times out.
+    ServerError "server-error" "the server responds to {} with an error",
+    /// The apiserver restarts after a write, and the response is lost. It is back after 5 s.
     ApiserverRestart "apiserver-restart" or "restart-apiservers"
         "the apiserver restarts {after} {}",
-    /// The program cannot reach any server for 2 min, beginning with the answer to a write.
+    /// The program cannot reach any server for 2 min, starting with the response to a write.
     Partition "partition" "{program} is partitioned from all servers for 2 min{from} {}",
-    /// The network drops the program's connections without a reset, beginning with the answer to a write. New
+    /// The network drops the program's connections without a reset, starting with the response to a write. New
     /// connections work.
     DroppedConnections "dropped-connections" or "drop-connections"
         "the network drops {program}'s connections without a reset {after} {}",
-    /// The program is paused for 1 min after a write took effect.
+    /// The program is paused for 1 min after a write takes effect.
     Pause "pause" "{program} is paused for 1 min{from} {}",
-    /// A second replica runs for 1 min, as during a rolling update. Not if the test has several replicas.
+    /// A second replica runs for 1 min, as during a rolling update. Skipped if the test has several replicas.
     SecondReplica "second-replica" "a second replica of {program} runs for 1 min{from} {}",
-    /// After the program has renewed a lease, the clock of its machine is 1 min late for 1 min.
+    /// After the program renews a lease, its machine's clock is 1 min behind for 1 min.
     SlowClock "slow-clock" or "clock-skew"
-        "{program}'s clock is 1 min late for 1 min{from} {}",
+        "{program}'s clock is 1 min behind for 1 min{from} {}",
     /// The program cannot renew its lease for 1 min, but all other requests work.
     ExpiredLease "expired-lease" "{program} cannot renew its lease for 1 min, beginning with {}",
-    /// The connection of a watch closes before the event.
+    /// The watch connection closes before the event.
     ClosedWatch "closed-watch" "the watch closes before {}",
-    /// The event and those after it arrive 30 s late, so the program works with old objects.
+    /// This and later events arrive 30 s late, so the program sees stale objects.
     DelayedWatch "delayed-watch" "the watch delivers {} 30 s late",
-    /// The watch ends with status 410 before the event, so the program has to list all objects.
+    /// The watch ends with status 410 before the event, so the program must relist.
     ExpiredWatch "expired-watch" "the watch expires (status 410) before {}",
     /// The apiserver's cache stops at the event for 1 min, and the program restarts after 10 s. It then gets old
     /// objects if it lists with `resourceVersion=0`.
     StaleCache "stale-cache"
         "the apiserver's cache stops at {} for 1 min, and {program} restarts 10 s later",
-    /// The server answers with status 429 and `Retry-After`, and does nothing.
-    TooManyRequests "too-many-requests" "the server answers {} with 429 (too many requests)",
-    /// The server answers with status 503 and does nothing.
-    Unavailable "unavailable" "the server answers {} with 503 (unavailable)",
-    /// The server answers with status 504 and does nothing.
-    Timeout "timeout" "the server answers {} with 504 (timeout)",
-    /// The server answers with status 401, as it does for a token that has just expired.
-    Unauthorized "unauthorized" "the server answers {} with 401 (unauthorized)",
-    /// The server answers with status 403, as it does while an upgrade replaces a role.
-    Forbidden "forbidden" "the server answers {} with 403 (forbidden)",
-    /// A write takes effect, but the answer is status 500.
-    ErrorAfterWrite "error-after-write" "{} takes effect, but the server answers with an error",
-    /// A write takes effect, but the answer is status 504, after which many clients repeat it.
-    TimeoutAfterWrite "timeout-after-write" "{} takes effect, but the server answers with 504 (timeout)",
-    /// All requests for one resource, or to one outside system, fail for 1 min with status 500.
+    /// The request fails with status 429 and `Retry-After`, and has no effect.
+    TooManyRequests "too-many-requests" "the server responds to {} with 429 (too many requests)",
+    /// The request fails with status 503 and has no effect.
+    Unavailable "unavailable" "the server responds to {} with 503 (unavailable)",
+    /// The request fails with status 504 and has no effect.
+    Timeout "timeout" "the server responds to {} with 504 (timeout)",
+    /// The request fails with status 401, as when a token has just expired.
+    Unauthorized "unauthorized" "the server responds to {} with 401 (unauthorized)",
+    /// The request fails with status 403, as when an upgrade is replacing a role.
+    Forbidden "forbidden" "the server responds to {} with 403 (forbidden)",
+    /// A write takes effect, but the response has status 500.
+    ErrorAfterWrite "error-after-write" "{} takes effect, but the server responds with an error",
+    /// A write takes effect, but the response has status 504, which makes many clients retry.
+    TimeoutAfterWrite "timeout-after-write" "{} takes effect, but the server responds with 504 (timeout)",
+    /// All requests for one resource, or to one external system, fail for 1 min with status 500.
     ResourceOutage "resource-outage" "all requests for the resource fail for 1 min, beginning with {}",
     /// All requests to one API group fail for 1 min with status 503.
     GroupOutage "group-outage" "all requests to the API group fail for 1 min, beginning with {}",
     // At a request to a group, as in schedules of earlier releases, that group fails.
     /// Discovery lists an aggregated API that fails until the end of the run. Only if the program lists all groups.
-    BrokenGroup "broken-group" "an API group that {program} does not use fails for ever, beginning with {}",
-    /// The program is killed as by `kill`, but stays down for 5 min while the workload continues.
+    BrokenGroup "broken-group" "an API group that {program} does not use fails permanently, beginning with {}",
+    /// Like `kill`, but the program stays down for 5 min while the workload continues.
     Downtime "downtime" "{program} is down for 5 min{from} {}",
-    /// The program receives `SIGTERM` after a write, and is killed if it still runs 30 s later. Not for a Rust
-    /// function.
+    /// The program receives `SIGTERM` after a write, and is killed if it is still running 30 s later. Skipped for
+    /// Rust functions.
     Terminate "terminate" "{program} receives SIGTERM {after} {}",
     /// Another client deletes a *child*: an object with a controlling owner that the program has written.
     DeletedChild "deleted-child" "another client deletes the object {after} {}",
-    /// Another client changes the replicas, a data entry or a label of a child.
+    /// Another client changes a child's replica count, or one of its data entries or labels.
     ChangedChild "changed-child" "another client changes a field of the object {after} {}",
-    /// Another client deletes a child and creates it again, as a restore from a backup does.
-    ReplacedChild "replaced-child" "another client deletes the object and creates it again {after} {}",
-    /// A pod of a workload that the program has written is evicted as soon as it runs.
+    /// Another client deletes and recreates a child, as when restoring a backup.
+    ReplacedChild "replaced-child" "another client deletes and recreates the object {after} {}",
+    /// A pod in one of the program's workloads is evicted as soon as it is running.
     EvictedPod "evicted-pod" "a pod is evicted {after} {}",
     /// The containers of such a pod crash once.
     CrashedPod "crashed-pod" "a pod crashes {after} {}",
-    /// The node of such a pod has no power for 7 min. Only with two or more nodes.
-    LostNode "lost-node" "the node of a pod is lost for 7 min{from} {}",
+    /// Such a pod's node loses power for 7 min. Requires at least two nodes.
+    LostNode "lost-node" "a pod's node is lost for 7 min{from} {}",
     /// The apiserver cannot reach the program's webhooks for 1 min.
     WebhookOutage "webhook-outage" "the webhooks are down for 1 min, beginning with {}",
-    /// The event and those after it arrive 6 min late. The controllers of Kubernetes wait only 5 min for the events
-    /// of their own writes.
+    /// This and later events arrive 6 min late. Kubernetes controllers wait only 5 min to observe their own writes.
     LaggingWatch "lagging-watch" "the watch delivers {} 6 min late",
     /// The etcd leader loses power for 1 min before a request.
     LostEtcdLeader "lost-etcd-leader" "the etcd leader loses power for 1 min before {}",
@@ -295,7 +294,7 @@ impl FromStr for Fault {
         Fault::KNOWN.iter().copied().find(|fault| fault.names().contains(&name)).ok_or_else(|| {
             let names: Vec<_> =
                 Fault::KNOWN.iter().filter(|it| !it.is_change()).map(|it| it.name()).collect();
-            format!("{name:?} is no fault; the faults are {}", names.join(", "))
+            format!("unknown fault {name:?}; the faults are {}", names.join(", "))
         })
     }
 }
@@ -314,7 +313,7 @@ impl Injection {
     /// is `{from}` if it follows a duration and `{after}` otherwise.
     fn fill(&self, program: &str, moment: &str, starts_before: bool) -> String {
         let (after, from) =
-            if starts_before { ("before", ", from before") } else { ("after", " after") };
+            if starts_before { ("before", ", starting before") } else { ("after", " after") };
         let sentence = self.fault.sentence().replace("{after}", after).replace("{from}", from);
         sentence.replace("{program}", program).replace("{}", moment)
     }
@@ -437,7 +436,10 @@ mod tests {
             ("kill@b:PUT a#2", "the program is killed after PUT a#2 of `b`"),
             ("kill@USER-PUT a", "the program is killed before the user's PUT a"),
             ("downtime@PUT a", "the program is down for 5 min after PUT a"),
-            ("downtime@USER-PUT a", "the program is down for 5 min, from before the user's PUT a"),
+            (
+                "downtime@USER-PUT a",
+                "the program is down for 5 min, starting before the user's PUT a",
+            ),
         ] {
             assert_eq!(injection(text).describe(), expected);
         }

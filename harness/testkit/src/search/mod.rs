@@ -81,7 +81,7 @@ pub(crate) use user::run_to_end;
 pub use violation::Remedy;
 pub(crate) use violation::{Basis, Damage, HOST, Violation};
 
-/// A kind of test. It executes the runs of a search. Only this crate implements it: use it as a bound.
+/// The system under test in a fault search. Use this trait only as a bound; do not implement it outside this crate.
 pub trait Subject: Sync {
     /// What the runs without faults have shown, and other runs are compared with.
     #[doc(hidden)]
@@ -236,8 +236,8 @@ impl Settings {
         if self.deadline.allows_run() {
             return Ok(());
         }
-        let title = "the time was over during the runs without faults, so no fault was tested; allow more time, or \
-                     limit the number of schedules instead";
+        let title = "time ran out during the baseline runs, so no fault was tested; allow more time, or limit the \
+            number of schedules instead";
         let violation = Some(Violation::new(HOST, title, Vec::new()));
         Err(Box::new(RunResult { violation, ..RunResult::default() }))
     }

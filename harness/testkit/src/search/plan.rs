@@ -23,8 +23,10 @@ pub(crate) const DETERMINISM: &str = "determinism";
 /// The number of the run with the first schedule. The runs without faults count as two.
 pub(super) const FIRST_RUN: usize = 3;
 
-/// The schedules of a test. [`Test::plan`](super::Test::plan) makes the same plan in every process, so several
-/// processes can share its runs.
+/// The schedules that a test will run.
+///
+/// [`Test::plan`](super::Test::plan) builds the same plan in every process, so you can split the runs across
+/// processes.
 pub struct Plan<'a, C: Subject> {
     pub(super) case: &'a C,
     pub(super) settings: &'a Settings,
@@ -83,7 +85,7 @@ impl<'a, C: Subject> Plan<'a, C> {
                 }
                 let files = if case.keeps_files() { format!("; {FILES}") } else { String::new() };
                 let difference = violation.details.concat();
-                warnings.push(format!("two runs without faults differ: {difference}{files}"));
+                warnings.push(format!("two baseline runs differ: {difference}{files}"));
             }
             if budget > 0 {
                 baseline::check_time(&timed)?;
@@ -103,7 +105,8 @@ impl<'a, C: Subject> Plan<'a, C> {
         let rest = budget - schedules.len();
         schedules.extend(order::pairs(&all, &mut Rng::from_key(settings.seed), rest));
         if budget > 0 && all.is_empty() && changes.is_empty() && case.needs_effect() {
-            good.violation = Some(no_effect("none of the faults fits a request of the program"));
+            good.violation =
+                Some(no_effect("none of the selected faults applies to the program's requests"));
             return Err(Failure::without_faults(&good, 2));
         }
         let mut base = Coverage::new(Summary {
@@ -145,13 +148,13 @@ impl<'a, C: Subject> Plan<'a, C> {
         })
     }
 
-    /// Returns the schedules as [`Test::replay`](super::Test::replay) takes them, the most promising first.
-    /// [`Plan::search`] derives further ones from their results.
+    /// Returns the schedules in priority order, in the format that [`Test::replay`](super::Test::replay) accepts.
+    /// [`Plan::search`] derives more schedules from their results.
     pub fn schedules(&self) -> Vec<String> {
         self.schedules.iter().map(ToString::to_string).collect()
     }
 
-    /// Keeps only the schedules whose index `keep` accepts, for example those of one shard.
+    /// Keeps only the schedules for whose index `keep` returns `true`, for example to select a shard.
     pub fn retain(&mut self, mut keep: impl FnMut(usize) -> bool) {
         let (mut indices, first) = (0.., self.schedules.first().cloned());
         let count = self.schedules.len();
@@ -160,13 +163,14 @@ impl<'a, C: Subject> Plan<'a, C> {
         self.has_first &= self.schedules.first() == first.as_ref();
     }
 
-    /// Executes the schedule with this index.
+    /// Runs the schedule at `index`.
     ///
     /// # Errors
-    /// The run violates a check. If one fault of a pair is enough for a violation, the failure has only that one.
+    /// Returns an error if the run fails a check. If one fault of a pair is enough to cause the failure, the
+    /// schedule is shrunk to that fault.
     ///
     /// # Panics
-    /// If there is no such schedule.
+    /// Panics if `index` is out of bounds.
     pub fn run(&self, index: usize) -> Result<Passed, Failure> {
         let task = Task { index, schedule: self.schedules[index].clone(), is_minimal: false };
         let Tried { run, failure, .. } = self.try_task(task, None);
@@ -299,10 +303,11 @@ impl<'a, C: Subject> Plan<'a, C> {
         failure.0.doubts.clone_from(&self.doubts);
     }
 
-    /// Executes all schedules on `jobs` threads. `progress` receives the number of finished runs and of all.
+    /// Runs all schedules on `jobs` threads. `progress` receives the finished and total run counts.
     ///
     /// # Errors
-    /// The first finding that is not accepted, which does not depend on `jobs`; or no fault had an effect.
+    /// Returns the first finding that is not accepted, which is the same for any `jobs`. Also fails if no fault had
+    /// an effect.
     pub fn search(
         &self,
         jobs: usize,
@@ -313,10 +318,10 @@ impl<'a, C: Subject> Plan<'a, C> {
         rounds.finish(jobs).into_result()
     }
 
-    /// As [`Plan::coverage`], with the check at the end of [`Plan::search`].
+    /// Like [`Plan::coverage`], but also applies the final check of [`Plan::search`].
     ///
     /// # Errors
-    /// No fault had an effect.
+    /// Returns an error if no fault had an effect.
     pub fn conclude(&self, runs: impl IntoIterator<Item = Passed>) -> Result<Coverage, Failure> {
         if let Some(flaw) = self.flaws.first() {
             return Err(flaw.0.to_failure());
@@ -345,7 +350,7 @@ impl<'a, C: Subject> Plan<'a, C> {
         Some(failure)
     }
 
-    /// Adds up the results of [`Plan::run`].
+    /// Aggregates the results of [`Plan::run`].
     pub fn coverage(&self, runs: impl IntoIterator<Item = Passed>) -> Coverage {
         let mut coverage = self.base.clone();
         runs.into_iter().for_each(|passed| coverage.add(passed));
@@ -357,8 +362,7 @@ impl<'a, C: Subject> Plan<'a, C> {
 const NEW_REQUESTS_MAX: usize = 16;
 
 pub(super) fn no_effect(why: &str) -> Violation {
-    Violation::new(EFFECTS, format!("the test has tested nothing: {why}"), Vec::new())
-        .skippable(true)
+    Violation::new(EFFECTS, format!("nothing was tested: {why}"), Vec::new()).skippable(true)
 }
 
 /// Describes a request that the apiserver rejected although no other client caused it.
@@ -373,9 +377,9 @@ fn non_deterministic(one: &RunResult, two: &RunResult) -> Violation {
     let mut steps = one.history.iter().map(step).zip(two.history.iter().map(step));
     let details = match steps.find(|(one, two)| one != two) {
         Some((one, two)) => vec![format!("first difference: {one}, then {two}")],
-        None => vec!["the requests are equal, but not their content".to_owned()],
+        None => vec!["the same requests have different content".to_owned()],
     };
-    let title = "the program is not deterministic: two runs without faults differ. It may use threads, \
-                 addresses as keys, or a random generator that is seeded once for the process";
+    let title = "the program is not deterministic: two baseline runs differ. Look for threads, memory addresses \
+        used as keys, or a random generator that is seeded once per process";
     Violation::new(DETERMINISM, title, details)
 }

@@ -342,20 +342,21 @@ impl<'a, C: Subject> Rounds<'a, C> {
         }
         let (plan, (done, all, _)) = (self.plan, self.progress());
         if let Some(first) = self.unjudged.first().filter(|_| done == 0 && self.found.is_empty()) {
-            let why = "the time was over before the first verdict, so no fault was tested; allow more time";
+            let why =
+                "time ran out before the first verdict, so no fault was tested; allow more time";
             return Failure::of_host(format!("{why}, or replay `{first}`")).into();
         }
         if plan.is_reused {
             let (passed, limit) =
                 (counted(self.reused, "passed schedule"), cache::limit(plan.settings));
-            self.notes.push(format!("the cache had the runs without faults and {passed}; {limit}"));
+            self.notes.push(format!("reused the cached baseline and {passed}; {limit}"));
         }
         if !self.has_stopped && self.error.is_none() && done < all {
-            self.notes.push(format!("the time was over after {}", counted(done, "schedule")));
+            self.notes.push(format!("time ran out after {}", counted(done, "schedule")));
         }
         self.notes.extend(self.unjudged.iter().map(|it| {
             format!(
-                "`{it}` is not counted: its verdict needs further runs, which its replay executes"
+                "`{it}` is not counted because its verdict needs more runs; replay it to get one"
             )
         }));
         let failures = std::mem::take(&mut self.found).into_iter().map(|(_, failure)| failure);

@@ -45,7 +45,7 @@ pub(super) fn line(entry: &Entry, machines: &[String]) -> String {
         Kind::User => moment.to_string(),
         Kind::Request(request) => match request.status {
             Some(status) => format!("{moment} → {status}"),
-            None => format!("{moment} → no answer"),
+            None => format!("{moment} → no response"),
         },
     };
     let is_replica = entry.sender.replica > 0 && entry.kind != Kind::User;

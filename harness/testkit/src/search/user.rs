@@ -26,5 +26,5 @@ pub(crate) async fn run_to_end(
         }
     }
     world.kill(process);
-    Err(format!("no end after {limit:?}"))
+    Err(format!("timed out after {limit:?}"))
 }

@@ -9,17 +9,17 @@ use serde::{Deserialize, Serialize};
 /// The name of the failure of a program that cannot run here, whatever it does to the cluster.
 pub(crate) const HOST: &str = "host";
 
-/// A setting of a test that accepts a violation. It prints as the call of the method.
+/// A test setting that would tolerate a violation. Displays as the method call or command that applies it.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub enum Remedy {
-    /// Ignores the objects or fields of this pattern.
+    /// Ignores the objects or fields that match this pattern.
     Ignore(String),
-    /// Switches off the general check with this name.
+    /// Disables the general check with this name.
     SkipCheck(String),
-    /// Gives the program this time, in whole seconds.
+    /// Raises the timeout to this duration, in whole seconds.
     Timeout(Duration),
-    /// Adds the finding to the file of accepted findings. A report proposes it for every run with a fault.
+    /// Adds the finding to the accepted findings file. Reports suggest this for every run with a fault.
     Accept,
 }
 
@@ -62,10 +62,10 @@ impl Basis {
 
     pub fn describe(self) -> &'static str {
         match self {
-            Basis::Check => "a check that needs no comparison",
-            Basis::Object => "an object that is unhealthy, missing or left over",
-            Basis::Repaired => "a difference that the program itself repairs after a restart",
-            Basis::Value => "a difference from the run without faults",
+            Basis::Check => "a check fails regardless of the baseline",
+            Basis::Object => "an object is unhealthy, missing or leaked",
+            Basis::Repaired => "the operator itself repairs the difference after a restart",
+            Basis::Value => "a value differs from the baseline",
         }
     }
 }

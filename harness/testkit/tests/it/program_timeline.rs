@@ -77,7 +77,7 @@ fn report_shows_the_stale_write_of_a_former_leader() {
             r#""counter"="2" → OK  ← stale write: `two` wrote "counter" after `one` last saw it"#,
             "last log lines",
             "one | INFO issued number=2",
-            "if the program is right",
+            "if the program is correct",
         ];
         assert_has(&report, &parts);
         assert!(report.lines().count() < 55, "{report}");

@@ -126,8 +126,8 @@ fn order_that_is_counted_twice_after_a_lost_answer_is_found() {
     println!("{report}");
     for part in [
         "three orders, but the total is 4",
-        "faults (fewest: 1",
-        "the answer to POST etcd/etcdserverpb.KV/Txn is lost",
+        "minimal schedule (1 fault",
+        "the response to POST etcd/etcdserverpb.KV/Txn is lost",
         "ANATOMY_SCHEDULE='lost-answer@POST etcd/etcdserverpb.KV/Txn' cargo test programs::order_that_is",
     ] {
         assert!(report.contains(part), "{part:?} is not in this report:\n{report}");
@@ -205,7 +205,7 @@ fn service_that_loses_an_accepted_order_is_found() {
         println!("{report}");
         for part in [
             "the order is not stored",
-            "faults (fewest: 1",
+            "minimal schedule (1 fault",
             moment,
             "workload: POST shop/order → 200",
         ] {

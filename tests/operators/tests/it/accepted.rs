@@ -73,9 +73,9 @@ fn bug_before_a_deletion_is_found_beside_an_accepted_one_after_it() {
     let findings = forgetful(true).accepted_file(file.path()).findings();
     assert_eq!((findings.new.len(), findings.gone.len()), (1, 0), "{findings}");
     for part in [
-        "also, without the deletion of step 2,",
-        "accepts a part of this, but not: configmaps/default/b is missing\n",
-        "occurs with further differences: configmaps/default/a should not exist\n",
+        "also, without the deletion in step 2,",
+        "accepts some of these differences, but not: configmaps/default/b is missing\n",
+        "occurs with additional differences: configmaps/default/a should not exist\n",
     ] {
         assert!(findings.to_string().contains(part), "{findings}");
     }
@@ -181,7 +181,7 @@ fn accepted_difference_after_another_fault_names_the_entry_and_counts_alone_as_n
     let mut schedules = plan.schedules().into_iter();
     let other = schedules.position(|it| it == "lost-answer@POST configmaps/default/a");
     let report = plan.run(other.expect("a schedule")).expect_err("another fault").to_string();
-    let hint = "accepts the same after kill@POST configmaps/default/a\n  \
+    let hint = "accepts the same differences after kill@POST configmaps/default/a\n  \
                 if the cause is the same, add \"*@POST configmaps/default/a\" to";
     assert!(report.contains(hint), "{report}");
 

@@ -20,12 +20,9 @@ fn operator_that_panics_exits_or_sends_nothing_fails() {
         panic!("no kubeconfig");
     }
     let failure = assert_fails(anatomy::operator(panics), &["no kubeconfig", "`anatomy test`"]);
-    assert_eq!(failure.title(), "the program panics in the run without faults");
+    assert_eq!(failure.title(), "the program panics in the baseline run");
     let exits = |client| async move { api::<ConfigMap>(&client).get("settings").await.map(drop) };
-    assert_fails(
-        anatomy::operator(exits),
-        &["the program exits in the run without faults", "not found"],
-    );
+    assert_fails(anatomy::operator(exits), &["the program exits in the baseline run", "not found"]);
     let silent = anatomy::operator(|_| std::future::pending::<()>());
     assert_fails(silent, &["sends no request", r#".skip_check("requests")"#]);
 }
@@ -33,7 +30,7 @@ fn operator_that_panics_exits_or_sends_nothing_fails() {
 #[test]
 fn faults_that_fit_nowhere_fail_the_test() {
     let test = anatomy::operator(shards::run).faults(["expired-lease"]);
-    assert_eq!(assert_fails(test, &["has tested nothing"]).check(), "effects");
+    assert_eq!(assert_fails(test, &["nothing was tested"]).check(), "effects");
 }
 
 #[test]
@@ -66,10 +63,7 @@ fn deletion_at_the_end_of_the_workload_hides_no_lost_work() {
     let parent = || Manifests::parse("parent", exported.as_bytes()).expect("a manifest");
     let test =
         anatomy::operator(careless).apply(parent()).delete(parent()).faults(["server-error"]);
-    assert_fails(
-        test,
-        &["configmaps/default/child is missing", "before the deletion of its step 2"],
-    );
+    assert_fails(test, &["configmaps/default/child is missing", "before the deletion in step 2"]);
 }
 
 #[test]
@@ -77,7 +71,7 @@ fn replay_of_a_moment_that_does_not_occur_says_so() {
     let replayed = anatomy::operator(shards::run).try_replay("kill@POST secrets/default/a");
     let timeline = replayed.expect("a schedule").expect("no violation");
     assert!(
-        timeline.ends_with("the moment of `kill@POST secrets/default/a` did not occur\n"),
+        timeline.ends_with("the moment of `kill@POST secrets/default/a` was never reached\n"),
         "{timeline}"
     );
 }

@@ -109,7 +109,7 @@ fn add_functions(table: &mut Table) {
     );
     table.pair("successor", both!(successor).map(with_successor), "deletions: 1, expected: 0");
     let leaders = both!(former_leader).map(|it| it.replicas(2).workload(change_shards));
-    table.pair("former leader", leaders, "a former holder of a lease writes");
+    table.pair("former leader", leaders, "a replica writes after losing its lease");
     let orphans = [with_cloud(orphaned_server::faulty), with_cloud(orphaned_server::fixed)];
     table.pair(
         "orphaned server",
@@ -169,7 +169,7 @@ fn add_programs(table: &mut Table) {
         r#".status.phase is "Pending" if requests are slow"#,
     );
     let addresses = both("assigns_addresses.py", &["services-1", "services-2"]);
-    table.pair("stolen address", addresses, "has assigned to a living object");
+    table.pair("stolen address", addresses, "had assigned to an existing object");
     table.pair(
         "missed restart",
         both("restarts_pod.py", two),
@@ -199,7 +199,7 @@ fn add_programs(table: &mut Table) {
         ]);
         test.install_manifests(manifests("pods/administrator")).timeout(Duration::from_secs(60))
     });
-    table.pair("crashing pod", crashes, "has ended with the exit status 1");
+    table.pair("crashing pod", crashes, "exited with status 1");
 }
 
 /// Failovers, history and free choices.

@@ -33,7 +33,7 @@ fn output_that_is_empty_for_a_while_is_found() {
 fn permission_that_only_an_error_needs_is_found() {
     let failure = assert_fails(
         test(OnError::Report).install("deploy/operator.yaml"),
-        &["lacks the permission for POST events/default/*", r#"cannot create resource "events""#],
+        &["lacks permission for POST events/default/*", r#"cannot create resource "events""#],
     );
     assert_eq!(failure.faults(), ["server-error"]);
     let summary = test(OnError::Report)
@@ -57,7 +57,7 @@ fn summary_lists_unused_permissions_and_left_out_webhooks() {
         ["delete secrets (Role default/credentials)"]
     );
     assert!(
-        coverage.to_string().contains("warning: the webhooks of the manifests are left out"),
+        coverage.to_string().contains("warning: the manifests' webhooks are skipped"),
         "{coverage}"
     );
 }

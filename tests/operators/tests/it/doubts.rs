@@ -29,12 +29,12 @@ fn run_without_faults_that_ends_unready_and_in_errors_is_the_first_warning() {
     let text = never_ready().0.findings().to_string();
     let lines = Vec::from_iter(text.lines().take(3));
     assert!(
-        lines[0].starts_with("warning: the run without faults ends in an error")
+        lines[0].starts_with("warning: the baseline ends with a repeated error")
             && lines[0].ends_with("→ 422"),
         "{text}"
     );
-    assert_eq!(lines[1], "warning: without faults, ts/t ends with Ready=False: NoQuorum");
-    assert!(lines[2].ends_with("writes nothing after step 1 of the workload"), "{text}");
+    assert_eq!(lines[1], "warning: in the baseline, ts/t ends with Ready=False: NoQuorum");
+    assert!(lines[2].ends_with("writes nothing after workload step 1"), "{text}");
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn warning_about_a_deleted_object_says_so_and_an_error_warns_once() {
     let (test, unready) = never_ready();
     let warnings = test.delete(unready).findings().warnings;
     assert_eq!(warnings.iter().filter(|it| it.contains("→ 422")).count(), 1, "{warnings:?}");
-    let expected = "before the deletion of step 2, ts/t has Ready=False without faults: NoQuorum";
+    let expected = "before the deletion in step 2, ts/t has Ready=False in the baseline: NoQuorum";
     assert_eq!(warnings.last().map(String::as_str), Some(expected));
 }
 

@@ -49,12 +49,12 @@ fn runs_with_the_same_cause_are_one_finding() {
         [("server-error", "b"), ("kill", "b"), ("server-error", "c"), ("server-error", "a")];
     assert_eq!(only.other_schedules(), others.map(|(fault, name)| post(fault, name)));
     let further = "those also show: configmaps/default/a is missing\n";
-    for part in ["a violation in 5 of 7 runs", "the same in 4 other schedules", further] {
+    for part in ["a violation in 5 of 7 runs", "also found by 4 other schedules", further] {
         assert!(findings.to_string().contains(part), "{findings}");
     }
     let first = careless().findings();
     assert_eq!(Vec::from_iter(first.new.iter().map(|it| it.schedule())), [post("kill", "a")]);
-    assert!(first.to_string().contains("ANATOMY_KEEP_GOING=1 looks for all"), "{first}");
+    assert!(first.to_string().contains("ANATOMY_KEEP_GOING=1 to find more"), "{first}");
 }
 
 #[test]
@@ -141,8 +141,8 @@ fn cache_is_used_only_while_the_run_without_faults_is_the_same() {
         findings.notes.concat()
     };
     assert_eq!(notes(1, 2), "");
-    assert!(notes(1, 3).contains("the runs without faults and 2 passed schedules"));
-    assert!(notes(2, 1).contains("begins anew"));
+    assert!(notes(1, 3).contains("the cached baseline and 2 passed schedules"));
+    assert!(notes(2, 1).contains("the cache was reset"));
     assert!(notes(2, 3).contains("and 1 passed schedule;"));
 }
 
@@ -181,7 +181,7 @@ fn findings_are_reported_although_the_cache_fails() {
     for part in [
         "is killed after POST configmaps/default/a",
         "kill@POST configmaps/default/b",
-        "the cache cannot use",
+        " as a cache: ",
     ] {
         assert!(findings.to_string().contains(part), "{findings}");
     }
@@ -403,7 +403,7 @@ fn schedule_whose_controls_come_after_the_time_is_named_and_not_counted() {
         rounds.finish(1).to_string()
     };
     let text = search(0);
-    assert!(text.contains("the time was over before the first verdict"), "{text}");
+    assert!(text.contains("time ran out before the first verdict"), "{text}");
     let text = search(1);
     assert!(text.contains("`server-error@POST configmaps/default/a` is not counted"), "{text}");
     test.test();
@@ -489,10 +489,10 @@ async fn history(client: Client) {
 fn interrupted_step_is_a_violation_with_its_explanation() {
     let replayed = with_wishes(anatomy::operator(history))
         .try_replay("downtime@POST configmaps/default/first");
-    let failure = replayed.expect("a schedule").expect_err("lost work looks the same");
+    let failure = replayed.expect("a schedule").expect_err("lost work would look the same");
     let class = "the program was interrupted in step 1".to_owned();
     assert!(failure.differences().contains(&class), "{failure}");
-    assert!(failure.to_string().contains("if it gets step 2 at once\n  lost work"), "{failure}");
+    assert!(failure.to_string().contains("skips to step 2\n  lost work"), "{failure}");
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn schedule_is_not_repeated_after_the_time_is_over() {
         rounds.add(plan.with_forks(1)(task, Some(Duration::from_nanos(1))));
         assert_eq!(RUNS.load(Relaxed), runs);
         let text = rounds.finish(1).to_string();
-        assert!(text.contains("the time was over before the first verdict"), "{text}");
+        assert!(text.contains("time ran out before the first verdict"), "{text}");
     }
 }
 

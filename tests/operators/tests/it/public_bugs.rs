@@ -152,7 +152,7 @@ fn deleted_set_of_a_successor_is_found() {
     assert_fails(
         with_successor(anatomy::operator(successor::faulty)),
         &[
-            "the program deletes an object whose owner exists",
+            "the operator deletes an object whose owner still exists",
             "statefulsets/default/users: deletions: 1, expected: 0",
             "the apiserver's cache stops after the user's DELETE databases/default/users",
         ],
@@ -172,7 +172,7 @@ pub async fn change_shards(client: Client) -> kube::Result<()> {
 fn writes_of_a_former_leader_are_found() {
     assert_fails(
         anatomy::operator(former_leader::faulty).replicas(2).workload(change_shards),
-        &["a former holder of a lease writes", "another replica takes over leases/default"],
+        &["a replica writes after losing its lease", "another replica takes over leases/default"],
     );
     assert_passes(
         anatomy::operator(former_leader::fixed).replicas(2).workload(change_shards),

@@ -76,7 +76,7 @@ fn create_that_is_repeated_after_a_failed_status_is_found() {
     let twice = r#"outside/cloud is ["server-1","server-2"], expected "server-1""#;
     assert_fails(
         with_cloud(repeated_create::faulty).faults(["server-error"]),
-        &["answers PATCH databases/default/users/status with an error", twice],
+        &["responds to PATCH databases/default/users/status with an error", twice],
     );
     assert_fails(
         with_cloud(repeated_create::faulty).faults(["error-after-write"]),
@@ -91,10 +91,8 @@ fn check_that_must_always_hold_names_the_write() {
         let servers = objects.outside("cloud").and_then(|servers| servers.as_array());
         assert!(servers.map_or(0, Vec::len) <= objects.list("databases").count(), "too many");
     });
-    let failure = assert_fails(
-        test,
-        &["too many", "after the change of outside/cloud at", "POST cloud/servers#2"],
-    );
+    let failure =
+        assert_fails(test, &["too many", "after outside/cloud changed at", "POST cloud/servers#2"]);
     assert_eq!((failure.check(), failure.remedies()), ("one server", &[][..]));
 }
 
@@ -105,7 +103,7 @@ fn successor_that_a_late_event_hides_is_found() {
     assert_fails(
         test(anatomy::operator(late_event::faulty)),
         &[
-            "deletes the object and creates it again after POST pods/default/users-0",
+            "deletes and recreates the object after POST pods/default/users-0",
             ".status.pods is 0, expected 1",
         ],
     );

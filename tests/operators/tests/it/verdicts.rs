@@ -52,7 +52,7 @@ fn strongest_finding_comes_first_and_a_restart_confirms_a_difference() {
             .map(basis);
     assert_eq!(ranks.map(|it| it.1), ["object", "repaired", "value"], "{findings}");
     assert!(ranks.is_sorted(), "{findings}");
-    assert!(findings.to_string().contains("5 control runs did not excuse it"), "{findings}");
+    assert!(findings.to_string().contains("5 control runs did not explain it"), "{findings}");
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn two_holders_of_one_address_fail_unless_relations_are_skipped() {
     let (test, schedule) =
         (|| anatomy::operator(run).timeout(TIMEOUT), "server-error@PATCH configmaps/default/b");
     let failure = test().try_replay(schedule).expect("a schedule").expect_err("one address");
-    assert!(failure.details()[0].ends_with("without faults, they differ"), "{failure}");
+    assert!(failure.details()[0].ends_with("they differ in the baseline"), "{failure}");
     test().skip_check("relations").replay(schedule);
 }
 

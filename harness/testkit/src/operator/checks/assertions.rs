@@ -8,8 +8,8 @@ use super::evidence::Finished;
 use crate::search::{RunResult, Violation};
 
 pub(crate) const NAME: &str = "assertions";
-pub(super) const RULE: &str = "No [assertion of a program](real-programs/tutorial.md#assertions) fails. An operator that is a \
-    function has none.";
+pub(super) const RULE: &str = "No [assertion in a binary](real-programs/reference.md#assertions) fails. This does \
+    not apply to operators that are Rust functions.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct ProgramAssertions;

@@ -20,8 +20,7 @@ use crate::operator::state::names::addresses_of;
 use crate::search::{Basis, Entry, Violation};
 
 pub(crate) const NAME: &str = "assignments";
-pub(super) const RULE: &str =
-    "A living object keeps an assigned value, such as an address, as it does without faults.";
+pub(super) const RULE: &str = "An assigned value, such as an address, stays the same for its object's lifetime if it does so in the baseline.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Assignments {
@@ -99,7 +98,7 @@ fn find(mut found: BTreeMap<(String, String), String>, allowed: &Rewritten) -> O
         let usual = allowed.iter().filter(|(group, place)| shape(group, place) == own).count();
         !allowed.contains(site) && shapes.iter().filter(|it| **it == own).count() > usual
     });
-    let title = "the program changes a value that it has assigned to a living object";
+    let title = "the operator changes a value that it had assigned to an existing object";
     let places = found.keys().map(|(group, place)| (group.as_str(), Some(place.as_str())));
     let violation = violations::about(NAME, title, found.values().cloned().collect(), places);
     (!found.is_empty()).then(|| Violation { basis: Basis::Value, ..violation.recent() })

@@ -14,8 +14,8 @@ use crate::search::{Basis, Entry, Violation};
 use crate::text::abridge;
 
 pub(crate) const NAME: &str = "commands";
-pub(super) const RULE: &str = "With `--image`, the operator executes each command in a pod that it executes without \
-    faults.";
+pub(super) const RULE: &str =
+    "With `--image`, the operator runs every pod exec command that it runs in the baseline.";
 
 const SUBRESOURCE: &str = "/exec";
 /// The number of characters of a command that a report shows.
@@ -89,7 +89,7 @@ fn find_lost(expected: &Executed, history: &[Entry]) -> Option<Violation> {
     let actual = collect(history);
     let lost = Vec::from_iter(expected.iter().filter(|it| !actual.contains_key(it.0)));
     let line = |command: &str| format!("`{}` is never executed", abridge(command, LENGTH_MAX));
-    let title = "the program leaves out a command that it executes in a pod without faults";
+    let title = "the operator skips a pod exec command that it runs in the baseline";
     let details = lost.iter().map(|(command, pod)| format!("{pod}: {}", line(command)));
     let violation = Violation {
         symptoms: lost.iter().map(|(command, _)| line(command)).collect(),

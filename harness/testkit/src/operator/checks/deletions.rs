@@ -19,7 +19,7 @@ use crate::search::{Basis, Entry, Remedy, Violation};
 
 pub(crate) const NAME: &str = "deletions";
 pub(super) const RULE: &str =
-    "The operator deletes children of an existing owner no more often than without faults.";
+    "The operator deletes an existing owner's children no more often than in the baseline.";
 
 /// A number for each group of objects.
 type Counts = BTreeMap<String, usize>;
@@ -149,7 +149,7 @@ fn find(
         },
     );
     let (groups, details): (Vec<_>, Vec<_>) = surplus.unzip();
-    let title = "the program deletes an object whose owner exists";
+    let title = "the operator deletes an object whose owner still exists";
     let violation =
         violations::about(NAME, title, details, groups.iter().map(|group| (*group, None)));
     // To ignore the objects would also leave them out of the end state.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::check::Check;
 
 pub(crate) const NAME: &str = crate::search::DETERMINISM;
-pub(super) const RULE: &str = "Two runs without faults are equal.";
+pub(super) const RULE: &str = "Two baseline runs with the same seed are identical.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Determinism;

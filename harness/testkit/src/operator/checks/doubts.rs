@@ -37,14 +37,14 @@ pub(crate) fn find_doubts(case: &Operator, run: &RunResult, evidence: &Evidence)
         Vec::from_iter(errors.chain(bad_conditions(case, &evidence.last).take(WARNINGS_MAX)));
     for doubt in at_end.iter_mut().filter(|_| case.is_shortened) {
         doubt.text =
-            format!("before the deletion of step {}, {}", case.workload.len() + 1, doubt.text);
+            format!("before the deletion in step {}, {}", case.workload.len() + 1, doubt.text);
     }
     let idle = Vec::from_iter(idle_steps(case, run, evidence).map(|it| (it + 1).to_string()));
     let is_judged = case.has(reaction::NAME) && case.has(requests::NAME) && !case.is_shortened;
     let idle = (is_judged && !idle.is_empty()).then(|| {
         let steps = if idle.len() == 1 { "step" } else { "steps" };
         format!(
-            "without faults, the program writes nothing after {steps} {} of the workload",
+            "in the baseline, the operator writes nothing after workload {steps} {}",
             idle.join(", ")
         )
     });
@@ -83,8 +83,8 @@ fn unreachable_pods(case: &Operator, run: &RunResult, end: &EndState) -> Option<
     let has_pods = end.objects.list("pods").any(|pod| pod["status"]["podIP"].is_string());
     let is_cut_off = has_pods && !case.hosting.is_deployed();
     (is_cut_off && run.log.iter().any(|line| is_refusal(&line.text))).then(|| {
-        "every connection to a pod fails: only an operator that runs as an image reaches pods, and only pods whose \
-         image has a program answer"
+        "every connection to a pod fails: to reach a pod, both the operator and that pod must run a real binary \
+         (see --image)"
             .to_owned()
     })
 }
@@ -112,7 +112,7 @@ pub(super) fn repeated_errors(run: &RunResult, evidence: &Evidence) -> Vec<Doubt
     repeated.sort_by_key(|(_, (count, ..))| std::cmp::Reverse(*count));
     let describe = |(kind, (count, _, text))| Doubt {
         kind,
-        text: format!("the run without faults ends in an error, {count} times: {text}"),
+        text: format!("the baseline ends with a repeated error ({count} times): {text}"),
     };
     repeated.into_iter().map(describe).collect()
 }
@@ -131,8 +131,8 @@ fn bad_conditions(case: &Operator, end: &EndState) -> impl Iterator<Item = Doubt
         let [kind, status] = ["/type", "/status"].map(|it| text(condition, it));
         let object = without_group(key);
         let end = match case.is_shortened {
-            true => format!("{object} has {kind}={status} without faults"),
-            false => format!("without faults, {object} ends with {kind}={status}"),
+            true => format!("{object} has {kind}={status} in the baseline"),
+            false => format!("in the baseline, {object} ends with {kind}={status}"),
         };
         Some(Doubt { kind: format!("{key} {kind}"), text: end + &reason(condition) })
     })

@@ -17,8 +17,8 @@ use crate::search::{Basis, Damage, Violation};
 use crate::text::without_random;
 
 pub(crate) const NAME: &str = "end-state";
-pub(super) const RULE: &str = "Within `--timeout` (15 min) after the last fault, the objects and outside systems \
-    equal those of the run without faults.";
+pub(super) const RULE: &str = "Objects and external systems converge to the baseline state within `--timeout` (15 \
+    min) of the last fault.";
 
 /// The number of fields of one object that a finding names. Beyond it, the list would change with every build.
 const FIELDS_MAX: usize = 8;
@@ -83,9 +83,8 @@ fn different_end(differences: &[Difference], timeout: Duration) -> Violation {
         seconds if seconds % 60 == 0 => format!("{} min", seconds / 60),
         seconds => format!("{seconds} s"),
     };
-    let title = format!(
-        "{time} after the last fault, the cluster differs from that of the run without faults"
-    );
+    let title =
+        format!("the cluster has not converged to the baseline state {time} after the last fault");
     violation(NAME, title, differences)
 }
 

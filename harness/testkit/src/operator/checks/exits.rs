@@ -15,7 +15,7 @@ use crate::operator::setup::workloads::simulated;
 use crate::search::{ProgramExit, Violation};
 
 pub(crate) const NAME: &str = "exits";
-pub(super) const RULE: &str = "The operator neither exits nor panics in the run without faults.";
+pub(super) const RULE: &str = "The operator neither exits nor panics in the baseline run.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Exits;
@@ -52,14 +52,14 @@ fn find_exit(exits: &[ProgramExit]) -> Option<Violation> {
     // The errors of `kube::Config::infer`.
     if exit.message.as_ref().is_some_and(|it| it.contains("kubeconfig") || it.contains("Infer")) {
         details.push(
-            "the tested function has to use the client that the test passes to it; `anatomy test` runs a \
-             program that calls `Client::try_default()` unchanged"
+            "the function under test must use the client that it is given; to test an unmodified binary that \
+             calls `Client::try_default()`, use `anatomy test`"
                 .to_owned(),
         );
     }
     let verb = if exit.is_panic { "panics" } else { "exits" };
     Some(
-        Violation::new(NAME, format!("the program {verb} in the run without faults"), details)
+        Violation::new(NAME, format!("the program {verb} in the baseline run"), details)
             .skippable(true),
     )
 }
@@ -73,7 +73,7 @@ fn simulated_preparations(end: &EndState, programs: &[Selector]) -> BTreeSet<Str
     let describe = |it: &Value| {
         let (name, image) = (text(it, "/name"), Selector::of(text(it, "/image")));
         format!(
-            "the init container `{name}` was only simulated, and has written no files; give it a program with \
+            "the init container `{name}` was only simulated, so it wrote no files; run a real binary in it with \
              --image {image}=COMMAND"
         )
     };

@@ -17,8 +17,7 @@ use crate::operator::state::objects::{Objects, without_group};
 use crate::search::{RunResult, Violation};
 
 pub(crate) const NAME: &str = "health";
-pub(super) const RULE: &str =
-    "No pod with a program, and no custom resource of the operator, stays broken without faults.";
+pub(super) const RULE: &str = "In the baseline, no pod that runs a real binary and none of the operator's custom resources stays unhealthy.";
 
 /// What programs log if they ask for a host outside of the cluster.
 const UNREACHABLE: [&str; 6] = [
@@ -57,7 +56,7 @@ fn describe_pod(pod: &Value, objects: &Objects) -> Option<String> {
     let exit =
         ["state", "lastState"].iter().find_map(|it| status[it]["terminated"]["exitCode"].as_i64());
     let how = match (exit, status["state"]["waiting"]["reason"].as_str()) {
-        (Some(code), _) => format!("is not ready, and has ended with the exit status {code}"),
+        (Some(code), _) => format!("is not ready, and exited with status {code}"),
         (None, Some(reason)) => format!("does not start: {reason}"),
         (None, None) => "is not ready".to_owned(),
     };
@@ -109,7 +108,7 @@ fn find_broken(run: &RunResult, evidence: &Evidence) -> Option<Violation> {
         };
         Some((key.as_str(), format!("{key}: {}", why?)))
     });
-    let title = "objects stay broken in the run without faults".to_owned();
+    let title = "objects stay unhealthy in the baseline run".to_owned();
     let found = violations::unhealthy(NAME, title, broken.collect())?;
     let is_waiting = end.written().any(|(key, it)| {
         waits_for_others(key, it.value(), has_written(key, |change| change.before.is_none()))

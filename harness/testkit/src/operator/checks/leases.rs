@@ -99,7 +99,7 @@ fn find_former_holder(
                     ];
                     let subjects = [*lease, object].map(str::to_owned).into();
                     let violation =
-                        Violation::new(NAME, "a former holder of a lease writes", details);
+                        Violation::new(NAME, "a replica writes after losing its lease", details);
                     return Some(Violation { subjects, ..violation.skippable(true) });
                 }
             }

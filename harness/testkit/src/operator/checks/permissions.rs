@@ -32,7 +32,7 @@ fn find_denial(history: &History, tolerance: &Tolerance) -> Option<Violation> {
     let denied = history.denied.iter().map(|index| &history.entries[*index]);
     let denied = denied.filter(|it| !tolerance.ignores_object(&it.moment.object));
     let denied = Vec::from_iter(denied.filter(|it| names.insert(it.kind_name())));
-    let title = format!("the program lacks the permission for {}", denied.first()?.name());
+    let title = format!("the operator lacks permission for {}", denied.first()?.name());
     let details = denied.iter().filter_map(|it| it.api()?.denial.clone()).collect();
     let places = denied.iter().map(|it| (it.moment.object.as_str(), None));
     Some(Violation {

@@ -13,7 +13,7 @@ use crate::search::Violation;
 
 pub(crate) const NAME: &str = "races";
 pub(super) const RULE: &str =
-    "Runs without faults with another seed or slower requests end equally healthy.";
+    "The baseline ends equally healthy with another seed or slower requests.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Races;
@@ -26,7 +26,7 @@ impl Check for Races {
 
     fn in_baseline(&self, _: &Operator, run: &BaselineRun) -> Option<Violation> {
         let how = match run.purpose {
-            Purpose::Variation(Timing::Usual) => format!("with the seed {}", run.seed),
+            Purpose::Variation(Timing::Usual) => format!("with seed {}", run.seed),
             Purpose::Variation(Timing::Slow) => "if requests are slow".to_owned(),
             _ => return None,
         };
@@ -51,7 +51,6 @@ fn find_race(differences: &[Difference], how: &str) -> Option<Violation> {
             format!("{group}: {} is {actual} {how}, and otherwise {expected}", dotted(place)),
         ))
     });
-    let title =
-        "two runs without faults end differently, and one of them is less healthy".to_owned();
+    let title = "two baseline runs end in different states, and one is less healthy".to_owned();
     violations::unhealthy(NAME, title, found.collect())
 }

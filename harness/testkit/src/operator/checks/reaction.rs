@@ -33,7 +33,7 @@ impl Check for Reaction {
             return None;
         }
         let title =
-            "the program writes nothing because of the workload, so there is nothing to test";
+            "the operator writes nothing in response to the workload, so there is nothing to test";
         let errors = repeated_errors(result, evidence).into_iter().map(|it| it.text);
         let details = evidence.host_warnings.iter().cloned().chain(errors);
         Some(Violation::new(NAME, title, details.collect()).skippable(true))

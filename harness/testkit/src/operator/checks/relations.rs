@@ -10,8 +10,8 @@ use crate::operator::compare::tolerance::Tolerance;
 use crate::operator::state::names::is_address_placeholder;
 
 pub(crate) const NAME: &str = "relations";
-pub(super) const RULE: &str = "Addresses, ids and other free values keep their relations: two holders have two values, a copy \
-    equals its original, and an address is that of the same pod.";
+pub(super) const RULE: &str = "Addresses, IDs and other freely chosen values stay consistent: distinct values \
+    stay distinct, a copy equals its original, and an address refers to the same pod.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Relations;

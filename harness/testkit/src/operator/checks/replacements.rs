@@ -20,7 +20,7 @@ use crate::search::{Basis, Entry, Kind, Remedy, Violation, steps};
 
 pub(crate) const NAME: &str = "replacements";
 pub(super) const RULE: &str =
-    "The operator deletes each object that it always deletes after a step without faults.";
+    "After each step, the operator deletes the objects that it always deletes in the baseline.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Replacements {
@@ -146,7 +146,7 @@ fn find(
         compared.filter(is_missing).map(|it| (&it.group, &it.step)).collect();
     let details =
         missing.iter().map(|(group, step)| format!("{group} is not deleted after {step}"));
-    let title = "the program keeps an object that it deletes after a step without faults";
+    let title = "the operator keeps an object that it deletes in the baseline";
     let places = missing.keys().map(|group| (group.as_str(), None));
     let violation = violations::about(NAME, title, details.collect(), places);
     let remedies = vec![Remedy::SkipCheck(NAME.into())];

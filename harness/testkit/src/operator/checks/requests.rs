@@ -28,9 +28,9 @@ fn find_silence(run: &RunResult) -> Option<Violation> {
         entry.request().is_some_and(|it| it.api.is_some() && it.status == Some(404))
     };
     let title = match &Vec::from_iter(run.history.iter().filter(|it| it.request().is_some()))[..] {
-        [] => "the program sends no request in the run without faults, so there is nothing to test",
+        [] => "the program sends no requests in the baseline run, so there is nothing to test",
         all if all.iter().all(is_not_found) => {
-            "every request in the run without faults gets status 404, so there is nothing to test"
+            "every request in the baseline run gets status 404, so there is nothing to test"
         }
         _ => return None,
     };

@@ -12,8 +12,8 @@ use crate::operator::state::fields::dotted;
 use crate::search::Violation;
 
 pub(crate) const NAME: &str = "rest";
-pub(super) const RULE: &str = "After the faults, there are 30 s in which no compared field changes, and no object \
-    changes more than twice a second.";
+pub(super) const RULE: &str = "After the faults, the cluster reaches a steady state: for 30 s, no compared field \
+    changes and no object changes more than twice a second.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct SteadyState;
@@ -31,6 +31,6 @@ pub(crate) fn violation(rest: &Rest, now: Duration) -> Violation {
         Some(place) => format!("{key}: {} changed", dotted(place)),
         None => format!("{key} changed"),
     });
-    let title = "the cluster does not come to rest after the workload";
+    let title = "the cluster does not reach a steady state after the workload";
     violations::about(NAME, title, details.collect(), places.iter().copied())
 }

@@ -63,12 +63,12 @@ fn find(rest: &Rest, history: &[Entry], start: Duration, now: Duration) -> Optio
     let counts = count(recent.iter().map(|it| it.moment.object.trim_end_matches("/status")));
     let (object, most) = counts.into_iter().max_by_key(|(_, count)| *count)?;
     let mut details = vec![
-        format!("{} writes of the program in the last {} s", recent.len(), (now - from).as_secs()),
+        format!("{} writes by the operator in the last {} s", recent.len(), (now - from).as_secs()),
         format!("{most} of them to {object}"),
     ];
     let keys = rest.changed_since(from).map(without_group);
     details.extend(count(keys).into_keys().map(|key| format!("{key} changed")));
-    let title = format!("the program writes more than {STORM_RATE} times a second");
+    let title = format!("the operator writes more than {STORM_RATE} times a second");
     let object = if object.ends_with('-') { format!("{object}*") } else { object.to_owned() };
     Some(violations::about(NAME, title, details, [(object.as_str(), None)]))
 }

@@ -19,7 +19,7 @@ use crate::search::{Basis, Entry, Violation};
 
 pub(crate) const NAME: &str = "written-once";
 pub(super) const RULE: &str =
-    "A value that the operator writes only once without faults is not overwritten.";
+    "A value that the operator writes only once in the baseline is never overwritten.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct WrittenOnce {
@@ -130,7 +130,7 @@ fn find(
             found.entry(at).or_insert(line);
         }
     });
-    let title = "the program overwrites a value that it writes only once without faults";
+    let title = "the operator overwrites a value that it writes only once in the baseline";
     let places = found.keys().map(|(group, place)| (group.as_str(), Some(place.as_str())));
     // The baseline may rewrite the field that matters, such as a selector, and leave only an annotation to be noticed.
     let mut others = BTreeSet::new();

@@ -209,7 +209,7 @@ pub(crate) fn broken_relations(
         let twins = find_twins(own).filter(|_| has_holders).map(|(one, two)| {
             (
                 one,
-                format!("as is {}: {}; without faults, they differ", two.group, dotted(&two.place)),
+                format!("as is {}: {}; they differ in the baseline", two.group, dotted(&two.place)),
             )
         });
         let stray = || {
@@ -221,10 +221,7 @@ pub(crate) fn broken_relations(
             originals.find_map(|(other, originals)| {
                 let stray = find_stray(own, actual.get(other)?)?;
                 let Choice { group, place, .. } = &originals[0];
-                Some((
-                    stray,
-                    format!("and without faults it agrees with {group}: {}", dotted(place)),
-                ))
+                Some((stray, format!("but in the baseline it matches {group}: {}", dotted(place))))
             })
         };
         let miscounted = || {
@@ -232,8 +229,7 @@ pub(crate) fn broken_relations(
                 let count =
                     |all: &[Choice]| all.iter().filter(|it| it.value == choice.value).count();
                 let (found, usual, all) = (count(own), count(wanted), own.len());
-                let how =
-                    || format!("as in {found} of {all} such places; without faults, in {usual}");
+                let how = || format!("as in {found} of {all} such fields (baseline: {usual})");
                 (found > usual).then(|| (choice, how()))
             })
         };

@@ -22,7 +22,7 @@ use crate::or_panic::OrPanic;
 use crate::search::{Outcome, Test};
 use crate::service::ClientSettings;
 
-/// A test of an operator. [`Test::test`] executes it.
+/// An operator test. Run it with [`Test::test`].
 pub type OperatorTest = Test<Operator>;
 
 fn object_check<R: Outcome>(check: impl Fn(&Objects) -> R + Send + Sync + 'static) -> ObjectCheck {
@@ -35,9 +35,10 @@ fn field_path(path: &str) -> String {
 
 #[cfg(feature = "kube")]
 impl OperatorTest {
-    /// Sets what users do: create, change and delete objects. It runs beside the operator. Faults do not
-    /// affect its requests, but they delay the operator: if a step needs the result of an earlier one, it
-    /// has to wait for it.
+    /// Sets the workload: a function that creates, changes and deletes objects as a user would.
+    ///
+    /// It runs concurrently with the operator. Faults do not affect its requests, but they can delay the operator,
+    /// so a step must wait for any earlier result that it needs.
     pub fn workload<F>(self, run: impl Fn(kube::Client) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output: Outcome> + Send + 'static,
@@ -45,7 +46,7 @@ impl OperatorTest {
         self.workload_with(move |connections| run(connections.kube_client()))
     }
 
-    /// Adds a check of the end state. It fails if the function returns an error or panics.
+    /// Adds an end-state check, which fails if the function returns an error or panics.
     pub fn check<F>(
         self,
         name: impl Into<String>,
@@ -59,10 +60,10 @@ impl OperatorTest {
 }
 
 impl OperatorTest {
-    /// Installs a custom resource before the operator starts.
+    /// Installs a CustomResourceDefinition before the operator starts.
     ///
     /// # Panics
-    /// If the definition cannot be written as JSON.
+    /// Panics if the definition cannot be serialized as JSON.
     pub fn crd(mut self, definition: impl Serialize) -> Self {
         let mut definition = serde_json::to_value(definition).expect("a definition is valid JSON");
         if let Some(fields) = definition.as_object_mut() {
@@ -73,21 +74,22 @@ impl OperatorTest {
         self
     }
 
-    /// Installs the operator's own manifests before it starts: custom resources, roles and webhooks. `path` is a file
-    /// or a folder ([`Manifests::read`]). Deployments and StatefulSets are left out, because the test runs the operator,
-    /// unless it is [`deployed`](crate::deployed()).
+    /// Installs the operator's manifests, such as CRDs, roles and webhooks, before it starts.
+    ///
+    /// `path` is a file or directory; see [`Manifests::read`]. Deployments and StatefulSets are skipped unless the
+    /// test uses [`deployed`](crate::deployed()), because the test starts the operator itself.
     ///
     /// If the manifests bind roles to a service account, the operator runs as that account and in its namespace. A
-    /// request without permission then fails the test, and the summary lists the permissions that no run has used.
+    /// forbidden request then fails the test, and the summary lists unused permissions.
     ///
     /// # Panics
-    /// If the manifests cannot be read.
+    /// Panics if the manifests cannot be read.
     #[track_caller]
     pub fn install(self, path: impl AsRef<Path>) -> Self {
         self.install_manifests(Manifests::read(path).or_panic())
     }
 
-    /// As [`OperatorTest::install`], for manifests that are read already.
+    /// Like [`OperatorTest::install`], but takes parsed manifests.
     pub fn install_manifests(mut self, manifests: Manifests) -> Self {
         let is_deployed = self.case.hosting.is_deployed();
         let runs_at_upgrade = |it: &&Value| {
@@ -105,8 +107,8 @@ impl OperatorTest {
         self
     }
 
-    /// Names the operator's service account, if the manifests have several: `NAMESPACE/NAME`, or a name in the
-    /// namespace `default`.
+    /// Selects the operator's service account if the manifests have several. Pass `NAMESPACE/NAME`, or just the
+    /// name for the `default` namespace.
     pub fn service_account(mut self, account: &str) -> Self {
         let (namespace, name) =
             account.trim().split_once('/').unwrap_or(("default", account.trim()));
@@ -114,8 +116,10 @@ impl OperatorTest {
         self
     }
 
-    /// Serves the webhooks of the installed manifests. The handler receives each request of the apiserver with the
-    /// path of its configuration. It runs on the operator's machine, and only while the operator does.
+    /// Serves the webhooks in the installed manifests.
+    ///
+    /// The handler receives each apiserver request at the path given in the webhook configuration. It runs on the
+    /// operator's machine, and only while the operator is running.
     pub fn webhooks<F, B>(
         mut self,
         handle: impl Fn(Connections, Request<Vec<u8>>) -> F + Send + Sync + 'static,
@@ -131,9 +135,11 @@ impl OperatorTest {
         self
     }
 
-    /// Adds a stand-in for an outside system, which the operator reaches with [`Connections::outside`]. Each run
-    /// begins with a copy of `state`. The calls are moments for faults, and the state is the object `outside/NAME` of
-    /// the end state, so a resource that is created twice or never deleted fails the test.
+    /// Adds a stub for an external system, which the operator reaches through [`Connections::outside`].
+    ///
+    /// Each run starts with a copy of `state`, and faults are also injected into requests to the stub. The end
+    /// state includes the stub's state as the object `outside/NAME`, so a duplicated or leaked resource fails the
+    /// test.
     pub fn outside<S, B>(
         mut self,
         name: impl Into<String>,
@@ -155,14 +161,14 @@ impl OperatorTest {
         self
     }
 
-    /// Sets the retries and time limits of the clients of the apiserver. Default: those of `kube` 5.
+    /// Sets the retries and timeouts for apiserver clients. The defaults match `kube` 5.
     pub fn client(mut self, settings: ClientSettings) -> Self {
         self.case.client = settings;
         self
     }
 
-    /// As `workload`, for a function that builds its own clients. A later function replaces an earlier one,
-    /// unless an upgrade lies between them.
+    /// Like `workload`, but the function builds its own clients. A later function replaces an earlier one, unless
+    /// there is an upgrade between them.
     pub fn workload_with<F>(
         mut self,
         run: impl Fn(Connections) -> F + Send + Sync + 'static,
@@ -177,16 +183,20 @@ impl OperatorTest {
         self
     }
 
-    /// Adds a step to the workload: a user applies these objects. Each step begins when nothing has changed for 30 s,
-    /// which can also be because a fault has stopped the operator.
+    /// Adds a workload step that applies these objects.
+    ///
+    /// Each step starts once nothing has changed for 30 s, even if that is because a fault has stopped the
+    /// operator.
     pub fn apply(mut self, mut manifests: Manifests) -> Self {
         Arc::make_mut(&mut self.case.installed).warnings.append(&mut manifests.warnings);
         self.case.workload.push(Step::Apply(manifests));
         self
     }
 
-    /// Adds a step to the workload: a user deletes these objects. A schedule with an earlier fault also runs without
-    /// this step and the following ones, so that the deletion hides no lost work.
+    /// Adds a workload step that deletes these objects.
+    ///
+    /// A deletion could hide lost work, so a schedule with an earlier fault also runs with the workload cut off
+    /// before this step.
     pub fn delete(mut self, manifests: Manifests) -> Self {
         self.case.workload.push(Step::Delete(manifests));
         self
@@ -268,7 +278,7 @@ impl OperatorTest {
         self
     }
 
-    /// As `check`, for a function that builds its own clients.
+    /// Like `check`, but the function builds its own clients.
     pub fn check_with<F>(
         mut self,
         name: impl Into<String>,
@@ -281,7 +291,8 @@ impl OperatorTest {
         self
     }
 
-    /// Adds a check of the end state that needs no client. It fails if the function returns an error or panics.
+    /// Adds an end-state check that inspects the objects directly, without a client. It fails if the function
+    /// returns an error or panics.
     pub fn check_objects<R: Outcome>(
         mut self,
         name: impl Into<String>,
@@ -291,8 +302,8 @@ impl OperatorTest {
         self
     }
 
-    /// Adds a check that has to hold after every write to the cluster or to an outside system, from the start of the
-    /// operator on. It fails if the function returns an error or panics.
+    /// Adds an invariant, which is checked after every write to the cluster or an external system once the operator
+    /// has started. It fails if the function returns an error or panics.
     pub fn always<R: Outcome>(
         mut self,
         name: impl Into<String>,
@@ -302,43 +313,45 @@ impl OperatorTest {
         self
     }
 
-    /// Hides objects or fields from the general checks: `secrets/default/db-*`, `.status.lastSync`, or
-    /// `configmaps/default/ports:.data`. `*` stands for any text, and a pattern includes all that lies below it.
+    /// Hides objects or fields from the general checks.
+    ///
+    /// Example patterns are `secrets/default/db-*`, `.status.lastSync` and `configmaps/default/ports:.data`. `*`
+    /// matches any text, and a pattern also covers all nested fields.
     ///
     /// # Panics
-    /// If the text is no pattern.
+    /// Panics if the pattern is invalid.
     #[track_caller]
     pub fn ignore(self, pattern: &str) -> Self {
         self.try_ignore(pattern).or_panic()
     }
 
-    /// As [`OperatorTest::ignore`], for a pattern that a user has typed.
+    /// Like [`OperatorTest::ignore`], but returns an error instead of panicking.
     ///
     /// # Errors
-    /// The text is no pattern.
+    /// Returns an error if the pattern is invalid.
     pub fn try_ignore(mut self, pattern: &str) -> Result<Self, String> {
         self.case.ignored.push(pattern.parse()?);
         Ok(self)
     }
 
-    /// Switches off a general check, such as `end-state` or `storm`. `docs/operators/faults-and-checks.md` lists them all.
+    /// Disables a general check, such as `end-state` or `storm`. See `docs/operators/faults-and-checks.md` for the
+    /// full list.
     ///
     /// # Panics
-    /// If there is no such check.
+    /// Panics if the check is unknown.
     #[track_caller]
     pub fn skip_check(self, name: &str) -> Self {
         self.try_skip_check(name).or_panic()
     }
 
-    /// As [`OperatorTest::skip_check`], for a name that a user has typed.
+    /// Like [`OperatorTest::skip_check`], but returns an error instead of panicking.
     ///
     /// # Errors
-    /// There is no such check.
+    /// Returns an error if the check is unknown.
     pub fn try_skip_check(mut self, name: &str) -> Result<Self, String> {
         let names = Vec::from_iter(GENERAL.iter().map(|(name, _)| *name));
         let check = names.iter().copied().find(|check| *check == name.trim());
-        let unknown =
-            || format!("{name:?} is no general check; the checks are {}", names.join(", "));
+        let unknown = || format!("unknown check {name:?}; the checks are {}", names.join(", "));
         self.case.skipped.push(check.ok_or_else(unknown)?);
         Ok(self)
     }
@@ -349,24 +362,24 @@ impl OperatorTest {
         self
     }
 
-    /// Makes containers fail in every run, by a rule such as `image=db:2 pull-error` or `pod=web-* oom times=2`
-    /// (`docs/fidelity/pods.md`).
+    /// Makes containers fail in every run, using a rule such as `image=db:2 pull-error` or `pod=web-* oom times=2`.
+    /// See `docs/fidelity/pods.md` for the syntax.
     ///
     /// # Panics
-    /// If the text is no rule.
+    /// Panics if the rule is invalid.
     #[track_caller]
     pub fn containers(mut self, rule: &str) -> Self {
         self.settings.cluster.container_rules.push(rule.parse().or_panic());
         self
     }
 
-    /// Leaves out the controllers of the cluster, to test a program that replaces them.
+    /// Disables the built-in controllers, to test a program that replaces them.
     pub fn without_controllers(mut self) -> Self {
         self.settings.cluster = self.settings.cluster.without_controllers();
         self
     }
 
-    /// Sets the time at which each run begins. Default: 1 January 2017, and 5 January 2026 for
+    /// Sets the simulated date at which each run starts. Default: 1 January 2017, or 5 January 2026 for
     /// [`deployed`](crate::deployed()).
     pub fn date(mut self, date: WallTime) -> Self {
         self.settings.cluster.date = Some(date);
@@ -385,17 +398,17 @@ impl OperatorTest {
         !self.case.hosting.is_deployed() && self.case.installed.objects.iter().any(runs_operator)
     }
 
-    /// Sets the number of nodes. Without nodes, pods stay pending. Default: 0, and 3 for
+    /// Sets the number of nodes. Without nodes, pods stay pending. Default: 0, or 3 for
     /// [`deployed`](crate::deployed()).
     pub fn nodes(mut self, nodes: u8) -> Self {
         self.case.nodes = nodes;
         self
     }
 
-    /// Sets the number of replicas that run at the same time, each on a machine of its own. Default: 1.
+    /// Sets the number of operator replicas, each on its own machine. Default: 1.
     ///
-    /// Replicas need a leader, which they elect with a `Lease`. If a replica writes after another one has
-    /// taken over its lease, the test fails.
+    /// The replicas must elect a leader with a `Lease`. The test fails if a replica writes after another has taken
+    /// over its lease.
     pub fn replicas(mut self, replicas: u8) -> Self {
         self.case.replicas = replicas;
         self

@@ -152,7 +152,7 @@ impl MergedEnd {
 
     pub fn describe(&self) -> String {
         format!(
-            "{}, and ends as it does without faults if it gets step {} at once",
+            "{}, and ends like a control run that skips to step {}",
             self.symptom(),
             self.steps.end + 1
         )

@@ -381,7 +381,7 @@ impl Director<'_> {
         let compares = self.stage.case.has(end_state::NAME);
         if matches!(self.wait_for(expected, patience, compares).await, Ok(true)) {
             let minutes = (self.now() - self.calm_since()).as_secs().div_ceil(60);
-            found.details.push(format!("the program repairs this within {minutes} min"));
+            found.details.push(format!("the operator repairs this within {minutes} min"));
             found.remedies = vec![Remedy::Timeout(Duration::from_secs(minutes * 60))];
         } else if found.basis == Basis::Value && self.restart() {
             let limit = expected.span + 2 * self.settings.quiet_time;

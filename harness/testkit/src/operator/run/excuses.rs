@@ -21,7 +21,8 @@ use crate::operator::setup::case::Operator;
 use crate::search::{Entry, Fault, RunResult, Settings, Violation};
 
 /// The reason why an interrupted step is not tolerated.
-const INTERRUPTED: &str = "lost work looks the same: this is correct only if what it had done until then needs no further action";
+const INTERRUPTED: &str = "lost work would look the same: this is correct only if the operator's earlier work \
+    needs no follow-up";
 /// The number of differences that a report lists beside an explanation.
 const LISTED_MAX: usize = 3;
 
@@ -136,7 +137,7 @@ impl Review<'_> {
             && !variation::learn_members(&mut self.tolerance, baseline, end).is_empty()
             && self.open(&self.tolerance).1.is_none()
         {
-            self.reasons.push("two members have exchanged their roles".into());
+            self.reasons.push("two members have swapped roles".into());
         }
         self.verdict()
             .or_else(|| self.excuse_history(settings))
@@ -202,7 +203,7 @@ impl Review<'_> {
         let delay =
             std::iter::once_with(|| controls::delayed(case, settings, expected, &run.history));
         let merged = controls::merged_ends(case, settings, expected, run, evidence);
-        let all = (delay.flatten().map(|it| (it, "after a mere delay")))
+        let all = (delay.flatten().map(|it| (it, "after a harmless delay")))
             .chain(merged.map(|it| (it.end, "if it gets several steps at once")))
             .chain(
                 controls::reseeded(case, settings, expected).map(|it| (it, "with another seed")),
@@ -212,7 +213,7 @@ impl Review<'_> {
             let nearest = expected.nearest_with(&control, &self.tolerance).0;
             variation::learn_choices(&mut self.tolerance, nearest, &control);
             if self.verdict().is_some() {
-                self.reasons.push(format!("the program chooses {what} differently {how} too"));
+                self.reasons.push(format!("the operator also chooses {what} differently {how}"));
                 return self.verdict();
             }
         }

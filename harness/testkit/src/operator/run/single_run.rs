@@ -276,7 +276,7 @@ fn verdict(
         disturbance
     {
         violation.details.push(format!(
-            "if the program need not repair this, leave out the fault {}",
+            "if the operator is not expected to repair this, disable the fault {}",
             fault.name()
         ));
     }
@@ -299,11 +299,11 @@ fn explain_step(
         usual.map(|it| evidence.last.differences(&it, &expected.tolerance_of_writes()));
     let Some(differences) = differences.filter(|it| !it.is_empty()) else {
         return violation.details.push(
-            "a fault can delay the operator by minutes: a step that needs the result of an earlier one has to wait for it".into(),
+            "a fault can delay the operator by minutes, so a step must wait for any earlier result that it needs".into(),
         );
     };
     let title = format!(
-        "step {} fails, and the operator has not reached the state that the baseline has before it",
+        "step {} fails, and the operator has not reached the baseline state for that step",
         step + 1
     );
     let Violation { title, details, subjects, damage, omitted, .. } =

@@ -153,9 +153,8 @@ impl Stage {
         let user = account
             .as_ref()
             .map(|(namespace, name)| format!("system:serviceaccount:{namespace}:{name}").parse());
-        let user = user
-            .transpose()
-            .map_err(|_| failed(INSTALL)("the service account has no valid name".into()))?;
+        let user =
+            user.transpose().map_err(|_| failed(INSTALL)("invalid service account name".into()))?;
         let kubernetes: Arc<dyn Protocol> =
             Arc::new(Kubernetes { user, has_tokens: pods.is_some(), others, users: users.clone() });
         let (routes, launches) =
@@ -198,7 +197,7 @@ impl Stage {
             let process = system.start(world, index, &*stage.host, stage.mirror.clone());
             stage
                 .helpers
-                .extend(process.map(|process| (format!("the stand-in {}", system.name), process)));
+                .extend(process.map(|process| (format!("the stub {}", system.name), process)));
         }
         Ok(stage)
     }
@@ -263,7 +262,7 @@ fn prepare_webhooks(
     if !case.has_webhooks() && objects.iter().any(webhooks::is_configuration) {
         webhooks::remove(objects);
         warnings.push(
-            "the webhooks of the manifests are left out, because the test has no `.webhooks(…)`"
+            "the manifests' webhooks are skipped because the test does not call `.webhooks(…)`"
                 .into(),
         );
     }
@@ -282,7 +281,7 @@ fn start_webhooks(case: &Operator, world: World, launches: Vec<Launch>) -> Vec<(
         // Without a header, the gateway takes its requests for those of the replica's latest process.
         let connections = move |env| Connections { stamp: None, ..launch.connections(world, env) };
         let serve = move |env| webhooks::serve(connections(env), webhooks, handler);
-        Some(("the handler of the webhooks".to_owned(), world.start(&machine, "webhooks", serve)))
+        Some(("the webhook handler".to_owned(), world.start(&machine, "webhooks", serve)))
     };
     launches.into_iter().filter_map(start).collect()
 }

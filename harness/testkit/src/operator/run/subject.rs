@@ -27,9 +27,9 @@ impl Operator {
     fn name_end_of(&self, violation: &mut Violation) {
         if !std::mem::replace(&mut violation.is_shortened, true) {
             let step = self.workload.len() + 1;
-            violation.details.push(format!(
-                "in this run, the workload ends before the deletion of its step {step}"
-            ));
+            violation
+                .details
+                .push(format!("in this run, the workload ends before the deletion in step {step}"));
         }
     }
 
@@ -48,7 +48,7 @@ impl Operator {
         }
         earlier.details.retain(|line| own.details.iter().all(|it| it.trim() != line.trim()));
         let step = self.workload.len() + 1;
-        earlier.title = format!("without the deletion of step {step}, {}", earlier.title);
+        earlier.title = format!("without the deletion in step {step}, {}", earlier.title);
         own.and(earlier)
     }
 

@@ -18,7 +18,7 @@ use crate::operator::state::pattern::Pattern;
 use crate::search::Moment;
 use crate::service::ClientSettings;
 
-/// An operator with its workload, its checks and the size of its cluster.
+/// The subject of an operator test: the operator, its workload, its checks and its cluster size.
 #[derive(Clone)]
 pub struct Operator {
     pub(crate) hosting: Arc<dyn Hosting>,

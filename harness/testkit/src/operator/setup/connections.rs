@@ -23,7 +23,7 @@ where
     })
 }
 
-/// The servers that an operator, a workload or a check can use.
+/// Connections to the servers that an operator, workload or check can use.
 #[derive(Clone)]
 pub struct Connections {
     pub(crate) env: Env,
@@ -35,27 +35,27 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// Returns the apiserver, for `kube::Client::new` of any release since 0.89.
+    /// Returns an apiserver connection to pass to `kube::Client::new`. Works with `kube` 0.89 and newer.
     pub fn apiserver(&self) -> HttpService {
         HttpService::new(&self.env, self.apiserver, &self.settings, self.stamp.clone())
     }
 
-    /// Returns the default namespace: for an operator with a service account, that of the account.
+    /// Returns the default namespace. If the operator has a service account, this is the account's namespace.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
-    /// Returns a client of the `kube` that this crate is built with.
+    /// Returns a client for the `kube` version that this crate depends on.
     #[cfg(feature = "kube")]
     pub fn kube_client(&self) -> kube::Client {
         let Connections { env, apiserver, namespace, settings, stamp, .. } = self;
         crate::kube_client::kube_client_with(env, *apiserver, namespace, settings, stamp.clone())
     }
 
-    /// Returns an outside system of the test. The service has no time limits and repeats nothing.
+    /// Returns a connection to an external system's stub, without timeouts or retries.
     ///
     /// # Panics
-    /// If the test has no such system.
+    /// Panics if the test has no external system with this name.
     pub fn outside(&self, name: &str) -> HttpService {
         HttpService::new(
             &self.env,
@@ -65,20 +65,20 @@ impl Connections {
         )
     }
 
-    /// Returns the address of an outside system, for a client that takes a [`Connector`](crate::Connector).
+    /// Returns an external system's address, for a client that takes a [`Connector`](crate::Connector).
     ///
     /// # Panics
-    /// If the test has no such system.
+    /// Panics if the test has no external system with this name.
     pub fn outside_address(&self, name: &str) -> SocketAddr {
         let found = self.outside.iter().find(|(other, _)| other == name);
         found
             .unwrap_or_else(|| {
-                panic!("no outside system is called {name:?}; add it with `.outside(…)`")
+                panic!("unknown external system {name:?}; add it with `.outside(…)`")
             })
             .1
     }
 
-    /// Returns the machine of the function.
+    /// Returns the environment of the machine that the function runs on.
     pub fn env(&self) -> &Env {
         &self.env
     }

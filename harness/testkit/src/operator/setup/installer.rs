@@ -63,7 +63,7 @@ pub(crate) fn find_account(objects: &[Value]) -> Result<Option<Account>, String>
         let names: Vec<_> =
             accounts.iter().map(|(namespace, name)| format!("{namespace}/{name}")).collect();
         return Err(format!(
-            "the manifests have several service accounts ({}); name the operator's",
+            "the manifests have several service accounts ({}); specify which one the operator uses",
             names.join(", ")
         ));
     }
@@ -178,7 +178,7 @@ pub(crate) async fn install_with(
             wait_until_served(api, std::mem::take(&mut definitions)).await?;
         }
         let Some(collection) = collection(api, object).await.map_err(failed)? else {
-            warnings.push(format!("{} is left out: {}", describe(object), not_served(object)));
+            warnings.push(format!("{} is skipped: {}", describe(object), not_served(object)));
             continue;
         };
         if collection.contains("/namespaces/") && namespaces.insert(namespace(object)) {
@@ -200,7 +200,7 @@ pub(crate) async fn install_with(
                 Err(Refusal { message, .. }) if !is_deployed && message.contains(STRICT) => {
                     let fields = message.split_once(STRICT).unwrap_or_default().1;
                     warnings.push(format!(
-                        "{} is installed without a part of it: {fields}",
+                        "{} is installed with some fields dropped: {fields}",
                         describe(object)
                     ));
                     api.create(&collection, object).await

@@ -14,11 +14,13 @@ pub struct Manifests {
 }
 
 impl Manifests {
-    /// Reads a file, or the files `*.yaml`, `*.yml` and `*.json` below a folder in the order of their names. Of a
-    /// folder with a `kustomization.yaml`, it reads the listed resources, without patches.
+    /// Reads manifests from a file or directory.
+    ///
+    /// A directory is searched recursively for `*.yaml`, `*.yml` and `*.json` files, in name order. If it has a
+    /// `kustomization.yaml`, the listed resources are read instead, and patches are not applied.
     ///
     /// # Errors
-    /// A file cannot be read or is no manifest, or there is no object at all.
+    /// Returns an error if a file is unreadable or not a valid manifest, or if there are no objects.
     pub fn read(path: impl AsRef<Path>) -> Result<Self, String> {
         let Listing { files, warnings } = Listing::of(path.as_ref(), true)?;
         let mut manifests = Manifests { objects: Vec::new(), warnings };
@@ -31,11 +33,12 @@ impl Manifests {
         manifests.require_objects(&path.as_ref().display().to_string())
     }
 
-    /// Parses YAML with one or more documents, or JSON, in UTF-8 or UTF-16. A `List` stands for its items. `name` is
-    /// that of the file in messages.
+    /// Parses JSON or multi-document YAML, encoded as UTF-8 or UTF-16.
+    ///
+    /// A `List` is expanded into its items. `name` is the file name to show in error messages.
     ///
     /// # Errors
-    /// The text is no manifest, or it has no object.
+    /// Returns an error if the content is not a valid manifest or has no objects.
     pub fn parse(name: &str, content: &[u8]) -> Result<Self, String> {
         let mut manifests = Manifests::default();
         manifests.add_text(name, content.to_vec())?;

@@ -130,7 +130,7 @@ impl Mirror {
             let Err(CheckError { text, is_mistake }) = evaluate(check, &self.objects) else {
                 return true;
             };
-            let when = format!("after the change of {key} at {:.3} s", at.as_secs_f64());
+            let when = format!("after {key} changed at {:.3} s", at.as_secs_f64());
             let title = format!("the check {name:?} does not always hold");
             let subjects = vec![without_group(&key).trim_start_matches(OUTSIDE).to_owned()];
             let details = text.lines().map(str::to_owned).chain([when]).collect();

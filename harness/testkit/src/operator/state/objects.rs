@@ -71,24 +71,24 @@ impl Stored {
     }
 }
 
-/// The objects of the cluster and the states of the outside systems, for the checks of a test.
+/// A snapshot of the cluster's objects and the external systems' state, passed to checks.
 ///
-/// The key of an object is `RESOURCE/NAMESPACE/NAME`, or `RESOURCE/NAME` if it has no namespace. The resource is
-/// the plural name; that of a custom resource follows its group, as in `example.com/pages/default/news`.
+/// An object's key is `RESOURCE/NAMESPACE/NAME`, or `RESOURCE/NAME` if it is cluster-scoped. `RESOURCE` is the
+/// plural name. Custom resources are prefixed with their group, as in `example.com/pages/default/news`.
 #[derive(Clone, Debug, Default)]
 pub struct Objects {
     pub(crate) stored: BTreeMap<String, Arc<Stored>>,
 }
 
 impl Objects {
-    /// Returns all objects of the cluster with their keys.
+    /// Iterates over all cluster objects and their keys.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Value)> {
         let objects = self.stored.iter().filter(|(key, _)| !key.starts_with(OUTSIDE));
         objects.map(|(key, stored)| (key.as_str(), stored.value()))
     }
 
-    /// Returns the objects of a resource (`pods`), or of a resource in a namespace (`pods/default`). The group of a
-    /// custom resource can be left out.
+    /// Iterates over a resource's objects in all namespaces (`pods`) or in one (`pods/default`). A custom
+    /// resource's group is optional.
     pub fn list<'a>(&'a self, collection: &'a str) -> impl Iterator<Item = &'a Value> {
         let collection = collection.trim_end_matches('/');
         let is_in =
@@ -98,19 +98,19 @@ impl Objects {
         objects.map(|(_, stored)| stored.value())
     }
 
-    /// Returns an object. The group of a custom resource can be left out.
+    /// Returns the object with this key. A custom resource's group is optional.
     pub fn get(&self, key: &str) -> Option<&Value> {
         let custom =
             || self.stored.iter().find(|(other, _)| without_group(other) == key).map(|it| it.1);
         self.stored.get(key).or_else(custom).map(|stored| stored.value())
     }
 
-    /// Returns the state of an outside system.
+    /// Returns an external system's state.
     pub fn outside(&self, name: &str) -> Option<&Value> {
         self.get(&format!("{OUTSIDE}{name}"))
     }
 
-    /// Returns the states of all outside systems with their names.
+    /// Iterates over the name and state of each external system.
     pub fn outside_systems(&self) -> impl Iterator<Item = (&str, &Value)> {
         self.stored.iter().filter_map(|(key, it)| Some((key.strip_prefix(OUTSIDE)?, it.value())))
     }

@@ -78,14 +78,14 @@ impl FromStr for Pattern {
             || (resource == object && resource.contains('.'))
         {
             return Err(format!(
-                "{text:?} is no pattern; expected objects such as `secrets/default/db-*`, a field such as \
+                "invalid pattern {text:?}; expected objects such as `secrets/default/db-*`, a field such as \
                  `.status.lastSync`, or both, as in `configmaps/default/a:.data.port`"
             ));
         }
         if field.is_some_and(|field| field.contains('[')) {
             return Err(format!(
-                "{text:?} has an index; an item of a list has its name or type as its step, as in \
-                 `.status.conditions.Ready.message`, and other items have none"
+                "{text:?} has an index; select a list item by its name or type, as in \
+                 `.status.conditions.Ready.message`, or omit the index if it has neither"
             ));
         }
         Ok(Pattern { object: object.to_owned(), field: field.map(str::to_owned) })

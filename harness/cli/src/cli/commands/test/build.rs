@@ -26,7 +26,8 @@ pub fn build(
     let (test, warning) = match settings.image.is_empty() {
         _ if settings.without_controllers && !settings.program.is_empty() => {
             return Err(
-                "--program does not go with --without-controllers: it leaves out what it replaces"
+                "--program cannot be used with --without-controllers: it already disables the component that it \
+                 replaces"
                     .to_owned(),
             );
         }
@@ -83,9 +84,9 @@ pub fn build(
             test = nodes.into_iter().fold(test.replicas(replicas), OperatorTest::nodes)
         }
         (1..=REPLICAS_MAX, _) => {
-            return Err(format!("--nodes: the number is from 0 to {NODES_MAX}"));
+            return Err(format!("--nodes must be between 0 and {NODES_MAX}"));
         }
-        _ => return Err(format!("--replicas: the number is from 1 to {REPLICAS_MAX}")),
+        _ => return Err(format!("--replicas must be between 1 and {REPLICAS_MAX}")),
     }
     // The possible faults depend on the replicas.
     if let Some(faults) = &settings.faults {
@@ -168,7 +169,7 @@ fn test_of_kubernetes(
     read: impl Fn(&Path) -> Result<Manifests, String>,
 ) -> Result<OperatorTest, String> {
     if settings.workload.is_empty() {
-        return Err("a test of Kubernetes needs a workload: give one with --apply".to_owned());
+        return Err("testing Kubernetes requires a workload: add one with --apply".to_owned());
     }
     let steps = settings.workload.iter().map(|step| match step {
         Step::Apply(path) => Ok((read(path)?, false)),
@@ -184,9 +185,8 @@ fn names(typed: &[String]) -> Vec<String> {
 
 fn executable(settings: &Settings) -> Result<Executable, String> {
     if settings.command.is_empty() {
-        return Err("the command is missing: write it after `--`, as in `anatomy test --install \
-                    config/crd --apply sample.yaml -- ./manager`, or as `command` in anatomy.toml; or name an \
-                    image's with --image"
+        return Err("no operator to test: put its command after `--`, as in `anatomy test --install config/crd \
+            --apply sample.yaml -- ./manager`, set `command` in anatomy.toml, or use --image"
             .to_owned());
     }
     let mut executable =
@@ -197,24 +197,24 @@ fn executable(settings: &Settings) -> Result<Executable, String> {
 
 fn images(settings: &Settings) -> Result<Vec<Image>, String> {
     let conflicts = [
-        (!settings.command.is_empty(), "a command after `--`", "give the operator as an image too"),
-        (settings.replicas.is_some(), "--replicas", "the manifests set the number"),
+        (
+            !settings.command.is_empty(),
+            "a command after `--`",
+            "pass the operator with --image too",
+        ),
+        (settings.replicas.is_some(), "--replicas", "the manifests set the replica count"),
         (
             settings.service_account.is_some(),
             "--service-account",
-            "each pod has that of its manifest",
+            "each pod uses the service account in its manifest",
         ),
-        (
-            settings.webhook_port.is_some(),
-            "--webhook-port",
-            "the Service of the webhooks has the port",
-        ),
-        (settings.without_namespaces, "--without-namespaces", "a container needs them"),
-        (settings.without_controllers, "--without-controllers", "they create the pods"),
+        (settings.webhook_port.is_some(), "--webhook-port", "the webhook Service sets the port"),
+        (settings.without_namespaces, "--without-namespaces", "containers need namespaces"),
+        (settings.without_controllers, "--without-controllers", "the controllers create the pods"),
         (settings.nodes == Some(0), "--nodes 0", "the pods need a node"),
     ];
     if let Some((_, option, why)) = conflicts.iter().find(|(applies, ..)| *applies) {
-        return Err(format!("--image does not go with {option}: {why}"));
+        return Err(format!("--image cannot be used with {option}: {why}"));
     }
     let mut images = Vec::new();
     for image in &settings.image {

@@ -17,7 +17,7 @@ fn parse(text: &str, folder: &Path) -> Result<(String, String, Vec<String>), Str
     if !command.is_empty() && folder.join(command).exists() {
         return Ok((name.to_owned(), command.to_owned(), Vec::new()));
     }
-    let mut words = shlex::split(command).ok_or("a quote has no end")?.into_iter();
+    let mut words = shlex::split(command).ok_or("unterminated quote")?.into_iter();
     let path = words.next().ok_or("expected NAME=PATH")?;
     Ok((name.to_owned(), path, words.collect()))
 }

@@ -50,7 +50,8 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     let confirms = kubernetes.is_whole() && settings.replay.is_some();
     if args.accept && confirms {
         return Err(CliError::Usage(
-            "--accept does not go with a confirmation: leave out --program kubernetes".to_owned(),
+            "--accept cannot be used when confirming a finding: remove --program kubernetes"
+                .to_owned(),
         ));
     }
     if args.accept {
@@ -88,8 +89,8 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
             output::print_labelled("error", &error);
         }
     });
-    let progress =
-        &*progress.map_err(|it| CliError::Failed(format!("cannot wait for signals: {it}")))?;
+    let progress = &*progress
+        .map_err(|it| CliError::Failed(format!("cannot install signal handlers: {it}")))?;
     let mut confirmation = None;
     let findings = match &settings.replay {
         Some(schedule) if confirms => {
@@ -248,10 +249,10 @@ struct Search<'a> {
 impl Search<'_> {
     fn run(self, test: &OperatorTest, shard: Option<Shard>) -> Result<Findings, CliError> {
         let Search { settings, accepted_file, input, jobs, progress: shared, invocation } = self;
-        let (bar, clock) = (output::spinner("runs without faults"), Clock::start());
+        let (bar, clock) = (output::spinner("running the baseline"), Clock::start());
         if bar.is_hidden() {
-            output::print_message("runs without faults\n");
-            shared.lock().activity = Some("runs without faults".to_owned());
+            output::print_message("running the baseline\n");
+            shared.lock().activity = Some("running the baseline".to_owned());
         }
         let plan = test.plan();
         bar.finish_and_clear();
@@ -276,7 +277,8 @@ impl Search<'_> {
             bar.set_message(format!("schedules{findings}"));
             let mut shared = shared.lock();
             shared.findings = rounds.so_far();
-            shared.activity = bar.is_hidden().then(|| format!("{done} schedules{findings}"));
+            let noun = if done == 1 { "schedule" } else { "schedules" };
+            shared.activity = bar.is_hidden().then(|| format!("{done} {noun}{findings}"));
             for (failure, invocation) in rounds.met().skip(announced).zip(invocation.iter().cycle())
             {
                 let text =
@@ -296,19 +298,19 @@ impl Search<'_> {
                 bar.suspend(|| output::print_labelled("warning", warning));
             }
             if bar.is_hidden() {
-                let of = if settings.max_time.is_some() {
-                    String::new()
+                let unit = if settings.max_time.is_some() {
+                    noun.to_owned()
                 } else {
-                    format!(" of {total}")
+                    format!("of {total} schedules")
                 };
-                output::print_message(&format!("{done}{of} schedules{findings}\n"));
+                output::print_message(&format!("{done} {unit}{findings}\n"));
             }
         };
         let mut rounds = Rounds::new(&plan);
         progress(&rounds);
         let finish = |rounds: Rounds<'_, Operator>, jobs| {
             bar.finish_and_clear();
-            let activity = "each new finding runs again";
+            let activity = "replaying each new finding";
             let bar = output::spinner(activity);
             shared.lock().activity = bar.is_hidden().then(|| activity.to_owned());
             let findings = rounds.finish(jobs);

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::cli::value_parsers;
 
-const FORMAT: Format = Format::new("file of test settings", 1);
+const FORMAT: Format = Format::new("test settings file", 1);
 /// The keys whose values keep their letter case.
 const FREE_TEXT: [&str; 23] = [
     "old-directory",
@@ -51,12 +51,12 @@ tables! {
     pub struct Settings {
         /// The [version of the file's format](upgrading.md#formats), 1.
         pub format: Option<u32>,
-        /// The operator, as after `--`: a list of words, or one line for the shell.
+        /// The operator's command, as after `--`: a list of arguments, or a shell command line.
         #[serde(deserialize_with = "words")]
         pub command: Vec<String> => text_or_list(),
         /// The command's working directory. The default is this file's directory.
         pub directory: Option<PathBuf>,
-        /// The programs of images, as with `--image`.
+        /// The binaries to run for container images, as with `--image`.
         pub image: Vec<Image>,
         #[serde(deserialize_with = "list")]
         pub program: Vec<String> => text_or_list(),
@@ -103,7 +103,7 @@ tables! {
         pub env: Vec<String> => text_or_list(),
         pub service_account: Option<String>,
         pub webhook_port: Option<u16>,
-        /// The outside systems of `--stand-in`.
+        /// Stubs for external systems, as with `--stand-in`.
         pub stand_in: Vec<StandIn>,
         pub busy_limit: Option<Time>,
         pub without_namespaces: bool,
@@ -138,7 +138,7 @@ tables! {
         pub name: Option<String>,
         /// The condition in CEL.
         pub expression: String,
-        /// Whether it has to hold after every write, and not only at the end.
+        /// Whether it must hold after every write, not only at the end.
         #[serde(default)]
         pub always: bool,
     }
@@ -146,11 +146,11 @@ tables! {
     #[derive(Clone, Debug, Deserialize, Serialize)]
     #[serde(deny_unknown_fields)]
     pub struct StandIn {
-        /// The name of the outside system.
+        /// The external system's name.
         pub name: String,
         /// The port on which it serves HTTP.
         pub port: u16,
-        /// Its program: a list of words, or one line for the shell.
+        /// The stub's command: a list of arguments, or a shell command line.
         #[serde(deserialize_with = "words")]
         pub command: Vec<String> => text_or_list(),
         /// The command's working directory. The default is this file's directory.
@@ -215,7 +215,7 @@ impl Image {
 fn split(line: &str) -> Result<Vec<String>, String> {
     match shlex::split(line) {
         Some(words) if words.is_empty() => Err("the command is empty".to_owned()),
-        words => words.ok_or_else(|| format!("a quote in `{line}` has no end")),
+        words => words.ok_or_else(|| format!("unterminated quote in `{line}`")),
     }
 }
 
@@ -234,7 +234,7 @@ impl Date {
         let time = text.trim().parse().or_else(|_| civil()).ok();
         let (first, last) = (Date::YEARS.start(), Date::YEARS.end());
         time.filter(|time| Date::YEARS.contains(&zone.to_datetime(*time).year())).map(Date).ok_or_else(|| {
-            format!("a date is written 2026-03-01 or 2026-03-01T12:00:00Z, with a year from {first} to {last}")
+            format!("expected a date such as 2026-03-01 or 2026-03-01T12:00:00Z, with a year from {first} to {last}")
         })
     }
 }

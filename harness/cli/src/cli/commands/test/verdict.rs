@@ -177,13 +177,12 @@ impl Invocation {
         let words = self.command.iter().skip(1).take_while(|word| !word.starts_with('-'));
         let image = words.map(|word| escape::shell(word)).collect::<Vec<_>>().join(" ");
         let line = match image.is_empty() {
-            true => {
-                "replace `command` in the settings by a table [[image]] with that key".to_owned()
-            }
+            true => "in the settings file, move `command` into an [[image]] table".to_owned(),
             false => self.line(self.options.iter().chain(&["--image".to_owned(), image])),
         };
         Some(format!(
-            "\nthe program has none of the variables, volumes and tokens of its Deployment; run it as that pod with\n  {line}\n"
+            "\nthe operator ran without its Deployment's environment variables, volumes and tokens; to run it in \
+             that pod, use\n  {line}\n"
         ))
     }
 
@@ -205,7 +204,7 @@ impl Finding {
         let confirm_command = invocation.confirm(failure);
         let confirm = confirm_command.as_ref().map(|line| {
             let is_known = invocation.folder.as_deref() != Some(FOLDER);
-            let place = if is_known { "" } else { ", whose programs are in FOLDER" };
+            let place = if is_known { "" } else { " (FOLDER is the directory with its binaries)" };
             format!("\nconfirm this on the real control plane{place}\n  {line}\n")
         });
         let timeline =
@@ -252,7 +251,9 @@ fn option(remedy: &Remedy) -> String {
         Remedy::Ignore(pattern) => format!("--ignore {}", escape::shell(pattern)),
         Remedy::SkipCheck(name) => format!("--skip-check {}", escape::shell(name)),
         Remedy::Timeout(time) => format!("--timeout {}", format_duration(*time)),
-        Remedy::Accept => "--accept (beside that --replay, for this schedule alone)".to_owned(),
+        Remedy::Accept => {
+            "--accept (add it to the replay command to accept only this schedule)".to_owned()
+        }
         other => other.to_string(),
     }
 }
@@ -317,7 +318,7 @@ impl Verdict {
         is_verbose: bool,
         signal: &str,
     ) -> Self {
-        result.notes.push(format!("{signal} has interrupted the test"));
+        result.notes.push(format!("the test was interrupted by {signal}"));
         let own = Verdict::new(result, invocation, false, is_verbose);
         let verdict = if own.verdict == Kind::Passed { Kind::Interrupted } else { own.verdict };
         Verdict { verdict, interrupted: Some(signal.to_owned()), ..own }

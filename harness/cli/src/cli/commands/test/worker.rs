@@ -54,7 +54,7 @@ pub fn spread(
         (index < last.load(Ordering::Relaxed) && !is_late).then_some(())?;
         let question = Question { tasks: batch.to_vec(), time_left, ..question.clone() };
         let parse = |row: &[u8]| {
-            serde_json::from_slice(row).map_err(|it| format!("incomplete answer: {it}"))
+            serde_json::from_slice(row).map_err(|it| format!("incomplete response: {it}"))
         };
         let bytes = serde_json::to_vec(&question).map_err(|it| Failure::Rejected(it.to_string()));
         let answer: Result<Vec<Tried>, _> =
@@ -81,11 +81,11 @@ pub fn answer(own_build: &str) -> Result<u8, CliError> {
     let read = std::io::stdin().read_to_end(&mut bytes).map_err(|error| error.to_string());
     let question = read.and_then(|_| serde_json::from_slice(&bytes).map_err(|it| it.to_string()));
     let question: Question = question.map_err(|error| {
-        CliError::Usage(format!("standard input: expected a question: {error}"))
+        CliError::Usage(format!("standard input: expected a worker request: {error}"))
     })?;
     let Question { build: expected, directory, settings, accepted_file, input, .. } = &question;
     if expected != own_build {
-        let message = format!("this is build {own_build} of the program, expected {expected}");
+        let message = format!("this worker runs anatomy build {own_build}, expected {expected}");
         return Err(CliError::Usage(message));
     }
     std::env::set_current_dir(directory).map_err(|error| {
@@ -95,11 +95,9 @@ pub fn answer(own_build: &str) -> Result<u8, CliError> {
     let (test, _) = build(settings, &kubernetes, accepted_file, input).map_err(CliError::Usage)?;
     let write = |bytes: &[u8]| {
         let written = std::io::stdout().write_all(bytes).and_then(|()| std::io::stdout().flush());
-        written.map_err(|error| CliError::Failed(format!("cannot write the answer: {error}")))
+        written.map_err(|error| CliError::Failed(format!("cannot write the response: {error}")))
     };
-    let differs = |how: String| {
-        CliError::Usage(format!("on a worker, the run without faults differs: {how}"))
-    };
+    let differs = |how: String| CliError::Usage(format!("the baseline differs on a worker: {how}"));
     let plan =
         test.plan_after(Some(&question.learned)).map_err(|it| differs(it.title().to_owned()))?;
     let (mut results, try_task) = (Vec::<Tried>::new(), plan.with_forks(1));
