@@ -74,9 +74,7 @@ impl NodeEngine {
         self.await_turn(&container::name_of(&config)).await;
         let pod = match self.find_or_create(&config.pod).await {
             Ok(pod) => pod,
-            Err(error) => {
-                self.shared.fail(format!("cannot write the files of a pod: {error}")).await
-            }
+            Err(error) => self.shared.fail(format!("cannot write a pod's files: {error}")).await,
         };
         let (registry, key) = (self.registry, (pod.uid().to_owned(), config.name.clone()));
         let previous = registry.state.lock().runs.get(&key).and_then(|runs| runs.first().cloned());

@@ -153,7 +153,7 @@ impl Host for Run<'_> {
         if self.written > OUTPUT_MAX {
             let limit = OUTPUT_MAX >> 20;
             let why =
-                format!("a command in a container writes more than {limit} MiB without waiting");
+                format!("a command in a container wrote more than {limit} MiB without blocking");
             return self.shared.fail(why).await;
         }
         has_moved

@@ -182,7 +182,7 @@ impl Image {
         let stop_signal = match config.stop_signal.as_deref() {
             None | Some("") => signal::TERMINATE,
             Some(name) => signal::parse(name)
-                .ok_or_else(|| explain(format!("its StopSignal {name:?} is no signal")))?,
+                .ok_or_else(|| explain(format!("its StopSignal {name:?} is not a valid signal")))?,
         };
         let variables = config.env.iter().flatten().filter_map(|variable| variable.split_once('='));
         // The kubelet passes only the user on to containerd, so a group behind it has no effect.

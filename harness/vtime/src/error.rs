@@ -8,7 +8,9 @@ use std::time::Duration;
 #[non_exhaustive]
 pub enum Error {
     /// The kernel lacks a feature or withholds a permission.
-    #[error("virtual time needs {feature}, which this machine refuses ({cause}): {remedy}")]
+    #[error(
+        "virtual time needs {feature}, which is not available on this machine ({cause}): {remedy}"
+    )]
     Kernel {
         /// The feature.
         feature: &'static str,
@@ -37,7 +39,7 @@ pub enum Error {
         call: String,
     },
     /// The program does something that the scheduler cannot follow.
-    #[error("`{program}` {action}, which virtual time cannot follow")]
+    #[error("`{program}` {action}, which is not supported in virtual time")]
     Unfollowed {
         /// The name of the process.
         program: String,
@@ -115,8 +117,8 @@ impl Requirement {
     };
     pub const MOUNTS: Self = Self {
         feature: "overlay and bind mounts in a user namespace",
-        remedy: "containers need Linux 5.12 or later with the module `overlay`; in Docker, add \
-                 `--security-opt seccomp=unconfined --security-opt apparmor=unconfined`",
+        remedy: "containers need Linux 5.12 or later with the `overlay` module; in Docker, add \
+             `--security-opt seccomp=unconfined --security-opt apparmor=unconfined`",
     };
     pub const SECCOMP: Self = Self {
         feature: "a seccomp filter with user notification",
@@ -124,28 +126,28 @@ impl Requirement {
                  themselves or emulate the kernel (LXD, gVisor, qemu-user)",
     };
     pub const MEMORY: Self = Self {
-        feature: "write access to /proc/PID/mem of its child",
+        feature: "write access to /proc/PID/mem of child processes",
         remedy: "run `sysctl kernel.yama.ptrace_scope=1`, boot with `proc_mem.force_override=always`, \
                  and make the program readable",
     };
     pub const DESCRIPTORS: Self = Self {
-        feature: "the system call pidfd_getfd",
+        feature: "the pidfd_getfd system call",
         remedy: "in Docker, add `--cap-add SYS_PTRACE`; elsewhere, run `sysctl \
                  kernel.yama.ptrace_scope=1`",
     };
     pub const CLOSE_RANGE: Self = Self {
-        feature: "the system call close_range or unshare",
+        feature: "the close_range or unshare system call",
         remedy: "allow one of them in the seccomp profile; in Docker, use the current default profile \
                  with `--cap-add SYS_PTRACE`",
     };
     pub const THREADS: Self =
         Self { feature: "the file `syscall` in /proc/PID/task", remedy: "mount /proc" };
     pub const PTRACE: Self = Self {
-        feature: "ptrace of its child",
+        feature: "ptrace access to child processes",
         remedy: "run it without a tracer that follows its children; in Docker, add `--cap-add SYS_PTRACE`",
     };
     pub const TIMERFD: Self = Self {
-        feature: "the request TFD_IOC_SET_TICKS for a timerfd",
+        feature: "the timerfd ioctl TFD_IOC_SET_TICKS",
         remedy: "use a kernel with CONFIG_CHECKPOINT_RESTORE",
     };
     pub const VDSO: Self = Self { feature: "the vDSO", remedy: "boot without `vdso=0`" };

@@ -101,7 +101,7 @@ impl Launch {
             seed: 0,
             busy_limit: BUSY_LIMIT,
             has_own_address: false,
-            shared: shared.transpose().to("create a temporary folder")?,
+            shared: shared.transpose().to("create a temporary directory")?,
             files: BTreeMap::new(),
             ports: BTreeMap::new(),
             site: None,
@@ -331,7 +331,7 @@ impl Launch {
     pub fn spawn(mut self) -> Result<Child, Error> {
         let patch = Patch::new()?;
         kernel::watch_stops().to("handle SIGCHLD")?;
-        let journal = Journal::open().to("open the file of ANATOMY_CALLS")?;
+        let journal = Journal::open().to("open the ANATOMY_CALLS file")?;
         let (output, writer) = pipe_with(PipeFlags::CLOEXEC).to("create a pipe")?;
         rustix::io::ioctl_fionbio(&output, true).to("create a pipe")?;
         let null = File::open("/dev/null").to("open /dev/null")?;
@@ -370,7 +370,7 @@ impl Launch {
                 Stage::Filter => Err(error).needs(Requirement::SECCOMP),
                 Stage::Descriptors => Err(error).needs(Requirement::CLOSE_RANGE),
                 Stage::Process => Err(error).to("create a process"),
-                Stage::Directory => Err(error).to("change to the directory of the program"),
+                Stage::Directory => Err(error).to("change to the program's working directory"),
                 Stage::Program if error.kind() == io::ErrorKind::NotFound => {
                     Err(self.cannot_start(
                         "its interpreter or loader does not exist; check the line `#!` of a script, which must not end with CR",
@@ -396,7 +396,7 @@ impl Launch {
         let ports = self.ports.into_iter();
         let listeners =
             ports.filter_map(|(port, own)| Some((port, own.or_else(|| sockets.next())?)));
-        let loopback = Loopback::new(listeners.collect()).to("watch the sockets of the program")?;
+        let loopback = Loopback::new(listeners.collect()).to("watch the program's sockets")?;
         let settings = Settings {
             patch,
             seed: self.seed,
@@ -430,7 +430,7 @@ impl Launch {
             let write = |(path, content)| fs::write(path, content);
             let created = folders.into_iter().try_for_each(fs::create_dir);
             let written = created.and_then(|()| self.files.iter().try_for_each(write));
-            return written.map(|()| None).to("write the files of the program");
+            return written.map(|()| None).to("write the program's files");
         }
         let file = |(path, content): (_, &Vec<u8>)| Ok((self.c_string(path)?, content.clone()));
         Ok(Some(Namespaces {

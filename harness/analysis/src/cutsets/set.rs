@@ -141,7 +141,7 @@ impl TryFrom<Vec<usize>> for Set {
 
     fn try_from(elements: Vec<usize>) -> Result<Self, String> {
         match elements.iter().find(|element| **element >= 64) {
-            Some(element) => Err(format!("{element} is no element of a set: 0 to 63 are")),
+            Some(element) => Err(format!("invalid set element {element}: expected 0 to 63")),
             None => Ok(elements.into_iter().fold(Set::EMPTY, Set::with)),
         }
     }

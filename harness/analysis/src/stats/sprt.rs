@@ -88,7 +88,7 @@ impl Sprt {
     /// Describes the shares that the test tells apart. A cell between them can get either verdict.
     pub fn bounds(&self) -> String {
         let (p0, p1) = (self.p0 * 100.0, self.p1 * 100.0);
-        format!("The test of a cell tells {p0:.0} % of failing seeds from {p1:.0} %, and no finer")
+        format!("Each cell's test only distinguishes a failure rate of {p0:.0} % from {p1:.0} %")
     }
 
     /// Returns the minimal number of further runs before any verdict is possible. They can be

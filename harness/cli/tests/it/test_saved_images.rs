@@ -97,6 +97,6 @@ fn container_that_its_image_does_not_allow_waits_with_the_reason() {
     run("--config.cmd id --config.user absent", false, "Error").assert(0, &["no users found"]);
     run("--config.user 1", true, "Error").assert(0, &["no command specified"]);
     run("--config.stopsignal SIGNONE", false, "")
-        .assert(2, &["its StopSignal \"SIGNONE\" is no signal"]);
+        .assert(2, &["its StopSignal \"SIGNONE\" is not a valid signal"]);
     run("--architecture arm64", false, "").assert(2, &["but only an image for linux/arm64"]);
 }

@@ -82,8 +82,8 @@ pub(crate) fn find(source: &dyn Source, name: Option<&str>) -> io::Result<Found>
         Vec::from_iter(["manifest.json", "index.json"].into_iter().filter(|it| source.has(it)));
     if tops.is_empty() {
         refuse!(
-            "it has neither manifest.json nor index.json; write it with `docker save`, or unpack a root file system \
-             to a folder"
+            "it has neither manifest.json nor index.json; create it with `docker save`, or unpack \
+             a root file system into a directory"
         );
     }
     // Docker writes both, and lists other platforms only in the second.
@@ -98,7 +98,7 @@ pub(crate) fn find(source: &dyn Source, name: Option<&str>) -> io::Result<Found>
     let digests = texts(&document["rootfs"]["diff_ids"]);
     if !digests.is_empty() && digests.len() != layers.len() {
         let (listed, known) = (layers.len(), digests.len());
-        refuse!("its manifest has {listed} layers, and its configuration {known}");
+        refuse!("its manifest has {listed} layers, but its configuration has {known}");
     }
     let mut digests = digests.into_iter();
     let layers = layers.into_iter().map(|part| Layer { part, content_digest: digests.next() });
@@ -133,7 +133,9 @@ impl Search<'_> {
             }
         }
         if document.get("fsLayers").is_some() {
-            return Err(invalid("it has Docker's schema 1, which containerd no longer runs"));
+            return Err(invalid(
+                "it uses Docker image schema 1, which containerd no longer supports",
+            ));
         }
         let Some(config) = document.get("config") else { return Ok(()) };
         let layers = items(&document["layers"]);
@@ -142,7 +144,7 @@ impl Search<'_> {
         if let Some(kind) =
             kind.or_else(|| kinds.find(|it| !it.contains("tar") || it.contains("encrypted")))
         {
-            self.others.insert(format!("content of the type {kind:?}"));
+            self.others.insert(format!("content of type {kind:?}"));
             return Ok(());
         }
         let layers = layers.iter().map(|it| self.blob(it)).collect::<io::Result<_>>()?;
@@ -158,7 +160,7 @@ impl Search<'_> {
     ) -> io::Result<()> {
         let document = self.source.read(&part)?;
         if !document.is_object() {
-            refuse!("{}: it is no configuration of an image", part.path);
+            refuse!("{}: not an image configuration", part.path);
         }
         if let Some(own) = self.level(&document) {
             self.candidates.push(Candidate {
@@ -226,8 +228,8 @@ impl Search<'_> {
         candidates.sort_by_key(|it| it.level);
         let mut candidates = candidates.into_iter();
         let Some(first) = candidates.next() else {
-            let known = if known.is_empty() { "none with a name" } else { &known };
-            refuse!("it has no image `{}`, but {known}", name.unwrap_or_default());
+            let known = if known.is_empty() { "only unnamed images" } else { &known };
+            refuse!("it has no image `{}`; found {known}", name.unwrap_or_default());
         };
         let mut same = vec![first];
         for other in candidates {
@@ -235,7 +237,7 @@ impl Search<'_> {
                 it.part == other.part || it.names == other.names && it.level < other.level
             }) {
                 return Err(io::Error::other(match known.is_empty() {
-                    true => "it has several images without names; save only one".to_owned(),
+                    true => "it has several unnamed images; save only one".to_owned(),
                     false => format!(
                         "it has several images; add `:` and one of these names to its path: {known}"
                     ),

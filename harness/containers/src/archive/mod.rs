@@ -138,7 +138,7 @@ impl Source for Parts {
         let read = || {
             let file = self.open(path)?;
             if file.metadata()?.len() > JSON_MAX {
-                refuse!("it has more than {} MiB", JSON_MAX >> 20);
+                refuse!("it is larger than {} MiB", JSON_MAX >> 20);
             }
             verify(&file, digest.as_deref())?;
             Ok(serde_json::from_reader(io::BufReader::new(file))?)
@@ -161,8 +161,8 @@ fn decompress(file: File, scratch: &Path) -> io::Result<File> {
     fs::remove_file(scratch)?;
     io::copy(&mut decode(io::BufReader::new(file))?, &mut plain).map_err(|error| {
         match error.kind() {
-            io::ErrorKind::StorageFull => io::Error::other("its files do not fit into the memory"),
-            _ => explain(format_args!("its {name} data is damaged or cut short"), &error),
+            io::ErrorKind::StorageFull => io::Error::other("its files do not fit in memory"),
+            _ => explain(format_args!("its {name} data is damaged or truncated"), &error),
         }
     })?;
     plain.rewind().map(|()| plain)
@@ -183,7 +183,7 @@ fn verify(mut file: &File, digest: Option<&str>) -> io::Result<()> {
         context.update(&buffer[..length]);
     }
     if hexadecimal(context.finish().as_ref()) != expected {
-        refuse!("it is damaged: its content does not have the digest {digest}");
+        refuse!("it is damaged: its content does not match the digest {digest}");
     }
     file.rewind()
 }

@@ -228,7 +228,7 @@ fn index_gives_the_plainest_image_for_this_platform_under_any_tag() {
         layout.find(&[&first, &other], ""),
         "it has several images; add `:` and one of these names to its path: `app:1`, `example.com/db:2`"
     );
-    assert_eq!(layout.find(&[&first], ":b:1"), "it has no image `b:1`, but `app:1`");
+    assert_eq!(layout.find(&[&first], ":b:1"), "it has no image `b:1`; found `app:1`");
     assert_eq!(
         layout.find(&[&arm, &windows, &attestation], ""),
         "it has no image for linux/amd64, but only an image for linux/arm64 and an image for windows/amd64"
@@ -240,9 +240,9 @@ fn layout_that_is_damaged_or_has_no_image_names_the_cause() {
     let mut layout = Layout::default();
     let image = layout.image("linux/amd64", json!({}));
     for (number, cause) in [
-        (0, "does not have the digest"),
+        (0, "does not match the digest"),
         (1, "layer 1 (blobs/sha256/"),
-        (2, "does not have the digest"),
+        (2, "does not match the digest"),
     ] {
         let mut damaged = Layout(layout.0.clone());
         damaged.0[number].1.push(b' ');
@@ -272,20 +272,23 @@ fn archive_that_is_damaged_names_the_cause() {
     let of_layer = |layer: &[u8]| saved(&[layer.to_vec()], &json!({}));
     let of_config = |config| saved(std::slice::from_ref(&layer), &config);
     for (archive, cause) in [
-        (b"<html>".to_vec(), "it is no tar file"),
+        (b"<html>".to_vec(), "not a tar archive"),
         (b"BZh91AY&SY".to_vec(), "bzip2 is not supported"),
         (Vec::new(), "neither manifest.json nor index.json"),
-        (of_layer(&layer)[..1000].to_vec(), "it is cut short in \"0/layer.tar\""),
-        (of_layer(&layer[..1100]), "layer 1 (0/layer.tar): it is cut short in \"a\""),
-        (of_layer(&[0x1f, 0x8b, 8, 0, 0]), "its gzip data is damaged or cut short"),
-        (of_layer(b"\xfd7zXZ\0\0"), "its xz data is damaged or cut short"),
+        (of_layer(&layer)[..1000].to_vec(), "it is truncated in \"0/layer.tar\""),
+        (of_layer(&layer[..1100]), "layer 1 (0/layer.tar): it is truncated in \"a\""),
+        (of_layer(&[0x1f, 0x8b, 8, 0, 0]), "its gzip data is damaged or truncated"),
+        (of_layer(b"\xfd7zXZ\0\0"), "its xz data is damaged or truncated"),
         (of_layer(&tar(&[("a/.wh.", "")])), "this whiteout names no file"),
         (of_layer(&tar(&[("a", "=>b")])), "\"a\": its target \"b\""),
         (of_layer(&tar(&[("a", "->b/../a"), ("a/c", "")])), "\"a/c\": Too many levels"),
-        (of_config(json!({ "rootfs": { "diff_ids": [digest(b"")] } })), "does not have the digest"),
+        (
+            of_config(json!({ "rootfs": { "diff_ids": [digest(b"")] } })),
+            "does not match the digest",
+        ),
         (
             of_config(json!({ "rootfs": { "diff_ids": ["a", "b"] } })),
-            "1 layers, and its configuration 2",
+            "1 layers, but its configuration has 2",
         ),
         (of_config(json!({ "config": { "Cmd": "sh" } })), "c.json: invalid type: string \"sh\""),
         (tar(&[("manifest.json", "[{")]), "manifest.json: EOF"),

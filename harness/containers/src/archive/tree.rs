@@ -171,7 +171,7 @@ impl Tree {
             }
             EntryType::Char | EntryType::Block => return Ok(()),
             other => {
-                refuse!("it has the unknown type {}", other.as_byte());
+                refuse!("unknown entry type {}", other.as_byte());
             }
         }
         for (name, value) in attributes {
@@ -205,7 +205,7 @@ impl Extensions {
             if key == "mtime" {
                 time = record.value().ok().and_then(parse_time).unwrap_or(time);
             } else if key.starts_with("GNU.sparse.") {
-                refuse!("it is a sparse file in the format pax, which is not supported");
+                refuse!("sparse files in pax format are not supported");
             } else if name.starts_with("user.") && !name.starts_with("user.overlay.") {
                 attributes.push((name.to_owned(), record.value_bytes().to_vec()));
             }
@@ -234,15 +234,13 @@ fn for_each_entry(
     let mut previous = None;
     for entry in archive.entries_with_seek()? {
         let mut entry = entry.map_err(|_| match &previous {
-            Some(path) => io::Error::other(format!("it is damaged or cut short after {path:?}")),
-            None => io::Error::other(
-                "it is no tar file, either plain or compressed with gzip, zstd or xz",
-            ),
+            Some(path) => io::Error::other(format!("it is damaged or truncated after {path:?}")),
+            None => io::Error::other("not a tar archive (plain, gzip, zstd or xz)"),
         })?;
         let (path, kind) = (plain(&entry.path()?), entry.header().entry_type());
         let size = if kind.is_gnu_sparse() { entry.header().entry_size()? } else { entry.size() };
         if entry.raw_file_position().saturating_add(size) > length {
-            refuse!("it is cut short in {path:?}");
+            refuse!("it is truncated in {path:?}");
         }
         if !kind.is_pax_global_extensions() {
             visit(&path, &mut entry).map_err(|error| explain(format_args!("{path:?}"), &error))?;

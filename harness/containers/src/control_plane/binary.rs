@@ -59,7 +59,7 @@ impl Binary {
         let path = std::path::absolute(found.as_deref().unwrap_or(written))
             .map_err(|_| "the path is empty".to_owned())?;
         if !path.is_file() {
-            let what = if path.exists() { "is no file" } else { "does not exist" };
+            let what = if path.exists() { "is not a file" } else { "does not exist" };
             return Err(format!(
                 "{} {what}; conda-forge's kubernetes-server has {}",
                 written.display(),
@@ -90,7 +90,8 @@ impl Binary {
                 return Binary::find(it.component, &it.path);
             }
             Err(format!(
-                "{} has no {}: expected a folder with kube-apiserver, kube-controller-manager and kube-scheduler",
+                "{} has no {}: expected a directory with kube-apiserver, kube-controller-manager \
+                 and kube-scheduler",
                 folder.display(),
                 it.component.name()
             ))
@@ -129,11 +130,11 @@ fn check_release(answer: &str) -> Result<(), String> {
         Some((0, 0)) => Ok(()),
         Some(release) if release >= (1, MINOR_MIN) => Ok(()),
         Some((major, minor)) => {
-            Err(format!("is of Kubernetes {major}.{minor}: expected 1.{MINOR_MIN} or newer"))
+            Err(format!("is from Kubernetes {major}.{minor}: expected 1.{MINOR_MIN} or newer"))
         }
         None => {
             let answer: String = answer.chars().take(80).collect();
-            Err(format!("is no program of Kubernetes: `--version` prints {answer:?}"))
+            Err(format!("is not a Kubernetes binary: `--version` prints {answer:?}"))
         }
     }
 }
@@ -145,10 +146,10 @@ fn release_is_accepted_from_1_33_on_and_without_a_tag() {
         assert_eq!(check_release(&format!("Kubernetes v{version}")), Ok(()));
     }
     for (answer, why) in [
-        ("Kubernetes v1.9.8", "is of Kubernetes 1.9: expected 1.33 or newer"),
-        ("Kubernetes v1.32.11", "is of Kubernetes 1.32"),
-        ("etcd Version: 3.4.23", "is no program of Kubernetes"),
-        ("", "is no program of Kubernetes"),
+        ("Kubernetes v1.9.8", "is from Kubernetes 1.9: expected 1.33 or newer"),
+        ("Kubernetes v1.32.11", "is from Kubernetes 1.32"),
+        ("etcd Version: 3.4.23", "is not a Kubernetes binary"),
+        ("", "is not a Kubernetes binary"),
     ] {
         assert!(check_release(answer).is_err_and(|it| it.starts_with(why)), "{answer}");
     }

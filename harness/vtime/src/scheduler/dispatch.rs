@@ -59,7 +59,7 @@ impl Scheduler {
         };
         match effect {
             Err(Errno::MFILE) => {
-                self.doubt("has made anatomy reach its own limit on open files (`ulimit -Hn`)");
+                self.doubt("exhausted anatomy's own open file limit (`ulimit -Hn`)");
                 self.release(index, Reply::Fail(Errno::MFILE));
             }
             Err(error) => self.release(index, Reply::Fail(error)),

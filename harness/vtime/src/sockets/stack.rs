@@ -72,7 +72,7 @@ pub(super) struct Stack {
 
 impl Stack {
     pub fn new(env: Env, network: Network) -> Self {
-        let IpAddr::V4(ip) = env.ip() else { panic!("{} is no address of IPv4", env.ip()) };
+        let IpAddr::V4(ip) = env.ip() else { panic!("{} is not an IPv4 address", env.ip()) };
         Stack {
             tasks: env.tasks(),
             env,

@@ -180,7 +180,10 @@ fn traced_child_is_refused_by_name() {
         return;
     }
     let error = run(program("traces")).unwrap_err().to_string();
-    assert_eq!(error, "`exact` traces a process with ptrace, which virtual time cannot follow");
+    assert_eq!(
+        error,
+        "`exact` traces a process with ptrace, which is not supported in virtual time"
+    );
 }
 
 #[test]

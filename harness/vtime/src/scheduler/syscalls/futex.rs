@@ -59,7 +59,7 @@ impl Scheduler {
             // Locks with priority inheritance work in the kernel alone.
             libc::FUTEX_UNLOCK_PI | libc::FUTEX_TRYLOCK_PI => return Ok(CONTINUE),
             libc::FUTEX_LOCK_PI | libc::FUTEX_LOCK_PI2 if limit == 0 => return Ok(CONTINUE),
-            _ => return Ok(Effect::Refuse(format!("futex with the operation {command}"))),
+            _ => return Ok(Effect::Refuse(format!("futex operation {command}"))),
         };
         if is_shared {
             // Another process has the futex at another address.

@@ -101,7 +101,7 @@ impl Scheduler {
             Call::clock_nanosleep
                 if matches!(first as i32, libc::CLOCK_PROCESS_CPUTIME_ID | ..-2) =>
             {
-                Effect::Refuse("clock_nanosleep with a clock of CPU time".to_owned())
+                Effect::Refuse("clock_nanosleep with a CPU-time clock".to_owned())
             }
             Call::clock_nanosleep if has_timers(first as i32) => {
                 let time = Some(process.read_time(third, NANOS)?.ok_or(Errno::FAULT)?);
