@@ -19,7 +19,7 @@ pub(super) fn defect_factor() -> Factor {
         kind: Kind::Latent,
         levels: [NONE].into_iter().chain(defects).map(str::to_owned).collect(),
         assumption: false,
-        doc: "a defect that is planted in every member".to_owned(),
+        doc: "a defect injected into every member".to_owned(),
     }
 }
 

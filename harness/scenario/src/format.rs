@@ -30,7 +30,7 @@ pub enum FormatError {
         latest: u32,
     },
     /// The value of `format` is not a version.
-    #[error("`format` of this {what} is {found}; expected a whole number from 1")]
+    #[error("`format` of this {what} is {found}; expected a positive integer")]
     Invalid {
         /// The kind of data.
         what: &'static str,

@@ -134,7 +134,7 @@ impl fmt::Display for Effect {
 fn parse_luck(value: &str) -> Result<Effect, Mistake> {
     let (number, actor) = value.split_once('@').map_or((value, None), |(n, who)| (n, Some(who)));
     let number = number.trim().parse().map_err(|_| {
-        (format!("luck cannot be `{number}`"), "expected a whole number from 0".to_owned())
+        (format!("luck cannot be `{number}`"), "expected a non-negative integer".to_owned())
     })?;
     let actor = actor.map(keyword);
     let is_name = |name: &str| name.chars().all(|one| one.is_alphanumeric() || one == '-');
@@ -166,7 +166,7 @@ fn parse_level(
             let help = suggest::allowed(name, names.chain(["luck", "step.N"]));
             let is_known = factor.is_some() || scenario.numbers.iter().any(|n| n.name == name);
             return Err(match is_known {
-                true => (format!("`{name}` holds for the whole run, so it needs --set"), help),
+                true => (format!("`{name}` applies to the whole run, so it needs --set"), help),
                 false => (format!("`{}` has no factor `{name}`", scenario.name), help),
             });
         }
@@ -183,7 +183,7 @@ fn parse_level(
         let has_step = |act: &&Act| act.steps.iter().any(|step| step.is_switched_by(&name));
         let acts: Vec<_> = scenario.acts.iter().filter(has_step).map(|act| &*act.name).collect();
         let help = format!("expected a time in the act {}", acts.join(" or "));
-        return Err((format!("`{name}` has no step in the act of this time"), help));
+        return Err((format!("`{name}` has no step in the act that contains this time"), help));
     }
     Ok(change.effect)
 }
@@ -280,7 +280,10 @@ impl Settings {
                 let last = time::format(scenario, last);
                 return Err(wrong(
                     format!("the last step of `{name}` is due earlier, at {last}"),
-                    format!("choose a time until then, or run the step again with {name}:{NOW}"),
+                    format!(
+                        "choose that time or an earlier one, or run the step again with \
+                         {name}:{NOW}"
+                    ),
                 ));
             }
             if let Some(constraint) = scenario.forbidden(&self.at(&recipe, change.at)) {

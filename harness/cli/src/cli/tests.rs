@@ -58,7 +58,10 @@ fn wrong_usage_is_an_error_with_its_place_and_the_allowed_values() {
         (&["run", "monzo-2018"], "did you mean `monzo-2017`?"),
         (&["run", "nowhere/else.toml"], "cannot read the scenario file nowhere/else.toml"),
         (&["run", "--set", "likerd=1.0.0"], "did you mean `linkerd`?"),
-        (&["run", "--set", "services=2000"], "2007 pods need 19 workers, 108 on each: there are 6"),
+        (
+            &["run", "--set", "services=2000"],
+            "2007 pods need 19 workers at 108 per worker, but there are 6",
+        ),
         (&["run", "--set", "linkerd=2"], "allowed: 0.9.1, 1.0.0"),
         (&["run", "--set", "linkerd"], "--set linkerd"),
         (&["run", "--seed", "seven"], "expected an integer seed from 0"),

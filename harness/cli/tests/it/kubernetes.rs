@@ -52,21 +52,21 @@ fn missing_or_old_programs_and_keys_of_our_apiserver_are_refused() {
     std::fs::remove_file(format!("{part}/kube-scheduler")).expect("a file");
     let change = ["at = '+1s', action = 'configure-control-plane', set = { fairness = true }"];
     for (programs, more, steps, why) in [
-        (&old, "", &[][..], "is of Kubernetes 1.32: expected 1.33 or newer"),
+        (&old, "", &[][..], "is from Kubernetes 1.32: expected 1.33 or newer"),
         (&part, "", &[], "kube-scheduler: there is no such file"),
         (
             &new,
             "control-plane = { max-reads = 5 }",
             &[],
-            "`max-reads` of [control-plane] models the inside",
+            "`max-reads` in [control-plane] applies only to the simulated",
         ),
         (
             &new,
             "versions = { etcd-client = 'grpc-1.0.4' }",
             &[],
-            "etcd-client=grpc-1.0.4 models the inside",
+            "etcd-client=grpc-1.0.4 applies only to the simulated",
         ),
-        (&new, "", &change, "`fairness` of [control-plane]"),
+        (&new, "", &change, "`fairness` in [control-plane]"),
     ] {
         let scenario = file(&folder, &format!("{CLUSTER}{more}"), steps);
         assert_rejected(
@@ -75,7 +75,7 @@ fn missing_or_old_programs_and_keys_of_our_apiserver_are_refused() {
         );
     }
     let given = format!("kubernetes={new}");
-    assert_rejected(&["verify", "monzo-2017", "--against", &given], &["has to be one of 1.35"]);
+    assert_rejected(&["verify", "monzo-2017", "--against", &given], &["must use 1.35"]);
     assert_rejected(
         &["run", "quiet-etcd", "--program", &given],
         &["only a scenario with Kubernetes"],

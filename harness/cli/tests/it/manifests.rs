@@ -113,11 +113,11 @@ fn check_warns_of_keys_and_references_that_cannot_act() {
     let found = warnings(&shop);
     let expected = [
         "line 10: `retries` has no effect: cart calls no other service",
-        "line 10: `readiness-calls` has no effect: web has no readiness probe",
+        "line 10: `readiness-calls` has no effect: web has no HTTP, gRPC or exec readiness probe",
         "line 13: `for` is never reached",
         "line 15: `object` selects nothing: no manifest has the Deployment `carts`; did you mean `cart`?",
         "deployment/web does not declare the port 80 of service/web",
-        "deployment/web has no port with the name `htp`",
+        "deployment/web has no port named `htp`",
         "service/a selects no pod",
         "horizontalpodautoscaler/b has no effect",
     ];

@@ -150,7 +150,7 @@ fn program_without_rights_is_named() {
     let pod = "{apiVersion: v1, kind: Pod, metadata: {name: reader}, spec: {restartPolicy: Never,
         containers: [{name: a, image: sh, args: [-c, 'kubectl get secrets; sleep 9999']}]}}\n";
     shop.write("shop.yaml", &format!("{MANIFEST}---\n{pod}"));
-    shop.prints("run", &[], &["the API forbids requests of reader"]);
+    shop.prints("run", &[], &["the API denied requests from reader"]);
 }
 
 #[test]
@@ -248,10 +248,10 @@ fn parts_without_an_effect_beside_a_program_are_named() {
         "`url` and `method` have no effect",
         "`delay` has no effect: edge runs a real program",
         "ignores the limits of edge",
-        "validatingwebhookconfiguration/a is left out",
-        "configmap/b is left out",
-        "thing/c and thing/d are left out",
-        "service/kubernetes is left out",
+        "validatingwebhookconfiguration/a is skipped",
+        "configmap/b is skipped",
+        "thing/c and thing/d are skipped",
+        "service/kubernetes is skipped",
         "service/e: the run ignores spec.clusterIP",
     ];
     assert!(expected.iter().all(|it| found.contains(it)) && found.lines().count() == 9, "{found}");

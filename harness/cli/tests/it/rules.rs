@@ -54,7 +54,7 @@ fn placeholder_in_a_number_is_refused_with_the_way_around_it() {
         "[[rule]]\nwhen = 'true'\naction = 'scale'\nservice = 'web'\nreplicas = '$(1 + 1)'\n";
     assert_rejected(
         &["check", &Shop::with("number", rule).file],
-        &["line 14", "the action `patch`"],
+        &["line 14", "the `patch` action"],
     );
 }
 

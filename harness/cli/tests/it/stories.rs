@@ -219,7 +219,7 @@ fn new_follows_the_kustomization_keeps_braces_and_gives_workers_storage() {
     shop.write("shop-2.toml", &text.replace("literal-manifests = true\n", ""));
     let warnings = said(&["check", &file]);
     assert!(
-        warnings.contains("`${workers}`") && warnings.contains("a kustomization says otherwise"),
+        warnings.contains("`${workers}`") && warnings.contains("the kustomization is ignored"),
         "{warnings}"
     );
 }

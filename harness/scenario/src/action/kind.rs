@@ -72,108 +72,108 @@ macro_rules! actions {
 // covers it, and `or` the name of the same fault in operator tests. Files may use these names too.
 // `needs` adds a `Requirement`. `fuzz` and `verify --random` draw by the order of the rows.
 actions! {
-    /// Deploys a version. If the service does not exist, creates it with `replicas` pods.
+    /// Deploys a version. A new service starts with `replicas` pods.
     Deploy "deploy", Operation, [KUBERNETES], ["service", "version", "replicas" = "2"];
     /// Restores the previous version.
     Rollback "rollback", Operation, [KUBERNETES], ["service"];
     /// Changes the number of pods, from 0 to 100.
     Scale "scale", Operation, [KUBERNETES], ["service", "replicas"];
-    /// Deletes the proxies one by one, and the daemon set replaces them. `within` is the time from the first new
-    /// proxy to the last.
+    /// Deletes the proxies one by one, and their DaemonSet replaces them. `within` is the time from
+    /// the first new proxy to the last.
     RestartMesh "restart-mesh", Operation, [KUBERNETES], ["within"];
     /// Restarts the apiservers one by one.
     RestartApiservers "restart-apiservers" or "apiserver-restart", Operation, [KUBERNETES], [];
-    /// Reports the `symptom` of the step, which is required, and changes nothing.
+    /// Reports the step's `symptom` (required) and changes nothing.
     Report "report", Operation, [KUBERNETES], [];
     /// Deletes all Services without endpoints.
     DeleteEmptyServices "delete-empty-services", Operation, [KUBERNETES], [];
-    /// Restarts the members one by one with that version, which may also be an earlier one or the same.
+    /// Restarts the members one by one with `version`, which can also be the same or older.
     EtcdUpgrade "etcd-upgrade", Operation, [KUBERNETES, STANDALONE], ["version"];
-    /// Adds members one by one until there are this many, up to 9. It cannot shrink the cluster.
+    /// Adds members one by one until there are `members`, at most 9. Never removes any.
     EtcdGrow "etcd-grow", Operation, [KUBERNETES, STANDALONE], ["members"];
-    /// Restarts the initial members, which are the endpoints of the apiservers, one by one. Without Kubernetes,
-    /// restarts all members.
+    /// Restarts the initial members (the apiservers' endpoints) one by one, or all members without
+    /// Kubernetes.
     EtcdRollingRestart "etcd-rolling-restart", Operation, [KUBERNETES, STANDALONE], [];
-    /// Cuts the power of machines. Unsynced data is lost.
+    /// Powers machines off. Unsynced data is lost.
     PowerOff "power-off", Fault, [KUBERNETES, STANDALONE], ["on"];
-    /// Restores the power of machines, whose programs then start again.
+    /// Powers machines on and restarts their programs.
     PowerOn "power-on", Repair, [KUBERNETES, STANDALONE], ["on"];
-    /// Kills the system programs of the machines, which start again after a second. Pods keep running.
+    /// Kills the machines' system processes, which restart after a second. Pods keep running.
     Kill "kill", Fault, [KUBERNETES, STANDALONE], ["on"];
-    /// Pauses the system programs of the machines.
+    /// Pauses the machines' system processes.
     Pause "pause", Fault, [KUBERNETES, STANDALONE], ["on", "duration"];
     /// Drops packets between two groups of machines; with `one-way = true`, only those sent by `from`.
     Partition "partition" as "cut", Fault, [KUBERNETES, STANDALONE], ["from", "to", "one-way" = "", "duration" = ""];
     /// Adds `amount` of latency between two groups.
     SlowLink "slow-link", Fault, [KUBERNETES, STANDALONE], ["from", "to", "amount", "duration" = ""];
-    /// Drops a share of the packets between two groups, such as `"5%"`, at most 90 %. TCP retransmits them, so
-    /// programs see delays.
+    /// Drops a percentage of packets between two groups, such as `"5%"` (at most 90 %). TCP
+    /// retransmits them, so programs see delays.
     PacketLoss "packet-loss", Fault, [KUBERNETES, STANDALONE], ["from", "to", "amount", "duration" = ""];
-    /// Drops all further packets of the existing connections, without a reset. New connections work.
+    /// Drops all packets on existing connections, without a reset. New connections work.
     DropConnections "drop-connections" or "dropped-connections", Fault, [KUBERNETES, STANDALONE], ["from", "to"];
     /// Adds `amount` of latency to each disk access. A real program waits only when it syncs.
     SlowDisk "slow-disk", Fault, [KUBERNETES, STANDALONE], ["on", "amount", "duration" = ""];
-    /// Fails the writes that need more space.
+    /// Fails writes that need more space.
     DiskFull "disk-full" as "full-disk", Fault, [KUBERNETES, STANDALONE], ["on", "duration" = ""];
     /// Fails every disk access.
     DiskError "disk-error" as "failing-disk", Fault, [KUBERNETES, STANDALONE], ["on", "duration" = ""];
     /// Sets the wall clock forward by `amount`.
     ClockSkew "clock-skew" as "skew", Fault, [KUBERNETES, STANDALONE], ["on", "amount", "duration" = ""];
-    /// Ends all faults, and restores the power of all machines.
+    /// Ends all faults and powers all machines on.
     Heal "heal", Repair, [KUBERNETES, STANDALONE], [];
-    /// Changes keys of a service, with a rollout through the API.
+    /// Changes a service's keys with a rollout through the API.
     Configure "configure", Change, [KUBERNETES], ["service", "set"];
-    /// Changes keys of `[control-plane]`.
+    /// Changes `[control-plane]` keys.
     ConfigureControlPlane "configure-control-plane", Change, [KUBERNETES], ["set"];
-    /// Deletes the Deployment or DaemonSet of a service, and `deploy` creates it again. Needs Kubernetes 1.35.
+    /// Deletes a service's Deployment or DaemonSet; `deploy` recreates it. Needs Kubernetes 1.35.
     Remove "remove", Change, [KUBERNETES] needs CurrentKubernetes, ["service"];
     /// Registers a webhook for a service whose role is `webhook`. Needs Kubernetes 1.35.
     InstallWebhook "install-webhook", Change, [KUBERNETES] needs CurrentKubernetes, ["service", "set" = ""];
-    /// Deletes that registration. Needs Kubernetes 1.35.
+    /// Unregisters a webhook. Needs Kubernetes 1.35.
     RemoveWebhook "remove-webhook", Change, [KUBERNETES] needs CurrentKubernetes, ["service"];
-    /// Cordons workers and deletes their pods, except those of DaemonSets.
+    /// Cordons workers and deletes their pods, except DaemonSet pods.
     Drain "drain", Change, [KUBERNETES], ["on"];
-    /// Lets workers accept pods again.
+    /// Makes workers schedulable again.
     Uncordon "uncordon", Change, [KUBERNETES], ["on"];
     /// Stops each master in turn for `duration`.
     UpgradeMasters "upgrade-masters", Change, [KUBERNETES], ["version" = "", "duration" = "1m"];
-    /// Drains each worker in turn, and cuts its power for `duration`.
+    /// Drains each worker in turn and powers it off for `duration`.
     UpgradeNodes "upgrade-nodes", Change, [KUBERNETES], ["version" = "", "duration" = "1m"];
     /// Compacts and defragments etcd, and disarms its alarms.
     EtcdDefrag "etcd-defrag", Change, [KUBERNETES], [];
-    /// Adds `rate` requests a second to a journey with the entry `app`.
+    /// Adds `rate` requests per second to an `app` journey.
     Surge "surge", Change, [KUBERNETES], ["journey", "rate", "duration"];
-    /// Creates or updates objects. `manifest` has the same values as the key `manifests`.
+    /// Creates or updates objects. `manifest` takes the same values as `manifests`.
     Apply "apply", Change, [KUBERNETES] needs CurrentKubernetes, ["manifest"];
-    /// Merges the YAML of `patch` into objects, or applies it as a JSON patch if it is a list.
+    /// Merges the YAML in `patch` into objects. A list is applied as a JSON patch.
     Patch "patch", Change, [KUBERNETES] needs CurrentKubernetes, ["object", "namespace" = "", "selector" = "", "patch"];
-    /// Deletes the objects that `object` selects, or those of `manifest`.
+    /// Deletes the objects that `object` selects, or those in `manifest`.
     Delete "delete", Change, [KUBERNETES] needs CurrentKubernetes, ["object" = "", "namespace" = "", "selector" = "", "manifest" = ""];
     /// The workers in `on` cannot pull the images that match `image`.
     PullError "pull-error", Fault, [KUBERNETES] needs CurrentKubernetes, ["on" = "all nodes", "image" = "*", "duration" = ""];
-    /// Prints a schedule of random faults for this length of time, and then injects them.
+    /// Prints and injects a random fault schedule that spans `within`.
     Chaos "chaos", Fault, [STANDALONE], ["within"];
     /// Removes a member and adds one on a new machine.
     EtcdReplace "etcd-replace", Operation, [STANDALONE], ["on"];
-    /// Removes the members that do not answer, one by one, until etcd rejects a removal.
+    /// Removes unresponsive members one by one, until etcd rejects a removal.
     RemoveSilentMembers "remove-silent-members", Operation, [STANDALONE], [];
-    /// Removes the members that do not answer, and then adds as many in zones that have power.
+    /// Removes unresponsive members, then adds replacements in zones that have power.
     ReplaceSilentMembers "replace-silent-members", Operation, [STANDALONE], [];
-    /// Sends one write to the target `member`, and reports the result.
+    /// Sends one write to `member` and reports the result.
     Put "put", Operation, [STANDALONE], ["member"];
-    /// Sends one read to the target `member`, and reports the result.
+    /// Sends one read to `member` and reports the result.
     Get "get", Operation, [STANDALONE], ["member", "serializable" = ""];
     /// Compares the store with all acknowledged writes.
     Audit "audit", Operation, [STANDALONE], [];
-    /// Stops a thread [inside a real Go program](real-programs/reference.md#points-and-traps), and then kills the program. It
-    /// needs `point` or `function`.
+    /// Stops a thread [inside a real Go program](real-programs/reference.md#points-and-traps), then
+    /// kills the program. Needs `point` or `function`.
     Trap "trap", Fault, [KUBERNETES, STANDALONE] needs RealPrograms, ["on", "function" = "", "point" = ""];
-    /// Runs a [command](real-programs/reference.md#commands-as-faults) among the processes of the machines. `undo` is another
-    /// one, which runs when the fault ends.
+    /// Runs a [command](real-programs/reference.md#commands-as-faults) on the machines. `undo` runs
+    /// when the fault ends.
     Command "command", Fault, [STANDALONE] needs RealPrograms, ["on", "command", "undo" = "", "duration" = ""];
-    /// Flips one bit of a [file on the disk](real-programs/reference.md#damaged-files) of a real program.
+    /// Flips one bit in a real program's [data file](real-programs/reference.md#damaged-files).
     FlipBit "flip-bit", Fault, [STANDALONE] needs RealPrograms, ["on", "file"];
-    /// Cuts the end off such a file.
+    /// Truncates a real program's data file.
     TruncateFile "truncate-file", Fault, [STANDALONE] needs RealPrograms, ["on", "file"];
 }
 

@@ -48,23 +48,23 @@ impl Platform {
 schema! {
     /// The workers, and what the cloud provider does with them. CPU is in thousandths of a core, memory in bytes.
     Nodes {
-        /// The CPU of a worker for pods.
+        /// Allocatable CPU per worker.
         "cpu" cpu: u64 = "8", cpu;
-        /// The memory of a worker for pods.
+        /// Allocatable memory per worker.
         "memory" memory: u64 = "32Gi", size_within(1 << 20, 4 << 40);
-        /// The ephemeral storage of a worker for pods.
+        /// Allocatable ephemeral storage per worker.
         "ephemeral-storage" ephemeral_storage: u64 = "100Gi", size_within(1 << 20, 64 << 40);
-        /// The number of workers that the cluster autoscaler can add for `Pending` pods.
+        /// How many workers the cluster autoscaler can add for `Pending` pods.
         "spare" spare: u32 = "0", count(0, 100);
-        /// The time until an added or recreated worker starts its kubelet.
+        /// How long a new or recreated worker takes to start its kubelet.
         "boot-time" boot_time: Duration = "3m", time(SECOND, HOUR);
-        /// The time without a heartbeat after which the cloud provider recreates a worker.
+        /// How long a worker can miss heartbeats before the cloud provider recreates it.
         "repair-after" repair_after: Option<Duration> = "none", optional(time(MINUTE, DAY));
-        /// The number of workers that are recreated at the same time.
+        /// How many workers are recreated concurrently.
         "repairs-at-once" repairs_at_once: u32 = "1", count(1, 1000);
         /// The service that streams routes to each worker. With `none`, kube-proxy supplies them.
         "routes-from" routes_from: Option<String> = "none", optional(name);
-        /// The services whose calls use these routes. By default, all do.
+        /// The destination services that use these routes. Default: all.
         "routes-to" routes_to: Vec<String>, names;
         /// How long a worker keeps its routes after the stream closes or falls silent. With `none`, they stay frozen.
         "routes-grace" routes_grace: Option<Duration> = "none", optional(time(ZERO, DAY));
@@ -78,27 +78,29 @@ schema! {
 schema! {
     /// The apiservers and etcd. Memory is in bytes.
     ControlPlane {
-        /// The CPU time of any request, which is `300us` without this key. A master has four cores.
+        /// CPU time per request; `300us` if unset. A master has four cores.
         "cpu-per-request" cpu_per_request: Option<Duration>, optional(time(ZERO, SECOND));
-        /// The CPU time of a list for each of its objects.
+        /// CPU time per listed object.
         "cpu-per-object" cpu_per_object: Duration = "0s", time(ZERO, SECOND);
-        /// The memory of a list for each of its objects. It is freed when the list has used its CPU time.
+        /// Memory per listed object, freed once the list request has used its CPU time.
         "memory-per-object" memory_per_object: u64 = "0", size;
-        /// The memory of all open lists above which an apiserver exits. It starts again after a second.
+        /// An apiserver exits if its in-flight lists use more memory than this, and restarts after
+        /// a second.
         "memory-limit" memory_limit: Option<u64> = "none", optional(size_within(1 << 20, 4 << 40));
-        /// The limit of reads in flight in each apiserver. Further ones get the status 429.
+        /// Maximum in-flight reads per apiserver. Excess requests get status 429.
         "max-reads" max_reads: u32 = "400", count(1, 10_000);
-        /// The same limit for writes.
+        /// Maximum in-flight writes per apiserver.
         "max-writes" max_writes: u32 = "200", count(1, 10_000);
-        /// Whether API Priority and Fairness is on.
+        /// Enables API Priority and Fairness.
         "fairness" has_fairness: bool = "false", switch;
-        /// The time after its start for which an apiserver keeps requests waiting. It then gets them all at once.
+        /// How long a starting apiserver queues requests. It then handles them all at once.
         "start-time" start_time: Duration = "0s", time(ZERO, 5 * MINUTE);
-        /// Whether an apiserver exits unless it can write a ConfigMap in `kube-system` within 30 s of its start.
+        /// Whether an apiserver exits unless it can write a ConfigMap in `kube-system` within 30 s
+        /// of starting.
         "start-hook" has_start_hook: bool = "false", switch;
         /// The priority of new pods that have none. Needs `[nodes]`.
         "default-priority" default_priority: Option<u32> = "none", optional(count(0, 1_000_000_000));
-        /// The size above which etcd refuses writes until an `etcd-defrag` step.
+        /// The size above which etcd rejects writes until an `etcd-defrag` step.
         "etcd-quota" etcd_quota: u64 = "2Gi", size_within(1 << 20, 2 << 30);
     }
 }
@@ -106,14 +108,15 @@ schema! {
 schema! {
     /// A validating admission webhook.
     Webhook {
-        /// Whether a request passes if the call fails.
+        /// Whether a request is admitted if the webhook call fails.
         "failure-policy" ignores_failures: bool = "fail", one_of(&[("fail", false), ("ignore", true)]);
-        /// The timeout of a call, in whole seconds.
+        /// The call timeout, in whole seconds.
         "timeout" timeout: Duration = "10s", time(SECOND, 30 * SECOND);
         /// The resource in its rule.
         "resources" resources: &'static str = "all",
             one_of(&[("all", "*"), ("pods", "pods"), ("deployments", "deployments"), ("services", "services")]);
-        /// Whether it sees all objects, or only those in the namespace of the services, without its own.
+        /// Whether the webhook sees all objects, or only those in the services' namespace,
+        /// excluding its own.
         "scope" is_cluster_wide: bool = "cluster", one_of(&[("cluster", true), ("namespace", false)]);
     }
 }

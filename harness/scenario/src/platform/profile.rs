@@ -46,84 +46,84 @@ const API_REQUESTS: [(&str, ApiRequest); 4] = [
 schema! {
     /// What the pods of a service need, and how they behave. CPU is in thousandths of a core, memory in bytes.
     Profile {
-        /// The program in the pods.
+        /// What the pods run.
         "role" role: Role = "app", one_of(&ROLES);
         /// With `false`, the service exists only after a `deploy` step, which takes `replicas` from this table.
         "deployed" is_deployed: bool = "true", switch;
-        /// The CPU that the scheduler reserves for a pod, by default its limit. Needs `[nodes]`.
+        /// The pod's CPU request. Defaults to its limit. Needs `[nodes]`.
         "cpu-request" cpu_request: Option<u64>, optional(cpu);
-        /// The CPU above which a pod is throttled.
+        /// The CPU usage at which a pod is throttled.
         "cpu-limit" cpu_limit: Option<u64> = "none", optional(cpu);
-        /// The memory that the scheduler reserves for a pod, by default its limit. Needs `[nodes]`.
+        /// The pod's memory request. Defaults to its limit. Needs `[nodes]`.
         "memory-request" memory_request: Option<u64>, optional(size);
-        /// The memory above which the container is killed.
+        /// The memory usage above which the container is OOM-killed.
         "memory-limit" memory_limit: Option<u64> = "none", optional(size_within(1 << 20, 4 << 40));
-        /// The value of the pods' PriorityClass. Needs `[nodes]`.
+        /// The pods' PriorityClass value. Needs `[nodes]`.
         "priority" priority: Option<u32> = "none", optional(count(0, 1_000_000_000));
-        /// The time until a new container serves requests. In a manifest, it is ready earlier unless it has a probe.
+        /// How long a new container takes to start serving. A manifest's container without a probe
+        /// becomes ready before that.
         "start-time" start_time: Duration = "0s", time(ZERO, HOUR);
-        /// The CPU time of a request.
+        /// CPU time per request.
         "cpu-per-request" cpu_per_request: Duration = "1ms", time(ZERO, MINUTE);
-        /// The time that a request waits without using the CPU, as it would for a database.
+        /// Latency per request that uses no CPU, like a database call.
         "delay" delay: Duration = "0s", time(ZERO, HOUR);
-        /// The share of requests that fail.
+        /// The percentage of requests that fail.
         "errors" errors: f64 = "0%", share;
-        /// The memory of an idle pod.
+        /// An idle pod's memory usage.
         "memory" memory: u64 = "0", size;
-        /// The memory that a request occupies from its arrival until it is answered.
+        /// Memory per in-flight request.
         "memory-per-request" memory_per_request: u64 = "0", size;
-        /// The memory that each request allocates and never frees.
+        /// Memory leaked per request.
         "leak-per-request" leak_per_request: u64 = "0", size;
-        /// The number of open requests at which a pod answers further ones with 503.
+        /// Maximum in-flight requests per pod. Excess requests get status 503.
         "max-requests" max_requests: u32 = "10000", count(1, 10_000);
-        /// Whether a pod stops working on a request whose caller has given up, which frees the CPU for other
-        /// requests.
+        /// Whether a pod cancels a request when its caller gives up, freeing the CPU.
         "cancels" cancels: bool = "false", switch;
-        /// The services that this service calls for each request, one after the other, before the next service in
-        /// the journey's `path`.
+        /// Services called in order for each request, before the next service in the journey's
+        /// `path`.
         "calls" calls: Vec<String>, names;
-        /// The services that it calls after those of `calls`, and whose failures it ignores.
+        /// Services called after `calls`. Their failures are ignored.
         "optional-calls" optional_calls: Vec<String>, names;
-        /// The services that it calls to answer its readiness probe.
+        /// Services called during the readiness probe.
         "readiness-calls" readiness_calls: Vec<String>, names;
-        /// The services that it calls to answer its liveness and startup probes.
+        /// Services called during the liveness and startup probes.
         "liveness-calls" liveness_calls: Vec<String>, names;
         /// Whether the service records each request in the bank's database. By default, only `ledger` and
         /// `prepaid-ledger` do.
         "books" books: Option<bool>, |text| switch(text).map(Some);
-        /// The timeout of each attempt, including its DNS look-up.
+        /// The timeout per attempt, including the DNS lookup.
         "timeout" timeout: Duration = "10s", time(MILLISECOND, HOUR);
-        /// The number of further attempts after any failure.
+        /// The number of retries after any failure.
         "retries" retries: u32 = "0", count(0, 10);
-        /// The longest random wait before the first retry. It doubles with each further retry.
+        /// The maximum random delay before the first retry. Doubles with each retry.
         "retry-backoff" retry_backoff: Duration = "0s", time(ZERO, MINUTE);
-        /// The share of calls that a pod may retry.
+        /// The percentage of calls that a pod may retry.
         "retry-budget" retry_budget: Option<f64> = "none", optional(share);
-        /// Whether a pod keeps up to two idle connections. A call that reuses one needs no look-up.
+        /// Whether a pod keeps up to two idle connections. Reusing one skips the DNS lookup.
         "keepalive" has_keepalive: bool = "false", switch;
-        /// The queries for one name, which are several in a real cluster because of `ndots`. With 0, the service
+        /// DNS queries per lookup; `ndots` causes several in a real cluster. With 0, the service
         /// needs no DNS.
         "dns-lookups" dns_lookups: u32 = "1", count(0, 100);
-        /// The time for which a pod caches an answer.
+        /// How long a pod caches a DNS response.
         "dns-cache" dns_cache: Option<Duration> = "none", optional(time(ZERO, DAY));
-        /// Whether a pod uses an expired answer while it asks for a new one.
+        /// Whether a pod uses an expired DNS response while refreshing it.
         "dns-stale" uses_stale_dns: bool = "false", switch;
-        /// The timeout of each of the two attempts of a look-up.
+        /// The timeout for each of a lookup's two attempts.
         "dns-timeout" dns_timeout: Duration = "5s", time(MILLISECOND, 30 * SECOND);
-        /// The request that each pod sends: `list` or `watch` of all pods, or `create` or `update` of a ConfigMap.
+        /// The API request that each pod sends: `list` or `watch` all pods, or `create` or `update`
+        /// a ConfigMap.
         "api-request" api_request: Option<ApiRequest> = "none", optional(one_of(&API_REQUESTS));
-        /// The number of such requests that a pod sends at once.
+        /// How many API requests a pod sends at once.
         "api-count" api_count: u32 = "1", count(1, 100);
-        /// The interval at which a pod repeats its requests.
+        /// The interval between a pod's API requests.
         "api-interval" api_interval: Duration = "10s", time(SECOND, DAY);
-        /// The size of the ConfigMap.
+        /// The ConfigMap's size.
         "api-size" api_size: u64 = "1Ki", size_within(0, 512 << 10);
-        /// The time without an answer from the apiservers after which a pod refuses requests. By default it keeps
-        /// serving.
+        /// How long a pod keeps serving without a response from the apiservers. Default: forever.
         "api-grace" api_grace: Option<Duration> = "none", optional(time(10 * SECOND, DAY));
         /// The service that streams routes to each pod. With `none`, a pod uses its worker's routes.
         "routes-from" routes_from: Option<String> = "none", optional(name);
-        /// The services whose calls use these routes. By default, all do.
+        /// The destination services that use these routes. Default: all.
         "routes-to" routes_to: Vec<String>, names;
         /// How long a pod keeps its routes after the stream closes or falls silent. With `none`, they stay frozen.
         "routes-grace" routes_grace: Option<Duration> = "none", optional(time(ZERO, DAY));

@@ -12,13 +12,13 @@ fn mistakes_are_refused_with_their_line() {
         ("grafana-2019", "\"15G\"", "15", "a size with its unit"),
         ("grafana-2019", "spare = 1", "spares = 1", "`spares` is unknown"),
         ("retry-storm", "cpu-limit = 1", "cpu-limit = 0", "expected cores"),
-        ("retry-storm", "cpu-limit = 1", "priority = 1", "needs the table [nodes]"),
+        ("retry-storm", "cpu-limit = 1", "priority = 1", "needs a [nodes] table"),
         ("retry-storm", "cpu-limit = 1", "dns-cache = '5s'", "the role `dns`"),
         ("retry-storm", "cpu-limit = 1", "max-requests = '{retries}'", "with retries=0"),
         ("retry-storm", "{load}", "{lead}", "`lead` is unknown"),
         ("retry-storm", "service backend", "service back", "`back` is unknown"),
         ("zalando-2019", "\"50Mi\"", "\"500Mi\"", "no pod can start"),
-        ("jetstack-2019", "duration = \"1m\"", "version = '1.7'", "cannot run beside"),
+        ("jetstack-2019", "duration = \"1m\"", "version = '1.7'", "cannot run alongside"),
     ] {
         let text = source(name).expect("a built-in scenario").text;
         let line = text[..text.find(old).expect(old)].matches('\n').count() + 1;

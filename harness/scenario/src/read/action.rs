@@ -29,8 +29,8 @@ pub(super) fn resolve(
     let written = step.action.get_ref().as_str();
     let Some(kind) = ActionKind::named(written).filter(|kind| inventory.allows(*kind)) else {
         if written == "slow-clock" {
-            let message =
-                "`slow-clock` exists only in operator tests; `clock-skew` sets a clock forward";
+            let message = "`slow-clock` is available only in operator tests; `clock-skew` sets a clock \
+                 forward";
             return Err(problem(step.action.span(), message));
         }
         let names =
@@ -41,7 +41,7 @@ pub(super) fn resolve(
     match step.given().find(|(key, _)| !kind.keys().contains(&key.as_str())) {
         Some((key, span)) if key == "duration" && kind == ActionKind::PowerOff => Err(problem(
             span,
-            format!("`{written}` takes no `duration`: end it with a later step `power-on`"),
+            format!("`{written}` takes no `duration`: end it with a later `power-on` step"),
         )),
         Some((key, span)) => Err(problem(span, format!("`{written}` takes no `{key}`"))),
         None => Ok(action),
@@ -202,9 +202,7 @@ fn release(args: &Arguments) -> Result<Option<String>, Problem> {
         (written.get_ref(), known_names::levels("kubernetes").unwrap_or_default());
     match known.contains(&version.as_str()) {
         true => Ok(Some(version.clone())),
-        false => {
-            Err(not_among(written.span(), "the version of Kubernetes", version, known.to_vec()))
-        }
+        false => Err(not_among(written.span(), "the Kubernetes version", version, known.to_vec())),
     }
 }
 

@@ -39,7 +39,7 @@ pub(super) fn resolve(
     for written in &file.act {
         let act = act(written, calendar)?;
         if acts.last().is_some_and(|before| act.starts < earliest_end(before)) {
-            let message = "acts must not overlap: the previous act ends later than this one begins";
+            let message = "acts must not overlap: the previous act ends after this one begins";
             return Err(problem(written.starts.span(), message));
         }
         acts.push(act);
@@ -56,7 +56,8 @@ pub(super) fn resolve(
         if step.rule.is_none() && act.steps.last().is_some_and(|before| before.at > step.at) {
             return Err(problem(
                 written.at.span(),
-                "steps must be in time order: the previous step of this act is later",
+                "steps must be in time order: this one is earlier than the previous step in its \
+                 act",
             ));
         }
         act.steps.insert(act.steps.partition_point(|before| before.at <= step.at), step);
@@ -137,7 +138,8 @@ pub(super) fn act(file: &file::Act, calendar: &Calendar) -> Result<Act, Problem>
                 return Err(problem(ends.span(), "an act can last at most a day"));
             }
             if let Some(max) = &file.max_duration {
-                let message = "`max-duration` needs `settle-time` and excludes `ends`";
+                let message =
+                    "`max-duration` needs `settle-time` and cannot be combined with `ends`";
                 return Err(problem(max.span(), message));
             }
             End::At(end)
@@ -211,8 +213,8 @@ fn repeat(
 
 fn at(file: &file::Step, act: &Act, calendar: &Calendar) -> Result<Duration, Problem> {
     let Some(at) = step_time::parse(calendar, act, file.at.get_ref()) else {
-        let message = "expected a clock time like \"14:10:00\" in the act, not before its \
-                       beginning, or an offset like \"+2m\" from its beginning";
+        let message = "expected a clock time within the act, like \"14:10:00\", or an offset from its \
+             start, like \"+2m\"";
         return Err(problem(file.at.span(), message));
     };
     match act.end {
@@ -249,7 +251,7 @@ fn check_arguments(file: &file::Step, action: &Action, members_min: u32) -> Resu
         let versions = known_names::levels("etcd").unwrap_or_default();
         let versions = [versions, &[crate::settings::given_programs::NEXT]].concat();
         if !versions.contains(&version.as_str()) {
-            return Err(not_among(written.span(), "the version of etcd", version, versions));
+            return Err(not_among(written.span(), "the etcd version", version, versions));
         }
     }
     Ok(())
@@ -265,7 +267,7 @@ fn symptom(
     let reactive = factor.is_some_and(|factor| factor.kind == Kind::Human);
     match (&file.symptom, &file.factor) {
         (Some(written), Some(_)) if !reactive => {
-            let message = "`symptom` needs a factor of the kind `human`, or no factor";
+            let message = "`symptom` needs a `human` factor, or no factor";
             Err(problem(written.span(), message))
         }
         (Some(written), _) => {
@@ -275,7 +277,7 @@ fn symptom(
         }
         (None, Some(factor)) if reactive => {
             let names = names.collect::<Vec<_>>().join(", ");
-            let message = "a step with a factor of the kind `human` needs `symptom`";
+            let message = "a step with a `human` factor needs `symptom`";
             let help = Some(format!("allowed: {names}"));
             Err(Problem { span: factor.span(), message: message.to_owned(), help })
         }

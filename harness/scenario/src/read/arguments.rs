@@ -68,7 +68,8 @@ impl Arguments<'_> {
             && is_service(&self.step.from)
             && is_service(&self.step.to)
         {
-            let message = "services call each other through the proxies of the mesh: write from = \"proxies\"";
+            let message =
+                "services call each other through the mesh proxies: write from = \"proxies\"";
             return Err(problem(written.span(), message));
         }
         target::resolve(written, Reach::Path, self.factors, self.inventory)

@@ -21,7 +21,7 @@ pub(super) fn clients(file: &[file::Client]) -> Result<Vec<Client>, Problem> {
         let found = KINDS.iter().find(|(name, _)| name == kind);
         let Some((_, kind)) = found else {
             let names = KINDS.map(|(name, _)| name);
-            return Err(not_among(file.kind.span(), "the kind of client", kind, names));
+            return Err(not_among(file.kind.span(), "the client kind", kind, names));
         };
         let count = within(&file.count, "count", 1..=50)?;
         Ok(Client { kind: *kind, count, pause: duration(&file.pause)? })

@@ -30,11 +30,12 @@ tables! {
     pub struct WrittenMachine {
         /// The host name.
         pub name: Spanned<String>,
-        /// The number of machines, named `NAME-1`, `NAME-2` and so on. A scenario has at most 50.
+        /// The number of machines, named `NAME-1`, `NAME-2` and so on. At most 50 per scenario.
         count: Option<Spanned<u32>>,
-        /// The zone. By default, the machines of a table are spread over the zones in turn.
+        /// The zone. By default, machines are assigned to zones round-robin.
         zone: Option<Spanned<String>>,
-        /// A name from your `/etc/passwd`, or a number. The default is root in the machine's own namespace.
+        /// A user name from your `/etc/passwd`, or a UID. Default: root in the machine's user
+        /// namespace.
         user: Option<Spanned<String>>,
         /// The program that anatomy [keeps running](real-programs/reference.md#when-a-program-ends).
         command: Option<Spanned<String>>,
@@ -52,13 +53,14 @@ tables! {
     pub struct WrittenCheck {
         /// The name of the check.
         name: Spanned<String>,
-        /// A program that runs ten seconds after all faults have ended, and must exit with 0.
+        /// A command that runs 10 s after all faults end. It must exit with status 0.
         command: Spanned<String>,
-        /// The machine that runs the `command`. The default is `clients`.
+        /// The machine that runs `command`. Default: `clients`.
         on: Option<Spanned<String>>,
-        /// Its time limit. The default is 5 minutes.
+        /// The timeout. Default: 5 minutes.
         within: Option<Spanned<String>>,
-        /// If `true`, the status 1 gives the run the severity `data-loss`. Other failures are only violations.
+        /// If `true`, exit status 1 sets the run's severity to `data-loss`. Other failures are only
+        /// violations.
         #[serde(default)]
         data_loss: bool,
         /// A description.
@@ -69,9 +71,9 @@ tables! {
     #[derive(Debug, Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct WrittenFile {
-        /// The path of a text file that every disk has at the start, relative to `/data`.
+        /// The text file to create on every disk, relative to `/data`.
         path: Spanned<String>,
-        /// Its content. The default is that of the file `path` in the folder of the scenario.
+        /// The content. Default: read from `path` in the scenario's directory.
         pub text: Option<String>,
     }
 }
@@ -262,7 +264,9 @@ fn written_command<'f>(
 ) -> Result<Option<&'f Spanned<String>>, Problem> {
     match (command, value.get_ref() == COMMAND, others) {
         (Some(command), true, _) => Ok(Some(command)),
-        (Some(_), false, _) => Err(problem(value.span(), format!("`command` cannot be combined with `{key}`"))),
+        (Some(_), false, _) => {
+            Err(problem(value.span(), format!("`command` cannot be combined with `{key}`")))
+        }
         (None, true, _) => Err(problem(value.span(), "missing field `command`")),
         (None, _, _) if is_of_machines(file) => Err(problem(
             value.span(),
@@ -409,10 +413,10 @@ mod tests {
             ("zone = \"b\"", "zone = \"c\"", "the zone `c`"),
             ("count = 3", "count = 50", "too many machines"),
             ("count = 3", "count = 3, pauses = 0.1", "needs `points`"),
-            ("command = \"ping\"", "entry = \"write\"", "there is no etcd"),
+            ("command = \"ping\"", "entry = \"write\"", "has no etcd"),
             ("\"Client.py\", text = \"Text\"", "\"none.py\"", "cannot read none.py"),
-            ("\"Client.py\", text", "\"../up\", text", "below the folder"),
-            ("FACTOR_SYNC_MODE", "SYNC_MODE", "decides nothing"),
+            ("\"Client.py\", text", "\"../up\", text", "inside the scenario's directory"),
+            ("FACTOR_SYNC_MODE", "SYNC_MODE", "no step uses it"),
             ("cluster.zones", "cluster.etcd-members = 3\ncluster.zones", "world = \"etcd\""),
         ] {
             assert!(FILE.contains(from), "{from}");

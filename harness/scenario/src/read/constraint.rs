@@ -48,7 +48,7 @@ pub(super) fn constraints(
         for (name, level) in written.forbid.get_ref() {
             let factor = factors.find(name.get_ref(), name.span())?;
             if !factor.levels.contains(level.get_ref()) {
-                let what = format!("for the factor {} the level", factor.name);
+                let what = format!("for factor {}, the level", factor.name);
                 let levels = factor.levels.iter().map(String::as_str);
                 return Err(not_among(level.span(), &what, level.get_ref(), levels));
             }

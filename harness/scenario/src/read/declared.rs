@@ -21,11 +21,11 @@ tables! {
     #[derive(Debug, Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct WrittenRole {
-        /// The word that selects the machines with this role in a target.
+        /// The role's name, for use in targets.
         pub name: Spanned<String>,
-        /// A command that exits with 0, within a second, on the machines that have the role.
+        /// A command that succeeds within a second on machines that have the role.
         command: Spanned<String>,
-        /// The machines that can have the role. The default is `all`.
+        /// The machines that can have the role. Default: `all`.
         on: Option<Spanned<String>>,
         /// A description.
         #[serde(default, rename = "doc")]
@@ -35,17 +35,17 @@ tables! {
     #[derive(Debug, Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct WrittenFault {
-        /// The name of the fault in findings.
+        /// The fault's name in findings.
         pub name: Spanned<String>,
         /// `command` (the default), `flip-bit` or `truncate-file`.
         action: Option<Spanned<String>> => one_of(ACTIONS),
-        /// The machines of which `fuzz` picks one, or a role. The default is `all`.
+        /// A role, or the machines from which `fuzz` picks one. Default: `all`.
         on: Option<Spanned<String>>,
-        /// For `command`: the command.
+        /// The command to run, for the `command` action.
         command: Option<Spanned<String>>,
-        /// For `command`: a command that undoes it. `fuzz` then draws a duration.
+        /// A command that undoes `command`. If set, `fuzz` picks a duration.
         undo: Option<Spanned<String>>,
-        /// For the other actions: the files, as in a step.
+        /// The files for `flip-bit` or `truncate-file`, as in a step.
         file: Option<Spanned<String>>,
         /// A description.
         #[serde(default, rename = "doc")]

@@ -211,7 +211,7 @@ fn respell_table(table: &mut DeTable<'_>, name: &str, free: &[&str]) -> Result<b
         let role = if LEVEL_TABLES.contains(&name) { "levels" } else { &key };
         is_changed |= respell(value.get_mut(), name, role, free)?;
         if table.contains_key(key.as_str()) {
-            return Err(problem(written.span(), format!("`{key}` is given in two spellings")));
+            return Err(problem(written.span(), format!("`{key}` is set twice, in two spellings")));
         }
         table.insert(Spanned::new(written.span(), key.into()), value);
     }

@@ -14,7 +14,7 @@ use crate::internal::reference::{
 /// Returns the schema that `anatomy schema` prints.
 pub fn for_editors() -> Value {
     let all = table(keys(&schema::scenario()).chain([("policy".to_owned(), policies())]));
-    let mut schema = publish(all, "A scenario of anatomy");
+    let mut schema = publish(all, "An anatomy scenario");
     let policies = schema["properties"]["policy"].take();
     let complete = allow_changes(&mut schema);
     let mut with_bank = complete.clone();
@@ -34,12 +34,13 @@ pub fn for_editors() -> Value {
 fn policies() -> Value {
     let levels = json!({ "type": "object", "additionalProperties": String::schema() });
     let keys = [
-        ("name", json!({ "type": "string", REQUIRED: true }), "A name that no other policy has."),
+        ("name", json!({ "type": "string", REQUIRED: true }), "A unique policy name."),
         ("doc", String::schema(), "A description."),
         ("set", levels, "The levels of `human` factors, optionally with `@TIME`."),
     ];
     let policy = table(keys.map(|(key, schema, doc)| (key.to_owned(), described(schema, doc))));
-    let doc = "The responses for `anatomy compare --policies`. They need a file of their own.";
+    let doc =
+        "Response policies for `anatomy compare --policies`. They must be in a separate file.";
     described(json!({ "type": "array", "items": policy }), doc)
 }
 

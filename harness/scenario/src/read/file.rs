@@ -31,17 +31,18 @@ tables! {
     #[derive(Debug, Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct File {
-        /// The version of the file format. The default is 1, and a file of a newer format is refused.
+        /// The file format version. Default: 1. Newer formats are rejected.
         #[serde(rename = "format")]
         _format: Option<u32>,
         /// A scenario or fragment [to build on](outages/scenarios.md#include-variants-and-shared-parts): a built-in name
         /// such as `bank`, a path, or a list of them.
         #[serde(rename = "include")]
         _include: Option<Value> => text_or_list(),
-        /// [YAML files](outages/manifests.md#the-key-manifests) that the cluster has from the beginning.
+        /// [YAML files](outages/manifests.md#the-key-manifests) to apply at startup.
         pub manifests: Option<Spanned<WrittenManifest>>,
-        /// Whether manifests are [read as `kubectl` reads them](outages/manifests.md#the-key-manifests): a kustomization
-        /// selects the files of its folder, and braces stay as they are. The default is `false`.
+        /// Whether manifests are [read as `kubectl` reads
+        /// them](outages/manifests.md#the-key-manifests): a kustomization selects the files in its
+        /// directory, and braces are not expanded. Default: `false`.
         #[serde(default)]
         pub literal_manifests: bool,
         /// What is remarkable about the files of the manifests.
@@ -52,30 +53,30 @@ tables! {
         /// A paragraph for `anatomy list`.
         #[serde(default)]
         pub summary: String,
-        /// The date and time from which relative times count. Its offset from UTC (default 0) sets the time zone of
-        /// the file and of the output.
+        /// The origin for relative times. Its UTC offset (default 0) sets the time zone for the
+        /// file and the output.
         #[serde(alias = "zero")]
         pub time_zero: Spanned<Value>,
-        /// The default seed. Without this key, it is 0.
+        /// The default seed; 0 if unset.
         #[serde(default)]
         pub seed: u64,
         /// `kubernetes` (the default; also `bank`) for a cluster with services, `etcd` for [only etcd and its
         /// clients](outages/scenarios.md#scenarios-with-only-etcd), or `machines` for [only real
         /// programs](real-programs/tutorial.md).
         pub world: Option<Spanned<String>> => one_of(WORLDS),
-        /// The machines at the beginning. Required, except with `world = "machines"`.
+        /// The initial machines. Required, except with `world = "machines"`.
         pub cluster: Cluster => implied(json!({})),
-        /// The size of the workers, and their repair.
+        /// Worker capacity and repair.
         pub nodes: Option<Spanned<WrittenKeys>> => optional_keys::<Nodes>(),
-        /// The cost of requests to the apiservers, and the limits of the apiservers and of etcd.
+        /// API request costs, and apiserver and etcd limits.
         pub control_plane: Option<Spanned<WrittenKeys>> => optional_keys::<ControlPlane>(),
-        /// The versions that are the same in all runs.
+        /// Versions that are fixed across runs.
         #[serde(default)]
         pub versions: BTreeMap<Spanned<String>, Spanned<String>> => schema::versions(),
         /// The users and their requests.
         #[serde(default)]
         pub workload: Workload,
-        /// The services of the cluster.
+        /// The cluster's services.
         #[serde(default)]
         pub service: Vec<Service>,
         /// Clients whose operations are checked.
@@ -87,17 +88,17 @@ tables! {
         /// Commands that check a real system after the faults.
         #[serde(default)]
         pub check: Vec<WrittenCheck>,
-        /// If `true`, a run passes even if it is [inconclusive](real-programs/reference.md#inconclusive-runs). The default is
-        /// `false`.
+        /// If `true`, a run passes even if it is
+        /// [inconclusive](real-programs/reference.md#inconclusive-runs). Default: `false`.
         #[serde(default)]
         pub allow_inconclusive: bool,
-        /// Text files on the disks of the machines.
+        /// Text files on the machines' disks.
         #[serde(default)]
         pub file: Vec<WrittenFile>,
         /// Targets that a command selects, such as the leader of a real system.
         #[serde(default)]
         pub role: Vec<WrittenRole>,
-        /// Further faults of a real system, which `anatomy fuzz` may draw.
+        /// Custom faults that `anatomy fuzz` can inject into a real system.
         #[serde(default)]
         pub fault: Vec<WrittenFault>,
         /// The simulated time windows.
@@ -109,7 +110,7 @@ tables! {
         /// Actions and faults that run whenever a condition is true.
         #[serde(default)]
         pub rule: Vec<Step> => schema::rules(),
-        /// Real programs for the images of the manifests.
+        /// Real binaries for the manifests' images.
         #[serde(default)]
         pub image: Vec<Image>,
         /// Conditions that can differ between runs.
@@ -124,7 +125,7 @@ tables! {
         /// The stages of the recorded incident.
         #[serde(default)]
         pub phase: Vec<Phase>,
-        /// Single events of the recorded incident.
+        /// Individual events in the recorded incident.
         #[serde(default)]
         pub reference: Vec<Reference>,
         /// A random event that the outage needs.
@@ -138,14 +139,14 @@ tables! {
     #[derive(Debug, Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Cluster {
-        /// The names of the failure domains. Machines are assigned to them round-robin. Required, except with
+        /// The failure domains. Machines are assigned to them round-robin. Required, except with
         /// `world = "machines"`.
         pub zones: Spanned<Vec<Spanned<String>>> => implied(json!({})),
-        /// The namespace of the services. Required with Kubernetes.
+        /// The services' namespace. Required with Kubernetes.
         pub namespace: Option<Spanned<String>>,
         /// The number of etcd members, 1 to 9. Required, except with `world = "machines"`.
         pub etcd_members: Option<Spanned<u32>>,
-        /// The functions in which the members of a real etcd [can be stopped](real-programs/reference.md#points-and-traps).
+        /// The functions in which real etcd members [can be stopped](real-programs/reference.md#points-and-traps).
         pub points: Option<Spanned<Vec<String>>>,
         /// The probability that a thread pauses at each of the `points`.
         pub pauses: Option<Spanned<f64>>,
@@ -156,11 +157,11 @@ tables! {
     #[derive(Debug, Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Image {
-        /// The last part of the image's path without its tag, or a whole image reference in which `*` stands for
-        /// any text.
+        /// The image's last path component without the tag, or a full image reference with `*`
+        /// wildcards.
         pub name: Spanned<String>,
-        /// A program, a folder or an image archive, followed by arguments. Its path is relative to the scenario
-        /// file.
+        /// A binary, directory or image archive, followed by arguments. The path is relative to the
+        /// scenario file.
         pub command: Spanned<String>,
         /// The folder to which `command` is relative, if it is not that of the scenario file.
         #[serde(default)]
@@ -207,7 +208,7 @@ tables! {
     #[derive(Debug, Default, Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Workload {
-        /// The time after which a user gives up on a request. Required, unless an included file has it.
+        /// How long a user waits for a response. Required, unless an included file sets it.
         pub patience: Option<Spanned<String>>,
         /// The kinds of user requests.
         #[serde(default)]
@@ -222,53 +223,57 @@ tables! {
         /// A description.
         #[serde(default)]
         pub doc: String,
-        /// The source of the requests: `app` (customers), `data-centre` (card payments), `health-check` (an
-        /// external monitor), [a user of the Kubernetes API](outages/capacity-and-load.md#journeys), or [a client of
-        /// etcd](outages/scenarios.md#scenarios-with-only-etcd). Required, except with `command`.
+        /// The source of the requests: `app` (customers), `data-centre` (card payments),
+        /// `health-check` (an external monitor), [a Kubernetes API
+        /// client](outages/capacity-and-load.md#journeys), or [an etcd
+        /// client](outages/scenarios.md#scenarios-with-only-etcd). Required, except with `command`.
         pub entry: Spanned<String> =>
             implied(one_of(BANK_ENTRIES.iter().chain(&ETCD_ENTRIES).map(|it| it.0))),
-        /// In place of `entry`: one request by a [real program](real-programs/tutorial.md), which must exit with 0 within
-        /// the workload's `patience`.
+        /// Instead of `entry`: one request by a [real program](real-programs/tutorial.md), which
+        /// must exit with status 0 within the workload's `patience`.
         pub command: Option<Spanned<String>>,
-        /// The machine that runs the `command`. The default is `clients`.
+        /// The machine that runs `command`. Default: `clients`.
         pub on: Option<Spanned<String>>,
         /// The services, in order. Each calls the next one through the mesh.
         pub path: Option<Spanned<Vec<Spanned<String>>>>,
-        /// The URL of its requests to [real programs](outages/real-proxies.md#the-request). The default follows from the
-        /// Ingress of the next service.
+        /// The request URL for [real programs](outages/real-proxies.md#the-request). Default:
+        /// derived from the next service's Ingress.
         pub url: Option<Spanned<String>>,
-        /// The method of those requests: `GET`, `POST` (the default), `PUT`, `PATCH` or `DELETE`.
+        /// The HTTP method for real programs: `GET`, `POST` (the default), `PUT`, `PATCH` or
+        /// `DELETE`.
         pub method: Option<Spanned<String>>,
-        /// The requests per second (a Poisson process), 0.001 to 10,000.
+        /// Requests per second (a Poisson process), 0.001 to 10,000.
         pub rate: Spanned<f64>,
         /// The expected success ratio, 0 to 1.
         pub objective: Spanned<f64>,
-        /// The response time above which an answer counts as a failure.
+        /// Responses slower than this count as failures.
         pub latency: Option<Spanned<String>>,
-        /// Whether a failure of this journey alone is an outage. The default is `false`.
+        /// Whether a failure of this journey alone is an outage. Default: `false`.
         #[serde(default)]
         pub critical: bool,
-        /// `false` if the journey can succeed without the mesh, so that the severity `total` ignores it. The
-        /// default is `true`.
+        /// `false` if the journey can succeed without the mesh, so that the severity `total`
+        /// ignores it. Default: `true`.
         pub mesh: Option<Spanned<bool>>,
-        /// In place of `mesh` in a scenario with only etcd: `false` if the journey can succeed without a quorum.
+        /// Replaces `mesh` in etcd-only scenarios: `false` if the journey can succeed without a
+        /// quorum.
         pub quorum: Option<Spanned<bool>>,
     }
 
     #[derive(Debug, Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Client {
-        /// The [operations](outages/scenarios.md#checked-clients) of the clients. Required, except with `command`.
+        /// The clients' [operations](outages/scenarios.md#checked-clients). Required, except with
+        /// `command`.
         pub kind: Spanned<String> => implied(one_of(KINDS.iter().map(|it| it.0).chain([COMMAND]))),
-        /// The number of clients, 1 to 50. Required with `kind`. With `command`, the default is 1, and a scenario
-        /// has at most 50 in all.
+        /// The number of clients, 1 to 50. Required with `kind`. With `command`, the default is 1,
+        /// and the limit is 50 per scenario.
         pub count: Spanned<u32> => implied(json!({})),
-        /// The mean time between two operations of a client. Required with `kind`.
+        /// The mean time between a client's operations. Required with `kind`.
         pub pause: Spanned<String> => implied(json!({})),
-        /// In place of `kind`: a real program that runs from the first act on, and can [print
+        /// Instead of `kind`: a real program that starts with the first act and can [print
         /// operations](real-programs/reference.md#operations).
         pub command: Option<Spanned<String>>,
-        /// The machine that runs the `command`. The default is `clients`.
+        /// The machine that runs `command`. Default: `clients`.
         pub on: Option<Spanned<String>>,
         /// The functions in which a Go program [can be stopped](real-programs/reference.md#points-and-traps).
         pub points: Option<Spanned<Vec<String>>>,
@@ -338,15 +343,16 @@ tables! {
         /// A description.
         #[serde(default)]
         pub doc: String,
-        /// The date and time of the beginning, or a clock time on the day of `time-zero`.
+        /// The start: a date and time, or a clock time on the day of `time-zero`.
         pub starts: Spanned<Value>,
-        /// The date and time of the end, a clock time on the day of `starts`, or a length such as `"+20m"`. It is
-        /// at most a day after the beginning.
+        /// The end: a date and time, a clock time on the day of `starts`, or a length such as
+        /// `"+20m"`. An act lasts at most a day.
         pub ends: Option<Spanned<Value>>,
-        /// In place of `ends`: the act ends when all steps are done and no event has occurred for this time.
+        /// Instead of `ends`: end the act once all steps are done and no event has occurred for
+        /// this long.
         #[serde(alias = "quiet")]
         pub settle_time: Option<Spanned<String>>,
-        /// With `settle-time`: the latest end of the act. The default is one hour.
+        /// With `settle-time`: the act's maximum length. Default: one hour.
         #[serde(alias = "limit")]
         pub max_duration: Option<Spanned<String>>,
         /// `true` if no source documents the act.
@@ -359,12 +365,13 @@ tables! {
     pub struct Step {
         /// The name of the step's act.
         pub act: Spanned<String>,
-        /// A clock time in the act, also after midnight; a date and time; or an offset from the beginning of the
-        /// act, such as `"+2m"`.
+        /// A clock time in the act (which can cross midnight), a date and time, or an offset from
+        /// the act's start, such as `"+2m"`.
         pub at: Spanned<String>,
-        /// A name of your choice for the person or team that executes the step, such as `on-call`.
+        /// Who executes the step. Any name, such as `on-call`.
         pub actor: Spanned<String>,
-        /// An [action](outages/scenarios.md#actions) or a [fault](outages/scenarios.md#faults), with its arguments as further keys.
+        /// An [action](outages/scenarios.md#actions) or a [fault](outages/scenarios.md#faults),
+        /// with its arguments as additional keys.
         #[serde(alias = "do")]
         pub action: Spanned<String> => schema::actions(),
         /// The name of a service.
@@ -385,26 +392,26 @@ tables! {
         pub to: Option<Spanned<String>>,
         /// Whether a partition drops only the packets that `from` sends.
         pub one_way: Option<Spanned<bool>>,
-        /// The added time, or for `packet-loss` a percentage.
+        /// The time to add, or a percentage for `packet-loss`.
         #[serde(alias = "by")]
         pub amount: Option<Spanned<String>>,
-        /// The time for which the action lasts.
+        /// How long the action lasts.
         #[serde(alias = "lasts")]
         pub duration: Option<Spanned<String>>,
         /// The target that selects an etcd member.
         #[serde(alias = "through")]
         pub member: Option<Spanned<String>>,
-        /// Whether the member answers from its own data, without a quorum.
+        /// Whether the member responds from local data, without a quorum.
         pub serializable: Option<Spanned<bool>>,
-        /// The function of a Go program in which the thread stops.
+        /// The Go function in which the thread stops.
         pub function: Option<Spanned<String>>,
-        /// The number of the point at which the thread stops, from 1.
+        /// The point at which the thread stops, counting from 1.
         pub point: Option<Spanned<u32>>,
         /// A command for `sh`.
         pub command: Option<Spanned<String>>,
         /// A command that undoes the `command` when the fault ends.
         pub undo: Option<Spanned<String>>,
-        /// A path below `/data`, in which `*` stands for any text.
+        /// A path under `/data`, with `*` wildcards.
         pub file: Option<Spanned<String>>,
         /// The keys to change, with their new values.
         pub set: Option<Spanned<WrittenKeys>>,
@@ -412,7 +419,7 @@ tables! {
         pub journey: Option<Spanned<String>>,
         /// The additional requests per second, 0.001 to 10,000.
         pub rate: Option<Spanned<f64>>,
-        /// A path, the text of a manifest, or a list of them.
+        /// A path, an inline manifest, or a list of them.
         pub manifest: Option<Spanned<WrittenManifest>>,
         /// A resource, or one object such as `deployment/web`.
         pub object: Option<Spanned<String>>,
@@ -422,28 +429,29 @@ tables! {
         pub selector: Option<Spanned<String>>,
         /// YAML to merge into the objects, or a list of JSON patch operations.
         pub patch: Option<Spanned<String>>,
-        /// A pattern for images, in which `*` stands for any text.
+        /// An image pattern, with `*` wildcards.
         pub image: Option<Spanned<String>>,
-        /// An expression that gives a list or a map of items. The rule applies to each item separately.
+        /// An expression that returns a list or map. The rule applies to each item separately.
         pub for_each: Option<Spanned<String>>,
         /// The condition, an expression in [CEL](https://cel.dev) over the [variables](outages/rules.md#variables).
         pub when: Option<Spanned<String>>,
-        /// The time for which `when` must be true without a break before the rule acts. The default is `0s`.
+        /// How long `when` must stay true before the rule acts. Default: `0s`.
         #[serde(rename = "for")]
         pub delay: Option<Spanned<String>>,
         /// A condition that ends the [activation](outages/rules.md#activations) and its fault.
         pub until: Option<Spanned<String>>,
-        /// Whether the rule also acts while the cluster starts, before the first act. The default is `false`.
+        /// Whether the rule also acts while the cluster starts, before the first act. Default:
+        /// `false`.
         pub warm_up: Option<Spanned<bool>>,
         /// The interval at which a fault is [repeated](outages/scenarios.md#ending-and-repeating-faults).
         pub every: Option<Spanned<String>>,
-        /// With `every`: how often the fault occurs.
+        /// With `every`: how many times the fault occurs.
         pub times: Option<Spanned<u32>>,
         /// The [factor](outages/scenarios.md#factor-conditions-that-can-differ-between-runs) that decides whether the step
         /// runs.
         pub factor: Option<Spanned<String>>,
-        /// The [symptom](outages/scenarios.md#symptoms) that the staff must observe for the step to run. Required if the
-        /// factor has the kind `human`.
+        /// The [symptom](outages/scenarios.md#symptoms) that responders must observe for the step
+        /// to run. Required with a `human` factor.
         pub symptom: Option<Spanned<String>> => schema::symptoms(),
         /// A description with its source.
         #[serde(default)]
@@ -477,10 +485,10 @@ tables! {
     pub struct Factor {
         /// The name for `--set NAME=LEVEL`.
         pub name: Spanned<String>,
-        /// `latent` (a bug in a version), `fault`, `environment` (a configuration or a planned change) or `human`
-        /// (a response of the staff).
+        /// `latent` (a bug in a version), `fault`, `environment` (a configuration or a planned
+        /// change) or `human` (a responder's action).
         pub kind: Kind,
-        /// The levels, the default first.
+        /// The levels. The first is the default.
         pub levels: Spanned<Vec<Spanned<String>>>,
         /// `true` if no source documents the default level. The output marks such factors.
         #[serde(default)]
@@ -506,7 +514,7 @@ tables! {
     pub struct Number {
         /// The name for `--set NAME=VALUE`.
         pub name: Spanned<String>,
-        /// The value without `--set`. If it is an integer, every value must be one.
+        /// The default value. If it is an integer, all values must be integers.
         pub default: Spanned<Value>,
         /// The smallest value that `--set` accepts.
         pub min: Spanned<f64>,
@@ -524,7 +532,7 @@ tables! {
         pub name: Spanned<String> => one_of(PHASES),
         /// The clock time at which the stage began.
         pub starts: Spanned<String>,
-        /// The document that says so.
+        /// The source document.
         pub source: String,
     }
 
@@ -535,7 +543,7 @@ tables! {
         pub at: Spanned<String>,
         /// A sentence about the event.
         pub text: String,
-        /// The document that says so.
+        /// The source document.
         pub source: String,
         /// The kind of the corresponding event in a run.
         pub kind: Option<String>,
@@ -544,13 +552,13 @@ tables! {
     #[derive(Debug, Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct RareEvent {
-        /// The act by whose end the event must have occurred.
+        /// The event must occur by the end of this act.
         pub act: Spanned<String>,
-        /// A list of resources. For each of them, an etcd client of an apiserver must have lost its stream quota.
+        /// The resources for which an apiserver's etcd client must have lost its stream quota.
         #[serde(alias = "lost")]
         pub lost_quota: Spanned<Vec<Spanned<String>>>,
-        /// Further resources whose clients lose the race with `--set race=directed`, but only in the apiserver that
-        /// serves the node of the mesh's first proxy.
+        /// Additional resources whose clients lose the race with `--set race=directed`, but only in
+        /// the apiserver that serves the first mesh proxy's node.
         #[serde(default)]
         pub with_first_proxy: Vec<Spanned<String>>,
         /// A description.

@@ -20,7 +20,7 @@ use crate::internal::manifests::{
 use crate::platform::{Platform, Role};
 use crate::{ObjectAction, Selection, SystemKind, placeholder};
 
-const NO_SERVER: &str = "no [[image]] gives its server a program";
+const NO_SERVER: &str = "no [[image]] provides a binary for its server";
 
 /// A warning about a manifest.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -62,7 +62,9 @@ pub(super) fn read(
         list.extend(step.manifest.as_ref().map_or(Ok(Vec::new()), |it| parse(it, &mut warnings))?);
     }
     let hooks = installed.iter().chain(&applied).filter(|it| !manifest::is_installed(&it.object));
-    warnings.extend(hooks.map(|it| left_out(&it.object, "`helm install` runs no such hook")));
+    warnings.extend(
+        hooks.map(|it| left_out(&it.object, "`helm install` does not run this type of hook")),
+    );
     for list in [&mut installed, &mut applied, &mut withdrawn] {
         list.retain(|it| manifest::is_installed(&it.object));
     }
@@ -114,8 +116,8 @@ fn join_left_out(warnings: BTreeSet<Warning>) -> Vec<String> {
     }
     all.extend(names.into_iter().filter_map(|(why, names)| {
         Some(match names.split_last()? {
-            (only, []) => format!("{only} is left out, because {why}"),
-            (last, rest) => format!("{} and {last} are left out, because {why}", rest.join(", ")),
+            (only, []) => format!("{only} is skipped because {why}"),
+            (last, rest) => format!("{} and {last} are skipped because {why}", rest.join(", ")),
         })
     }));
     all
@@ -127,7 +129,7 @@ fn images(file: &File) -> Result<Vec<ImageProgram>, Problem> {
         let command = shlex::split(written.command.get_ref()).filter(|words| !words.is_empty());
         match command {
             _ if file.manifests.is_none() => {
-                Err(problem(written.name.span(), "[[image]] needs the key `manifests`"))
+                Err(problem(written.name.span(), "[[image]] needs the `manifests` key"))
             }
             None => Err(problem(written.command.span(), "expected a program with its arguments")),
             Some(command) => Ok(ImageProgram {
@@ -269,10 +271,11 @@ impl Located<'_> {
             metrics.filter(|it| !it["type"].as_str().is_some_and(|it| it.ends_with("Resource")));
         Ok(match resource.kind.as_str() {
             "NetworkPolicy" if !manifests.is_given => Some(Warning::Note(format!(
-                "{name} has no effect on the mesh; a `partition` can stand for it"
+                "{name} has no effect on the mesh; use a `partition` to model it"
             ))),
             "HorizontalPodAutoscaler" if others.next().is_some() => Some(Warning::Note(format!(
-                "{name} scales only by CPU and memory, and with another metric never down"
+                "{name} scales only by CPU and memory, and never scales down if it has another \
+                 metric"
             ))),
             "APIService" | "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration"
                 if manifests.images.is_empty() =>
@@ -314,7 +317,8 @@ impl Located<'_> {
         // With programs, that depends on their images and on the journeys.
         if resource.kind == "Ingress" && manifests.images.is_empty() {
             all.push(format!(
-                "{name} routes no request, because no [[image]] gives its controller a program"
+                "{name} routes no requests because no [[image]] provides a binary for its \
+                 controller"
             ));
         } else if resource.kind == "Service" {
             let fields = [
@@ -352,7 +356,7 @@ impl Located<'_> {
             }
             _ => Err(not_among(
                 self.span("apiVersion"),
-                &format!("for a {kind} the version"),
+                &format!("for a {kind}, the version"),
                 version,
                 versions,
             )),

@@ -69,7 +69,7 @@ fn number(
     }
     if name == "services" && min < services.len() as f64 {
         let message =
-            format!("`min` must be at least {}, the number of [[service]]", services.len());
+            format!("`min` must be at least {}, the number of [[service]] tables", services.len());
         return Err(problem(file.min.span(), message));
     }
     // A file with a wider range stays valid, and `--set` refuses the values that cannot run.

@@ -15,11 +15,14 @@ pub(super) fn check(file: &File, scenario: &Scenario) -> Result<(), Problem> {
     let zones = file.cluster.zones.get_ref().iter().filter(|_| is_strict);
     let mut names = services().chain(&file.cluster.namespace).chain(zones);
     if let Some(name) = names.find(|name| name.get_ref().ends_with('-')) {
-        return Err(problem(name.span(), "Kubernetes refuses a name that ends with a hyphen"));
+        return Err(problem(
+            name.span(),
+            "Kubernetes does not allow a name that ends with a hyphen",
+        ));
     }
     match services().find(|name| name.get_ref().starts_with(|c: char| c.is_ascii_digit())) {
         Some(name) if is_strict => {
-            Err(problem(name.span(), "the name of a service must begin with a letter"))
+            Err(problem(name.span(), "a service name must begin with a letter"))
         }
         _ => Ok(()),
     }

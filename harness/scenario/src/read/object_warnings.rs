@@ -72,7 +72,7 @@ pub(super) fn of_manifests(scenario: &Scenario) -> Vec<String> {
         let has_selector = object["spec"]["selector"].as_object().is_some_and(|it| !it.is_empty());
         let why = match text(object, "/kind") {
             "Service" if has_selector && !has_pods(object) => {
-                "selects no pod of the manifests".to_owned()
+                "selects no pod in the manifests".to_owned()
             }
             "HorizontalPodAutoscaler" if !exists(scenario, &objects, kind, target) => {
                 format!("has no effect: no manifest has its {kind} `{target}`")

@@ -78,7 +78,7 @@ impl Parameters {
             _ => return Ok(()),
         };
         if ["rule", "set"].contains(&table) && crate::placeholder::is_in(text) {
-            let help = "use the action `patch` with \"spec: {replicas: $(…)}\"";
+            let help = "use the `patch` action with \"spec: {replicas: $(…)}\"";
             let help = (key == "replicas").then(|| help.to_owned());
             return Err(Problem { span, message: format!("`{key}` cannot have `$(…)`"), help });
         }

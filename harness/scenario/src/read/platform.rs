@@ -89,7 +89,7 @@ fn check_prerequisites(file: &File, scenario: &Scenario) -> Result<(), Problem> 
             "cpu-request" | "memory-request" | "priority" | "default-priority"
                 if platform.nodes.is_none() =>
             {
-                "the table [nodes]: without it every pod fits"
+                "a [nodes] table: without it, every pod fits"
             }
             "retry-backoff" | "retry-budget" if !has_retries => "`retries`",
             "api-count" | "api-interval" | "api-size" if !has_api_request => "`api-request`",
@@ -104,9 +104,10 @@ fn check_prerequisites(file: &File, scenario: &Scenario) -> Result<(), Problem> 
     let mut hops = paths.flat_map(|path| path.get_ref());
     match hops.find(|hop| matches!(platform.profile(hop.get_ref()).role, Role::Dns | Role::Webhook))
     {
-        Some(hop) => {
-            Err(problem(hop.span(), "a service with the role `dns` or `webhook` serves no journey"))
-        }
+        Some(hop) => Err(problem(
+            hop.span(),
+            "a service with the role `dns` or `webhook` cannot be part of a journey",
+        )),
         None => Ok(()),
     }
 }
@@ -132,19 +133,14 @@ fn check_steps(file: &File, scenario: &Scenario, settings: &Settings) -> Result<
                     scenario.workload.journeys.iter().filter(|it| it.entry == EntryPoint::App);
                 let names = of_app.map(|it| it.name.as_str());
                 if !names.clone().any(|name| name == journey) {
-                    return Err(not_among(
-                        at("journey"),
-                        "among those with the entry `app`, the journey",
-                        journey,
-                        names,
-                    ));
+                    return Err(not_among(at("journey"), "the `app` journey", journey, names));
                 }
             }
             ChangeAction::UpgradeMasters(Some(to), _) | ChangeAction::UpgradeNodes(Some(to), _) => {
                 let from = scenario.version(settings, "kubernetes");
                 if (from == "1.35") != (to == "1.35") {
                     let message = format!(
-                        "Kubernetes {from} cannot run beside {to}; without `version`, the step \
+                        "Kubernetes {from} cannot run alongside {to}; without `version`, the step \
                          replaces the machines and keeps the release"
                     );
                     return Err(problem(at("version"), message));
@@ -197,8 +193,8 @@ fn check_capacity(file: &File, scenario: &Scenario, settings: &Settings) -> Resu
                     format!("{} cores and {}", cpu as f64 / 1e3, describe_size(memory))
                 };
                 let message = format!(
-                    "the cluster cannot hold `{}`: {placed} of its {pods} pods with {} fit beside the \
-                     other services on {workers} workers with {}",
+                    "the cluster cannot hold `{}`: {placed} of its {pods} pods with {} fit \
+                     alongside the other services on {workers} workers with {}",
                     service.name,
                     describe(cpu, memory),
                     describe(nodes.cpu, nodes.memory)

@@ -51,7 +51,9 @@ fn split(url: &str) -> Result<Url, &'static str> {
     let authority = before_query.split('/').next().unwrap_or_default();
     // Browsers leave braces in a query as they are, and GraphQL and PromQL use them.
     if before_query.contains(['{', '}']) {
-        return Err("the braces name no factor or number; write literal braces as %7B and %7D");
+        return Err(
+            "no factor or number matches the text in braces; write literal braces as %7B and %7D",
+        );
     }
     if authority
         .rsplit_once(':')
@@ -71,7 +73,7 @@ fn split(url: &str) -> Result<Url, &'static str> {
         return Err("`%` must be followed by two hex digits; write a literal percent sign as %25");
     }
     if !rest.chars().all(|it| it.is_ascii_graphic() && !"\"<>`".contains(it)) {
-        return Err("the URL has a character that needs the form %XX");
+        return Err("the URL has a character that must be percent-encoded (%XX)");
     }
     let uri: Uri = format!("http://{rest}").parse().map_err(|_| EXPECTED)?;
     let host =

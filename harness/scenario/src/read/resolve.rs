@@ -177,7 +177,7 @@ fn cluster(
         (false, Some(members)) => within(members, "etcd-members", 1..=9)?,
         (false, None) => return Err(missing("etcd-members")),
         (true, Some(members)) if *members.get_ref() > 0 => {
-            let message = "for members of etcd beside the machines, write world = \"etcd\"";
+            let message = "to run etcd members alongside the machines, set world = \"etcd\"";
             return Err(problem(members.span(), message));
         }
         (true, _) => 0,
@@ -203,12 +203,11 @@ fn versions(file: &File) -> Result<BTreeMap<String, String>, Problem> {
             return Err(not_among(component.span(), "the component", component.get_ref(), names));
         };
         if !levels.contains(&version.get_ref().as_str()) {
-            let what = format!("the version of {}", component.get_ref());
+            let what = format!("the {} version", component.get_ref());
             return Err(not_among(version.span(), &what, version.get_ref(), levels.to_vec()));
         }
         if file.factor.iter().any(|factor| factor.name.get_ref() == component.get_ref()) {
-            let message =
-                format!("a factor already decides the version of {}", component.get_ref());
+            let message = format!("a factor already sets the {} version", component.get_ref());
             return Err(problem(component.span(), message));
         }
         versions.insert(component.get_ref().clone(), version.get_ref().clone());
@@ -233,7 +232,7 @@ fn workload(
             true => {
                 "missing [workload]: a scenario without clients or checks needs `patience` and a [[workload.journey]]"
             }
-            false => "missing `patience` in [workload]: the timeout of a user",
+            false => "missing `patience` in [workload]: how long a user waits for a response",
         };
         return Err(problem(0..0, message));
     };
@@ -308,7 +307,7 @@ fn journey(
     let path = match (world, &file.path) {
         (_, None) if entry.is_api() => &[],
         (_, Some(path)) if entry.is_api() => {
-            return Err(problem(path.span(), "a journey to the apiservers has no `path`"));
+            return Err(problem(path.span(), "a journey to the apiservers takes no `path`"));
         }
         (SystemKind::KUBERNETES, Some(path)) => path.get_ref().as_slice(),
         (SystemKind::KUBERNETES, None) => {
@@ -382,7 +381,8 @@ fn check_factors(file: &File, world: SystemKind, acts: &[Act]) -> Result<(), Pro
                 && name != known_names::PRE_VOTE;
             if governors.contains_key(name) || is_known {
                 let message = format!(
-                    "`{name}` stands in braces, so it cannot also decide a step, a version or a switch"
+                    "`{name}` is used as a placeholder, so it cannot also control a step, a \
+                     version or a switch"
                 );
                 return Err(problem(factor.name.span(), message));
             }
@@ -400,14 +400,14 @@ fn check_factors(file: &File, world: SystemKind, acts: &[Act]) -> Result<(), Pro
             (Some(_), _) => &["on", "off"],
             (None, Some(levels)) => levels,
             (None, None) => {
-                let message = format!("the factor `{name}` decides nothing: no step uses it");
+                let message = format!("the factor `{name}` has no effect: no step uses it");
                 let names = known_names::COMPONENTS.iter().chain(known_names::switches(world));
                 let names: Vec<&str> = names.map(|(name, _)| *name).collect();
                 let variable = crate::internal::commands::variable(name);
                 let help = match file.machine.is_empty() {
-                    true => format!("factors without a step: {}", names.join(", ")),
+                    true => format!("factors that need no step: {}", names.join(", ")),
                     false => format!(
-                        "for a program to get it, write {variable} in a command or in a [[file]]"
+                        "to pass it to a program, use {variable} in a command or a [[file]]"
                     ),
                 };
                 return Err(Problem { span: factor.name.span(), message, help: Some(help) });
@@ -415,7 +415,7 @@ fn check_factors(file: &File, world: SystemKind, acts: &[Act]) -> Result<(), Pro
         };
         for level in factor.levels.get_ref() {
             if !allowed.contains(&level.get_ref().as_str()) {
-                let what = format!("for the factor {name} the level");
+                let what = format!("for factor {name}, the level");
                 return Err(not_among(level.span(), &what, level.get_ref(), allowed.to_vec()));
             }
         }

@@ -36,7 +36,7 @@ pub(super) fn check(file: &File, scenario: &Scenario) -> Result<(), Problem> {
             );
         }
         if name.is_some_and(|it| manifests.has_service(it) && manifests.workload(it).is_none()) {
-            return wrong("is set on a sidecar; set it on the service of its pod");
+            return wrong("is set on a sidecar; set it on its pod's service");
         }
         if !with_source.contains(&name) && !name.is_some_and(placeholder::is_in) {
             return wrong("needs `routes-from`");

@@ -85,7 +85,7 @@ pub(super) fn resolve(
         };
     };
     if let Some(symptom) = &step.symptom {
-        return Err(problem(symptom.span(), "a rule has `when` in place of `symptom`"));
+        return Err(problem(symptom.span(), "a rule uses `when` instead of `symptom`"));
     }
     if matches!(action, Action::Fault(FaultAction::Chaos(_))) && step.until.is_some() {
         return Err(problem(

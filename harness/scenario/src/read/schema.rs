@@ -87,22 +87,19 @@ pub(super) fn rules() -> Value {
     let name = ("name".to_owned(), String::schema());
     let mut rule = table([name].into_iter().chain(keys(&step).filter(|(key, _)| key != "symptom")));
     for (key, description) in [
-        ("name", "The name of the actor in the timeline. The default is `rule`."),
+        ("name", "The actor's name in the timeline. Default: `rule`."),
         ("actor", "The same as `name`."),
         (
             "act",
-            "The act from which the rule applies, until the end of the scenario. The default is the first act.",
+            "The act from which the rule applies until the scenario ends. Default: the first act.",
         ),
-        ("at", "The time in that act from which the rule applies. The default is its start."),
-        (
-            "every",
-            "The interval, at least `1s`, at which the action is repeated while the activation lasts.",
-        ),
+        ("at", "When the rule starts to apply in that act. Default: its start."),
+        ("every", "The interval at which the action repeats during an activation, at least `1s`."),
         (
             "times",
-            "The largest number of actions for each item, including repetitions. By default there is no limit.",
+            "The maximum number of actions per item, including repetitions. Default: unlimited.",
         ),
-        ("factor", "The factor that decides whether the rule acts."),
+        ("factor", "The factor that enables the rule."),
     ] {
         rule["properties"][key] = implied(described(rule["properties"][key].take(), description));
     }
@@ -155,8 +152,8 @@ pub(crate) fn allow_spellings(schema: &mut Value, key: &str) {
 
 impl Described for Service {
     fn schema() -> Value {
-        let name = "The name of the service, which begins with a letter.";
-        let replicas = "The number of its pods, 1 to 100.";
+        let name = "The service name. It must begin with a letter.";
+        let replicas = "The number of pods, 1 to 100.";
         let mut own = [("name", String::schema(), name), ("replicas", u32::schema(), replicas)]
             .map(|(key, schema, description)| (key.to_owned(), described(schema, description)));
         own[0].1[REQUIRED] = true.into();

@@ -36,7 +36,10 @@ pub(super) fn read(
             Some(replicas) if manifests.has_service(&name) => {
                 return Err(problem(
                     replicas.span(),
-                    format!("the manifest of `{name}` has its replicas"),
+                    format!(
+                        "the manifest of `{name}` already sets its replicas; remove `replicas` \
+                         here"
+                    ),
                 ));
             }
             Some(replicas) => Some(within(replicas, "replicas", 1..=100)?),
@@ -51,7 +54,8 @@ pub(super) fn read(
                     .flat_map(|it| [&it.service].into_iter().chain(&it.sidecars));
                 let help = Some(suggest::allowed(&name, known.map(String::as_str)));
                 let message = format!(
-                    "`{name}` is no workload or sidecar of the manifests, and has no `replicas`"
+                    "`{name}` is not a workload or sidecar in the manifests; check the name, or \
+                     set `replicas`"
                 );
                 return Err(Problem { span: service.name.span(), message, help });
             }
@@ -88,7 +92,8 @@ pub(super) fn check(file: &File, scenario: &Scenario) -> Result<(), Problem> {
             let wrong = match key {
                 _ if manifests.has_service(name) && OF_MANIFEST.contains(&key) => {
                     format!(
-                        "the manifest of `{name}` decides `{key}`; the action `patch` changes it"
+                        "the manifest of `{name}` sets `{key}`; use the `patch` action to change \
+                         it"
                     )
                 }
                 "role" if is_sidecar => format!("`{name}` is a sidecar, and cannot have a role"),
@@ -100,10 +105,10 @@ pub(super) fn check(file: &File, scenario: &Scenario) -> Result<(), Problem> {
                     format!("the webhook `{name}` needs a Service that selects its pods")
                 }
                 "calls" | "optional-calls" | "books" if is_sidecar => {
-                    format!("`{name}` is a sidecar: give `{key}` to the service of its pod")
+                    format!("`{name}` is a sidecar: set `{key}` on its pod's service")
                 }
                 "readiness-calls" | "liveness-calls" if !manifests.has_service(name) => {
-                    format!("`{key}` needs a service from a manifest, with its probe")
+                    format!("`{key}` needs a service whose manifest defines the probe")
                 }
                 _ => continue,
             };
@@ -123,7 +128,7 @@ pub(super) fn check(file: &File, scenario: &Scenario) -> Result<(), Problem> {
                 }
                 if reaches(&graph, callee, name) {
                     let message =
-                        format!("`{name}` would call itself without end, through `{callee}`");
+                        format!("`{name}` would call itself in an endless loop through `{callee}`");
                     return Err(problem(written[key].span(), message));
                 }
                 graph.entry(name).or_default().insert(callee.clone());
@@ -152,7 +157,7 @@ pub(super) fn check_callee(
             "it has the role `dns` or `webhook`"
         }
         Some(workload) if workload.route.is_none() => {
-            "no Service of the manifests selects its pods"
+            "no Service in the manifests selects its pods"
         }
         None if scenario.manifests.has_service(name) => "it is a sidecar",
         _ => return Ok(()),

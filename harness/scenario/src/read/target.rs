@@ -11,8 +11,8 @@ use crate::action::target::with_level;
 use crate::error::{Problem, not_among, problem};
 use crate::{Factor, Programs, ResolvedTarget, SystemKind, Target, placeholder};
 
-const FORMS: &str = "\"all\", \"all members\", \"zone NAME\", \"the largest zone\", \"member N\", \
-                     \"N running members\", \"the leader\", \"a follower\", or several with commas";
+const FORMS: &str = "\"all\", \"all members\", \"zone NAME\", \"the largest zone\", \"member N\", \"N running \
+     members\", \"the leader\", \"a follower\", or a comma-separated list";
 
 /// Checks the text of a file with every level of its factor.
 pub(super) fn resolve(
@@ -97,8 +97,8 @@ fn check(
         Some(ResolvedTarget::AllNodes) => has("node", 1),
         Some(ResolvedTarget::LoadBalancer) if reach != Reach::Path && has("master", 1) => {
             let message = format!(
-                "`{text}` is a service of the cloud provider, not a machine: only faults with \
-                 `from` and `to` can affect it"
+                "`{text}` is a cloud provider service, not a machine: only faults with `from` and \
+                 `to` can affect it"
             );
             return Err(problem(span, message));
         }
@@ -120,7 +120,7 @@ fn unknown_target(text: &str, span: Range<usize>, inventory: &Inventory) -> Prob
     };
     let forms = match inventory.has_etcd {
         true => format!("a machine's name, {kinds}{FORMS}"),
-        false => "a machine's name, \"all\", \"zone NAME\", or several with commas".to_owned(),
+        false => "a machine's name, \"all\", \"zone NAME\", or a comma-separated list".to_owned(),
     };
     let mut help = format!("machines: {machines}; {zones}");
     if inventory.system == SystemKind::KUBERNETES {

@@ -98,7 +98,10 @@ impl Attachments {
                         .iter()
                         .filter(|name| template.contains(&format!("${{{name}}}")));
                     self.warnings.extend(variables.map(|name| {
-                        format!("`${{{name}}}` in a manifest gets the value of the scenario's `{name}`; `literal-manifests = true` keeps it")
+                        format!(
+                            "`${{{name}}}` in a manifest is replaced by the scenario's `{name}`; \
+                             set `literal-manifests = true` to keep it"
+                        )
                     }));
                 }
                 manifest.get_mut().texts.extend(texts);
@@ -177,11 +180,15 @@ impl Attachments {
             let is_same = Listing::of(&path, true)
                 .is_ok_and(|it| it.warnings.is_empty() && sorted(&it.files) == sorted(&paths));
             self.warnings.extend((!is_same).then(|| {
-                format!("all files of {} are installed as they are, although a kustomization says otherwise; see `literal-manifests`", path.display())
+                format!(
+                    "all files in {} are installed as they are, and the kustomization is ignored; \
+                     see `literal-manifests`",
+                    path.display()
+                )
             }));
         }
         if paths.is_empty() {
-            let message = format!("{} has no file *.yaml, *.yml or *.json", path.display());
+            let message = format!("{} has no *.yaml, *.yml or *.json files", path.display());
             return Err(problem(span, message));
         }
         for path in paths {

@@ -129,14 +129,10 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
         warnings.extend(check(tables, |key, has| {
             Some(match key {
                 "readiness-calls" if !has_probe(scenario, name, &PROBES[..1]) => {
-                    format!(
-                        "has no effect: {name} has no readiness probe by HTTP, gRPC or a command"
-                    )
+                    format!("has no effect: {name} has no HTTP, gRPC or exec readiness probe")
                 }
                 "liveness-calls" if !has_probe(scenario, name, &PROBES[1..]) => {
-                    format!(
-                        "has no effect: {name} has no liveness probe by HTTP, gRPC or a command"
-                    )
+                    format!("has no effect: {name} has no HTTP, gRPC or exec liveness probe")
                 }
                 "cancels" if has_manifest => return None,
                 _ if OF_CALLS.contains(&key) && !has_next && !CALLS.iter().any(|key| has(key)) => {
@@ -146,17 +142,17 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
                     format!("has no effect: no request reaches {name}")
                 }
                 "memory-limit" if !MEMORY.iter().any(|key| has(key)) => {
-                    format!("is never reached: {name} has no `memory` and none for each request")
+                    format!("is never reached: {name} has no `memory`, and its requests use none")
                 }
                 "dns-stale" if !has("dns-cache") => {
-                    "without `dns-cache` makes every answer stale at \
-                     once, so each call uses the last answer and still sends a look-up"
+                    "without `dns-cache` makes every response stale immediately, so each call \
+                     uses the last response and still sends a query"
                         .to_owned()
                 }
                 "cancels"
                     if !["cpu-per-request", "cpu-limit", "delay"].iter().any(|key| has(key)) =>
                 {
-                    format!("has no effect: a request costs {name} too little to wait")
+                    format!("has no effect: requests to {name} use too little CPU to queue up")
                 }
                 "retry-backoff" | "retry-budget" if !has("retries") => {
                     format!("has no effect: {name} has no `retries`")
@@ -231,7 +227,8 @@ fn nodes(file: &File, scenario: &Scenario) -> Vec<Warning> {
                 "has no effect without `repair-after` or `spare`"
             }
             "spare" if always_fits => {
-                "has no effect while a worker is left: the requests of all pods fit on one worker"
+                "has no effect while any worker remains: all pods' resource requests fit on one \
+                 worker"
             }
             _ => return None,
         };
@@ -245,7 +242,7 @@ fn journeys(file: &File, scenario: &Scenario) -> Vec<Warning> {
         let journey = workload.journeys.iter().find(|one| one.name == *written.name.get_ref())?;
         written.latency.as_ref().filter(|_| journey.latency >= Some(workload.patience))
     });
-    let why = "`latency` has no effect: users give up before it, after `patience`";
+    let why = "`latency` has no effect: users give up earlier, after `patience`";
     too_long.map(|latency| (latency.span(), why.to_owned())).collect()
 }
 

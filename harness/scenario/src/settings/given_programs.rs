@@ -101,9 +101,9 @@ pub(crate) fn read(
         let help = match &members[..] {
             _ if name == KUBERNETES => "only a scenario with Kubernetes has masters".to_owned(),
             _ if MASTER_PROGRAMS.contains(&name) && scenario.can_have_real_masters() => {
-                format!("give all programs of the masters with --program {KUBERNETES}=FOLDER")
+                format!("pass all control plane binaries with --program {KUBERNETES}=DIR")
             }
-            [] => "NAME is the word with which a command starts it".to_owned(),
+            [] => "NAME is the name by which a command invokes the binary".to_owned(),
             _ => format!("the members are {}", members.join(", then ")),
         };
         return Err((format!("`{}` starts no program `{name}`", scenario.name), help));
@@ -111,10 +111,10 @@ pub(crate) fn read(
     let (written, expected) = split_hash(given);
     let remedy = || match is_folder {
         true => format!(
-            "give a folder with {}, such as `bin` of conda-forge's kubernetes-server",
+            "pass a directory with {}, such as `bin` in conda-forge's kubernetes-server",
             MASTER_PROGRAMS.join(", ")
         ),
-        false => "give the path of a program for Linux on x86-64".to_owned(),
+        false => "pass the path of a Linux x86-64 binary".to_owned(),
     };
     let found = if is_folder {
         find_folder(written)
@@ -125,7 +125,7 @@ pub(crate) fn read(
     let hash = hash(&files).map_err(|error| (format!("cannot read it: {error}"), remedy()))?;
     if expected.is_some_and(|expected| expected != hash) {
         let help = "every machine needs the same file at this path, until the command ends";
-        return Err((format!("{written} is not the file that it was"), help.to_owned()));
+        return Err((format!("{written} has changed"), help.to_owned()));
     }
     let path = path.to_str().ok_or_else(|| ("its path is not UTF-8".to_owned(), remedy()))?;
     Ok(format!("{path}#{hash}"))
@@ -151,7 +151,7 @@ fn find(written: &str) -> Result<PathBuf, String> {
             Err("there is no such file".into())
         }
         Err(error) => Err(error.to_string()),
-        Ok(found) if !found.is_file() => Err("it is no file".into()),
+        Ok(found) if !found.is_file() => Err("it is not a file".into()),
         Ok(found) if found.permissions().mode() & 0o111 == 0 => Err("it is not executable".into()),
         Ok(_) => std::path::absolute(path).map_err(|error| error.to_string()),
     }
@@ -214,7 +214,7 @@ mod tests {
         assert_eq!(set(of_worker()).as_ref(), Ok(&settings));
         std::fs::write(&path, "two").expect("a file");
         assert_ne!(set(given()).as_ref(), Ok(&settings));
-        assert!(refusal(of_worker()).contains("is not the file that it was"));
+        assert!(refusal(of_worker()).contains("has changed"));
         assert!(
             refusal(given().replace("m.etcd", "m.redis")).contains("starts no program `redis`")
         );

@@ -24,7 +24,7 @@ pub(crate) fn read(
 ) -> Result<(String, bool), (String, String)> {
     let Some((_, step)) = scenario.switched_step(name) else {
         let count = scenario.steps().count();
-        let help = format!("its {count} steps are numbered from 1, in the order of the file");
+        let help = format!("its {count} steps are numbered from 1, in file order");
         return Err((format!("`{}` has no `{name}`", scenario.name), help));
     };
     match level {

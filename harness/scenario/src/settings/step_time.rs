@@ -29,7 +29,7 @@ pub(crate) fn check(scenario: &Scenario, factor: &str, time: &str) -> Result<(),
     let mut acts = scenario.acts.iter().filter(|act| first_step(act, factor).is_some());
     let (Some(act), None) = (acts.next(), acts.next()) else {
         let message = format!("`{factor}` has no steps, or steps in several acts");
-        return Err((message, "leave out the `@` and the time".to_owned()));
+        return Err((message, "omit the `@` and the time".to_owned()));
     };
     let help = "expected a clock time like 14:40 or 14:40:30 on the day of the act, or an offset \
                 like +2m from its beginning";

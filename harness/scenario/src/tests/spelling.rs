@@ -118,13 +118,13 @@ fn unclear_text_is_rejected_with_its_line_and_cause() {
     for (from, to, expected) in [
         ("duration = \"90s\"", "duration = 90", "expected a duration like \"90s\""),
         ("duration = \"90s\"", "duration = \"1:30\"", "expected a duration like \"90s\""),
-        ("at = \"09:05:00\"", "at = 9.05", "expected a clock time like"),
+        ("at = \"09:05:00\"", "at = 9.05", "expected a clock time within"),
         ("actor = \"ops\"", "actor = “ops”", "typographic quotes"),
         ("actor = \"ops\"", "actor\u{a0}= \"ops\"", "no-break"),
         (
             "actor = \"ops\"",
             "actor = \"ops\"\nActor = \"dev\"",
-            "`actor` is given in two spellings",
+            "`actor` is set twice, in two spellings",
         ),
         ("title = ", "format = 2\nnew-key = 1\ntitle = ", "has format 2, which is newer"),
         ("on = \"member 1\"", "on = \"member 19\"", "`member 19` does not exist"),

@@ -111,7 +111,7 @@ impl Calendar {
     pub(crate) fn moment(&self, written: &str, day: WallTime) -> Result<WallTime, String> {
         let written = WrittenTime::parse(written).ok_or(EXPECTED)?;
         if self.is_offset_assumed && written.offset.is_some_and(|offset| offset != Offset::UTC) {
-            return Err("this time has an offset from UTC, so `time-zero` needs one too".to_owned());
+            return Err("this time has a UTC offset, so `time-zero` needs one too".to_owned());
         }
         let offset = written.offset.unwrap_or(self.offset);
         let day = offset.to_datetime(self.timestamp(self.offset_of(day))).date();

@@ -126,7 +126,7 @@ pub fn check_pod_capacity(pods: usize, workers: usize) -> Result<(), String> {
         return Ok(());
     }
     let enough = pods.div_ceil(each);
-    Err(format!("{pods} pods need {enough} workers, {each} on each: there are {workers}"))
+    Err(format!("{pods} pods need {enough} workers at {each} per worker, but there are {workers}"))
 }
 
 impl Topology {

@@ -47,7 +47,7 @@ fn check_linearizability(data: &mut HistoryData) -> Option<Violation> {
             (found.to_string(), Some(found.operation.called.at))
         }
         // Not a known violation, but the check has no result.
-        Verdict::Unknown => ("not decided within the budget of the search".to_owned(), None),
+        Verdict::Unknown => ("not decided within the search budget".to_owned(), None),
     };
     let violation = Violation { checker: linearizability::NAME.to_owned(), text, data_loss: false };
     data.violation_times.extend(at.map(|at| (violation.clone(), at)));

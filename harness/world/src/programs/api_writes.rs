@@ -10,9 +10,11 @@ use harness_scenario::Scenario;
 use harness_scenario::internal::manifests::Manifests;
 use harness_scenario::outcome::event_kind::PROGRAM_WROTE;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::Instant;
 use tokio_util::io::{InspectReader, InspectWriter};
 
 use super::Programs;
+use crate::record::telemetry;
 
 /// The bytes of a request within which its first line must end.
 const LINE_MAX: usize = 2048;
@@ -25,19 +27,20 @@ pub(crate) fn tap(
     program: String,
     (scenario, notes): (Arc<Scenario>, Option<Programs>),
 ) -> impl AsyncRead + AsyncWrite + Unpin {
-    // The beginning of the request that has no answer yet.
-    let open = Arc::new(Lock::new(Vec::new()));
+    // The beginning of the request that has no response yet, and when it was sent.
+    let open = Arc::new(Lock::new((Vec::<u8>::new(), None::<Instant>)));
     let request = open.clone();
     let stream = InspectReader::new(stream, move |bytes| {
-        let mut open = open.lock();
+        let (open, sent) = &mut *open.lock();
+        sent.get_or_insert_with(Instant::now);
         let room = LINE_MAX - open.len();
         open.extend(bytes.iter().take(room));
     });
     InspectWriter::new(stream, move |answer| {
-        let request: Vec<u8> = std::mem::take(&mut request.lock());
+        let (request, sent) = std::mem::take(&mut *request.lock());
         if let Some(notes) = notes.as_ref().filter(|_| answer.starts_with(b"HTTP/1.1 403")) {
             notes.note(format!(
-                "the API forbids requests of {program}; check the roles of its service account"
+                "the API denied requests from {program}; check its service account's roles"
             ));
         }
         if answer.starts_with(b"HTTP/1.1 2")
@@ -45,6 +48,8 @@ pub(crate) fn tap(
             && let Some((target, _)) = rest.split_once(' ')
             && let Some((verb, object)) = describe(&scenario.manifests, method, target)
         {
+            let seconds = sent.map_or(0.0, |at| at.elapsed().as_secs_f64());
+            telemetry::program_wrote(&program, target, seconds, format!("{verb} {object}"));
             let write = format!("{program} {verb} {object}");
             tracing::info!(kind = PROGRAM_WROTE, program, method, object, write, "{verb} {object}");
         }

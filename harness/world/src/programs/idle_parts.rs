@@ -52,11 +52,12 @@ pub fn idle_parts(scenario: &Scenario) -> BTreeSet<String> {
         };
         if !has_server(manifests, object) {
             all.insert(format!(
-                "{name} is left out, because no [[image]] gives its server a program"
+                "{name} is skipped because no [[image]] provides a binary for its server"
             ));
         } else if object["kind"] == "Ingress" && !scenario.workload.journeys.iter().any(can_use) {
             all.insert(format!(
-                "{name} routes no request: no `path` has a real program before one of its backends"
+                "{name} routes no requests: no `path` has a real program before one of its \
+                 backends"
             ));
         } else if object["kind"] == "Ingress" && !items(object, "/spec/tls").is_empty() {
             all.insert(format!("{name}: journeys send plain HTTP, and do not use spec.tls"));
@@ -79,7 +80,10 @@ pub fn idle_parts(scenario: &Scenario) -> BTreeSet<String> {
         let empty = containers().filter(|it| !has_program(manifests, it));
         all.extend(empty.filter(|_| real.called.contains(service)).map(|it| {
             let name = text(it, "/name");
-            format!("the container {name} of {service} answers no request: it has no program, beside one that has")
+            format!(
+                "the container {name} of {service} serves no requests: it has no binary, but \
+                 another container in its pod does"
+            )
         }));
     }
     let journeys = scenario.workload.journeys.iter();

@@ -27,7 +27,7 @@ const CLIENT: [(&str, &str); 4] = [
 pub(crate) fn check(scenario: &Scenario, settings: &Settings) -> Result<(), String> {
     let is_current = scenario.version(settings, KUBERNETES) == RELEASE;
     if scenario.names_lease_holder() && !is_current {
-        return Err(format!("a target is the holder of a Lease, which needs Kubernetes {RELEASE}"));
+        return Err(format!("targeting the holder of a Lease needs Kubernetes {RELEASE}"));
     }
     let Some(folder) = scenario.real_kubernetes(settings) else { return Ok(()) };
     let refusal = find_obstacle(scenario, settings)
@@ -38,7 +38,7 @@ pub(crate) fn check(scenario: &Scenario, settings: &Settings) -> Result<(), Stri
 fn find_obstacle(scenario: &Scenario, settings: &Settings) -> Option<String> {
     let release = scenario.version(settings, KUBERNETES);
     if release != RELEASE {
-        return Some(format!("it is one of Kubernetes {release}, and has to be one of {RELEASE}"));
+        return Some(format!("it uses Kubernetes {release}, but must use {RELEASE}"));
     }
     let changed = scenario.steps().filter_map(|step| match &step.action {
         Action::Change(ChangeAction::ConfigureControlPlane(keys)) => Some(keys),
@@ -46,9 +46,7 @@ fn find_obstacle(scenario: &Scenario, settings: &Settings) -> Option<String> {
     });
     let mut keys = changed.chain([&scenario.platform.control_plane]).flat_map(|it| it.keys());
     if let Some(key) = keys.find(|key| !KEYS.contains(&key.as_str())) {
-        return Some(format!(
-            "the key `{key}` of [control-plane] models the inside of the simulated apiserver"
-        ));
+        return Some(format!("`{key}` in [control-plane] applies only to the simulated apiserver"));
     }
     let is_declared = |name: &str| {
         scenario.versions.contains_key(name) || scenario.factors.iter().any(|it| it.name == name)
@@ -58,7 +56,7 @@ fn find_obstacle(scenario: &Scenario, settings: &Settings) -> Option<String> {
         .find(|(name, real)| is_declared(name) && scenario.version(settings, name) != *real)?;
     let level = scenario.version(settings, name);
     Some(format!(
-        "{name}={level} models the inside of the simulated apiserver; a real one has {name}={real}"
+        "{name}={level} applies only to the simulated apiserver; a real one has {name}={real}"
     ))
 }
 

@@ -32,7 +32,7 @@ pub(crate) fn check(scenario: &Scenario, settings: &Settings) -> Result<(), Stri
         }
     }
     match is_real && settings.level("etcd-tls") == "on" {
-        true => Err("members that are a real program have no TLS: set etcd-tls=off".to_owned()),
+        true => Err("TLS is not supported with a real etcd binary: set etcd-tls=off".to_owned()),
         false => Ok(()),
     }
 }

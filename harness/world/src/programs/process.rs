@@ -99,7 +99,7 @@ where
         let is_late = self.programs.0.world.now() > self.began + super::trap::PATIENCE;
         if self.lacks_points && (rest.exit.is_some() || is_late) {
             self.programs.note(format!(
-                "{} has no pauses: it runs no Go program with a function of `points`",
+                "{} is never paused: it runs no Go program with a function that matches `points`",
                 self.label
             ));
             self.lacks_points = false;

@@ -90,7 +90,7 @@ impl Surroundings {
         for machine in &scenario.commands.machines {
             let Some(user) = &machine.user else { continue };
             let unknown =
-                || format!("/etc/passwd has no user `{user}`, whom {} names", machine.name);
+                || format!("/etc/passwd has no user `{user}` (the `user` of {})", machine.name);
             users.insert(machine.name.clone(), find_user(user).ok_or_else(unknown)?);
         }
         let addresses = Arc::new(Addresses(addresses));

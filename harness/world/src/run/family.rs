@@ -63,7 +63,7 @@ pub fn run_family(requests: Vec<Request>, deliver: Deliver) -> String {
     };
     let Some(first) = members.first() else { return "there are no runs".to_owned() };
     if !members.iter().all(|other| first.has_beginning_of(other)) {
-        return "the runs have no common beginning".to_owned();
+        return "the runs have no common prefix".to_owned();
     }
     if first.request.scenario.has_real_programs(&first.request.settings) {
         return "a run with real programs cannot fork".to_owned();

@@ -101,6 +101,9 @@ async fn run_cluster(
     let mut cluster = Description::new(address).release(version).etcd_servers(listed);
     cluster.apiserver.etcd_client = generation;
     etcd_clients::configure(&mut cluster.apiserver, request, &certificates);
+    if scenario.has_real_etcd(settings) {
+        cluster.apiserver.etcd_settings.observer = Some(crate::record::telemetry::write_seen);
+    }
     let directed =
         scenario.directed_race(settings).map(|event| (event, mini_etcd::client::Race::default()));
     cluster.apiserver.etcd_settings.race = directed.as_ref().map(|(_, race)| race.clone());
@@ -119,6 +122,15 @@ async fn run_cluster(
     let root = programs.map_or("", |programs| &programs.root_certificate);
     let masters = real.as_ref().and_then(|it| Some((it, it.of_masters()?)));
     let has_real_masters = masters.is_some();
+    if let Some(real) =
+        real.as_ref().filter(|_| has_real_masters && scenario.has_real_etcd(settings))
+    {
+        real.note(
+            "API objects are not recorded when both etcd and Kubernetes are real, so the story \
+             omits pod, node and Endpoints states; remove --program etcd to see them"
+                .to_owned(),
+        );
+    }
     let control_plane = match masters {
         Some(it) => real_masters::start(world, &topology, it, &config, limit, keys, root),
         None => ControlPlane::start_with(world, &topology, &config, limit, keys, root),
@@ -189,7 +201,7 @@ async fn run_cluster(
     let has_later =
         stop.is_reached() || scenario.steps().any(|step| matches!(step.action, Action::Object(_)));
     if let Some(name) = runtime.and_then(|it| it.find_unused()).filter(|_| !has_later) {
-        let why = format!("no container of the cluster has the image `{name}`");
+        let why = format!("no container in the cluster uses the image `{name}`");
         return Err(RunError::CannotRun(why));
     }
     if context.images.mechanisms.pod_autoscaler {

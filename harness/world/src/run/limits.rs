@@ -55,8 +55,8 @@ pub fn check_capacity(scenario: &Scenario, settings: &Settings) -> Result<(), St
             Some(_) if replicas > workers => {
                 let name = &app.name;
                 return Err(format!(
-                    "{name} begins a journey, so its {replicas} replicas need {replicas} workers: \
-                     there are {workers}"
+                    "{name} is first in a journey's path, so its {replicas} replicas need \
+                     {replicas} workers, but there are {workers}"
                 ));
             }
             Some(_) => entries += 1,
@@ -65,7 +65,8 @@ pub fn check_capacity(scenario: &Scenario, settings: &Settings) -> Result<(), St
     }
     if entries > ENTRIES_MAX {
         return Err(format!(
-            "{entries} services begin a journey: the simulator supports {ENTRIES_MAX}"
+            "{entries} services are first in a journey's path, but the simulator supports \
+             {ENTRIES_MAX}"
         ));
     }
     topology::check_pod_capacity(pods, workers)

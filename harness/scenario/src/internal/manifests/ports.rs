@@ -73,18 +73,14 @@ pub(crate) fn port_warnings<'v>(workload: &'v Value, services: &Services<'v>) ->
         for probe in PROBES {
             let port = probe_port(&container[probe]).as_str().filter(|port| !has(container, port));
             all.extend(port.map(|port| {
-                format!(
-                    "{name} has no port with the name `{port}`, so its {probe} never has a result"
-                )
+                format!("{name} has no port named `{port}`, so its {probe} never returns a result")
             }));
         }
     }
     let ports = service.into_iter().flat_map(|it| items(&it["spec"]["ports"]));
     for port in ports.filter_map(|port| target_port(port).as_str()) {
         if !server_containers(template).any(|container| has(container, port)) {
-            all.push(format!(
-                "{name} has no port with the name `{port}`, the targetPort of its Service"
-            ));
+            all.push(format!("{name} has no port named `{port}`, the targetPort of its Service"));
         }
     }
     all

@@ -148,7 +148,7 @@ fn lists<'t>(list: &str, base: &[Item<'t>], changes: DeArray<'t>) -> Result<DeAr
 /// Returns the indices of the entries that have all values of `pattern`. There is at least one.
 fn matching(list: &str, base: &[Item<'_>], pattern: &Item<'_>) -> Result<Vec<usize>, Problem> {
     if pattern.get_ref().as_table().is_none_or(|keys| keys.is_empty()) {
-        let message = "expected keys with their values, such as { action = \"deploy\" }";
+        let message = "expected key-value pairs, such as { action = \"deploy\" }";
         return Err(problem(pattern.span(), message));
     }
     if base.is_empty() {

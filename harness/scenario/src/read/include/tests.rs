@@ -196,7 +196,7 @@ fn invalid_change_is_reported_in_the_including_file() {
         ("step = [{ action = 'report', remove = true }]", "needs `match`"),
         ("step = [{ match = { at = '14:11:00' } }]", "no included step"),
         ("rule = [{ match = { name = 'a' } }]", "no included file has a [[rule]]"),
-        ("step = [{ match = {} }]", "expected keys"),
+        ("step = [{ match = {} }]", "expected key-value pairs"),
         ("step = [{ match = { action = 'rollback' }, at = '16:00' }]", "later than the end"),
     ] {
         let error = parse(&format!("include = 'monzo-2017'\n{change}"), &[]).expect_err(change);

@@ -70,7 +70,7 @@ impl Entry<'_> {
             let is_needed =
                 *name == "key" || (self.f == "read") == (self.ending == Some(Ending::Ok));
             if let Some(other) = others.iter().find(|it| is_needed && has(it)) {
-                return Err(format!("write `{name}` in place of `{other}`"));
+                return Err(format!("write `{name}` instead of `{other}`"));
             }
         }
         Ok(())
@@ -130,8 +130,8 @@ impl Reader {
     fn skip_oversized(&mut self) {
         self.line = None;
         let text = format!(
-            "{} printed {} MiB or more in one line or at one instant, which is not read. Print smaller values, or \
-             sleep between lines",
+            "{} printed {} MiB or more in one line or at one instant, which is not read. Print \
+             smaller values, or sleep between lines",
             self.client,
             BYTES_MAX >> 20
         );
@@ -185,7 +185,8 @@ impl Reader {
         for index in own.filter_map(|(_, process)| process.open) {
             if lookalike::may_end(members, all.text(all.operations[index].f)) {
                 let text = format!(
-                    "{} printed a result that is not read; it needs `f`, and the `type` ok, fail or info: {}",
+                    "{} printed a result that is not read; it needs `f` and a `type` of ok, fail \
+                     or info: {}",
                     self.client,
                     excerpt(line)
                 );
@@ -195,7 +196,7 @@ impl Reader {
     }
 
     fn record(&mut self, members: Members, kind: &str) -> Result<(), String> {
-        let f = json::string(members["f"]).ok_or("`f` has to be text")?;
+        let f = json::string(members["f"]).ok_or("`f` must be a string")?;
         let ending = Ending::ALL.into_iter().find(|it| it.name() == kind);
         let now = self.printed.history.moment();
         let at = Stamp { order: now.order, nanos: now.at.as_nanos() as u64 };
@@ -212,7 +213,7 @@ impl Reader {
         let is_pair = || value.starts_with('[') && json::items(&value).count() == 2;
         match entry.f {
             "read" if is_pair() && key == "null" => {
-                Err("give `key` and `value` apart, and not as a pair")
+                Err("print `key` and `value` as separate fields, not as a pair")
             }
             "write" | "add" if value == "null" => {
                 Err("the `value` is missing, and null cannot be written; use a placeholder")
@@ -256,7 +257,7 @@ impl Reader {
             if kind == Ending::Info && !entry.is_checked() {
                 return Ok(());
             }
-            return unmatched("its `process` has no line with the type invoke");
+            return unmatched("its `process` has no preceding `invoke` line");
         };
         let operation = all.operations[index].clone();
         let has_other_key = key != "null" && plain(all.text(operation.key)) != plain(&key);
@@ -266,7 +267,8 @@ impl Reader {
         // The end of a lone write can have the store's response as its value.
         if all.text(operation.f) != f || has_other_key || (has_other_value && process.has_overlap) {
             return unmatched(
-                "it does not end the open operation of its process; give concurrent operations a `process` each",
+                "it does not match its process's pending operation; give each concurrent \
+                 operation its own `process`",
             );
         }
         if has_other_value && f == "add" {

@@ -205,27 +205,24 @@ fn malformed_operation_is_refused_with_its_line() {
     let (write, read) = (line("invoke", "write", "1"), line("invoke", "read", "null"));
     let ok = line("ok", "write", "1");
     for (lines, expected) in [
-        (vec![&*ok], "no line with the type invoke"),
-        (vec![&read, &ok], "does not end the open operation"),
-        (vec![&write, &line("invoke", "write", "2"), &ok], "does not end the open operation"),
+        (vec![&*ok], "no preceding `invoke` line"),
+        (vec![&read, &ok], "does not match its process's pending"),
+        (vec![&write, &line("invoke", "write", "2"), &ok], "does not match its process's pending"),
         (vec![&line("invoke", "add", "1"), &line("ok", "add", "2")], "repeat its element"),
         (vec![&line("invoke", "add", "1"), &line("fail", "add", "2")], "repeat its element"),
         (
             vec![&write, &line("invoke", "cas", "[1, 2]"), &line("ok", "cas", "[1, 3]")],
-            "does not end the open operation",
+            "does not match its process's pending",
         ),
-        (vec![&write, &ok.replace("\"value", "\"key")], "does not end the open operation"),
-        (
-            vec![&read, r#"{"type": "ok", "f": "read", "result": 1}"#],
-            "`value` in place of `result`",
-        ),
-        (vec![r#"{"type": "invoke", "f": "read", "k": "a"}"#], "`key` in place of `k`"),
+        (vec![&write, &ok.replace("\"value", "\"key")], "does not match its process's pending"),
+        (vec![&read, r#"{"type": "ok", "f": "read", "result": 1}"#], "`value` instead of `result`"),
+        (vec![r#"{"type": "invoke", "f": "read", "k": "a"}"#], "`key` instead of `k`"),
         (vec![&line("invoke", "read", "[3, null]")], "not as a pair"),
         (vec![&line("invoke", "add", "null")], "`value` is missing"),
         (vec![&line("invoke", "write", "null")], "null cannot be written"),
         (vec![&line("invoke", "cas", "[1, null]")], "null cannot be written"),
         (vec![&line("invoke", "cas", "[1]")], "[OLD, NEW]"),
-        (vec![r#"{"type": "invoke", "f": 1}"#], "`f` has to be text"),
+        (vec![r#"{"type": "invoke", "f": 1}"#], "`f` must be a string"),
         (vec![&write[..40]], "one line of JSON"),
         ([&*write, &ok].repeat(INSTANT_MAX), "flush the output"),
     ] {
