@@ -3,6 +3,7 @@
 //! Pages contain ANSI styles, which [`anstream`] removes if the output is not a terminal. Lines
 //! have at most [`WIDTH`] columns, except for long words and commands.
 
+mod apiservers;
 mod comparison;
 mod cutsets;
 pub(crate) mod evidence;
@@ -83,6 +84,7 @@ fn render(scenario: &Scenario, outcome: &Outcome, folds: bool) -> String {
         phases::phases(scenario, outcome),
         sparkline::sparklines(scenario, outcome),
         services(outcome),
+        apiservers::overloads(&scenario.calendar, outcome.states.as_deref().unwrap_or_default()),
         verdict::verdict(scenario, outcome),
     ];
     let parts: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();

@@ -59,7 +59,7 @@ pub use real_programs::{Gap, GapKind, Goal, OperationSummary};
 pub use service::{ServiceFigures, ServiceOutcome};
 pub use severity::{Reached, Severity, reached};
 #[doc(hidden)]
-pub use state::{Reference, State, StateClass, StateKind};
+pub use state::{CpuWait, Reference, State, StateClass, StateKind};
 pub use step_result::{StepId, StepResult};
 
 /// The results of the simulated world.

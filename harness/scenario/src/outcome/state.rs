@@ -28,6 +28,19 @@ pub struct State {
     /// The steps and states that its records refer to. Empty if they name no cause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub references: Vec<Reference>,
+    /// For an apiserver that lacks CPU, how long its work waited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_wait: Option<CpuWait>,
+}
+
+/// The wait for a free core in seconds, sampled once a second.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CpuWait {
+    /// The median wait.
+    pub median: f64,
+    /// The longest wait.
+    pub max: f64,
 }
 
 /// A step or another state of the same run.
@@ -99,44 +112,44 @@ state_kinds! {
     NoReadyPod          "no-pod"               Harm     "{} has no ready pod";
     CreationRejected    "pod.rejected"         Harm     "the apiserver rejects new {} pods";
     Unscheduled         "unscheduled"          Harm     "new {} pods wait for the scheduler";
-    Unschedulable       "pod.pending"          Harm     "new {} pods fit on no node";
+    Unschedulable       "pod.pending"          Harm     "new {} pods do not fit on any node";
     Preempted           "pod.preempted"        Harm     "{} pods are preempted";
     PullFailing         "pod.pull-failed"      Harm     "{} pods cannot pull their image";
     MountFailing        "pod.mount-failed"     Harm     "new {} pods cannot mount their volumes";
     CannotStart         "waiting"              Harm     "{} containers cannot start";
     Starting            "starting"             Harm     "new {} pods are not ready yet";
-    NotServing          "not-serving"          Harm     "{} pods get requests before they serve";
+    NotServing          "not-serving"          Harm     "{} pods get requests while still starting";
     NotReady            "not-ready"            Harm     "{} pods are not ready";
     Crashing            "crash"                Harm     "{} crashes";
     BackOff             "back-off"             Harm     "{} pods are in CrashLoopBackOff";
     ProbeKills          "pod.unhealthy"        Harm     "the kubelet kills {}";
-    OutOfMemory         "pod.out-of-memory"    Harm     "{} pods are killed for memory";
+    OutOfMemory         "pod.out-of-memory"    Harm     "{} pods are OOM-killed";
     Overloaded          "pod.overloaded"       Harm     "{} is overloaded";
     Retrying            "service.retries"      Harm     "{} retries its calls";
     ApiLost             "service.api-lost"     Harm     "{} stops serving";
     NoService           "no-service"           Harm     "{} has no Service";
     NoEndpoints         "no-endpoints"         Harm     "the {} Service has no endpoints";
-    ClosedPort          "closed-port"          Harm     "the {} Service leads to a closed port";
+    ClosedPort          "closed-port"          Harm     "the {} Service targets a closed port";
     PolicyDrops         "network-policy"       Harm     "a NetworkPolicy drops the packets to {}";
     StaleEndpoints      "stale-endpoints"      Harm     "the {} Endpoints still list deleted pods";
     StaleRoutes         "stale-routes"         Harm     "requests still go to {} pods that have stopped";
     NullEndpoints       "null"                 Harm     "the empty {} Endpoints are served as null";
     ProxyWithoutRoutes  "mesh.namer.failed"    Harm     "new {} proxies have no routes";
     ProxyFrozen         "mesh.namer.frozen"    Harm     "{} proxies stop updating their routes";
-    RoutesFrozen        "routes.frozen"        Harm     "{} keeps its last routes without updates";
+    RoutesFrozen        "routes.frozen"        Harm     "{} stops receiving route updates";
     RoutesDropped       "routes.dropped"       Harm     "{} drops its routes";
     RoutesMissing       "routes.missing"       Harm     "{} waits for its first routes";
     KubeletThrottled    "kubelet.throttled"    Harm     "the kubelet on {} is at its API rate limit";
     NodeRecreated       "node.recreated"       Harm     "the cloud recreates {}";
     NoQuorum            "no-quorum"            Harm     "{} has no quorum";
-    NoApiserver         "no-apiserver"         Harm     "no {} runs";
-    ApiUnreachable      "api-unreachable"      Harm     "the API load balancer reaches no {}";
+    NoApiserver         "no-apiserver"         Harm     "no {} is running";
+    ApiUnreachable      "api-unreachable"      Harm     "the API load balancer cannot reach any {}";
     NoWrites            "no-writes"            Harm     "no {} write reaches etcd";
     ApiserverOverloaded "apiserver.overloaded" Harm     "the apiserver on {} is overloaded";
     WebhookFailing      "apiserver.webhook-failing" Harm     "calls to webhook {} fail";
     StreamLimit         "stream-limit"         Change   "{} sends its clients a stream limit";
     ClientHung          "etcd-client.quota.lost" Harm     "an apiserver's etcd client for {} hangs";
-    ClientGaveUp        "etcd-client.endpoints.exhausted" Harm     "the etcd client for {} has no member left";
+    ClientGaveUp        "etcd-client.endpoints.exhausted" Harm     "the etcd client for {} runs out of endpoints to try";
     NodeAdded           "node.added"           Recovery "the autoscaler adds {}";
     LeaderElected       "leader-elected"       Recovery "{} gets a new leader";
     NodeLost            "node.lost"            Recovery "{} is marked lost";
@@ -150,7 +163,7 @@ state_kinds! {
     RequestsTimedOut    "requests-timed-out"   Symptom  "requests to {} time out";
     RequestsRefused     "requests-refused"     Symptom  "requests to {} are refused";
     RequestsUnrouted    "requests-unrouted"    Symptom  "requests find no route to {}";
-    RequestsUnresolved  "requests-unresolved"  Symptom  "requests fail on a DNS lookup by {}";
+    RequestsUnresolved  "requests-unresolved"  Symptom  "DNS lookups from {} fail";
     RequestsFailed      "requests-failed"      Symptom  "requests to {} get errors";
 }
 
@@ -175,7 +188,16 @@ impl State {
     /// Returns a state with a count of one, no detail and no references.
     pub fn new(kind: StateKind, subject: &str, start: f64, end: Option<f64>) -> Self {
         let (subject, detail) = (subject.to_owned(), String::new());
-        State { kind, subject, start, end, count: 1, detail, references: Vec::new() }
+        State {
+            kind,
+            subject,
+            start,
+            end,
+            count: 1,
+            detail,
+            references: Vec::new(),
+            cpu_wait: None,
+        }
     }
 
     /// Returns its identity across runs. One run can have several periods with the same key.
@@ -191,6 +213,13 @@ impl State {
     /// Returns for how many seconds it held from `from` to `to`.
     pub fn seconds_within(&self, from: f64, to: f64) -> f64 {
         (self.end.unwrap_or(to).min(to) - self.start.max(from)).max(0.0)
+    }
+
+    /// Summarizes the sampled waits for a free core.
+    pub fn set_cpu_wait(&mut self, mut samples: Vec<f64>) {
+        samples.sort_by(f64::total_cmp);
+        self.cpu_wait =
+            samples.last().map(|max| CpuWait { median: samples[samples.len() / 2], max: *max });
     }
 
     /// Sets the detail to the beginning of a message.
@@ -233,10 +262,11 @@ impl State {
             StateKind::StaleEndpoints => "the {} Endpoints are updated",
             StateKind::StaleRoutes => "the last request to a stopped {} pod fails",
             StateKind::PolicyDrops => "the last dropped request to {} times out",
-            StateKind::ProxyWithoutRoutes => "no {} proxy is without routes any more",
-            StateKind::Overloaded | StateKind::ApiserverOverloaded => "the overload of {} ends",
+            StateKind::ProxyWithoutRoutes => "the {} proxies no longer lack routes",
+            StateKind::Overloaded => "{} is no longer overloaded",
+            StateKind::ApiserverOverloaded => "the apiserver on {} is no longer overloaded",
             StateKind::NoQuorum => "{} has a quorum again",
-            StateKind::NoApiserver => "an {} runs again",
+            StateKind::NoApiserver => "an {} is running again",
             StateKind::NoWrites => "{} writes reach etcd again",
             StateKind::NodeLost => "{} is no longer marked lost",
             _ => return None,

@@ -228,6 +228,7 @@ impl Apiservers {
             let (master, wait) = (unit.machine(), world.cpu_wait(unit.machine()));
             if wait >= CORE_WAIT {
                 let detail = format!("it lacks CPU: work waits {} ms for a core", wait.as_millis());
+                telemetry::cpu_wait(master, wait.as_secs_f64());
                 telemetry::note(
                     StateKind::ApiserverOverloaded,
                     master,

@@ -72,7 +72,7 @@ impl Leaders {
                 let written = &mut self.0.lock().written;
                 if written.is_none_or(|(known, _)| known < *revision) {
                     *written = Some((*revision, Instant::now()));
-                    super::telemetry::stored(&entry.data);
+                    super::telemetry::stored(*revision, &entry.data);
                 }
             }
             _ => {}

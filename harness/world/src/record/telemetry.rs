@@ -10,18 +10,21 @@
 //! * `paused`: requests that wait at a paused pod
 //! * `programs`: the pods with real programs, and their connections
 //! * `rollouts`: when the pods of a service had a change
+//! * `store`: the writes that etcd has committed
+//! * `triggers`: the change that made a rule's condition true
 
 mod figures;
 mod notes;
 mod paused;
 mod programs;
 mod rollouts;
+mod store;
 mod trace;
+mod triggers;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use harness_env::WallTime;
 use harness_scenario::Scenario;
 use harness_scenario::outcome::{ActSpan, DowntimeKind, StepOutcome};
@@ -31,11 +34,15 @@ use tokio::time::Instant;
 pub use figures::{Live, journey, service};
 pub(crate) use figures::{Load, Miss, PodRecord, Visit, containers, request_ended, unanswered};
 pub(super) use figures::{bucket, is_during};
-pub(crate) use notes::{Note, SAMPLE_GAP, note};
+pub(crate) use notes::{Note, SAMPLE_GAP, cpu_wait, note};
 pub(crate) use paused::{paused, visit_paused};
-pub(crate) use programs::{Connection, Fate, RealServices, connects};
+#[cfg(test)]
+pub(crate) use programs::ProgramWrite;
+pub(crate) use programs::{Connection, Fate, RealServices, connects, program_wrote};
 pub(crate) use rollouts::{rollout_began, scaling_began};
+pub(crate) use store::{stored, write_seen};
 pub(crate) use trace::{DATABASE, FailureKind, Hop, Located, POD_START, Trace};
+pub(crate) use triggers::{Input, Trigger, triggered};
 
 /// The record of a run.
 pub(crate) struct Record {
@@ -53,8 +60,10 @@ pub(crate) struct Record {
     last_kind: FailureKind,
     /// One item for each downtime of the run.
     pub downtimes: Vec<DowntimeKind>,
-    /// The entries of etcd's log that have changed the recorded objects, with their times.
-    pub entries: Vec<(f64, Bytes)>,
+    pub store: store::Store,
+    pub triggers: Vec<Trigger>,
+    /// For each master, when it had no free core and how long the wait was.
+    pub cpu_waits: BTreeMap<String, Vec<(f64, f64)>>,
     pub writes: Vec<Write>,
     pub notes: Vec<Note>,
     pub real: RealServices,
@@ -88,7 +97,9 @@ pub(crate) fn begin(world: World, zero: WallTime) {
         last_hop: None,
         last_kind: FailureKind::Other,
         downtimes: Vec::new(),
-        entries: Vec::new(),
+        store: store::Store::default(),
+        triggers: Vec::new(),
+        cpu_waits: BTreeMap::new(),
         writes: Vec::new(),
         notes: Vec::new(),
         real: RealServices::default(),
@@ -105,26 +116,21 @@ pub(crate) fn finish_rollouts(steps: &mut [StepOutcome], acts: &[ActSpan], scena
     with(|record| rollouts::finish(record, steps, end, scenario));
 }
 
-/// Records an entry of etcd's log that has changed the store.
-pub(crate) fn stored(entry: &[u8]) {
-    if super::states::objects::is_recorded(entry) {
-        with(|record| {
-            let at = record.now();
-            // The entry can be a part of a much larger buffer.
-            record.entries.push((at, Bytes::copy_from_slice(entry)));
-        });
+/// Returns the resource and key of the object at an API path, which may name a subresource.
+fn object_at(path: &str) -> Option<(String, String)> {
+    match Vec::from_iter(path.split('?').next()?.rsplit('/'))[..] {
+        [name, resource, namespace, "namespaces", ..]
+        | [_, name, resource, namespace, "namespaces", ..] => {
+            Some((resource.to_owned(), format!("{namespace}/{name}")))
+        }
+        [name, resource, ..] => Some((resource.to_owned(), name.to_owned())),
+        _ => None,
     }
 }
 
 /// Records that the step with a number is about to change the object at a path of the API.
 pub(crate) fn writes(step: usize, path: &str, is_deletion: bool) {
-    let (resource, key) = match Vec::from_iter(path.rsplit('/'))[..] {
-        [name, resource, namespace, "namespaces", ..] => {
-            (resource.to_owned(), format!("{namespace}/{name}"))
-        }
-        [name, resource, ..] => (resource.to_owned(), name.to_owned()),
-        _ => return,
-    };
+    let Some((resource, key)) = object_at(path) else { return };
     with(|record| {
         let at = record.now();
         record.writes.push(Write { at, step, resource, key, is_deletion });
@@ -156,5 +162,17 @@ impl Record {
     /// As [`Record::now`], for destructors.
     fn estimated_now(&self) -> f64 {
         self.reading.1 + self.reading.0.elapsed().as_secs_f64()
+    }
+}
+
+#[test]
+fn path_names_its_object() {
+    for (path, resource, key) in [
+        ("/api/v1/nodes/a?fieldManager=x/y", "nodes", "a"),
+        ("/api/v1/namespaces/a", "namespaces", "a"),
+        ("/api/v1/namespaces/a/pods/b", "pods", "a/b"),
+        ("/apis/apps/v1/namespaces/a/deployments/b/scale", "deployments", "a/b"),
+    ] {
+        assert_eq!(object_at(path), Some((resource.to_owned(), key.to_owned())));
     }
 }

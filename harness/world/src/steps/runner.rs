@@ -5,6 +5,7 @@
 //! checks again at intervals of `recheck-interval` until the act ends. Analyses read the recorded
 //! outcomes. A step with conditions is a `rule`.
 
+mod input_changes;
 mod log;
 mod observations;
 mod reaction;

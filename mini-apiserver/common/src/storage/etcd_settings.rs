@@ -7,6 +7,7 @@ use mini_etcd::client::{Generation, Options, Pings, Race};
 use mini_etcd::server::Embedded;
 use mini_etcd::tls::Handshake;
 
+use super::etcd_observed::WriteObserver;
 use crate::version::Version;
 
 /// How an apiserver connects to etcd. A setting that is `None` is that of the release.
@@ -27,6 +28,9 @@ pub struct EtcdSettings {
     /// Dictates the race for the stream quota.
     #[doc(hidden)]
     pub race: Option<Race>,
+    /// Receives the writes that the clients see.
+    #[doc(hidden)]
+    pub observer: Option<WriteObserver>,
 }
 
 // A handshake does not change its settings.
@@ -44,6 +48,7 @@ impl Default for EtcdSettings {
             tls: None,
             embedded: None,
             race: None,
+            observer: None,
         }
     }
 }

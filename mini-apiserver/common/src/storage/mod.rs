@@ -6,6 +6,8 @@ pub mod etcd;
 pub mod etcd_client;
 #[doc(hidden)]
 pub mod etcd_embedded;
+#[doc(hidden)]
+pub mod etcd_observed;
 pub mod etcd_settings;
 pub mod names;
 #[doc(hidden)]

@@ -27,6 +27,7 @@ use mini_apiserver_common::server::config::{Config, Error};
 use mini_apiserver_common::storage::compactor::Compactor;
 use mini_apiserver_common::storage::etcd_client::EtcdClient;
 use mini_apiserver_common::storage::etcd_embedded::EtcdEmbedded;
+use mini_apiserver_common::storage::etcd_observed::EtcdObserved;
 use mini_apiserver_common::tls::{Acceptor, Chain, Roots};
 
 use auth::Peer;
@@ -86,7 +87,9 @@ pub async fn serve_with(
     let compactor = Arc::new(Compactor::default());
     let etcd = match config.etcd_settings.embedded.clone() {
         Some(member) => compactor.meter(EtcdEmbedded(member, EtcdClient(client.clone()))),
-        None => compactor.meter(EtcdClient(client.clone())),
+        None => {
+            compactor.meter(EtcdObserved(EtcdClient(client.clone()), config.etcd_settings.observer))
+        }
     };
     tasks.spawn(compactor.run(client));
     let address = listener.local_addr();

@@ -32,6 +32,7 @@ use std::sync::Arc;
 use harness_env::{Env, Listener};
 use mini_apiserver_common::storage::compactor::Compactor;
 use mini_apiserver_common::storage::etcd_client::EtcdClient;
+use mini_apiserver_common::storage::etcd_observed::EtcdObserved;
 
 use crate::objects::Kind;
 use server::Server;
@@ -48,7 +49,12 @@ pub async fn serve(
     let tasks = env.tasks();
     let connect = |name: &str| config.connect_to_etcd(&env, name);
     let compactor = Arc::new(Compactor::default());
-    let etcd = |kind: Kind| compactor.meter(EtcdClient(connect(kind.resource())));
+    let etcd = |kind: Kind| {
+        compactor.meter(EtcdObserved(
+            EtcdClient(connect(kind.resource())),
+            config.etcd_settings.observer,
+        ))
+    };
     let (version, address) = (config.version, listener.local_addr());
     let server = Arc::new(Server::new(&env, &tasks, config.clone(), etcd));
     if compacts {

@@ -2,11 +2,11 @@
 
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{StateKind as Kind, meta};
-use mini_apiserver::rest_client::accessors::text;
+use mini_apiserver::rest_client::accessors::{join, split, text};
 use serde_json::Value;
 
 use super::facts::{Fact, Id, OPEN, Period, spans};
-use super::objects::{Pod, PodState, addresses};
+use super::objects::{AUTOSCALERS, Pod, PodState, addresses};
 use super::{Run, field};
 
 /// A healthy control plane schedules and starts a pod, or updates Endpoints, within this time.
@@ -15,6 +15,9 @@ const ROUTINE: f64 = 2.0;
 impl Run<'_> {
     pub(super) fn add_cluster(&mut self) {
         let objects = self.records.objects;
+        for autoscaler in objects.keys(AUTOSCALERS) {
+            self.add_rescales(autoscaler);
+        }
         for node in objects.keys("nodes") {
             let cordons = |it: &Value| it["spec"]["unschedulable"] == true;
             self.add_written(Kind::Cordoned, node, ("nodes", node), cordons);
@@ -30,6 +33,32 @@ impl Run<'_> {
         for service in &services {
             self.add_workload(service);
             self.add_endpoints(service);
+        }
+    }
+
+    /// Adds each rescale that an autoscaler's status reports, at the workload version that it names.
+    fn add_rescales(&mut self, autoscaler: &str) {
+        let objects = self.records.objects;
+        for pair in objects.history(AUTOSCALERS, autoscaler).windows(2) {
+            let (status, reported) = (&pair[1].object, pair[1].at);
+            if status["scaled"].is_null() || status["scaled"] == pair[0].object["scaled"] {
+                continue;
+            }
+            let resource = match text(status, "/target/kind") {
+                "Deployment" => "deployments",
+                "StatefulSet" => "statefulsets",
+                _ => "",
+            };
+            let name = text(status, "/target/name");
+            let key = join(split(autoscaler).0, name);
+            let written = objects.history(resource, &key).windows(2).rfind(|it| {
+                (pair[0].at..=reported).contains(&it[1].at)
+                    && it[0].object["spec"]["replicas"] == status["from"]
+                    && it[1].object["spec"]["replicas"] == status["to"]
+            });
+            let (at, process) = written
+                .map_or((reported, String::new()), |it| (it[1].at, format!("{resource}/{key}")));
+            self.facts.add(Fact { process, ..Fact::new(Kind::Autoscaled, name, (at, at)) });
         }
     }
 

@@ -87,6 +87,8 @@ pub struct Facts {
     pub all: Vec<Fact>,
     /// The fact of each failed request, in the order of the recorded ones.
     pub requests: Vec<Id>,
+    /// The fact of each write by a real program, in the order of the recorded ones.
+    pub program_writes: Vec<Id>,
     by_kind: BTreeMap<StateKind, Vec<Id>>,
 }
 

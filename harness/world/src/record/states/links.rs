@@ -10,7 +10,7 @@ use harness_scenario::{Action, ChangeAction, FaultAction, Programs};
 use mini_apiserver::rest_client::accessors::{items, split};
 use serde_json::Value;
 
-use super::facts::{Fact, Id, OPEN, Otherwise, Period, sole};
+use super::facts::{Fact, Id, OPEN, Otherwise, Period};
 use super::objects::Pod;
 use super::processes::{DOWNTIMES, EXITS, if_all};
 use super::{Run, field};
@@ -29,10 +29,6 @@ pub const PHASES: [Kind; 8] = [
     Kind::BackOff,
     Kind::NotReady,
 ];
-/// A rule evaluates its condition once a second, on objects that its watch has delivered.
-const RULE_LOOK: f64 = 1.1;
-/// The window of the request metrics that a rule reads.
-const RULE_WINDOW: f64 = 10.0;
 
 /// Returns whether a text has a name as a whole word.
 fn names(text: &str, name: &str) -> bool {
@@ -298,49 +294,6 @@ self.acts_on(step, node)
         upstream
             .otherwise(|| self.unavailable(source, holder, at))
             .otherwise(|| broken.unwrap_or_default())
-    }
-
-    /// Returns the facts about what a rule's condition reads.
-    fn trigger(&self, fact: &Fact, action: &Fact) -> Vec<Id> {
-        let (records, at) = (self.records, fact.start);
-        let step = action.step.and_then(|n| records.outcome.steps[n].planned_in(records.scenario));
-        let Some(rule) = step.and_then(|it| it.rule.as_ref()) else { return Vec::new() };
-        let reads = |variable: &str, name: &str, fields: &[&str]| {
-            let paths = [format!(".{name}"), format!("['{name}']"), format!("[\"{name}\"]")];
-            let has = |path: &String| {
-                fields.iter().any(|it| rule.when.contains(&format!("{variable}{path}.{it}")))
-            };
-            paths.iter().any(has)
-        };
-        let (held, mut causes) = ((at, action.start), Vec::new());
-        for (kind, fields) in
-            [(Kind::NoReadyPod, &["pods"][..]), (Kind::Overloaded, &["queue", "latency"])]
-        {
-            causes.extend(
-                self.facts.find(&[kind], held, |it| reads("services", &it.subject, fields)),
-            );
-        }
-        if rule.when.contains("etcd.") {
-            causes.extend(self.facts.find(&DOWNTIMES, held, |it| {
-                it.kind == Kind::NoQuorum || rule.when.contains("etcd.idle")
-            }));
-        }
-        let counted = records.misses.iter().rposition(|it| {
-            (at - RULE_WINDOW..=at).contains(&it.ended)
-                && (reads("journeys", &it.journey, &["success"])
-                    || reads("services", &it.failure.service, &["success", "unanswered"]))
-        });
-        causes.extend(counted.map(|n| self.facts.requests[n]));
-        // The condition was false at the previous look, so one of its inputs has changed since.
-        let written = self.writers(|it| {
-            rule.resources.contains_key(&it.resource) && (at - RULE_LOOK..at).contains(&it.at)
-        });
-        let stopped = self.facts.find(&[Kind::PoweredOff, Kind::Paused], (at, at), |it| {
-            let is_read = rule.when.contains(".running")
-                || (it.kind == Kind::PoweredOff && rule.when.contains(".power"));
-            is_read && it.pod.is_none() && it.start >= at - RULE_LOOK
-        });
-        causes.otherwise(|| stopped).otherwise(|| Vec::from_iter(sole(written)))
     }
 
     /// Returns why a program on a worker cannot use the API.

@@ -6,7 +6,7 @@
 //! * `objects`: the history of API objects, decoded from etcd's log
 //! * `facts`: states per pod or process, which are merged per service at the end
 //! * `steps`, `processes`, `cluster`, `reports`: the facts in each kind of record
-//! * `links` and `requests`: the causes of facts, and of failed requests
+//! * `links`, `triggers` and `requests`: the causes of facts, rule triggers and failed requests
 //! * `accounts`: the chains behind each outage
 
 mod accounts;
@@ -20,14 +20,15 @@ mod requests;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod triggers;
 
 use std::collections::BTreeMap;
 
-use harness_scenario::outcome::TimelineEntry;
+use harness_scenario::outcome::{StateKind, TimelineEntry};
 use harness_scenario::{Outcome, Scenario};
 use harness_sim::Event;
 
-use super::telemetry::{FailureKind, Miss, Note, RealServices, Record, Write};
+use super::telemetry::{FailureKind, Miss, Note, RealServices, Record, Trigger, Write};
 use facts::Facts;
 use objects::Objects;
 
@@ -42,6 +43,9 @@ struct Records<'r> {
     objects: &'r Objects,
     events: &'r Events<'r>,
     writes: &'r [Write],
+    triggers: &'r [Trigger],
+    /// The commit time of each etcd revision.
+    commits: &'r BTreeMap<i64, f64>,
     notes: &'r [Note],
     real: &'r RealServices,
     /// The failed requests, in order of their start.
@@ -105,7 +109,7 @@ pub fn complete(
     scenario: &Scenario,
 ) -> Vec<TimelineEntry> {
     let events = &by_kind(events, scenario);
-    let objects = &Objects::decode(&record.entries, scenario, &outcome.settings);
+    let objects = &Objects::decode(&record.store.entries, scenario, &outcome.settings);
     super::restarts::add_services(outcome, &mut record, objects);
     reports::correct_reasons(&mut record.figures.misses, events);
     for (n, (series, kind)) in record.figures.failures(&outcome.acts).into_iter().enumerate() {
@@ -116,15 +120,43 @@ pub fn complete(
     }
     record.figures.misses.sort_by(|one, other| one.began.total_cmp(&other.began));
     let (Record { writes, notes, real, .. }, misses) = (&record, &record.figures.misses);
-    let records = Records { scenario, outcome, objects, events, writes, notes, real, misses };
+    let (triggers, commits) = (&record.triggers, &record.store.commits);
+    let records = Records {
+        scenario,
+        outcome,
+        objects,
+        events,
+        writes,
+        notes,
+        real,
+        misses,
+        triggers,
+        commits,
+    };
     let mut facts = records.derive();
-    let states = facts.merge(records.start());
+    let mut states = facts.merge(records.start());
+    for state in states.iter_mut().filter(|it| it.kind == StateKind::ApiserverOverloaded) {
+        let samples = record.cpu_waits.get(&state.subject).into_iter().flatten();
+        let waits = samples.filter(|it| state.overlaps(it.0, it.0)).map(|it| it.1).collect();
+        state.set_cpu_wait(waits);
+    }
     let added = reports::unreported(&states, events);
     for entry in &added {
         let n = outcome.timeline.partition_point(|it| it.at <= entry.at);
         outcome.timeline.insert(n, entry.clone());
     }
-    let records = Records { scenario, outcome, objects, events, writes, notes, real, misses };
+    let records = Records {
+        scenario,
+        outcome,
+        objects,
+        events,
+        writes,
+        notes,
+        real,
+        misses,
+        triggers,
+        commits,
+    };
     outcome.accounts = accounts::accounts(records, &facts, &states);
     outcome.states = Some(states);
     added

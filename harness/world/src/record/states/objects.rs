@@ -17,13 +17,16 @@ use super::facts::{OPEN, Period, spans};
 
 /// The service of the mesh's proxies.
 pub const MESH: &str = "linkerd";
+/// The resource whose status reports each rescale.
+pub const AUTOSCALERS: &str = "horizontalpodautoscalers";
 /// The reason with which a controller reports a rejected pod.
 const FAILED_CREATE: &str = "FailedCreate";
 const PREFIX: &[u8] = b"/registry/";
 /// The first key of an entry lies within so many bytes.
 const KEY_WITHIN: usize = 160;
 /// The folders of etcd that are recorded, each with its resource.
-const FOLDERS: [(&str, &str); 9] = [
+const FOLDERS: [(&str, &str); 10] = [
+    ("horizontalpodautoscalers/", AUTOSCALERS),
     ("minions/", "nodes"),
     ("events/", "events"),
     ("pods/", "pods"),
@@ -279,6 +282,14 @@ impl Objects {
             "deployments" => {
                 let error = error(condition(&object, "ReplicaFailure", "True"));
                 self.rejections.entry(key.clone()).or_default().push((at, error));
+            }
+            AUTOSCALERS if !object.is_null() => {
+                object = json!({
+                    "target": object["spec"]["scaleTargetRef"],
+                    "from": object["status"]["currentReplicas"],
+                    "to": object["status"]["desiredReplicas"],
+                    "scaled": object["status"]["lastScaleTime"],
+                });
             }
             "nodes" if !object.is_null() => {
                 object = json!({

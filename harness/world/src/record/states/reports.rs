@@ -24,9 +24,7 @@ const REPORT_GAP: f64 = 90.0;
 const BURST: f64 = 3.0;
 
 /// Single events: the event's kind, the state's kind, and the field with the subject.
-const SINGLE: [(&str, Kind, &str); 6] = [
-    (kinds::POD_AUTOSCALED, Kind::Autoscaled, "service"),
-    (kinds::PROGRAM_WROTE, Kind::ProgramWrite, "program"),
+const SINGLE: [(&str, Kind, &str); 4] = [
     (kinds::NODE_ADDED, Kind::NodeAdded, "node"),
     (kinds::NODE_RECREATED, Kind::NodeRecreated, "node"),
     (kinds::LEADER_ACQUIRED, Kind::LeaderElected, "lock"),
@@ -62,10 +60,14 @@ impl Run<'_> {
         for (name, kind, subject) in SINGLE {
             for (at, event) in records.events(name) {
                 let subject = event.fields.get(subject).unwrap_or(&event.process);
-                let detail = if kind == Kind::ProgramWrite { &*event.message } else { "" };
-                let fact = Fact::new(kind, split(subject).1, (at, at)).detail(detail);
-                self.facts.add(Fact { process: field(event, "object").to_owned(), ..fact });
+                self.facts.add(Fact::new(kind, split(subject).1, (at, at)));
             }
+        }
+        for write in &records.real.writes {
+            let sent = write.in_flight.0;
+            let fact = Fact::new(Kind::ProgramWrite, &write.program, (sent, sent));
+            let id = self.facts.add(fact.detail(&write.description));
+            self.facts.program_writes.push(id);
         }
         for (name, kind, subject, ends) in LASTING {
             for (at, event) in records.events(name) {
@@ -122,8 +124,8 @@ impl Run<'_> {
         let is_directed = records.events(kinds::RACE_DIRECTED).any(|(at, it)| {
             at <= hung.start && it.machine == hung.machine && field(it, "client") == hung.subject
         });
-        let directed = if is_directed { ", which the scenario directs" } else { "" };
-        hung.detail = format!("the race grpc-go#1005{directed}");
+        let directed = if is_directed { ", forced by the scenario" } else { "" };
+        hung.detail = format!("race condition grpc-go#1005{directed}");
         let mut starts = records.events(kinds::ETCD_READY);
         if let Some((at, member)) = starts.find(|it| it.1.fields.contains_key("stream_limit")) {
             let stops = self

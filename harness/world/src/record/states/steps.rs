@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use harness_scenario::internal::FaultEffect;
 use harness_scenario::outcome::FaultRecord;
-use harness_scenario::outcome::StateKind::{Autoscaled, InForce, ProgramWrite, RuleTriggered};
+use harness_scenario::outcome::StateKind::{Autoscaled, InForce, RuleTriggered};
 use harness_scenario::outcome::event_kind::RULE_ENDED;
 use harness_scenario::{
     Action, ChangeAction, FaultAction, Outcome, Programs, ResolvedTarget, StepTrigger, SystemKind,
@@ -19,8 +19,6 @@ use crate::record::telemetry::Write;
 
 /// A handshake and a request cross their path this many times.
 const CROSSINGS: f64 = 4.0;
-/// A program logs its write when the response arrives, at most this many seconds after the commit.
-const RESPONSE_TIME: f64 = 1.0;
 
 /// One end of a path: a machine, and the kinds of program that the process on it belongs to.
 pub type Party<'p> = (&'p str, &'p [Programs]);
@@ -133,7 +131,7 @@ impl<'r> Run<'r> {
 
     /// Returns who committed the version of an object at `at`, which replaced that of `before`.
     pub(super) fn writer(&self, resource: &str, key: &str, (before, at): Period) -> Option<Id> {
-        let (namespace, name) = split(key);
+        let namespace = split(key).0;
         let mut steps = self.writers(|it| {
             (before..=at).contains(&it.at)
                 && (it.resource == resource && it.key == key)
@@ -144,12 +142,16 @@ impl<'r> Run<'r> {
             let ended = self.facts[*id].step.and_then(|n| self.records.outcome.steps[n].ended);
             ended.is_none_or(|end| end >= at)
         });
-        let is_own = |it: &Fact| match it.process.split_once('/') {
-            Some((kind, own)) => own == name && resource.starts_with(kind.trim_end_matches('y')),
-            None => it.subject == name && matches!(resource, "deployments" | "statefulsets"),
+        let programs = || {
+            let requests = self.records.real.writes.iter().zip(&self.facts.program_writes);
+            let own = requests.filter(|(it, _)| {
+                (it.in_flight.0..=it.in_flight.1).contains(&at)
+                    && (it.resource == resource && it.key == key)
+            });
+            let object = format!("{resource}/{key}");
+            let scaled = self.facts.find(&[Autoscaled], (at, at), |it| it.process == object);
+            scaled.otherwise(|| own.map(|it| *it.1).collect())
         };
-        let programs =
-            || self.facts.find(&[Autoscaled, ProgramWrite], (at, at + RESPONSE_TIME), is_own);
         let all = steps.otherwise(programs).otherwise(|| {
             self.writers(|it| {
                 (before..=at).contains(&it.at)

@@ -11,7 +11,7 @@ use harness_scenario::outcome::{
 use serde_json::{Value, json};
 
 use super::*;
-use crate::record::telemetry::Hop;
+use crate::record::telemetry::{Hop, Input, ProgramWrite};
 
 const FRAME: &str = r#"title = "A shop"
 time-zero = 2026-01-05T12:00:00Z
@@ -40,6 +40,9 @@ struct Case {
     writes: Vec<Write>,
     notes: Vec<Note>,
     misses: Vec<Miss>,
+    real: RealServices,
+    triggers: Vec<Trigger>,
+    commits: BTreeMap<i64, f64>,
 }
 
 impl Case {
@@ -54,8 +57,19 @@ impl Case {
         let request = Request::new(scenario.clone().into(), scenario.defaults(), 0);
         let acts = vec![ActSpan { name: "day".to_owned(), start: 0.0, end: 300.0 }];
         let outcome = Outcome::of(&request, RunRecord { acts, ..RunRecord::default() });
-        let (objects, events, writes, notes, misses) = Default::default();
-        let mut case = Case { scenario, outcome, objects, events, writes, notes, misses };
+        let (objects, events, writes, notes, misses, real, triggers, commits) = Default::default();
+        let mut case = Case {
+            scenario,
+            outcome,
+            objects,
+            events,
+            writes,
+            notes,
+            misses,
+            real,
+            triggers,
+            commits,
+        };
         let mut planned = Vec::from_iter(request.scenario.steps().enumerate());
         planned.sort_by_key(|it| it.1.number);
         for (n, (index, step)) in planned.into_iter().enumerate() {
@@ -147,13 +161,26 @@ impl Case {
     }
 
     fn facts(&self) -> Facts {
-        let Case { scenario, outcome, objects, writes, notes, misses, .. } = self;
-        let (mut events, real) = (Events::new(), &RealServices::default());
+        let Case {
+            scenario, outcome, objects, writes, notes, misses, real, triggers, commits, ..
+        } = self;
+        let mut events = Events::new();
         for (at, event) in &self.events {
             events.entry(&event.kind).or_default().push((*at, event));
         }
-        Records { scenario, outcome, objects, events: &events, writes, notes, real, misses }
-            .derive()
+        Records {
+            scenario,
+            outcome,
+            objects,
+            events: &events,
+            writes,
+            notes,
+            real,
+            misses,
+            triggers,
+            commits,
+        }
+        .derive()
     }
 
     fn states(&self, kind: Kind) -> Vec<State> {
@@ -162,6 +189,20 @@ impl Case {
 
     fn periods(&self, kind: Kind) -> Vec<(f64, Option<f64>)> {
         self.states(kind).iter().map(|it| (it.start, it.end)).collect()
+    }
+
+    /// Records the input that made the last step, a rule, act.
+    fn trigger(&mut self, input: Option<Input>) {
+        let rule = self.outcome.steps.last().expect("a rule");
+        let step = rule.planned_in(&self.scenario).expect("a step").number;
+        self.triggers = vec![Trigger { at: rule.due, step, input }];
+    }
+
+    /// Returns the direct causes of the last fact of a kind.
+    fn causes(&self, kind: Kind) -> Vec<Kind> {
+        let facts = self.facts();
+        let last = facts.all.iter().rfind(|it| it.kind == kind).expect("a fact of that kind");
+        last.causes.iter().map(|id| facts[*id].kind).collect()
     }
 
     /// Returns the steps that the last fact of a kind is linked to.
@@ -373,4 +414,68 @@ fn webhook_without_a_pod_fails_until_it_is_removed() {
     case.write(1, "validatingwebhookconfigurations", "web", Value::Null);
     assert_eq!(case.periods(Kind::WebhookFailing), [(12.0, Some(20.0))]);
     assert_eq!(case.steps_behind(Kind::WebhookFailing), [0]);
+}
+
+#[test]
+fn trigger_refers_to_the_version_that_it_read_however_late() {
+    let rule = format!("when = 'size(objects.nodes) > 1'\nfor = '9s'\n{PATCH}");
+    let mut case = Case::with(&[PATCH, PATCH, &rule]);
+    case.write(0, "nodes", "node-1", json!({}));
+    case.write(1, "nodes", "node-2", json!({}));
+    let conditions = json!([{ "type": "Ready", "status": "Unknown" }]);
+    case.put(20.5, "nodes", "node-1", json!({ "status": { "conditions": conditions } }));
+    case.commits = [(1, WARM_UP), (2, 10.25), (3, 20.5)].into();
+    let version = |to: i64| {
+        let [resource, key] = ["nodes", "node-1"].map(str::to_owned);
+        Some(Input::Object { resource, key, from: Some(to - 1), to: Some(to) })
+    };
+    for (input, steps) in [(version(2), &[0][..]), (None, &[]), (version(3), &[])] {
+        case.trigger(input);
+        assert_eq!(case.steps_behind(Kind::RuleTriggered), steps);
+    }
+    assert_eq!(case.causes(Kind::RuleTriggered), [Kind::NodeLost]);
+}
+
+#[test]
+fn trigger_refers_only_to_the_machine_that_decided_it() {
+    let rule = format!("when = 'machines.exists(m, !m.power)'\nfor = '9s'\n{PATCH}");
+    let mut case = Case::with(&["action = 'power-off'\non = 'node-1'", &rule]);
+    case.change(10.0, "node-1", "", ComponentState::PoweredOff);
+    for (machine, steps) in [("node-1", &[0][..]), ("node-2", &[])] {
+        case.trigger(Some(Input::Machine(machine.to_owned())));
+        assert_eq!(case.steps_behind(Kind::RuleTriggered), steps);
+    }
+}
+
+#[test]
+fn program_wrote_a_version_only_if_its_request_for_that_object_was_in_flight() {
+    for (key, in_flight, causes) in [
+        ("shop/web", (5.0, 15.0), &[Kind::ProgramWrite][..]),
+        ("shop/web", (10.1, 10.2), &[]),
+        ("other/web", (9.9, 10.1), &[]),
+    ] {
+        let mut case = Case::with(&[]);
+        let [program, resource, key, description] =
+            ["bot", "deployments", key, ""].map(str::to_owned);
+        case.real.writes.push(ProgramWrite { program, resource, key, in_flight, description });
+        case.put(10.0, "deployments", "shop/web", Value::Null);
+        assert_eq!(case.causes(Kind::ScaledToZero), causes);
+    }
+}
+
+#[test]
+fn autoscaler_wrote_only_the_change_that_its_status_reports() {
+    for (at, [from, to], causes) in [(15.0, [3, 2], &[Kind::Autoscaled][..]), (10.1, [1, 3], &[])] {
+        let mut case = Case::with(&[]);
+        let mut scaler =
+            json!({ "spec": { "scaleTargetRef": { "kind": "Deployment", "name": "web" } } });
+        case.put(WARM_UP, objects::AUTOSCALERS, "shop/cpu", scaler.clone());
+        case.put(9.9, "deployments", "shop/web", json!({ "spec": { "replicas": 3 } }));
+        case.put(10.0, "deployments", "shop/web", json!({ "spec": { "replicas": 2 } }));
+        scaler["status"] =
+            json!({ "currentReplicas": from, "desiredReplicas": to, "lastScaleTime": "now" });
+        case.put(at, objects::AUTOSCALERS, "shop/cpu", scaler);
+        case.put(16.0, "pods", "shop/web-a", Value::Null);
+        assert_eq!(case.causes(Kind::PodsDeleted), causes);
+    }
 }

@@ -54,3 +54,11 @@ pub(crate) fn note(
         }
     });
 }
+
+/// Records how many seconds work on a master currently waits for a free core.
+pub(crate) fn cpu_wait(master: &str, seconds: f64) {
+    with(|record| {
+        let at = record.now();
+        record.cpu_waits.entry(master.to_owned()).or_default().push((at, seconds));
+    });
+}

@@ -3,18 +3,19 @@
 //! Objects come from watches through the load balancer, as those of a controller do, so they are as stale as the API
 //! leaves them. All else is the true state, and reading it sends no packet.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use apimachinery::custom::expression::Variables;
 use futures_util::FutureExt;
-use harness_env::{Env, Tasks};
+use harness_env::{Env, Lock, Tasks};
 use harness_scenario::{Rule, Scenario};
-use mini_apiserver::rest_client::Client;
-use mini_apiserver::rest_client::informer::Informer;
+use mini_apiserver::rest_client::informer::{Change, Informer};
+use mini_apiserver::rest_client::{Client, accessors};
 use serde_json::{Map, Value, json};
 
+use super::input_changes::InputChange;
 use crate::record::telemetry::{self, Live};
 use crate::steps::faults::FaultInjector;
 
@@ -27,8 +28,11 @@ pub(super) struct Observations<'r> {
     scenario: &'r Scenario,
     faults: Option<&'r FaultInjector>,
     informers: Vec<(String, Informer)>,
-    are_objects_stale: Arc<AtomicBool>,
-    /// The last value of each variable except `objects`.
+    /// The watch events since the last refresh.
+    delivered: Arc<Lock<Vec<InputChange>>>,
+    /// The changes that the last refresh applied, oldest first.
+    pub changes: Vec<InputChange>,
+    /// The last value of each variable.
     last: Map<String, Value>,
     _tasks: Tasks,
 }
@@ -40,11 +44,19 @@ impl<'r> Observations<'r> {
         api: Option<&Client>,
         faults: Option<&'r FaultInjector>,
     ) -> Self {
-        let (tasks, are_objects_stale) = (env.tasks(), Arc::new(AtomicBool::new(true)));
+        let (tasks, delivered) = (env.tasks(), Arc::new(Lock::new(Vec::<InputChange>::new())));
         let watch = |(name, path): (&String, &String)| {
-            let (informer, stale) =
-                (Informer::start(env, &tasks, api?, path), are_objects_stale.clone());
-            informer.subscribe(move |_| stale.store(true, Ordering::Relaxed));
+            let informer = Informer::start(env, &tasks, api?, path);
+            let (resource, delivered) = (name.clone(), delivered.clone());
+            let mut known: BTreeMap<String, Arc<Value>> = BTreeMap::new();
+            informer.subscribe(move |change| {
+                let new = change.object().clone();
+                let old = match change {
+                    Change::Deleted(_) => known.remove(&accessors::key(&new)),
+                    _ => known.insert(accessors::key(&new), new.clone()),
+                };
+                delivered.lock().push(InputChange::Object { resource: resource.clone(), old, new });
+            });
             Some((name.clone(), informer))
         };
         let informers = rule.resources.iter().filter_map(watch).collect();
@@ -55,7 +67,8 @@ impl<'r> Observations<'r> {
             scenario,
             faults,
             informers,
-            are_objects_stale,
+            delivered,
+            changes: Vec::new(),
             last,
             _tasks: tasks,
         }
@@ -71,24 +84,35 @@ impl<'r> Observations<'r> {
         if let Some((name, _)) = unknown.next() {
             return Err(format!("the API has not listed the {name}"));
         }
-        let mut has_changed = self.are_objects_stale.swap(false, Ordering::Relaxed);
+        self.changes = std::mem::take(&mut *self.delivered.lock());
+        let mut has_changed = !self.changes.is_empty() || !self.last.contains_key("objects");
         if has_changed {
             let list = |informer: &Informer| {
                 informer.store.all().iter().map(|it| (**it).clone()).collect()
             };
             let lists = self.informers.iter().map(|(name, it)| (name.clone(), list(it)));
-            self.variables.set("objects", &Value::Object(lists.collect()));
+            let objects = Value::Object(lists.collect());
+            self.variables.set("objects", &objects);
+            self.last.insert("objects".to_owned(), objects);
         }
         for name in self.rule.variables.iter().copied() {
             let Some(value) = self.read(name).filter(|value| self.last.get(name) != Some(value))
             else {
                 continue;
             };
+            if let Some(old) = self.last.get(name).filter(|_| name == "machines") {
+                self.changes.extend(InputChange::of_machines(old, &value));
+            }
             self.variables.set(name, &value);
             self.last.insert(name.to_owned(), value);
             has_changed = true;
         }
         Ok(has_changed)
+    }
+
+    /// Returns a copy of a variable's value at the last refresh.
+    pub fn value(&self, variable: &str) -> Value {
+        self.last.get(variable).cloned().unwrap_or_default()
     }
 
     fn read(&self, variable: &str) -> Option<Value> {

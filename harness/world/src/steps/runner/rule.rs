@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::observations::Observations;
 use super::{ScheduledStep, Staff, StepRunner, log_failure};
+use crate::record::telemetry::{self, Input};
 use crate::steps::faults::FaultInjector;
 
 const TICK: Duration = Duration::from_secs(1);
@@ -28,6 +29,8 @@ const TICK: Duration = Duration::from_secs(1);
 const LOOP_ACTIVATIONS_MAX: usize = 30;
 const LOOP_WINDOW: Duration = Duration::from_secs(600);
 const ACTIVATIONS_MAX: usize = 2_000;
+/// The number of changes that are undone in search of a trigger. Each costs one evaluation.
+const UNDONE_MAX: usize = 32;
 
 /// An element of `for-each`, or the one item of a rule without it.
 struct Item {
@@ -35,6 +38,8 @@ struct Item {
     name: String,
     value: Value,
     holds: bool,
+    /// The change that made the condition true.
+    trigger: Option<Input>,
 }
 
 /// What a rule remembers of an item.
@@ -167,9 +172,48 @@ impl<'r, D: Staff> Watcher<'r, D> {
             let name =
                 if value.is_null() { String::new() } else { to_text(name.unwrap_or(&value)) };
             let key = value["metadata"]["uid"].as_str().unwrap_or(&name).to_owned();
-            Item { key, name, value, holds: holds == Some(true) }
+            Item { key, name, value, holds: holds == Some(true), trigger: None }
         };
         Ok(values.into_iter().map(item).collect())
+    }
+
+    /// Finds the trigger of each item whose condition has become true, by undoing the latest
+    /// changes until it is false again.
+    fn find_triggers(&mut self, before: &[Item], items: &mut [Item]) {
+        let held =
+            BTreeMap::from_iter(before.iter().filter(|it| it.holds).map(|it| (&*it.key, it)));
+        let mut open: Vec<&mut Item> = Vec::new();
+        for item in items.iter_mut().filter(|it| it.holds) {
+            match held.get(item.key.as_str()) {
+                Some(old) => item.trigger.clone_from(&old.trigger),
+                None => open.push(item),
+            }
+        }
+        let changes = std::mem::take(&mut self.observations.changes);
+        // The initial list is not a change.
+        if open.is_empty() || changes.is_empty() || self.looks == 0 {
+            return;
+        }
+        let names = ["objects", "machines"];
+        let [mut objects, mut machines] = names.map(|it| self.observations.value(it));
+        for change in changes.iter().rev().take(UNDONE_MAX) {
+            let input = change.undo(&mut objects, &mut machines);
+            self.variables().set("objects", &objects);
+            self.variables().set("machines", &machines);
+            let without = self.read_items().unwrap_or_default();
+            open.retain_mut(|item| {
+                let holds = without.iter().any(|it| it.holds && it.key == item.key);
+                item.trigger = (!holds).then(|| input.clone());
+                holds
+            });
+            if open.is_empty() {
+                break;
+            }
+        }
+        for name in names {
+            let value = self.observations.value(name);
+            self.variables().set(name, &value);
+        }
     }
 
     fn look(&mut self, items: &mut Vec<Item>) -> Result<(), String> {
@@ -178,7 +222,11 @@ impl<'r, D: Staff> Watcher<'r, D> {
             .refresh()
             .and_then(|is_new| is_new.then(|| self.read_items()).transpose());
         match read {
-            Ok(new) => new.into_iter().for_each(|new| *items = new),
+            Ok(None) => {}
+            Ok(Some(mut new)) => {
+                self.find_triggers(items, &mut new);
+                *items = new;
+            }
             Err(why) => {
                 self.note_error(&why);
                 items.iter_mut().for_each(|item| item.holds = false);
@@ -299,6 +347,7 @@ impl<'r, D: Staff> Watcher<'r, D> {
         let Some(activation) = memory.activation.as_mut().filter(|_| self.outcome.taken) else {
             return;
         };
+        telemetry::triggered(due.step.number, item.trigger.clone());
         activation.next = rule.every.map(|every| Instant::now() + every);
         (memory.actions, self.outcome.ended) = (memory.actions + 1, None);
         let faults = activation.faults.clone();
