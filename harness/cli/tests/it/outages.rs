@@ -84,7 +84,7 @@ fn report_tells_and_draws_the_chain_with_one_value_for_each_figure() {
     let html = std::fs::read_to_string(path).expect("a page");
     let page = words(html.split("<script").next().expect("the page"));
     let chain =
-        ["no apiserver write reaches etcd", "dns stops serving", "fail on a DNS lookup by edge"];
+        ["no apiserver write reaches etcd", "dns stops serving", "DNS lookups from edge fail"];
     let (story, _) = page.split_once("class=\"figures\"").expect("the summary");
     assert!(chain.map(|link| story.find(link).expect(link)).is_sorted(), "{story}");
     assert_has(

@@ -25,7 +25,7 @@ fn graph(report: &str) -> Vec<String> {
 fn each_outage_has_its_own_candidate_end_and_node() {
     let file = scenario("later-outage");
     let expected = [
-        "of pay failed, a partial outage;",
+        "for pay failed, a partial outage;",
         "observed At 12:00:10 ops scales bank to 0; then bank has no ready pod.",
         "after 2 s. observed At 12:02:00 the pods of find are paused for 90 s.",
         "observed At 12:01:20 ops scales bank to 1;",
@@ -75,8 +75,8 @@ fn rule_that_prolongs_an_outage_is_in_the_story_and_follows_its_trigger() {
         "timed out at cart, after 3 s.",
         "tested At 12:00:10 the pods of cart are paused for 25 s; at 12:00:",
         "rule bot triggers (journeys.visits.success < 0.2 for 8 s)",
-        "the assumed rule bot patches service/cart to set spec.selector.app = none; then the cart Service",
-        "without the rule bot (step.2=off)",
+        "assumed rule bot patches service/cart to set spec.selector.app = none; then the cart Service",
+        "without rule bot (step.2=off)",
         "Makes it longer or worse: step.2",
         "12:00:10 team: pause does not run",
     ];
@@ -87,7 +87,7 @@ fn rule_that_prolongs_an_outage_is_in_the_story_and_follows_its_trigger() {
         "1. 12:00:10 the pods of cart are paused for 25 s",
         "2. 12:00:10 requests to cart time out ← 1",
         "3. 12:00:19 rule bot triggers (journeys.visits.success &lt; 0.2 for 8 s) ← 2",
-        "4. 12:00:27, assumed rule the assumed rule bot patches service/cart to set spec.selector.app = none (worsens the outage in this run) ← 3",
+        "4. 12:00:27 assumed rule bot patches service/cart to set spec.selector.app = none (worsens the outage in this run) ← 3",
         "5. 12:00:27 the cart Service has no endpoints ← 4",
         "6. 12:00:28 requests find no route to cart ← 5",
         "7. 12:00:10–12:01:30 Outage of 1 min 20 s for visits ← 6",
@@ -142,7 +142,7 @@ fn short_fault_before_a_mistake_is_no_cause_of_its_outage() {
         &["--cache", &cache],
         &["team scales cart to 0; then cart has no ready pod"],
     );
-    assert!(!page.contains("does not happen without the step pause"), "{page}");
+    assert!(!page.contains("does not happen without the pause step"), "{page}");
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn report_of_a_failing_dns_has_its_row_and_its_kills() {
     let path = |name: &str| shop.folder.join(name).to_string_lossy().into_owned();
     let page = report(&shop.file, &path("report.html"), &["--markdown", &path("report.md")]);
     let nodes = graph(&page);
-    assert!(nodes.iter().any(|it| it.contains("dns pods are killed for memory")), "{nodes:?}");
+    assert!(nodes.iter().any(|it| it.contains("dns pods are OOM-killed")), "{nodes:?}");
     assert!(page.contains("<strong>dns</strong> <small>service</small>"), "{page}");
     assert!(!page.contains(">mesh</text>"), "{page}");
     let markdown = std::fs::read_to_string(path("report.md")).expect("a post-mortem");
@@ -382,7 +382,7 @@ fn pod_that_waits_is_helped_by_what_it_lacks_and_not_by_more_replicas() {
         (
             "{nodeSelector: {disk: ssd}}",
             patch("node/node-2", "metadata: {labels: {disk: ssd}}"),
-            "new cart pods fit on no node",
+            "new cart pods do not fit on any node",
         ),
         (
             "{containers: [{name: cart, envFrom: [{configMapRef: {name: settings}}]}]}",

@@ -98,7 +98,7 @@ fn violation_without_a_failed_request_has_causes_and_a_story() {
     let causes = violation.causes.iter().filter(|cause| cause.is_established());
     assert_eq!(Vec::from_iter(causes.map(|it| it.conditions.join(" "))), ["step.1", "step.3"]);
     assert_eq!(found.describe_role(&found.steps[0]), "cause of the violation of crash");
-    assert_eq!(found.story[0].text, "The check “crash” fails: it panics.");
+    assert_eq!(found.story[0].text, "The “crash” check fails: it panics.");
     let last = found.story.last().expect("a sentence");
     assert!(
         last.text.contains("(step.1=off), or without") && last.basis == Basis::Tested,

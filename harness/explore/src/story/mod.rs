@@ -143,8 +143,8 @@ fn parts<'a>(
 fn loss(parts: &[Part], n: usize) -> Sentence {
     let (part, too, later) = (&parts[n], if n > 0 { " too" } else { "" }, parts.get(n + 1));
     let more = match part.run.outages.len().saturating_sub(parts.len()) {
-        1 if later.is_none() => " (a third, smaller outage is left out here)".to_owned(),
-        count @ 2.. if later.is_none() => format!(" ({count} smaller outages are left out here)"),
+        1 if later.is_none() => " (a third, smaller outage is not shown)".to_owned(),
+        count @ 2.. if later.is_none() => format!(" ({count} smaller outages are not shown)"),
         _ => String::new(),
     };
     sentence(
@@ -176,7 +176,7 @@ fn of_outages(scenario: &Scenario, run: &RunSummary, parts: &[Part]) -> Vec<Sent
         story.extend(part.chains().filter_map(|it| tell_once(&it.links)));
         story.extend(tell(Basis::Tested, "", &part.tested_steps()));
         if chain::steps_before(run, part.outage.decided_at(scenario)).is_empty() {
-            story.push(sentence(Basis::Observed, "no step with an effect precedes it".to_owned()));
+            story.push(sentence(Basis::Observed, "no step took effect before it".to_owned()));
         }
     }
     if let [only] = parts {

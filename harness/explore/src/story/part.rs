@@ -115,10 +115,10 @@ impl<'a> Part<'a> {
             false => format!("{} of {}", words::thousands(failed), words::thousands(requests)),
         };
         format!(
-            "From {}{} to {until}, for {}{breaks}, {share} requests of {} failed",
+            "From {}{} to {until}, for {}{breaks}, {share} requests for {} failed",
             self.time(start as f64),
             if self.account().is_some_and(|it| it.is_from_warm_up) {
-                ", as already in the warm-up,"
+                " (and during the warm-up)"
             } else {
                 ""
             },

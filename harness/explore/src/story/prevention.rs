@@ -38,20 +38,20 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
             format!("{} {change}", words::thousands(cause.remaining.unwrap_or_default()))
         });
         let (failed, fewer) =
-            (words::thousands(part.outage.failed), shorten(fewer.collect(), "other numbers with"));
+            (words::thousands(part.outage.failed), shorten(fewer.collect(), "other counts with"));
         let fewer = (!fewer.is_empty()).then(|| {
             format!(
-                "the failed requests of {} period fall from {failed} to {}",
+                "failed requests in {} period fall from {failed} to {}",
                 if parts.len() > 1 { "its" } else { "that" },
                 words::either(fewer)
             )
         });
         match (changes(scenario, run, found, &whole, barriers), fewer) {
             (all, None) if all.is_empty() => {
-                format!("no tried change is shown to prevent {subject}")
+                format!("no tested change was shown to prevent {subject}")
             }
             (all, Some(fewer)) if all.is_empty() => {
-                format!("no tried change prevents all of {subject}; {fewer}")
+                format!("no tested change prevents all of {subject}; {fewer}")
             }
             (all, fewer) => format!(
                 "{subject} does not happen {}{}",
@@ -78,10 +78,7 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
         };
         let losses = shorten(worse.iter().map(loss).collect(), "other values with");
         let lost = describe_duration(run.lost_seconds());
-        clauses.push(format!(
-            "the lost time of the run falls from {lost} to {}",
-            words::either(losses)
-        ));
+        clauses.push(format!("the run's lost time falls from {lost} to {}", words::either(losses)));
     }
 
     let is_untold =
@@ -90,7 +87,7 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
         found.causes.iter().filter(|it| it.same_as.is_none()).filter(is_untold).collect();
     if !others.is_empty() && found.target != Severity::DataLoss {
         let all = words::either(changes(scenario, run, found, &others, &[]));
-        clauses.push(format!("the run does not become {} {all}", found.target.name()));
+        clauses.push(format!("the severity does not reach {} {all}", found.target.name()));
     }
     let mut causes = parts.iter().flat_map(|part| part.causes.iter().flatten());
     let is_one_seed = causes.any(|cause| cause.seeds.is_empty());

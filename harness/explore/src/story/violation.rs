@@ -15,13 +15,13 @@ const STEPS_MAX: usize = 4;
 /// Returns the worst violation with its description.
 pub(super) fn worst(run: &RunSummary) -> Option<(&Violation, String)> {
     let worst = run.violations.iter().min_by_key(|it| !it.data_loss)?;
-    let what = if worst.data_loss { "finds that data is lost" } else { "fails" };
+    let what = if worst.data_loss { "finds data loss" } else { "fails" };
     let text = worst.text.lines().next().unwrap_or_default().trim_end_matches(['.', ':']);
     let more = match run.violations.len() {
         1 => String::new(),
         count => format!(" (one of {count} violations)"),
     };
-    Some((worst, format!("the check “{}” {what}: {text}{more}", worst.checker)))
+    Some((worst, format!("the “{}” check {what}: {text}{more}", worst.checker)))
 }
 
 pub(super) fn tell(
@@ -38,7 +38,9 @@ pub(super) fn tell(
     let prevention = match found.zip(causes.as_deref()) {
         Some((found, causes)) => {
             let text = match changes(scenario, run, found, causes, &[]) {
-                all if all.is_empty() => "no tried change prevents this with every seed".to_owned(),
+                all if all.is_empty() => {
+                    "no tested change prevents this with every seed".to_owned()
+                }
                 all => format!("this does not happen {}", words::either(all)),
             };
             sentence(Basis::Tested, text)
@@ -71,7 +73,7 @@ fn steps(scenario: &Scenario, run: &RunSummary, causes: Option<&[&Cause]>) -> Se
     let links = Vec::from_iter(entries.iter().map(|n| chain::link_of(run, *n)));
     let text = words::tell(scenario, run, &links) + &more;
     match (entries.is_empty(), is_tested) {
-        (true, _) => sentence(Basis::Observed, "no step with an effect precedes it".to_owned()),
+        (true, _) => sentence(Basis::Observed, "no step took effect before it".to_owned()),
         (false, true) => sentence(Basis::Tested, text),
         (false, false) => sentence(Basis::Untested, text),
     }

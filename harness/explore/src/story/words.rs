@@ -31,10 +31,10 @@ pub(super) fn step(scenario: &Scenario, run: &RunSummary, entry: &TimelineEntry)
     }
     let rule = match entry.actor.as_str() {
         "rule" => "an assumed rule".to_owned(),
-        name => format!("the assumed rule {name}"),
+        name => format!("assumed rule {name}"),
     };
     match entry.kind.as_str() {
-        kinds::RULE_STOPPED => format!("anatomy stops {rule} for acting without end"),
+        kinds::RULE_STOPPED => format!("anatomy stops {rule} because it keeps firing"),
         kind if FaultAction::is_reported_by(kind) => format!("{} (by {rule})", entry.text),
         _ => format!("{rule} {}", entry.text),
     }
@@ -123,19 +123,19 @@ pub(super) fn change(scenario: &Scenario, run: &RunSummary, change: &ButFor) -> 
     if let Some(step) = steps.next() {
         let table = step.action_in(scenario).map(|action| action.to_table()).unwrap_or_default();
         let service = table.get("service").and_then(toml::Value::as_str);
-        let service = service.map_or(String::new(), |name| format!(" of {name}"));
+        let service = service.map_or(String::new(), |name| format!(" for {name}"));
         let with = if to == "off" { "without" } else { "with" };
-        let more = if steps.next().is_some() { " and those that belong to it" } else { "" };
+        let more = if steps.next().is_some() { " and its related steps" } else { "" };
         if is_rule(scenario, step) {
             let name = if step.actor == "rule" { step.keyword() } else { &step.actor };
-            return format!("{with} the rule {name}{more} ({factor}={to})");
+            return format!("{with} rule {name}{more} ({factor}={to})");
         }
         let n = run.steps.iter().position(|other| std::ptr::eq(other, step));
         let entry = n.and_then(|n| super::chain::announcement(run, n));
         let at = entry.map_or(step.decided_at(), |entry| run.timeline[entry].at);
         let at = scenario.calendar.time_and_day(at);
         return format!(
-            "{with} the step {}{service} at {at}{more} ({factor}={to})",
+            "{with} the {} step{service} at {at}{more} ({factor}={to})",
             step.keyword()
         );
     }

@@ -85,10 +85,8 @@ impl Graph<'_> {
 
     fn add_line(&mut self, line: Line) -> usize {
         let scenario = self.report.scenario;
-        let step = line.step.and_then(|n| planned(scenario, self.run.steps.get(n)?));
         let (class, remark) = match line.kind {
             LineKind::InForce => ("untested", ", untested"),
-            LineKind::Step if step.is_some_and(|it| it.rule.is_some()) => ("act", ", assumed rule"),
             LineKind::Step => ("act", ""),
             _ if line.in_loop => ("loop", ", feedback loop"),
             _ => ("bad", ""),
