@@ -212,6 +212,8 @@ fn add_judgements(table: &mut Table) {
     table.pair("slow failover", slow, "although a replica is ready");
     let numbered = both("replaces_member.py", one).map(|it| it.nodes(3).faults(["evicted-pod"]));
     table.pair("numbered failover", numbered, "db-3 should not exist");
+    let named = both("named_members.py", one).map(|it| it.nodes(3).faults(["evicted-pod"]));
+    table.pair("named members", named, r#"role is "primary", expected "replica""#);
     table.pair("stale config", both("renders_config.py", two), "the baseline is stale");
     table.add(
         "kept revision",

@@ -85,7 +85,7 @@ impl Oracle {
         let tolerance = self.tolerance_for(after);
         let mut differences = history::differences(after, &self.fresh, &tolerance);
         // A rolling update can move the leader, and replace any number of members.
-        let loss = Loss { children: Vec::new(), count: usize::MAX };
+        let loss = Loss { children: Vec::new(), count: usize::MAX, is_fault: false };
         if !differences.is_empty()
             && let Some(mut found) = failover::find(after, &self.fresh, &tolerance, &loss)
         {

@@ -1,6 +1,7 @@
 //! Compares the end state after the loss of a member with the baseline, up to a renaming of the members.
 //!
 //! A member is a name that ends in a number or a single letter, such as `db-2`, with all objects named after it.
+//! If there are none, pods with the same images are members too, such as `db-east` and `db-west`.
 //! Successors may replace lost members, and members may pass on their roles. Each field has to follow either the
 //! members or their roles, in all members alike, so two leaders or none remain a difference.
 
@@ -29,6 +30,8 @@ pub(crate) struct Loss<'a> {
     pub children: Vec<&'a str>,
     /// The largest number of members that can be lost.
     pub count: usize,
+    /// False for a spec change, where `web-blue` in place of `web-green` is more likely a stale setting.
+    pub is_fault: bool,
 }
 
 pub(crate) struct Failover {
@@ -141,7 +144,28 @@ fn find_series(states: [&Groups; 2], loss: &Loss<'_>) -> Vec<Series> {
             found.push(series.clone());
         }
     }
-    found
+    if found.is_empty() && loss.is_fault { named_series(states[0]) } else { found }
+}
+
+/// Finds pods that run the same images and whose names differ in one word. They can swap roles, but have no successors.
+fn named_series(baseline: &Groups) -> Vec<Series> {
+    let mut ids = BTreeMap::<_, BTreeSet<String>>::new();
+    for (group, objects) in baseline.iter().filter(|it| it.0.starts_with("pods/")) {
+        let fields = objects.iter().flatten();
+        let images = fields.filter(|it| it.0.starts_with("/spec/") && it.0.ends_with("/image"));
+        let images = BTreeSet::from_iter(images.flat_map(|it| it.1).map(text));
+        let name = without_random(group.rsplit('/').next().unwrap_or(group));
+        for (dash, _) in name.match_indices('-') {
+            let (stem, rest) = name.split_at(dash + 1);
+            let (id, suffix) = rest.split_once('-').unwrap_or((rest, ""));
+            if id.contains(char::is_alphabetic) {
+                let key = (stem.to_owned(), suffix.to_owned(), collection(group), images.clone());
+                ids.entry(key).or_default().insert(id.to_owned());
+            }
+        }
+    }
+    let several = ids.into_iter().filter(|it| it.1.len() > 1);
+    several.filter_map(|((stem, ..), ids)| Series::new(stem, [ids.clone(), ids])).collect()
 }
 
 /// Member names and their replacements.
@@ -386,7 +410,7 @@ mod tests {
     }
 
     fn passes(end: BTreeMap<String, Value>, baseline: &BTreeMap<String, Value>) -> bool {
-        let loss = Loss { children: Vec::new(), count: 1 };
+        let loss = Loss { children: Vec::new(), count: 1, is_fault: true };
         find(&state(end), &state(baseline.clone()), &Tolerance::default(), &loss)
             .is_some_and(|it| it.differences.is_empty())
     }
@@ -432,6 +456,31 @@ mod tests {
             end.entry(key.to_owned()).or_default()[part][field] = value;
             assert_eq!(passes(end, &baseline), is_right, "{key}: {field}");
         }
+    }
+
+    #[test]
+    fn members_named_by_words_may_swap_roles_if_they_run_the_same_image() {
+        for ids in [["east", "north", "west"], ["1a", "1b", "1c"], ["blue", "green", "red"]] {
+            let with = |roles: &str| {
+                cluster(&Vec::from_iter(ids.into_iter().zip(roles.split(' '))), &json!({}))
+            };
+            for (roles, is_right) in [
+                ("r p r", true),
+                ("r r p", true),
+                ("p p r", false),
+                ("r r r", false),
+                ("r p", false),
+            ] {
+                assert_eq!(passes(with(roles), &with("p r r")), is_right, "{ids:?}: {roles}");
+            }
+        }
+        let [end, baseline] = [["r", "p"], ["p", "r"]].map(|[server, proxy]| {
+            let mut all = cluster(&[("server", server), ("proxy", proxy)], &json!({}));
+            all.entry("pods/d/db-proxy-0".to_owned()).or_default()["spec"]["image"] =
+                json!("proxy:1");
+            all
+        });
+        assert!(!passes(end, &baseline));
     }
 
     #[test]

@@ -45,7 +45,13 @@ pub(crate) fn is_record(difference: &Difference) -> bool {
     let is_hash = ["/controller-revision-hash", "/status/updateRevision"]
         .iter()
         .any(|it| place.ends_with(it));
+    // A copied resource version counts the cluster's earlier writes.
+    let is_version = mentions(place, &["resource"])
+        && mentions(place, &["version"])
+        && actual.len() == expected.len()
+        && actual.iter().chain(expected).all(|it| integer(it).is_some());
     is_zone
+        || is_version
         || is_hash
         || (difference.is_of_notes() && (is_past || is_time) && !difference.is_unhealthy())
 }
@@ -97,6 +103,13 @@ impl<'a> Traces<'a> {
             && actual.iter().chain(expected).all(|it| integer(it).is_some());
         // With the strategy OnDelete, a StatefulSet never advances its current revision.
         is_revision || (group.starts_with("statefulsets/") && place.starts_with("/status/current"))
+    }
+
+    /// Returns whether a condition is equally healthy in both states, and only gives another reason or message.
+    pub fn is_reworded(&self, difference: &Difference) -> bool {
+        let Some((kind, _)) = difference.place().and_then(condition_at) else { return false };
+        self.conditions(&difference.group, &kind).iter().all(Option::is_some)
+            && self.has(difference)
     }
 
     /// Returns whether only the first state has a condition, which was true in one of `versions` and is false again.
@@ -233,5 +246,46 @@ mod tests {
             [raised, cleared].map(|it| traces.is_cleared(&all[0], [it].iter())),
             [true, false]
         );
+    }
+
+    #[test]
+    fn copied_resource_version_is_history() {
+        for (name, is_history) in [
+            ("resourceVersion", true),
+            ("secretResourceVersion", true),
+            ("example.com/config-resource-version", true),
+            ("version", false),
+        ] {
+            let [changed, fresh] = ["100", "84"].map(|it| {
+                state([(
+                    "persistentvolumes/a".to_owned(),
+                    json!({ "spec": { "claimRef": { name: it } } }),
+                )])
+            });
+            assert_eq!(
+                differences(&changed, &fresh, &Tolerance::default()).is_empty(),
+                is_history,
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_healthy_condition_may_be_reworded() {
+        let tolerance = Tolerance::default();
+        for (new, old, is_reworded) in
+            [("True", "True", true), ("False", "True", false), ("False", "False", false)]
+        {
+            let [end, baseline] = [(new, "Promoted"), (old, "Created")].map(|(status, reason)| {
+                let ready = json!({ "type": "Ready", "status": status, "reason": reason });
+                state([(
+                    "a.io/dbs/d/db".to_owned(),
+                    json!({ "status": { "conditions": [ready] } }),
+                )])
+            });
+            let traces = Traces::new([&end, &baseline], &tolerance);
+            let all = end.differences(&baseline, &tolerance);
+            assert_eq!(all.iter().any(|it| traces.is_reworded(it)), is_reworded, "{new} {old}");
+        }
     }
 }

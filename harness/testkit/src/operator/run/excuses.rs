@@ -57,7 +57,7 @@ pub(crate) fn find(
 }
 
 fn loss(history: &[Entry]) -> Loss<'_> {
-    let mut loss = Loss { children: Vec::new(), count: 0 };
+    let mut loss = Loss { children: Vec::new(), count: 0, is_fault: true };
     for entry in history {
         let members = match entry.fault {
             Some(Fault::DeletedChild | Fault::ReplacedChild) => {
@@ -133,11 +133,24 @@ impl Review<'_> {
             cleared.iter().map(Difference::site).collect(),
             "a condition was raised and cleared".into(),
         );
-        if self.loss.count > 0
-            && !variation::learn_members(&mut self.tolerance, baseline, end).is_empty()
-            && self.open(&self.tolerance).1.is_none()
-        {
-            self.reasons.push("two members have swapped roles".into());
+        if self.loss.count > 0 {
+            let has_swapped =
+                !variation::learn_members(&mut self.tolerance, baseline, end).is_empty();
+            let (open, failover) = self.open(&self.tolerance);
+            if has_swapped && failover.is_none() {
+                self.reasons.push("two members have swapped roles".into());
+            }
+            if has_swapped || failover.is_some() {
+                // A message that still has the baseline's text is stale, so it must differ without the renaming too.
+                let mut reworded = end.differences(baseline, &expected.tolerance);
+                reworded.retain(|it| {
+                    traces.is_reworded(it) && open.iter().any(|own| own.site() == it.site())
+                });
+                self.add_traces(
+                    reworded.iter().map(Difference::site).collect(),
+                    "a healthy condition has a new reason or message".into(),
+                );
+            }
         }
         self.verdict()
             .or_else(|| self.excuse_history(settings))
